@@ -55,15 +55,8 @@ impl Drop for Chain {
 
 fn main() {
     let chain = Chain(TempDir::new().expect("a temporary directory"));
-    let height = || {
-        chain
-            .run("rpc getblockcount")
-            .parse::<u32>()
-            .expect("a height")
-    };
-    chain.measure("up --detach --ephemeral --fund 10", UP, || {
-        drop(chain.run("stop"))
-    });
+    let height = || chain.run("rpc getblockcount").parse::<u32>().expect("a height");
+    chain.measure("up --detach --ephemeral --fund 10", UP, || drop(chain.run("stop")));
 
     chain.run(UP);
     let address = chain.run("rpc getnewaddress");

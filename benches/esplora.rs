@@ -36,16 +36,9 @@ fn main() {
         datadir::fill(dir.path(), &spec, &chain.blocks);
     }
     let spec_file = dir.path().join("spec.toml");
-    let _node = node::start(
-        dir.path(),
-        spec_file.to_str().expect("a UTF-8 path"),
-        &["--no-mine"],
-    );
+    let _node = node::start(dir.path(), spec_file.to_str().expect("a UTF-8 path"), &["--no-mine"]);
     let file = node::wait(|| node::file(dir.path(), CHAIN));
-    let api = format!(
-        "http://{}/api",
-        file["explorer"].as_str().expect("an address")
-    );
+    let api = format!("http://{}/api", file["explorer"].as_str().expect("an address"));
     let agent = Agent::new_with_defaults();
     let get = |path: &str| {
         let mut response = agent.get(format!("{api}{path}")).call().ok()?;
@@ -54,16 +47,11 @@ fn main() {
     let json = |text: String| serde_json::from_str::<Value>(&text).expect("JSON");
 
     let address = format!("/address/{}", Address::new(busy, spec.address_version));
-    let script_hash = format!(
-        "/scripthash/{}",
-        hex::encode(sha256(Script::p2pkh(&busy).as_bytes()))
-    );
+    let script_hash =
+        format!("/scripthash/{}", hex::encode(sha256(Script::p2pkh(&busy).as_bytes())));
     let start = Instant::now();
     let summary = json(node::wait(|| get(&address)));
-    println!(
-        "index of {TRANSACTIONS} transactions built in {:.2?}",
-        start.elapsed()
-    );
+    println!("index of {TRANSACTIONS} transactions built in {:.2?}", start.elapsed());
     assert_eq!(summary["chain_stats"]["tx_count"], TRANSACTIONS);
     let page = json(get(&format!("{address}/txs")).expect("the first page"));
     let last_seen = page[24]["txid"].as_str().expect("a full page");

@@ -49,11 +49,7 @@ fn start(flags: &[&str]) -> (TempDir, Process, Instant) {
 
 fn report(what: &str, unit: &str, values: &mut [f64]) {
     values.sort_by(f64::total_cmp);
-    let (least, median, most) = (
-        values[0],
-        values[values.len() / 2],
-        values[values.len() - 1],
-    );
+    let (least, median, most) = (values[0], values[values.len() / 2], values[values.len() - 1]);
     println!(
         "{what:<24} {median:8.2} {unit:<4} (min {least:.2}, max {most:.2}, {} runs)",
         values.len()

@@ -44,64 +44,41 @@ struct Lab {
 impl Lab {
     fn start(flags: &str) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        let mut lab = Self {
-            dir,
-            startup: 0.0,
-            url: String::new(),
-        };
+        let mut lab = Self { dir, startup: 0.0, url: String::new() };
         let begin = Instant::now();
         let status = lab.run(&format!("--detach --dashboard-listen 127.0.0.1:0 {flags}"));
         lab.url = status["dashboard"].as_str().expect("a URL").to_owned();
-        assert!(
-            lab.get("")
-                .read_to_string()
-                .expect("the page")
-                .contains("<html")
-        );
+        assert!(lab.get("").read_to_string().expect("the page").contains("<html"));
         lab.startup = begin.elapsed().as_secs_f64();
         lab
     }
 
     fn run(&self, words: &str) -> Value {
         let mut command = harness::quarry();
-        command
-            .arg("--datadir")
-            .arg(self.dir.path())
-            .args(["--json", "network"]);
+        command.arg("--datadir").arg(self.dir.path()).args(["--json", "network"]);
         let output = harness::stdout_of(command.args(words.split_whitespace()));
         serde_json::from_str(&output).expect("JSON")
     }
 
     fn get(&self, path: &str) -> ureq::Body {
-        let request = ureq::get(format!("{}{path}", self.url))
-            .config()
-            .proxy(None)
-            .build();
+        let request = ureq::get(format!("{}{path}", self.url)).config().proxy(None).build();
         request.call().expect("the dashboard responds").into_body()
     }
 
     fn nodes(&self) -> Vec<Value> {
-        self.run("status")["nodes"]
-            .as_array()
-            .expect("nodes")
-            .clone()
+        self.run("status")["nodes"].as_array().expect("nodes").clone()
     }
 
     /// Returns the `block_seen` records since mining began, live, and the time when it began.
     fn arrivals(&self) -> (f64, impl Iterator<Item = Value> + use<>) {
-        let lines = BufReader::new(self.get("api/events").into_reader())
-            .lines()
-            .map_while(Result::ok);
+        let lines =
+            BufReader::new(self.get("api/events").into_reader()).lines().map_while(Result::ok);
         let mut records = lines
             .filter_map(|line| serde_json::from_str::<Vec<Value>>(line.strip_prefix("data:")?).ok())
             .flatten();
-        let started = records
-            .find(|record| record["type"] == "started")
-            .expect("the lab has started");
-        (
-            time(&started),
-            records.filter(|record| record["type"] == "block_seen"),
-        )
+        let started =
+            records.find(|record| record["type"] == "started").expect("the lab has started");
+        (time(&started), records.filter(|record| record["type"] == "block_seen"))
     }
 }
 
@@ -121,12 +98,7 @@ fn time(record: &Value) -> f64 {
 fn spread(mut values: Vec<f64>) -> String {
     values.sort_by(f64::total_cmp);
     let count = values.len();
-    format!(
-        "{:.2} ({:.2} to {:.2}, n = {count})",
-        values[count / 2],
-        values[0],
-        values[count - 1]
-    )
+    format!("{:.2} ({:.2} to {:.2}, n = {count})", values[count / 2], values[0], values[count - 1])
 }
 
 fn start() {
@@ -208,10 +180,7 @@ fn largest_with(traffic: u32) {
 fn ring() {
     let lab = Lab::start("--nodes 8 --topology ring --block-time 2s");
     let report = |when: &str| {
-        let count = |node| {
-            lab.run(&format!("exec {node} -- rpc getconnectioncount"))
-                .to_string()
-        };
+        let count = |node| lab.run(&format!("exec {node} -- rpc getconnectioncount")).to_string();
         let peers = Vec::from_iter(lab.nodes().iter().map(|node| node["peers"].to_string()));
         println!(
             "ring {when}: peers {}, connections {}",
@@ -234,26 +203,18 @@ fn latency() {
         let other: f64 = first_seen.insert(seen["hash"].to_string(), time(&seen))?;
         Some((time(&seen) - other).abs() * 1e3)
     });
-    println!(
-        "block delay on a 200 ms link: {} ms",
-        spread(delays.take(100).collect())
-    );
+    println!("block delay on a 200 ms link: {} ms", spread(delays.take(100).collect()));
 }
 
 fn shares() {
     const BLOCKS: usize = 1_000;
     let lab = Lab::start("--hash-shares 50,30,20 --block-time 200ms");
     let (started, arrivals) = lab.arrivals();
-    let found: Vec<_> = arrivals
-        .filter(|seen| seen["mined"] == true)
-        .take(BLOCKS)
-        .collect();
+    let found: Vec<_> = arrivals.filter(|seen| seen["mined"] == true).take(BLOCKS).collect();
     for (node, share) in [(1, 0.5), (2, 0.3), (3, 0.2)] {
         let count = found.iter().filter(|seen| seen["node"] == node).count();
-        let (mean, margin) = (
-            BLOCKS as f64 * share,
-            Z_99 * f64::sqrt(BLOCKS as f64 * share * (1.0 - share)),
-        );
+        let (mean, margin) =
+            (BLOCKS as f64 * share, Z_99 * f64::sqrt(BLOCKS as f64 * share * (1.0 - share)));
         println!(
             "share {share}: {count} of {BLOCKS} blocks; 99 % interval {:.0} to {:.0}",
             mean - margin,

@@ -92,11 +92,7 @@ fn by_rpc() {
     let dir = TempDir::new().expect("a temporary directory");
     datadir::fill(dir.path(), &spec, &chain.blocks);
     let path = dir.path().join("spec.toml");
-    let _node = node::start(
-        dir.path(),
-        path.to_str().expect("a UTF-8 path"),
-        &["--no-mine"],
-    );
+    let _node = node::start(dir.path(), path.to_str().expect("a UTF-8 path"), &["--no-mine"]);
     node::wait(|| node::height(dir.path(), CHAIN));
     let txs = pay_all(&coins, &to_us, FEE);
     for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
@@ -104,10 +100,7 @@ fn by_rpc() {
         let clients = (0..senders).map(|_| Mutex::new(Client::connect(dir.path(), CHAIN)));
         let clients: Vec<_> = clients.collect();
         let rate = rate(senders, bodies, txs.len(), |sender, body| {
-            let response = clients[sender]
-                .lock()
-                .expect("no thread panicked")
-                .post(&body);
+            let response = clients[sender].lock().expect("no thread panicked").post(&body);
             let response = String::from_utf8(response).expect("a UTF-8 response");
             assert!(!response.contains(r#""error":{"#), "{response}");
         });
@@ -119,10 +112,7 @@ fn by_rpc() {
 
 fn body(txs: &[Transaction]) -> String {
     let calls = txs.iter().map(|tx| {
-        http::request(
-            "sendrawtransaction",
-            &format!(r#"["{}"]"#, hex::encode(tx.to_bytes())),
-        )
+        http::request("sendrawtransaction", &format!(r#"["{}"]"#, hex::encode(tx.to_bytes())))
     });
     format!("[{}]", calls.collect::<Vec<_>>().join(","))
 }
@@ -137,10 +127,7 @@ impl Pool {
     fn new(chain: &Chain, policy: Policy) -> Self {
         let started = quarry_mempool::spawn(chain.handle.clone(), policy, system_clock());
         let (handle, task) = started.expect("a thread");
-        Self {
-            handle,
-            task: Some(task),
-        }
+        Self { handle, task: Some(task) }
     }
 }
 
@@ -160,9 +147,7 @@ fn by_gossip() {
     let txs = pay_all(&coins, &to_us, FEE);
     for (senders, txs) in [1, 2].into_iter().zip(txs.chunks(TX_COUNT)) {
         let messages = txs.chunks(MESSAGE);
-        let messages: Vec<Vec<u8>> = messages
-            .map(|txs| encode_transaction_batch(txs, 0))
-            .collect();
+        let messages: Vec<Vec<u8>> = messages.map(|txs| encode_transaction_batch(txs, 0)).collect();
         let rate = rate(senders, messages, txs.len(), |sender, message| {
             let batch = decode_transaction_batch(&message).expect("the message round-trips");
             let from = TxSource::Peer(format!("peer {sender}").into());
@@ -178,44 +163,25 @@ fn large() {
     eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY + 3 * ROUNDS + 10 * BATCH, &[owner()]);
     let (many, rest) = coins.split_at(MANY);
-    let policy = Policy {
-        max_usage: LARGE,
-        ..Policy::default()
-    };
+    let policy = Policy { max_usage: LARGE, ..Policy::default() };
     let pool = Pool::new(&chain, policy);
     let txs = pay_all(many, &to_us, FEE);
     let mut rest = rest.iter().copied();
-    let mut next = |fee| {
-        pay(
-            rest.next().expect("enough coins were created"),
-            [owner(), owner()],
-            fee,
-        )
-    };
+    let mut next =
+        |fee| pay(rest.next().expect("enough coins were created"), [owner(), owner()], fee);
     // Stay just below the limit, so that the first measurements involve no eviction.
     let filled = MANY - 5_000;
     let start = Instant::now();
     fill(&pool, &txs[..filled]);
     let took = start.elapsed().as_secs_f64();
-    print_usage(
-        &pool,
-        &format!("filled at {:.0} tx/s", filled as f64 / took),
-    );
-    report(
-        "accept one transaction",
-        (0..ROUNDS).map(|_| next(FEE)),
-        |tx| submit(&pool, tx),
-    );
+    print_usage(&pool, &format!("filled at {:.0} tx/s", filled as f64 / took));
+    report("accept one transaction", (0..ROUNDS).map(|_| next(FEE)), |tx| submit(&pool, tx));
     templates(&pool, &chain);
     fill(&pool, &txs[filled..]);
     print_usage(&pool, "full");
-    report(
-        "accept one, evicting one",
-        (0..ROUNDS).map(|_| next(2 * FEE)),
-        |tx| {
-            submit(&pool, tx);
-        },
-    );
+    report("accept one, evicting one", (0..ROUNDS).map(|_| next(2 * FEE)), |tx| {
+        submit(&pool, tx);
+    });
     let batches = (0..10).map(|_| (0..BATCH).map(|_| next(2 * FEE)).collect::<Vec<_>>());
     let batches: Vec<_> = batches.collect();
     report("accept 500, evicting 500", batches.into_iter(), |batch| {
@@ -230,10 +196,7 @@ fn reorg() {
     let mut chain = Chain::new(chain::spec(CHAIN, EASY));
     eprintln!("generating {MANY} coins and transactions");
     let coins = chain.coins(MANY, &[owner()]);
-    let policy = Policy {
-        max_usage: LARGE,
-        ..Policy::default()
-    };
+    let policy = Policy { max_usage: LARGE, ..Policy::default() };
     let pool = Pool::new(&chain, policy);
     let txs = pay_all(&coins, &to_us, FEE);
     let before = resident();
@@ -257,10 +220,9 @@ fn reorg() {
     summarise("connect a block of 2,000 txs", coming);
     summarise("disconnect that block", going);
     let nobody = quarry_core::primitives::PubkeyHash::ZERO;
-    for (what, key) in [
-        ("query an unused address", nobody),
-        ("query an address used by all txs", owner()),
-    ] {
+    for (what, key) in
+        [("query an unused address", nobody), ("query an address used by all txs", owner())]
+    {
         report(what, 0..ROUNDS / 4, |_| {
             pool.handle.address_delta_blocking(key);
         });
@@ -281,34 +243,22 @@ fn resident() -> f64 {
 /// with the lowest fee rate.
 fn fill(pool: &Pool, txs: &[Transaction]) {
     for batch in txs.chunks(BATCH) {
-        pool.handle
-            .submit_many_blocking(batch.to_vec(), TxSource::Local);
+        pool.handle.submit_many_blocking(batch.to_vec(), TxSource::Local);
     }
 }
 
 fn print_usage(pool: &Pool, what: &str) {
     let info = pool.handle.info_blocking().expect("the mempool is running");
-    println!(
-        "a mempool of {:.0} MB, {} transactions: {what}",
-        info.usage as f64 / 1e6,
-        info.count
-    );
+    println!("a mempool of {:.0} MB, {} transactions: {what}", info.usage as f64 / 1e6, info.count);
 }
 
 fn templates(pool: &Pool, chain: &Chain) {
     let spec = chain.handle.reader().spec();
-    let (bytes, sigops) = (
-        u64::from(spec.max_block_size) - 1_000,
-        u64::from(spec.max_block_sigops) - 1,
-    );
+    let (bytes, sigops) =
+        (u64::from(spec.max_block_size) - 1_000, u64::from(spec.max_block_sigops) - 1);
     report("build a 1 MB template", 0..ROUNDS / 4, |_| {
         let template = pool.handle.template_blocking(bytes, sigops);
-        assert!(
-            !template
-                .expect("the mempool is running")
-                .transactions
-                .is_empty()
-        );
+        assert!(!template.expect("the mempool is running").transactions.is_empty());
     });
 }
 

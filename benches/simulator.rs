@@ -34,9 +34,7 @@ fn run(scenario: &str, flags: &str) -> Run {
     let directory = TempDir::new().expect("a temporary directory");
     fs::write(directory.path().join("network.toml"), NETWORK).expect("a writable directory");
     let mut command = harness::quarry();
-    command
-        .current_dir(directory.path())
-        .args(["network", "run", scenario]);
+    command.current_dir(directory.path()).args(["network", "run", scenario]);
     command.args("--record summary --out results".split(' '));
     command.args(flags.split_whitespace()).stdout(Stdio::null());
     let (before, mut peak) = (harness::children_cpu(), 0);
@@ -45,10 +43,7 @@ fn run(scenario: &str, flags: &str) -> Run {
         peak = harness::peak_resident_kib(child.pid()).unwrap_or(peak);
         child.exit_status()
     });
-    assert!(
-        status.is_some_and(|status| status.success()),
-        "{scenario} {flags} failed"
-    );
+    assert!(status.is_some_and(|status| status.success()), "{scenario} {flags} failed");
     let (cpu, peak) = (harness::children_cpu() - before, peak as f64 / 1024.0);
     let summary = fs::read(directory.path().join("results/summary.json"));
     let summary = serde_json::from_slice(&summary.expect("a summary")).expect("valid JSON");
@@ -68,14 +63,8 @@ fn theory() {
         ("selfish-mining", "--set blocks=1e7"),
         ("selfish-mining", "--set blocks=1e7 --set block_time=10m"),
         ("race-attack", race),
-        (
-            "race-attack",
-            &format!("{race} --set block_time=10m --set give_up=20"),
-        ),
-        (
-            "stale-rate",
-            "--set blocks=1e7 --set block_time=10m --set latency=1s",
-        ),
+        ("race-attack", &format!("{race} --set block_time=10m --set give_up=20")),
+        ("stale-rate", "--set blocks=1e7 --set block_time=10m --set latency=1s"),
     ] {
         let summary = simulate(scenario, flags).summary;
         let comparison = &summary["comparison"];
@@ -83,10 +72,7 @@ fn theory() {
             &summary["measurements"][comparison["measurement"].as_str().unwrap_or_default()];
         let [value, interval, theory] = ["value", "interval_99", "theory"].map(|key| &found[key]);
         println!("    {value}, 99 % interval {interval}, theory {theory}");
-        println!(
-            "    {}",
-            comparison["explanation"].as_str().unwrap_or_default()
-        );
+        println!("    {}", comparison["explanation"].as_str().unwrap_or_default());
     }
 }
 
@@ -120,10 +106,7 @@ fn graph() {
         }
         let path = directory.path().join(format!("{nodes}.csv"));
         fs::write(&path, text).expect("a writable directory");
-        format!(
-            "--simulate --set blocks=1 --set nodes={nodes} --set links={}",
-            path.display()
-        )
+        format!("--simulate --set blocks=1 --set nodes={nodes} --set links={}", path.display())
     });
     let turns = [(); 5].map(|()| flags.each_ref().map(|flags| run("network.toml", flags).cpu));
     let [small, large] = [0, 1].map(|size| {
@@ -139,11 +122,7 @@ fn graph() {
 
 fn agreement() {
     let ring = "--set nodes=8 --set topology=ring --set latency=100ms";
-    for (scenario, flags) in [
-        ("stale-rate", ring),
-        ("stale-rate", ""),
-        ("selfish-mining", ""),
-    ] {
+    for (scenario, flags) in [("stale-rate", ring), ("stale-rate", ""), ("selfish-mining", "")] {
         let summary = run(scenario, flags).summary;
         let found = &summary["measurements"]["model_agreement"];
         println!(

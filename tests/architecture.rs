@@ -6,9 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The crates that make up a node. Cargo enforces their order.
-const NODE_CRATES: [&str; 9] = [
-    "chain", "http", "mempool", "network", "miner", "wallet", "rpc", "explorer", "node",
-];
+const NODE_CRATES: [&str; 9] =
+    ["chain", "http", "mempool", "network", "miner", "wallet", "rpc", "explorer", "node"];
 
 /// Each module of the other crates, and the modules of its own crate that it may import, lowest layer first.
 const LAYERS: &[(&str, &str)] = &[
@@ -80,14 +79,8 @@ fn product_code(path: &Path) -> String {
         return String::new();
     }
     let text = fs::read_to_string(path).expect("a source is readable");
-    let code = text
-        .split("#[cfg(test)]\nmod tests {")
-        .next()
-        .unwrap_or_default();
-    code.lines()
-        .filter(|line| !line.trim_start().starts_with("//"))
-        .collect::<Vec<_>>()
-        .join("\n")
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    code.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the name of a file's module, such as `lab/nodes/client`.
@@ -146,9 +139,7 @@ fn expand(tree: &str) -> Vec<String> {
         c == ',' && depth == 0
     });
     let paths = items.flat_map(expand).filter(|path| !path.is_empty());
-    paths
-        .map(|path| format!("{}{path}", prefix.trim()))
-        .collect()
+    paths.map(|path| format!("{}{path}", prefix.trim())).collect()
 }
 
 /// Returns the paths that `code` imports, and then those that it spells out from `super` or `crate`.
@@ -197,14 +188,8 @@ fn resolve(
             name => {
                 let is_named =
                     |it: &&String| *it != path && it.rsplit([':', ' ']).next() == Some(name);
-                let source = files
-                    .get(&module)?
-                    .iter()
-                    .find(is_named)
-                    .filter(|_| follows);
-                return source
-                    .and_then(|it| resolve(files, &module, it, follows))
-                    .or(Some(module));
+                let source = files.get(&module)?.iter().find(is_named).filter(|_| follows);
+                return source.and_then(|it| resolve(files, &module, it, follows)).or(Some(module));
             }
         }
     }
@@ -222,13 +207,8 @@ fn imports(follows: bool) -> BTreeMap<String, BTreeSet<String>> {
         .map(|path| (module_of(&path), paths(&product_code(&path))))
         .collect();
     let imports_of = |(file, paths): (&String, &Vec<String>)| {
-        let imports = paths
-            .iter()
-            .filter_map(|path| resolve(&files, file, path, follows));
-        (
-            file.clone(),
-            imports.filter(|other| other != file).collect(),
-        )
+        let imports = paths.iter().filter_map(|path| resolve(&files, file, path, follows));
+        (file.clone(), imports.filter(|other| other != file).collect())
     };
     files.iter().map(imports_of).collect()
 }
@@ -309,10 +289,7 @@ fn lower_crates_log_only_with_a_documented_target() {
         for name in ["trace", "debug", "info", "warn", "error", "event", "span"] {
             let calls = [format!("{name}!"), format!("{name}_span!")];
             let is_direct = calls.iter().any(|call| names(&code, call));
-            assert!(
-                !is_direct || module_of(&path).starts_with("cli"),
-                "{path:?}: use util::log"
-            );
+            assert!(!is_direct || module_of(&path).starts_with("cli"), "{path:?}: use util::log");
         }
     }
 }
@@ -321,22 +298,12 @@ fn lower_crates_log_only_with_a_documented_target() {
 fn command_line_simulator_lab_and_explorer_have_no_import_cycle() {
     // A subdirectory of the explorer counts as one file.
     let node = |file: &str| {
-        if is_in(file, "explorer") {
-            layer_of(file)
-        } else {
-            file.to_owned()
-        }
+        if is_in(file, "explorer") { layer_of(file) } else { file.to_owned() }
     };
     let mut left: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (file, imports) in imports(false) {
-        if ["cli/", "sim/", "lab/", "explorer"]
-            .iter()
-            .any(|it| file.starts_with(it))
-        {
-            let others = imports
-                .iter()
-                .map(|it| node(it))
-                .filter(|it| *it != node(&file));
+        if ["cli/", "sim/", "lab/", "explorer"].iter().any(|it| file.starts_with(it)) {
+            let others = imports.iter().map(|it| node(it)).filter(|it| *it != node(&file));
             left.entry(node(&file)).or_default().extend(others);
         }
     }
@@ -383,23 +350,15 @@ fn network_directories_import_only_lower_ones() {
         let is_driver = file.contains("/driver") || ["diagnosis", "service"].contains(&directory);
         let position = NETWORK.iter().position(|it| *it == directory);
         let is_file = root().join(format!("src/{file}.rs")).is_file() && file.ends_with(directory);
-        assert!(
-            position.is_some() || is_file,
-            "{directory} is not in the list"
-        );
+        assert!(position.is_some() || is_file, "{directory} is not in the list");
         Some((is_driver, position?))
     };
     for (file, imports) in imports(true) {
         // A directory's `mod.rs` may re-export from its driver.
-        let others = imports
-            .iter()
-            .filter(|it| !Path::new(it).starts_with(&file));
+        let others = imports.iter().filter(|it| !Path::new(it).starts_with(&file));
         for (import, limit) in others.filter_map(|it| Some((it, rank(&file)?))) {
             assert!(rank(import) <= Some(limit), "{file} imports {import}");
-            assert!(
-                limit.0 || import != "network/context",
-                "{file} is no driver"
-            );
+            assert!(limit.0 || import != "network/context", "{file} is no driver");
         }
     }
 }
@@ -420,14 +379,7 @@ fn scenarios_use_no_wall_clock_and_no_thread() {
 fn simulator_uses_no_clock_no_thread_no_hash_map_and_no_system_mathematics() {
     for path in sources(&root().join("src/sim/simulator")) {
         let code = product_code(&path);
-        for word in [
-            "Instant",
-            "SystemTime",
-            "thread",
-            "HashMap",
-            "HashSet",
-            "getrandom",
-        ] {
+        for word in ["Instant", "SystemTime", "thread", "HashMap", "HashSet", "getrandom"] {
             assert!(!names(&code, word), "{} names {word}", path.display());
         }
         for call in [".ln(", ".exp(", ".powf(", ".powi("] {
@@ -447,10 +399,7 @@ fn external_crates_stay_in_their_module() {
                 names(&code, &format!("{krate}::")) || code.contains(&format!("use {krate}"));
             let is_home = home.split(' ').any(|home| is_in(&module, home));
             if used && !is_home {
-                wrong.push(format!(
-                    "{} names {krate}, which belongs to {home}",
-                    path.display()
-                ));
+                wrong.push(format!("{} names {krate}, which belongs to {home}", path.display()));
             }
         }
         if !module.starts_with("cli") && (names(&code, "println!") || names(&code, "eprintln!")) {
@@ -515,14 +464,7 @@ fn network_state_machines_use_no_clock_and_no_libp2p() {
             continue;
         }
         let code = product_code(&path);
-        for word in [
-            "libp2p",
-            "Instant",
-            "SystemTime",
-            "unix_now",
-            "tokio",
-            "async",
-        ] {
+        for word in ["libp2p", "Instant", "SystemTime", "unix_now", "tokio", "async"] {
             assert!(!names(&code, word), "{} names {word}", path.display());
         }
     }
@@ -539,14 +481,9 @@ fn word_search_respects_word_boundaries() {
 fn only_the_os_module_differs_between_linux_and_macos() {
     for path in sources(&root().join("src")) {
         let code = product_code(&path);
-        let is_specific = ["target_os", "\"/proc", "\"/sys/"]
-            .iter()
-            .any(|word| code.contains(word));
-        assert!(
-            !is_specific || layer_of(&module_of(&path)) == "core/os",
-            "{}",
-            path.display()
-        );
+        let is_specific =
+            ["target_os", "\"/proc", "\"/sys/"].iter().any(|word| code.contains(word));
+        assert!(!is_specific || layer_of(&module_of(&path)) == "core/os", "{}", path.display());
     }
 }
 
@@ -557,9 +494,6 @@ fn oracle_tests_the_shipped_versions_of_dependencies() {
         .map(|path| fs::read_to_string(root().join(path)).unwrap());
     for package in oracle.split("[[package]]\n").skip(1) {
         let lines: Vec<_> = package.lines().take(2).collect();
-        assert!(
-            !shipped.contains(lines[0]) || shipped.contains(&lines.join("\n")),
-            "{lines:?}"
-        );
+        assert!(!shipped.contains(lines[0]) || shipped.contains(&lines.join("\n")), "{lines:?}");
     }
 }

@@ -199,12 +199,6 @@ proptest! {
 #[test]
 fn regtest_genesis_matches() {
     let theirs = bitcoin::constants::genesis_block(bitcoin::Network::Regtest);
-    assert_eq!(
-        serialize(&theirs),
-        ChainSpec::regtest().genesis_block().to_bytes()
-    );
-    assert_eq!(
-        ChainSpec::regtest().magic(),
-        bitcoin::Network::Regtest.magic().to_bytes()
-    );
+    assert_eq!(serialize(&theirs), ChainSpec::regtest().genesis_block().to_bytes());
+    assert_eq!(ChainSpec::regtest().magic(), bitcoin::Network::Regtest.magic().to_bytes());
 }

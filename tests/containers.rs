@@ -10,16 +10,10 @@ use test_support::harness::{self, Process};
 const SKIPPED: i32 = 77;
 
 fn run_script(path: &str) {
-    let release_dir = Path::new(harness::binary())
-        .parent()
-        .expect("the binary is in a directory");
+    let release_dir = Path::new(harness::binary()).parent().expect("the binary is in a directory");
     // The scripts read `QUARRY_TEST_*` variables, so they inherit the environment.
     let mut script = Command::new("bash");
-    script
-        .arg(path)
-        .arg(release_dir)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .stdin(Stdio::null());
+    script.arg(path).arg(release_dir).current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null());
     let status = Process::spawn(&mut script).wait();
     assert!(
         status.success() || status.code() == Some(SKIPPED),

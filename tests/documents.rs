@@ -28,26 +28,14 @@ fn one_of_each() -> Vec<RuleError> {
     let (outpoint, zero) = (OutPoint::NULL, Amount::ZERO);
     let hash = PubkeyHash::ZERO;
     vec![
-        RuleError::TargetInvalid {
-            bits,
-            reason: TargetError::Zero,
-        },
-        RuleError::TargetAboveLimit {
-            found: bits,
-            limit: bits,
-        },
+        RuleError::TargetInvalid { bits, reason: TargetError::Zero },
+        RuleError::TargetAboveLimit { found: bits, limit: bits },
         RuleError::HighHash { bits },
-        RuleError::WrongBits {
-            expected: bits,
-            found: bits,
-        },
+        RuleError::WrongBits { expected: bits, found: bits },
         RuleError::TimeTooOld { time: 0, median: 0 },
         RuleError::TimeTooNew { time: 0, limit: 0 },
         RuleError::VersionTooOld(0),
-        RuleError::MerkleRootMismatch {
-            expected: root,
-            found: root,
-        },
+        RuleError::MerkleRootMismatch { expected: root, found: root },
         RuleError::MerkleTreeMutated,
         RuleError::SixtyFourByteTransaction { index: 0 },
         RuleError::BlockTooLarge { found: 0, limit: 0 },
@@ -55,18 +43,12 @@ fn one_of_each() -> Vec<RuleError> {
         RuleError::CoinbaseMissing,
         RuleError::CoinbaseNotFirst { index: 0 },
         RuleError::CoinbaseHeight { height: 0 },
-        RuleError::CoinbaseAmount {
-            paid: zero,
-            allowed: zero,
-        },
+        RuleError::CoinbaseAmount { paid: zero, allowed: zero },
         RuleError::TransactionVersion(0),
         RuleError::NoInputs,
         RuleError::NoOutputs,
         RuleError::TransactionTooLarge { found: 0, limit: 0 },
-        RuleError::OutputValue {
-            index: 0,
-            reason: AmountError::TooLarge { units: 0 },
-        },
+        RuleError::OutputValue { index: 0, reason: AmountError::TooLarge { units: 0 } },
         RuleError::OutputSum,
         RuleError::OutputScript { index: 0 },
         RuleError::DuplicateInput { outpoint },
@@ -75,26 +57,12 @@ fn one_of_each() -> Vec<RuleError> {
         RuleError::NotFinal { lock_time: 0 },
         RuleError::SequenceLock { index: 0 },
         RuleError::MissingCoin { outpoint },
-        RuleError::ImmatureCoinbase {
-            outpoint,
-            depth: 0,
-            maturity: 0,
-        },
+        RuleError::ImmatureCoinbase { outpoint, depth: 0, maturity: 0 },
         RuleError::InputSum,
-        RuleError::InputsBelowOutputs {
-            inputs: zero,
-            outputs: zero,
-        },
+        RuleError::InputsBelowOutputs { inputs: zero, outputs: zero },
         RuleError::FeeSum,
-        RuleError::InputScript {
-            index: 0,
-            reason: ScriptSigError::NotTwoPushes,
-        },
-        RuleError::WrongKey {
-            index: 0,
-            expected: hash,
-            found: hash,
-        },
+        RuleError::InputScript { index: 0, reason: ScriptSigError::NotTwoPushes },
+        RuleError::WrongKey { index: 0, expected: hash, found: hash },
         RuleError::BadSignature { index: 0 },
     ]
 }
@@ -108,10 +76,7 @@ fn table(document: &str, heading: &str) -> Vec<Vec<String>> {
     let rows = section.lines().filter(|line| line.starts_with("| "));
     let cells = |line: &str| -> Vec<String> {
         let inner = line.trim().trim_matches('|');
-        inner
-            .split(" | ")
-            .map(|cell| cell.trim().to_owned())
-            .collect()
+        inner.split(" | ").map(|cell| cell.trim().to_owned()).collect()
     };
     // Skip the header row.
     rows.skip(1).map(cells).collect()
@@ -132,19 +97,15 @@ fn every_rule_has_a_name() {
 fn rule_table_matches_the_code() {
     let document = read("docs/reference/consensus.md");
     let rows = table(&document, "Rules\n");
-    let reasons: BTreeMap<&str, &str> = one_of_each()
-        .iter()
-        .map(|rule| (rule.name(), rule.reject_reason()))
-        .collect();
+    let reasons: BTreeMap<&str, &str> =
+        one_of_each().iter().map(|rule| (rule.name(), rule.reject_reason())).collect();
     let mut listed = BTreeSet::new();
     for row in &rows {
         let [rule, variant, reason, source, location] = &row[..] else {
             panic!("five columns expected: {row:?}")
         };
         assert!(!rule.is_empty() && !source.is_empty(), "{row:?}");
-        let [variant] = quoted(variant)[..] else {
-            panic!("expected one rule per row: {row:?}")
-        };
+        let [variant] = quoted(variant)[..] else { panic!("expected one rule per row: {row:?}") };
         let expected = reasons.get(variant);
         let expected = expected.unwrap_or_else(|| panic!("there is no rule '{variant}'"));
         assert_eq!(quoted(reason), [*expected], "{variant}");
@@ -194,17 +155,11 @@ fn sources(dirs: [&str; 2]) -> Vec<(PathBuf, String)> {
 #[test]
 fn only_the_harness_locates_the_binary_and_spawns_processes() {
     // The pieces are joined here, so that this file does not contain the patterns.
-    let patterns = [
-        ["CARGO_BIN", "_EXE_"],
-        [".spawn", "()"],
-        ["Command:", ":spawn"],
-    ];
+    let patterns = [["CARGO_BIN", "_EXE_"], [".spawn", "()"], ["Command:", ":spawn"]];
     let patterns = patterns.map(|pieces| pieces.concat());
     let mut files = sources(["tests", "benches"]);
     files.retain(|(_, text)| patterns.iter().any(|pattern| text.contains(pattern)));
-    let relative = files
-        .iter()
-        .filter_map(|(path, _)| path.strip_prefix(root()).ok()?.to_str());
+    let relative = files.iter().filter_map(|(path, _)| path.strip_prefix(root()).ok()?.to_str());
     let expected = [
         // The oracle is a program, which runs copies of itself as workers.
         "tests/oracle/src/run.rs",
@@ -225,17 +180,10 @@ fn scenario_index_matches_the_doc_comments_of_tests() {
         }
     }
     let document = read("tests/faults.md");
-    let rows = document
-        .lines()
-        .filter(|line| line.starts_with("| "))
-        .skip(1);
+    let rows = document.lines().filter(|line| line.starts_with("| ")).skip(1);
     let listed: BTreeSet<String> = rows
         .filter_map(|line| line.trim_matches('|').split('|').next())
-        .flat_map(|cell| {
-            cell.split(',')
-                .map(|id| id.trim().to_owned())
-                .collect::<Vec<_>>()
-        })
+        .flat_map(|cell| cell.split(',').map(|id| id.trim().to_owned()).collect::<Vec<_>>())
         .collect();
     assert_eq!(tested, listed);
 }
@@ -248,10 +196,7 @@ fn rpc_reference_is_up_to_date() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
     let hint = "regenerate it with `make docs`";
-    assert!(
-        read("docs/rpc.md") == made,
-        "docs/rpc.md is out of date: {hint}"
-    );
+    assert!(read("docs/rpc.md") == made, "docs/rpc.md is out of date: {hint}");
 }
 
 /// Runs a script of `docs/tools`, which must succeed.
@@ -279,11 +224,7 @@ fn every_rpc_method_has_a_result_schema() {
     assert!(methods.len() > 30);
     for method in methods {
         let schema = method["result"]["schema"].as_object().expect("a schema");
-        assert!(
-            !schema.is_empty(),
-            "cannot parse the result description of {}",
-            method["name"]
-        );
+        assert!(!schema.is_empty(), "cannot parse the result description of {}", method["name"]);
     }
 }
 

@@ -48,12 +48,7 @@ impl Bitcoind {
             .arg(format!("-rpcport={rpc_port}"))
             .arg(flag)
             .stdout(Stdio::null());
-        Self {
-            process: Process::spawn(&mut command).without_watchdog(),
-            address,
-            rpc_port,
-            dir,
-        }
+        Self { process: Process::spawn(&mut command).without_watchdog(), address, rpc_port, dir }
     }
 
     /// Starts a node, and waits until it has imported and indexed `file`.
@@ -103,9 +98,5 @@ pub fn import(program: &Path, file: &Path) -> Cost {
         core.process.exit_status()
     });
     assert!(status.success(), "bitcoind failed: {status}");
-    Cost {
-        wall: start.elapsed().as_secs_f64(),
-        cpu: children_cpu() - cpu_before,
-        peak,
-    }
+    Cost { wall: start.elapsed().as_secs_f64(), cpu: children_cpu() - cpu_before, peak }
 }

@@ -70,11 +70,7 @@ impl BlockCost {
     /// Returns this cost scaled to the machine speed of run `other`, using signature verification
     /// time as the reference.
     fn at_speed_of(&self, other: &Self) -> f64 {
-        if self.signatures > 0.0 {
-            self.all * other.signatures / self.signatures
-        } else {
-            self.all
-        }
+        if self.signatures > 0.0 { self.all * other.signatures / self.signatures } else { self.all }
     }
 }
 
@@ -117,14 +113,7 @@ impl Set {
             node::wait(|| node::height(dir.path(), CHAIN));
             wait_until_idle(node.pid(), COMPACTION_IDLE_POLLS);
         }
-        Self {
-            size,
-            importer: importer.clone(),
-            dir,
-            tail,
-            each: Vec::new(),
-            peak: 0.0,
-        }
+        Self { size, importer: importer.clone(), dir, tail, each: Vec::new(), peak: 0.0 }
     }
 
     /// Measures one run, repeating it until the database is served from the page cache.
@@ -136,21 +125,14 @@ impl Set {
             }
             println!("  repeating run: {} MiB were read from disk", read >> 20);
         }
-        panic!(
-            "a UTXO set of {} coins does not stay in the page cache",
-            self.size
-        );
+        panic!("a UTXO set of {} coins does not stay in the page cache", self.size);
     }
 
     /// Imports the blocks into a copy of the data directory. Returns the cost per block and the
     /// bytes read from disk.
     fn spend_once(&mut self) -> (BlockCost, u64) {
         let copy = TempDir::new().expect("a temporary directory");
-        system(
-            "cp",
-            &["--archive", "--no-target-directory"],
-            &[self.dir.path(), copy.path()],
-        );
+        system("cp", &["--archive", "--no-target-directory"], &[self.dir.path(), copy.path()]);
         read_all(copy.path());
         let pipe = copy.path().join("pipe");
         system("mkfifo", &[], &[&pipe]);
@@ -176,11 +158,7 @@ impl Set {
         assert!(importer.wait().success());
         let [all, signatures, compaction] =
             [0, 1, 2].map(|part| 1e3 * (after[part] - before[part]) / (BLOCKS / 2) as f64);
-        let cost = BlockCost {
-            all: all - compaction,
-            signatures,
-            compaction,
-        };
+        let cost = BlockCost { all: all - compaction, signatures, compaction };
         (cost, read_after - read_before)
     }
 }

@@ -32,9 +32,7 @@ pub fn measure() {
                 let hash = BlockHash::from_bytes(sha256(&number.to_le_bytes()));
                 batch.put_body(&hash, key_prefix(number, &hash), &noise(number));
             }
-            store
-                .commit(batch, Durability::Buffered)
-                .expect("the write succeeds");
+            store.commit(batch, Durability::Buffered).expect("the write succeeds");
         }
         store.flush().expect("the write succeeds");
         drop(store);
@@ -58,8 +56,6 @@ fn noise(seed: u32) -> Vec<u8> {
 /// Returns the bytes that this process has written to disk (`write_bytes` in `/proc/self/io`).
 fn written() -> f64 {
     let io = fs::read_to_string("/proc/self/io").expect("/proc/self/io is readable");
-    let line = io
-        .lines()
-        .find_map(|line| line.strip_prefix("write_bytes: "));
+    let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
     line.and_then(|bytes| bytes.parse().ok()).expect("a number")
 }

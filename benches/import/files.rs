@@ -86,13 +86,7 @@ struct Chain {
 impl Chain {
     fn new() -> Self {
         let spec = ChainSpec::regtest();
-        Self {
-            tip: spec.genesis_block().hash(),
-            spec,
-            height: 0,
-            coinbases: Vec::new(),
-            salt: 0,
-        }
+        Self { tip: spec.genesis_block().hash(), spec, height: 0, coinbases: Vec::new(), salt: 0 }
     }
 
     fn block(&mut self, keys: &Keys, txs: Vec<Transaction>) -> Block {
@@ -104,10 +98,7 @@ impl Chain {
         let reward = output(subsidy, keys.script(key));
         let coinbase = block::coinbase(height, &extra, reward);
         self.coinbases.push(Owned {
-            outpoint: OutPoint {
-                txid: coinbase.txid(),
-                vout: 0,
-            },
+            outpoint: OutPoint { txid: coinbase.txid(), vout: 0 },
             units: subsidy,
             key,
         });
@@ -141,21 +132,12 @@ fn key_of(number: usize, output: usize) -> usize {
 }
 
 fn input(outpoint: OutPoint) -> TxIn {
-    TxIn {
-        previous_output: outpoint,
-        script_sig: Script::default(),
-        sequence: SEQUENCE_FINAL,
-    }
+    TxIn { previous_output: outpoint, script_sig: Script::default(), sequence: SEQUENCE_FINAL }
 }
 
 fn output(units: u64, script_pubkey: Script) -> TxOut {
-    let value = Amount::from_units(units)
-        .expect("the amount is in range")
-        .into();
-    TxOut {
-        value,
-        script_pubkey,
-    }
+    let value = Amount::from_units(units).expect("the amount is in range").into();
+    TxOut { value, script_pubkey }
 }
 
 /// Builds a signed transaction that spends `coins` to two random keys. Returns it with its new
@@ -163,17 +145,11 @@ fn output(units: u64, script_pubkey: Script) -> TxOut {
 fn signed_tx(keys: &Keys, random: &mut Random, coins: &[Owned]) -> (Transaction, [Owned; 2]) {
     let units: u64 = coins.iter().map(|coin| coin.units).sum::<u64>() - FEE;
     let first = units / 4 + random.next() % (units / 2);
-    let parts = [
-        (first, random.below(KEYS)),
-        (units - first, random.below(KEYS)),
-    ];
+    let parts = [(first, random.below(KEYS)), (units - first, random.below(KEYS))];
     let mut tx = Transaction {
         version: 2,
         inputs: coins.iter().map(|coin| input(coin.outpoint)).collect(),
-        outputs: parts
-            .iter()
-            .map(|(units, key)| output(*units, keys.script(*key)))
-            .collect(),
+        outputs: parts.iter().map(|(units, key)| output(*units, keys.script(*key))).collect(),
         lock_time: 0,
     };
     for (index, coin) in coins.iter().enumerate() {
@@ -233,10 +209,7 @@ pub struct Files {
 impl Files {
     pub fn new(dir: &Path) -> Self {
         fs::create_dir_all(dir).expect("the directory can be created");
-        Self {
-            dir: dir.to_owned(),
-            keys: std::cell::OnceCell::new(),
-        }
+        Self { dir: dir.to_owned(), keys: std::cell::OnceCell::new() }
     }
 
     fn keys(&self) -> &Keys {

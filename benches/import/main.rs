@@ -49,9 +49,8 @@ const DEEP: (u32, usize) = (100, 2_000);
 fn main() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("block-files");
     let files = Files::new(&dir);
-    let runs = env::var("QUARRY_BENCH_RUNS").map_or(RUNS, |text| {
-        text.parse().expect("QUARRY_BENCH_RUNS is a number")
-    });
+    let runs = env::var("QUARRY_BENCH_RUNS")
+        .map_or(RUNS, |text| text.parse().expect("QUARRY_BENCH_RUNS is a number"));
     let chosen = env::var("QUARRY_BENCH").unwrap_or_default();
     let wants =
         |part: &str| chosen.is_empty() || chosen.split_whitespace().any(|name| name == part);
@@ -75,12 +74,7 @@ fn main() {
         println!("  {LARGE} times the transactions take quarry {ratio:.2} times the time");
     }
     if wants("empty") {
-        compare(
-            &format!("{EMPTY} empty blocks"),
-            &files.empty(EMPTY),
-            &importers,
-            runs,
-        );
+        compare(&format!("{EMPTY} empty blocks"), &files.empty(EMPTY), &importers, runs);
     }
     for (part, (depth, txs_per_block)) in [("reorg", REORG), ("deep", DEEP)] {
         if !wants(part) {

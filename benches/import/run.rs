@@ -39,9 +39,7 @@ impl Importer {
             Self::Quarry(program) => {
                 let mut command = harness::command(program);
                 command.arg("--datadir").arg(datadir);
-                command
-                    .args(["--chain", "regtest", "import-blocks"])
-                    .arg(file);
+                command.args(["--chain", "regtest", "import-blocks"]).arg(file);
                 command
             }
             Self::Kernel(program) => {
@@ -70,11 +68,7 @@ impl Importer {
         let wall = start.elapsed().as_secs_f64();
         let what = file.display();
         assert!(status.success(), "importing {what} failed: {status}");
-        Cost {
-            wall,
-            cpu: children_cpu() - cpu_before,
-            peak,
-        }
+        Cost { wall, cpu: children_cpu() - cpu_before, peak }
     }
 }
 

@@ -36,11 +36,7 @@ pub struct Source {
 }
 
 enum Peer {
-    Quarry {
-        node: Process,
-        address: String,
-        _dir: TempDir,
-    },
+    Quarry { node: Process, address: String, _dir: TempDir },
     Core(Bitcoind),
 }
 
@@ -64,22 +60,14 @@ impl Source {
         });
         Self {
             program: program.to_owned(),
-            peer: Peer::Quarry {
-                node,
-                address,
-                _dir: dir,
-            },
+            peer: Peer::Quarry { node, address, _dir: dir },
             height,
         }
     }
 
     pub fn core(program: &Path, file: &Path) -> Self {
         let core = Bitcoind::with_blocks(program, file);
-        Self {
-            program: program.to_owned(),
-            height: core.height(),
-            peer: Peer::Core(core),
-        }
+        Self { program: program.to_owned(), height: core.height(), peer: Peer::Core(core) }
     }
 
     /// Syncs a new node from this peer. The CPU time is that of both nodes.
@@ -106,11 +94,7 @@ impl Source {
                 finish(&core.process)
             }
         };
-        Cost {
-            wall: wall.as_secs_f64(),
-            cpu: cpu() - cpu_before,
-            peak: peak.unwrap_or_default(),
-        }
+        Cost { wall: wall.as_secs_f64(), cpu: cpu() - cpu_before, peak: peak.unwrap_or_default() }
     }
 }
 

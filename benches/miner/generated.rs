@@ -23,19 +23,13 @@ const RUNS: usize = 5;
 /// Prints the cancellation latency and the block rates.
 pub fn measure() {
     let ended = cancel_latency();
-    println!(
-        "\ncancelling generation, median / 99 % / worst: {}",
-        milliseconds(&ended)
-    );
+    println!("\ncancelling generation, median / 99 % / worst: {}", milliseconds(&ended));
     block_rate();
 }
 
 /// Measures how long it takes to cancel generation against an unreachable target.
 fn cancel_latency() -> LatencyStats {
-    let spec = ChainSpec {
-        pow_limit: CompactTarget(0x1000_ffff),
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { pow_limit: CompactTarget(0x1000_ffff), ..ChainSpec::regtest() };
     let dir = TempDir::new().expect("a temporary directory");
     let node = Node::new(dir.path(), spec);
     let cancel = AtomicBool::new(false);

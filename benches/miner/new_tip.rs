@@ -69,10 +69,7 @@ pub fn measure() {
     let dir = TempDir::new().expect("a temporary directory");
     let node = Node::new(dir.path(), spec(&key));
     fill_mempool(&node, &key);
-    let info = node
-        .mempool
-        .info_blocking()
-        .expect("the mempool is running");
+    let info = node.mempool.info_blocking().expect("the mempool is running");
     println!(
         "\nmempool of {} transactions ({:.1} MB); {TIPS} blocks of 1 MB",
         info.count,
@@ -143,11 +140,8 @@ fn spec(key: &SecretKey) -> ChainSpec {
 
 /// Fills the mempool with more transactions than the measured blocks can hold.
 fn fill_mempool(node: &Node, key: &SecretKey) {
-    let (hash, clock, never) = (
-        key.public_key().pubkey_hash(),
-        system_clock(),
-        AtomicBool::new(false),
-    );
+    let (hash, clock, never) =
+        (key.public_key().pubkey_hash(), system_clock(), AtomicBool::new(false));
     let mut coinbase = node.chain.reader().spec().genesis_block().transactions[0].clone();
     for _ in 0..FAN_OUTS {
         let units = (coinbase.outputs[0].value.0 - FEE) / u64::from(COINS);
@@ -156,17 +150,11 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
         let block = generate_block_blocking(&node.chain, chosen, hash, &clock, &never)
             .expect("the block is valid");
         coinbase = block.transactions[0].clone();
-        node.chain
-            .submit_block_blocking(block)
-            .expect("the block is valid");
-        let txs: Vec<_> = (0..COINS)
-            .map(|vout| signed_tx(key, &fan_out, vout, &[units - FEE]))
-            .collect();
+        node.chain.submit_block_blocking(block).expect("the block is valid");
+        let txs: Vec<_> =
+            (0..COINS).map(|vout| signed_tx(key, &fan_out, vout, &[units - FEE])).collect();
         let results = node.mempool.submit_many_blocking(txs, TxSource::Local);
-        assert!(
-            results.iter().all(Result::is_ok),
-            "all transactions are accepted"
-        );
+        assert!(results.iter().all(Result::is_ok), "all transactions are accepted");
     }
 }
 
@@ -174,18 +162,13 @@ fn fill_mempool(node: &Node, key: &SecretKey) {
 fn signed_tx(key: &SecretKey, from: &Transaction, vout: u32, outputs: &[u64]) -> Transaction {
     let script = Script::p2pkh(&key.public_key().pubkey_hash());
     let output = |units: &u64| TxOut {
-        value: Amount::from_units(*units)
-            .expect("the amount is in range")
-            .into(),
+        value: Amount::from_units(*units).expect("the amount is in range").into(),
         script_pubkey: script.clone(),
     };
     let mut tx = Transaction {
         version: 2,
         inputs: vec![TxIn {
-            previous_output: OutPoint {
-                txid: from.txid(),
-                vout,
-            },
+            previous_output: OutPoint { txid: from.txid(), vout },
             script_sig: Script::default(),
             sequence: SEQUENCE_FINAL,
         }],
@@ -219,10 +202,7 @@ fn watch_threads(miner: MinerHandle, sightings: Sightings) {
             if let Some(template) = miner.template() {
                 let work = (template.parent(), !template.transactions().is_empty());
                 if before != Some(work) {
-                    let seen = Seen::Work {
-                        stratum: false,
-                        full: work.1,
-                    };
+                    let seen = Seen::Work { stratum: false, full: work.1 };
                     if sightings.send((Instant::now(), work.0, seen)).is_err() {
                         return;
                     }
@@ -249,10 +229,7 @@ async fn watch_tips(mut events: EventReader, sightings: Sightings) {
 
 fn serve(node: &Node, runtime: &Runtime, cancel: &CancellationToken) -> StratumHandle {
     let config = StratumConfig {
-        payouts: Payouts {
-            address_version: 0,
-            node: Some(PubkeyHash::ZERO),
-        },
+        payouts: Payouts { address_version: 0, node: Some(PubkeyHash::ZERO) },
         connections: 1,
     };
     let (chain, mempool) = (node.chain.clone(), node.mempool.clone());
@@ -280,9 +257,7 @@ fn listen(address: SocketAddr, sightings: Sightings) {
         r#"{"id":2,"method":"mining.authorize","params":["bench","x"]}"#,
         "\n"
     );
-    stream
-        .write_all(lines.as_bytes())
-        .expect("the server reads the request");
+    stream.write_all(lines.as_bytes()).expect("the server reads the request");
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             let at = Instant::now();
@@ -296,13 +271,8 @@ fn listen(address: SocketAddr, sightings: Sightings) {
                 .expect("a hash");
             // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
             parent.chunks_mut(4).for_each(<[u8]>::reverse);
-            let full = params[4]
-                .as_array()
-                .is_some_and(|branch| !branch.is_empty());
-            let seen = Seen::Work {
-                stratum: true,
-                full,
-            };
+            let full = params[4].as_array().is_some_and(|branch| !branch.is_empty());
+            let seen = Seen::Work { stratum: true, full };
             let sighting = (at, BlockHash::from_bytes(parent), seen);
             if sightings.send(sighting).is_err() {
                 return;

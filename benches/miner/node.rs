@@ -23,11 +23,7 @@ impl Node {
         let (mempool, task) =
             quarry_mempool::spawn(chain.clone(), Policy::default(), system_clock())
                 .expect("a thread");
-        Self {
-            chain,
-            mempool,
-            ends: Some((writer, task)),
-        }
+        Self { chain, mempool, ends: Some((writer, task)) }
     }
 
     /// Generates `count` blocks in one call and returns the hash of the last.

@@ -94,10 +94,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
         blocks += 1;
     }
     let alive = are_alive(&links_before, &links(&all).await, links_from.elapsed());
-    let lost: Vec<_> = counts
-        .iter()
-        .map(|count| total.saturating_sub(*count))
-        .collect();
+    let lost: Vec<_> = counts.iter().map(|count| total.saturating_sub(*count)).collect();
     println!(
         "{rate} tx/s for {seconds} s: {total} sent in {:.1} s (at most {} ms behind schedule), fully propagated after {:.1} s, {blocks} blocks; lost per node: {lost:?}; connections {}",
         sent.as_secs_f64(),
@@ -111,9 +108,7 @@ async fn run(rate: u64, seconds: u64) -> Vec<String> {
     }
     let failures = [
         (!alive).then(|| "connections were dropped".to_owned()),
-        lost.iter()
-            .any(|lost| *lost > 0)
-            .then(|| format!("transactions lost per node: {lost:?}")),
+        lost.iter().any(|lost| *lost > 0).then(|| format!("transactions lost per node: {lost:?}")),
         (late >= LATE).then(|| format!("a batch was {} ms behind schedule", late.as_millis())),
     ];
     failures.into_iter().flatten().collect()
@@ -144,10 +139,7 @@ async fn send(nodes: &[&Node], txs: &[Transaction], rate: u64) -> (Duration, u32
         let batch = txs[entered..due].to_vec();
         let results = node.mempool.submit_many(batch, TxSource::Local).await;
         let rejected = results.iter().find_map(|result| result.as_ref().err());
-        assert!(
-            rejected.is_none(),
-            "rejected by the originating node: {rejected:?}"
-        );
+        assert!(rejected.is_none(), "rejected by the originating node: {rejected:?}");
         entered = due;
         if entered == txs.len() {
             break;
@@ -165,19 +157,11 @@ async fn send(nodes: &[&Node], txs: &[Transaction], rate: u64) -> (Duration, u32
 /// Mines a block from the mempool of `node`. Returns false if the tip changed after transaction
 /// selection.
 async fn mine(node: &Node, salt: u32) -> bool {
-    let template = node
-        .mempool
-        .template(3_900_000, 79_000)
-        .await
-        .expect("the mempool is running");
+    let template = node.mempool.template(3_900_000, 79_000).await.expect("the mempool is running");
     if template.tip != node.tip().1 {
         return false;
     }
-    let transactions = template
-        .transactions
-        .iter()
-        .map(|tx| (*tx.tx).clone())
-        .collect();
+    let transactions = template.transactions.iter().map(|tx| (*tx.tx).clone()).collect();
     let block = node.next_block(salt, vec![to_us(node.subsidy())], transactions);
     node.submit(&block).await;
     true
@@ -225,10 +209,7 @@ struct CpuTimes(BTreeMap<String, u64>);
 impl CpuTimes {
     fn read() -> Self {
         let mut times = BTreeMap::new();
-        let threads = fs::read_dir("/proc/self/task")
-            .into_iter()
-            .flatten()
-            .flatten();
+        let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
         for thread in threads {
             let Ok(stat) = fs::read_to_string(thread.path().join("stat")) else {
                 continue;
@@ -261,9 +242,8 @@ impl CpuTimes {
     fn per(&self, count: usize) -> String {
         let seconds = |ticks: u64| ticks as f64 / 100.0 * 1_000.0 / count as f64;
         let used = self.0.iter().filter(|(_, ticks)| **ticks > 0);
-        let parts: Vec<_> = used
-            .map(|(name, ticks)| format!("{name} {:.3}", seconds(*ticks)))
-            .collect();
+        let parts: Vec<_> =
+            used.map(|(name, ticks)| format!("{name} {:.3}", seconds(*ticks))).collect();
         parts.join(", ")
     }
 }

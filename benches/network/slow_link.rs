@@ -39,24 +39,11 @@ struct Topology {
     hops: u32,
 }
 
-const PAIR: Topology = Topology {
-    name: "pair",
-    nodes: 2,
-    edges: &[(0, 1)],
-    hops: 1,
-};
-const LINE: Topology = Topology {
-    name: "line",
-    nodes: 4,
-    edges: &[(0, 1), (1, 2), (2, 3)],
-    hops: 3,
-};
-const TRIANGLE: Topology = Topology {
-    name: "triangle",
-    nodes: 3,
-    edges: &[(0, 1), (0, 2), (1, 2)],
-    hops: 1,
-};
+const PAIR: Topology = Topology { name: "pair", nodes: 2, edges: &[(0, 1)], hops: 1 };
+const LINE: Topology =
+    Topology { name: "line", nodes: 4, edges: &[(0, 1), (1, 2), (2, 3)], hops: 3 };
+const TRIANGLE: Topology =
+    Topology { name: "triangle", nodes: 3, edges: &[(0, 1), (0, 2), (1, 2)], hops: 1 };
 
 struct Case {
     name: String,
@@ -166,9 +153,7 @@ fn concurrently<T: Send, R: Send>(
             thread::sleep(interval);
         }
         let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.expect("the case runs"))
-            .collect()
+        results.map(|result| result.expect("the case runs")).collect()
     })
 }
 
@@ -187,16 +172,11 @@ impl<'a> Setup<'a> {
             (node::start_program(program, dir.path(), CHAIN, &FLAGS), dir)
         };
         let nodes: Vec<_> = (0..case.topology.nodes).map(start).collect();
-        let clients = nodes
-            .iter()
-            .map(|(_, dir)| node::wait(|| Client::find(&dir.path().join(CHAIN)).ok()));
+        let clients =
+            nodes.iter().map(|(_, dir)| node::wait(|| Client::find(&dir.path().join(CHAIN)).ok()));
         let network = Network::new(clients.collect(), case.link);
         network.connect(case.topology.edges);
-        Self {
-            case,
-            network,
-            _nodes: nodes,
-        }
+        Self { case, network, _nodes: nodes }
     }
 
     /// Transfers a block and returns the case's row of the table.
@@ -213,9 +193,7 @@ impl<'a> Setup<'a> {
             self.case.name.clone(),
             seconds(self.case.link.sending_time(block.size)),
             seconds(limit),
-            transfer
-                .arrival
-                .map_or_else(|| format!("over {} s", TIMEOUT.as_secs()), seconds),
+            transfer.arrival.map_or_else(|| format!("over {} s", TIMEOUT.as_secs()), seconds),
             yes_or_no(transfer.arrival.is_some_and(|arrival| arrival <= limit)),
             format!("{:.2}×", copies(|traffic| traffic.received)),
             format!("{:.2}×", copies(|traffic| traffic.sent)),

@@ -60,9 +60,7 @@ pub fn run(datadir: &Path, chain: &str, kinds: &[Kind], seconds: u64) -> Vec<Vec
             })
             .collect();
         let parts = running.into_iter().map(|thread| thread.join());
-        parts
-            .map(|part| part.expect("every request succeeded"))
-            .collect()
+        parts.map(|part| part.expect("every request succeeded")).collect()
     });
     let mut all = vec![Vec::new(); kinds.len()];
     for (kind, took) in parts.into_iter().flatten() {

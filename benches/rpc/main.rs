@@ -85,14 +85,11 @@ fn measure(prepared: &Prepared, program: &Path) {
         }
     };
     let blocks = &prepared.blocks[FIRST_BLOCKS..];
-    state("mining and importing", &|stop| {
-        import(dir.path(), blocks, stop)
-    });
+    state("mining and importing", &|stop| import(dir.path(), blocks, stop));
     state("mining", &|_| String::new());
-    state(
-        "mining, with one unfiltered listunspent per second",
-        &|stop| list_all_coins(dir.path(), usize::MAX, Duration::from_secs(1), stop),
-    );
+    state("mining, with one unfiltered listunspent per second", &|stop| {
+        list_all_coins(dir.path(), usize::MAX, Duration::from_secs(1), stop)
+    });
     let never = AtomicBool::new(false);
     let lists = list_all_coins(dir.path(), FULL_LIST_CALLS, Duration::ZERO, &never);
     println!("  unfiltered listunspent, no other load{lists}");
@@ -134,8 +131,5 @@ fn list_all_coins(datadir: &Path, most: usize, pause: Duration, stop: &AtomicBoo
     }
     times.sort_by(f64::total_cmp);
     let (median, most) = (times[times.len() / 2], times[times.len() - 1]);
-    format!(
-        ": {median:.0} ms (median of {}, max {most:.0})",
-        times.len()
-    )
+    format!(": {median:.0} ms (median of {}, max {most:.0})", times.len())
 }

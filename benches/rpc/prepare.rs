@@ -96,10 +96,7 @@ impl Prepared {
     pub fn kinds(&self, blocks: usize) -> Vec<Kind> {
         let kind = |name: &str, method: &str, params: Vec<String>| Kind {
             name: name.to_owned(),
-            bodies: params
-                .iter()
-                .map(|params| request(method, params))
-                .collect(),
+            bodies: params.iter().map(|params| request(method, params)).collect(),
         };
         let one = |params: &str| vec![params.to_owned()];
         let txids = self.txids[..blocks].iter().flatten().step_by(7);
@@ -107,11 +104,7 @@ impl Prepared {
         vec![
             kind("getblockcount", "getblockcount", one("[]")),
             kind("getbalance", "getbalance", one("[]")),
-            kind(
-                "getbalance, 6 confirmations",
-                "getbalance",
-                one(r#"["*",6]"#),
-            ),
+            kind("getbalance, 6 confirmations", "getbalance", one(r#"["*",6]"#)),
             kind(
                 "listunspent, 100 coins at most",
                 "listunspent",
@@ -120,15 +113,9 @@ impl Prepared {
             kind(
                 "listunspent of an address (100 coins)",
                 "listunspent",
-                addresses
-                    .map(|address| format!(r#"[1,9999999,["{address}"]]"#))
-                    .collect(),
+                addresses.map(|address| format!(r#"[1,9999999,["{address}"]]"#)).collect(),
             ),
-            kind(
-                "listunspent, 3 confirmations at most",
-                "listunspent",
-                one("[0,3]"),
-            ),
+            kind("listunspent, 3 confirmations at most", "listunspent", one("[0,3]")),
             kind(
                 "getrawtransaction",
                 "getrawtransaction",
@@ -144,11 +131,7 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).expect("the directory is readable") {
         let entry = entry.expect("the directory is readable");
         let destination = to.join(entry.file_name());
-        if entry
-            .file_type()
-            .expect("the directory is readable")
-            .is_dir()
-        {
+        if entry.file_type().expect("the directory is readable").is_dir() {
             copy(&entry.path(), &destination);
         } else {
             fs::copy(entry.path(), destination).expect("the directory is writable");

@@ -9,9 +9,7 @@ use quarry_fuzz::TARGETS;
 
 fn main() -> io::Result<()> {
     for target in TARGETS {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("seeds")
-            .join(target.name);
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(target.name);
         fs::create_dir_all(&dir)?;
         let mut written = 0;
         for (name, bytes) in (target.seeds)() {

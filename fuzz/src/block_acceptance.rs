@@ -72,9 +72,7 @@ pub fn run(data: &[u8]) {
             let answer = if keeps(PREPARED) {
                 let prepared = PreparedBlock::decode(&spec, block.to_bytes());
                 let prepared = prepared.expect("an encoded value decodes");
-                let sent = handle
-                    .send_block_blocking(prepared)
-                    .expect("the engine runs");
+                let sent = handle.send_block_blocking(prepared).expect("the engine runs");
                 sent.wait_blocking()
             } else {
                 handle.submit_block_blocking(block.clone())
@@ -137,10 +135,7 @@ fn complete(block: &mut Block) {
 fn reference(kind: [u8; 31], number: u8, vout: u32) -> OutPoint {
     let mut bytes = [number; 32];
     bytes[..31].copy_from_slice(&kind);
-    OutPoint {
-        txid: Txid::from_bytes(bytes),
-        vout,
-    }
+    OutPoint { txid: Txid::from_bytes(bytes), vout }
 }
 
 /// Returns valid blocks, and blocks that each violate one consensus rule.
@@ -155,28 +150,18 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let base = |number| reference(IN_BASE, number, 0);
     let start = || coinbase(height, 1, subsidy, 0);
     let pay = |inputs: &[OutPoint], units: &[u64]| {
-        transaction(
-            inputs,
-            units.iter().map(|units| output(2, *units)).collect(),
-        )
+        transaction(inputs, units.iter().map(|units| output(2, *units)).collect())
     };
     let simple = || pay(&[base(0)], &[coin - 1_000]);
     let mut seeds = Vec::new();
     let mut add = |name: &str, switches: u8, block: &Block| {
-        seeds.push((
-            name.to_owned(),
-            [&[switches][..], &block.to_bytes()].concat(),
-        ));
+        seeds.push((name.to_owned(), [&[switches][..], &block.to_bytes()].concat()));
     };
     let empty = make(vec![start()]);
     add("empty", 0, &empty);
     add("header-first", HEADER_FIRST, &empty);
     add("prepared", PREPARED, &make(vec![start(), simple()]));
-    add(
-        "prepared-fault",
-        PREPARED,
-        &make(vec![coinbase(height, 1, subsidy + 1, 0)]),
-    );
+    add("prepared-fault", PREPARED, &make(vec![coinbase(height, 1, subsidy + 1, 0)]));
     add("kept-root", KEEP_ROOT, &empty);
     add("kept-nonce", KEEP_NONCE, &empty);
     let mut changed = empty.clone();
@@ -199,66 +184,23 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let child = pay(&[reference(IN_BLOCK, 1, 0)], &[1_000]);
     add("chain", 0, &make(vec![start(), simple(), child.clone()]));
     add("child-first", 0, &make(vec![start(), child, simple()]));
-    add(
-        "two-inputs",
-        0,
-        &make(vec![start(), pay(&[base(0), base(1)], &[coin, coin])]),
-    );
-    add(
-        "two-outputs",
-        0,
-        &make(vec![start(), pay(&[base(1)], &[1, 2, 3])]),
-    );
+    add("two-inputs", 0, &make(vec![start(), pay(&[base(0), base(1)], &[coin, coin])]));
+    add("two-outputs", 0, &make(vec![start(), pay(&[base(1)], &[1, 2, 3])]));
     add("immature", 0, &make(vec![start(), pay(&[base(4)], &[1])]));
-    add(
-        "missing",
-        0,
-        &make(vec![start(), pay(&[reference(IN_BASE, 0, 1)], &[1])]),
-    );
-    add(
-        "twice-in-block",
-        0,
-        &make(vec![start(), simple(), pay(&[base(0)], &[7])]),
-    );
-    add(
-        "twice-in-payment",
-        0,
-        &make(vec![start(), pay(&[base(0), base(0)], &[7])]),
-    );
-    add(
-        "from-nothing",
-        0,
-        &make(vec![start(), pay(&[base(0)], &[coin + 1])]),
-    );
-    add(
-        "fee-taken",
-        0,
-        &make(vec![coinbase(height, 1, subsidy + 1_000, 0), simple()]),
-    );
-    add(
-        "fee-exceeded",
-        0,
-        &make(vec![coinbase(height, 1, subsidy + 1_001, 0), simple()]),
-    );
-    add(
-        "wrong-height",
-        0,
-        &make(vec![coinbase(height + 1, 1, 1, 0)]),
-    );
-    add(
-        "two-coinbases",
-        0,
-        &make(vec![start(), coinbase(height, 1, 1, 1)]),
-    );
+    add("missing", 0, &make(vec![start(), pay(&[reference(IN_BASE, 0, 1)], &[1])]));
+    add("twice-in-block", 0, &make(vec![start(), simple(), pay(&[base(0)], &[7])]));
+    add("twice-in-payment", 0, &make(vec![start(), pay(&[base(0), base(0)], &[7])]));
+    add("from-nothing", 0, &make(vec![start(), pay(&[base(0)], &[coin + 1])]));
+    add("fee-taken", 0, &make(vec![coinbase(height, 1, subsidy + 1_000, 0), simple()]));
+    add("fee-exceeded", 0, &make(vec![coinbase(height, 1, subsidy + 1_001, 0), simple()]));
+    add("wrong-height", 0, &make(vec![coinbase(height + 1, 1, 1, 0)]));
+    add("two-coinbases", 0, &make(vec![start(), coinbase(height, 1, 1, 1)]));
     add("no-coinbase", 0, &make(vec![simple()]));
     add("no-transactions", 0, &make(vec![]));
     add(
         "too-much",
         0,
-        &make(vec![
-            start(),
-            pay(&[base(0)], &[quarry_core::primitives::MAX_MONEY, 1]),
-        ]),
+        &make(vec![start(), pay(&[base(0)], &[quarry_core::primitives::MAX_MONEY, 1])]),
     );
     let mut tx = simple();
     tx.outputs[0].script_pubkey = vec![0x6a].into();
@@ -270,12 +212,8 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     add("final", 0, &make(vec![start(), tx.clone()]));
     tx.lock_time = node::time_at(2);
     add("lock-time", 0, &make(vec![start(), tx]));
-    for (name, sequence) in [
-        ("unmet", 6),
-        ("met", 5),
-        ("time", 1 << 22 | 3),
-        ("off", 1 << 31 | 9),
-    ] {
+    for (name, sequence) in [("unmet", 6), ("met", 5), ("time", 1 << 22 | 3), ("off", 1 << 31 | 9)]
+    {
         let mut tx = simple();
         tx.inputs[0].sequence = sequence;
         add(&format!("relative-{name}"), 0, &make(vec![start(), tx]));
@@ -290,28 +228,14 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     quarry_core::keys::sign_input(&mut tx, 0, &node::key(1));
     tx.outputs[0].value.0 -= 1;
     add("bad-signature", 0, &make(vec![start(), tx]));
-    add(
-        "many-outputs",
-        0,
-        &make(vec![start(), pay(&[base(0)], &[1; 22])]),
-    );
-    add(
-        "large",
-        0,
-        &make(vec![
-            start(),
-            pay(&[base(0)], &[1; 15]),
-            pay(&[base(1)], &[1; 40]),
-        ]),
-    );
+    add("many-outputs", 0, &make(vec![start(), pay(&[base(0)], &[1; 22])]));
+    add("large", 0, &make(vec![start(), pay(&[base(0)], &[1; 15]), pay(&[base(1)], &[1; 40])]));
     let mut repeated = make(vec![start(), simple()]);
     repeated.transactions.push(simple());
     repeated.transactions.push(simple());
     add("repeated", 0, &repeated);
     let mut tx = start();
-    tx.inputs[0].script_sig = [&node::height_script(height)[..], &[0xae, 0xac]]
-        .concat()
-        .into();
+    tx.inputs[0].script_sig = [&node::height_script(height)[..], &[0xae, 0xac]].concat().into();
     add("coinbase-sigops", 0, &make(vec![tx]));
     seeds
 }

@@ -20,28 +20,19 @@ pub fn run(data: &[u8]) {
     let magic = ChainSpec::regtest().magic();
     // The reader allocates a record's declared length, up to the maximum block size, however short
     // the file is.
-    let (blocks, error) = bounded(
-        "file",
-        file.len(),
-        32,
-        u64::from(MAX_BLOCK_SIZE) + 4096,
-        || read(BlockFileReader::new(file, magic, MAX_BLOCK_SIZE)),
-    );
+    let (blocks, error) = bounded("file", file.len(), 32, u64::from(MAX_BLOCK_SIZE) + 4096, || {
+        read(BlockFileReader::new(file, magic, MAX_BLOCK_SIZE))
+    });
     let mut rest = file;
     for block in &blocks {
         let mut again = Vec::new();
         write_record(&mut again, magic, &block.to_bytes()).expect("writing to a Vec cannot fail");
         // Only zeros may stand between records.
         let gap = rest.iter().take_while(|byte| **byte == 0).count();
-        rest = rest[gap..]
-            .strip_prefix(&again[..])
-            .expect("records round-trip");
+        rest = rest[gap..].strip_prefix(&again[..]).expect("records round-trip");
     }
     match &error {
-        None => assert!(
-            rest.iter().all(|byte| *byte == 0),
-            "non-zero trailing bytes were skipped"
-        ),
+        None => assert!(rest.iter().all(|byte| *byte == 0), "non-zero trailing bytes were skipped"),
         Some(_) => assert!(!rest.is_empty()),
     }
     let small = BufReader::with_capacity(usize::from(*cut) + 1, file);
@@ -91,10 +82,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("cut-off", two[..two.len() - 3].to_vec()),
         ("cut-off-in-length", first[..6].to_vec()),
         ("length-too-long", long),
-        (
-            "other-magic",
-            [&[0xf9, 0xbe, 0xb4, 0xd9][..], &first[4..]].concat(),
-        ),
+        ("other-magic", [&[0xf9, 0xbe, 0xb4, 0xd9][..], &first[4..]].concat()),
         ("zeros-between", [&first[..], &[0; 9], &first].concat()),
     ]
     .into_iter()

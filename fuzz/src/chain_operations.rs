@@ -17,26 +17,15 @@ const MAX_RESTARTS: usize = 1;
 /// Runs one input.
 pub fn run(data: &[u8]) {
     Harness::run(|node, model| {
-        let mut sequence = Sequence {
-            node,
-            model,
-            blocks: Vec::new(),
-            restarts: 0,
-        };
+        let mut sequence = Sequence { node, model, blocks: Vec::new(), restarts: 0 };
         let mut input = Unstructured::new(data);
         for _ in 0..MAX_OPERATIONS {
             if input.is_empty() {
                 break;
             }
-            sequence
-                .step(&mut input)
-                .expect("an exhausted input reads as zeros");
+            sequence.step(&mut input).expect("an exhausted input reads as zeros");
         }
-        let audit = sequence
-            .node
-            .reader()
-            .audit(&mut |_| ())
-            .expect("the database is readable");
+        let audit = sequence.node.reader().audit(&mut |_| ()).expect("the database is readable");
         assert!(audit.is_consistent(), "{audit:?}");
     });
 }
@@ -103,11 +92,7 @@ impl Sequence<'_> {
 
     fn submit(&mut self, block: &Block) {
         let answer = self.node.handle().submit_block_blocking(block.clone());
-        assert_eq!(
-            Outcome::of_block(answer),
-            self.model.submit(block),
-            "{block:?}"
-        );
+        assert_eq!(Outcome::of_block(answer), self.model.submit(block), "{block:?}");
         self.blocks.push(block.clone());
     }
 
@@ -126,26 +111,17 @@ impl Sequence<'_> {
             .map(|(_, block)| {
                 let prepared = PreparedBlock::decode(&node::spec(), block.to_bytes());
                 let prepared = prepared.expect("an encoded value decodes");
-                handle
-                    .send_block_blocking(prepared)
-                    .expect("the engine runs")
+                handle.send_block_blocking(prepared).expect("the engine runs")
             })
             .collect();
         for (answer, (expected, block)) in answers.into_iter().zip(expected) {
-            assert_eq!(
-                Outcome::of_block(answer.wait_blocking()),
-                expected,
-                "{block:?}"
-            );
+            assert_eq!(Outcome::of_block(answer.wait_blocking()), expected, "{block:?}");
         }
         Ok(())
     }
 
     fn header(&mut self, block: &Block) {
-        let answer = self
-            .node
-            .handle()
-            .submit_headers_blocking(vec![block.header]);
+        let answer = self.node.handle().submit_headers_blocking(vec![block.header]);
         let expected = self.model.submit_header(&block.header).err();
         assert_eq!(Outcome::of(answer), expected.unwrap_or(Outcome::Done));
         self.blocks.push(block.clone());
@@ -209,11 +185,7 @@ impl Sequence<'_> {
                 let txid = tx.txid();
                 (0_u32..).zip(&tx.outputs).map(move |(vout, output)| {
                     let owner = output.script_pubkey.as_p2pkh();
-                    (
-                        OutPoint { txid, vout },
-                        owner.unwrap_or_default(),
-                        output.value.0,
-                    )
+                    (OutPoint { txid, vout }, owner.unwrap_or_default(), output.value.0)
                 })
             });
             outputs.collect::<Vec<_>>()
@@ -231,10 +203,7 @@ impl Sequence<'_> {
         if how & 1 != 0 {
             chosen.push(coins[usize::from(second) % coins.len()]);
         }
-        let sum: u64 = chosen
-            .iter()
-            .map(|(_, _, units)| (*units).min(1 << 50))
-            .sum();
+        let sum: u64 = chosen.iter().map(|(_, _, units)| (*units).min(1 << 50)).sum();
         let kept = sum.saturating_sub(u64::from(second));
         let to = how % node::KEYS + 1;
         let outputs = if how & 2 != 0 {
@@ -294,9 +263,7 @@ fn corrupt(block: &mut Block, how: u8) {
             block.transactions.push(last);
         }
         14 => block.transactions[0].inputs[0].script_sig = vec![0x56; 101].into(),
-        15 => block.transactions[0]
-            .outputs
-            .extend(std::iter::repeat_n(node::output(1, 0), 22)),
+        15 => block.transactions[0].outputs.extend(std::iter::repeat_n(node::output(1, 0), 22)),
         16 => header.prev_block = quarry_core::primitives::BlockHash::from_bytes([6; 32]),
         _ => return,
     }
@@ -320,64 +287,31 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("payment".to_owned(), paying(0, [0, 0, 9, 0])),
         ("two-coins".to_owned(), paying(0, [0, 0, 1, 3])),
         ("immature".to_owned(), paying(0, [0, 4, 1, 0])),
-        (
-            "twice".to_owned(),
-            [paying(0, [0, 0, 9, 0]), paying(0, [0, 0, 8, 0])].concat(),
-        ),
+        ("twice".to_owned(), [paying(0, [0, 0, 9, 0]), paying(0, [0, 0, 8, 0])].concat()),
         (
             "both-branches".to_owned(),
             [paying(0, [0, 0, 9, 0]), paying(2, [0, 0, 8, 1]), plain(1)].concat(),
         ),
-        (
-            "own-coin".to_owned(),
-            [vec![6, 3], paying(0, [2, 0, 9, 0])].concat(),
-        ),
-        (
-            "in-block".to_owned(),
-            vec![0, 0, 2, 0, 0, 9, 2, 3, 0, 9, 0, 0],
-        ),
+        ("own-coin".to_owned(), [vec![6, 3], paying(0, [2, 0, 9, 0])].concat()),
+        ("in-block".to_owned(), vec![0, 0, 2, 0, 0, 9, 2, 3, 0, 9, 0, 0]),
         ("relative-lock".to_owned(), paying(0, [0, 0, 9, 0x94])),
         ("lock-time".to_owned(), paying(0, [0, 0, 9, 0x98])),
         ("mark".to_owned(), vec![6, 2, 11, 1, 13, 1]),
-        (
-            "mark-and-grow".to_owned(),
-            [vec![6, 2, 11, 2], plain(0), vec![13, 3]].concat(),
-        ),
-        (
-            "duplicate".to_owned(),
-            [plain(0), vec![9, 0, 9, 0]].concat(),
-        ),
-        (
-            "late-body".to_owned(),
-            [vec![8], plain(0)[1..].to_vec(), plain(1), vec![9, 1]].concat(),
-        ),
+        ("mark-and-grow".to_owned(), [vec![6, 2, 11, 2], plain(0), vec![13, 3]].concat()),
+        ("duplicate".to_owned(), [plain(0), vec![9, 0, 9, 0]].concat()),
+        ("late-body".to_owned(), [vec![8], plain(0)[1..].to_vec(), plain(1), vec![9, 1]].concat()),
         (
             "marked-before-its-parent-came".to_owned(),
-            [
-                vec![8],
-                plain(0)[1..].to_vec(),
-                plain(1),
-                vec![11, 0, 9, 1, 13, 0],
-            ]
-            .concat(),
+            [vec![8], plain(0)[1..].to_vec(), plain(1), vec![11, 0, 9, 1, 13, 0]].concat(),
         ),
-        (
-            "restart".to_owned(),
-            [vec![6, 2], plain(3), vec![15], plain(0)].concat(),
-        ),
-        (
-            "marked-restart".to_owned(),
-            [vec![6, 2, 11, 1, 15, 13, 1], plain(0)].concat(),
-        ),
+        ("restart".to_owned(), [vec![6, 2], plain(3), vec![15], plain(0)].concat()),
+        ("marked-restart".to_owned(), [vec![6, 2, 11, 1, 15, 13, 1], plain(0)].concat()),
     ];
     for fault in 1..=16 {
         let mut scenario = paying(0, [0, 1, 5, 0]);
         scenario.pop();
         scenario.push(fault);
-        seeds.push((
-            format!("fault-{fault:02}"),
-            [scenario, plain(1), plain(0)].concat(),
-        ));
+        seeds.push((format!("fault-{fault:02}"), [scenario, plain(1), plain(0)].concat()));
     }
     seeds
 }

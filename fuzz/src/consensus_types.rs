@@ -47,9 +47,7 @@ pub fn run(data: &[u8]) {
 
 /// Decodes with Quarry and rust-bitcoin. Both must agree, and a decoded value must round-trip.
 fn same<Ours: Decode + Encode + Debug, Theirs: Decodable>(bytes: &[u8]) -> Option<(Ours, Theirs)> {
-    let ours = bounded("decode", bytes.len(), FACTOR, 256, || {
-        Ours::from_bytes(bytes)
-    });
+    let ours = bounded("decode", bytes.len(), FACTOR, 256, || Ours::from_bytes(bytes));
     let theirs = deserialize::<Theirs>(bytes);
     match (ours, theirs) {
         (Ok(ours), Ok(theirs)) => {
@@ -155,29 +153,20 @@ fn target(bytes: &[u8]) {
         let theirs = bitcoin::Target::from_compact(bitcoin::CompactTarget::from_consensus(bits));
         assert_eq!(ours.to_be_bytes(), theirs.to_be_bytes(), "{bits:08x}");
         same_work(ours, theirs);
-        assert_eq!(
-            ours.to_compact().0,
-            theirs.to_compact_lossy().to_consensus()
-        );
+        assert_eq!(ours.to_compact().0, theirs.to_compact_lossy().to_consensus());
     }
     let Some((number, rest)) = rest.split_first_chunk::<32>() else {
         return;
     };
     let ours = Target::from_be_bytes(*number);
     let theirs = bitcoin::Target::from_be_bytes(*number);
-    assert_eq!(
-        ours.to_compact().0,
-        theirs.to_compact_lossy().to_consensus()
-    );
+    assert_eq!(ours.to_compact().0, theirs.to_compact_lossy().to_consensus());
     assert_eq!(ours.to_be_bytes(), *number);
     if *number != [0; 32] {
         same_work(ours, theirs);
         let limit = ChainSpec::dev().pow_limit_target();
         let shift = u32::from(rest.first().copied().unwrap_or_default());
-        for scaled in [
-            ours.scale(u64::from(bits), shift, limit),
-            ours.double(shift, limit),
-        ] {
+        for scaled in [ours.scale(u64::from(bits), shift, limit), ours.double(shift, limit)] {
             assert!(scaled <= limit, "{scaled} is above the limit");
             assert_ne!(scaled.to_be_bytes(), [0; 32], "{ours} became zero");
         }
@@ -214,9 +203,8 @@ fn proof(bytes: &[u8]) {
     let (mut txids, mut places) = (Vec::new(), Vec::new());
     let shown = theirs.extract_matches(&mut txids, &mut places).is_ok();
     let expected = shown.then(|| txids.iter().map(ToString::to_string).collect());
-    let found: Option<Vec<String>> = ours
-        .txids()
-        .map(|txids| txids.iter().map(ToString::to_string).collect());
+    let found: Option<Vec<String>> =
+        ours.txids().map(|txids| txids.iter().map(ToString::to_string).collect());
     assert_eq!(found, expected);
 }
 
@@ -230,11 +218,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         let block = spec.genesis_block();
         add(&format!("block-{name}"), 1, block.to_bytes());
         add(&format!("header-{name}"), 2, block.header.to_bytes());
-        add(
-            &format!("coinbase-{name}"),
-            0,
-            block.transactions[0].to_bytes(),
-        );
+        add(&format!("coinbase-{name}"), 0, block.transactions[0].to_bytes());
     }
     let blocks = crate::node::sample_blocks();
     for (index, block) in blocks.iter().enumerate() {
@@ -245,23 +229,11 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         add(&format!("proof-{index}"), 16, proof.to_bytes());
         if let Some(transaction) = block.transactions.get(1) {
             add(&format!("payment-{index}"), 0, transaction.to_bytes());
-            add(
-                &format!("input-{index}"),
-                3,
-                transaction.inputs[0].to_bytes(),
-            );
-            add(
-                &format!("output-{index}"),
-                4,
-                transaction.outputs[0].to_bytes(),
-            );
+            add(&format!("input-{index}"), 3, transaction.inputs[0].to_bytes());
+            add(&format!("output-{index}"), 4, transaction.outputs[0].to_bytes());
             let outpoint = transaction.inputs[0].previous_output;
             add(&format!("outpoint-{index}"), 5, outpoint.to_bytes());
-            add(
-                &format!("script-{index}"),
-                6,
-                transaction.inputs[0].script_sig.to_bytes(),
-            );
+            add(&format!("script-{index}"), 6, transaction.inputs[0].script_sig.to_bytes());
         }
     }
     let mut twice = blocks[0].clone();
@@ -286,22 +258,12 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     ] {
         add(&format!("size-{name}"), 13, bytes.to_vec());
     }
-    for bits in [
-        0x1d00_ffff_u32,
-        0x207f_ffff,
-        0x2200_0001,
-        0x0180_0000,
-        0x1e07_ffff,
-    ] {
+    for bits in [0x1d00_ffff_u32, 0x207f_ffff, 0x2200_0001, 0x0180_0000, 0x1e07_ffff] {
         let number = [&bits.to_le_bytes()[..], &[0x55; 32], &[9]].concat();
         add(&format!("target-{bits:08x}"), 14, number);
     }
     let list = [&[1][..], &blocks[0].transactions[0].to_bytes()].concat();
     add("list", 15, list);
-    add(
-        "list-lying",
-        15,
-        [&[0xfe, 0xff, 0xff, 0xff, 0x7f][..], &[0; 60]].concat(),
-    );
+    add("list-lying", 15, [&[0xfe, 0xff, 0xff, 0xff, 0x7f][..], &[0; 60]].concat());
     seeds
 }

@@ -61,8 +61,7 @@ pub fn run(data: &[u8]) {
         };
         let mut tree = Tree::new();
         // `Unstructured` yields zeros once the input is exhausted.
-        tree.grow(&node, &mut Unstructured::new(data))
-            .expect("reading cannot fail");
+        tree.grow(&node, &mut Unstructured::new(data)).expect("reading cannot fail");
         *slot = Some(node);
     });
 }
@@ -80,10 +79,7 @@ impl Tree {
             latest: header.time,
             work: target(header.bits).to_work(),
         };
-        Self {
-            spec,
-            known: vec![genesis],
-        }
+        Self { spec, known: vec![genesis] }
     }
 
     /// Submits headers singly or in batches. A batch stops at its first invalid header.
@@ -98,10 +94,7 @@ impl Tree {
             let header = self.header(parent, steps, fault);
             if batch.is_empty() {
                 let relayed = Outcome::of(node.handle().check_header(&header));
-                assert_eq!(
-                    relayed,
-                    self.validate(&header).err().unwrap_or(Outcome::Done)
-                );
+                assert_eq!(relayed, self.validate(&header).err().unwrap_or(Outcome::Done));
             }
             batch.push(header);
             if more % 2 == 0 {
@@ -142,15 +135,9 @@ impl Tree {
         let reader = node.reader();
         let best = reader.best_header();
         for (at, known) in self.known.iter().enumerate() {
-            let info = reader
-                .header_info(&known.hash)
-                .expect("the header was accepted");
+            let info = reader.header_info(&known.hash).expect("the header was accepted");
             assert_eq!(info.height, known.height);
-            assert_eq!(
-                info.chainwork.to_be_bytes(),
-                known.work.to_be_bytes(),
-                "work"
-            );
+            assert_eq!(info.chainwork.to_be_bytes(), known.work.to_be_bytes(), "work");
             assert_eq!(info.median_time_past, self.median_time(at));
             assert!(!info.is_invalid && info.chainwork <= best.chainwork);
         }
@@ -167,11 +154,7 @@ impl Tree {
     }
 
     fn median_time(&self, at: usize) -> u32 {
-        let mut times: Vec<u32> = self
-            .chain(at)
-            .take(11)
-            .map(|known| known.header.time)
-            .collect();
+        let mut times: Vec<u32> = self.chain(at).take(11).map(|known| known.header.time).collect();
         times.sort_unstable();
         times[times.len() / 2]
     }
@@ -222,10 +205,7 @@ impl Tree {
         if !is_target || own > target(self.spec.pow_limit) || theirs.validate_pow(own).is_err() {
             return Err(Outcome::Invalid);
         }
-        let parent = self
-            .known
-            .iter()
-            .position(|known| known.hash == header.prev_block);
+        let parent = self.known.iter().position(|known| known.hash == header.prev_block);
         let parent = parent.ok_or(Outcome::UnknownParent)?;
         let (bits, base) = self.required(parent, header.time);
         let is_late_enough = header.time > self.median_time(parent);
@@ -321,16 +301,10 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     .map(|(name, step)| (name.to_owned(), [[0, 3, 0, 0], step].concat().repeat(6)))
     .collect();
     for fault in 1..=7 {
-        seeds.push((
-            format!("fault-{fault}"),
-            vec![0, 3, 0, 0, 0, 3, fault, 1, 0, 3, 0, 0],
-        ));
+        seeds.push((format!("fault-{fault}"), vec![0, 3, 0, 0, 0, 3, fault, 1, 0, 3, 0, 0]));
     }
     for (name, steps) in [("drift", 255), ("future", 254)] {
-        seeds.push((
-            name.to_owned(),
-            vec![0, 3, 0, 0, 0, steps, 0, 0, 1, 9, 0, 0],
-        ));
+        seeds.push((name.to_owned(), vec![0, 3, 0, 0, 0, steps, 0, 0, 1, 9, 0, 0]));
     }
     seeds.push((
         "fast-then-slow".to_owned(),

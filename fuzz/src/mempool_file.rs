@@ -90,10 +90,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("cut-off", whole[..whole.len() - 3].to_vec()),
         ("cut-off-in-head", whole[..HEAD + 9].to_vec()),
         ("other-head", changed(0, b'Q')),
-        (
-            "length-one-more",
-            changed(HEAD, whole[HEAD].wrapping_add(1)),
-        ),
+        ("length-one-more", changed(HEAD, whole[HEAD].wrapping_add(1))),
         ("length-impossible", changed(HEAD + 3, 0xff)),
         ("mark-of-2", changed(HEAD + RECORD_HEAD - 1, 2)),
         ("count-of-inputs", changed(HEAD + RECORD_HEAD + 4, 0xfd)),

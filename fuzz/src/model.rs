@@ -153,10 +153,7 @@ impl Model {
     /// Returns the blocks outside the base chain whose parent is in it.
     pub fn on_base(&self) -> Vec<BlockHash> {
         let after = self.entries[self.base..].iter();
-        after
-            .filter(|entry| entry.parent < self.base)
-            .map(|entry| entry.hash)
-            .collect()
+        after.filter(|entry| entry.parent < self.base).map(|entry| entry.hash).collect()
     }
 
     /// Returns the entry indexes from the genesis block to `at`.
@@ -172,12 +169,8 @@ impl Model {
     /// Returns the median time past: the median timestamp of a block and its ten ancestors.
     pub fn median_time(&self, at: usize) -> u32 {
         let chain = self.chain(at);
-        let mut times: Vec<u32> = chain
-            .iter()
-            .rev()
-            .take(11)
-            .map(|at| self.entries[*at].header.time)
-            .collect();
+        let mut times: Vec<u32> =
+            chain.iter().rev().take(11).map(|at| self.entries[*at].header.time).collect();
         times.sort_unstable();
         times[times.len() / 2]
     }
@@ -202,10 +195,7 @@ impl Model {
         let before = self.coins(self.entries[at].parent)?;
         let chain = self.chain(at);
         let entry = &self.entries[at];
-        let block = entry
-            .body
-            .clone()
-            .expect("only chains with all bodies are connected");
+        let block = entry.body.clone().expect("only chains with all bodies are connected");
         let median = |height: u32| {
             let height = usize::try_from(height).expect("32 bits fit");
             self.median_time(chain[height])
@@ -299,11 +289,7 @@ impl Model {
         if let Some(outcome) = self.known(at) {
             return outcome;
         }
-        if self.chain(self.tip).contains(&at) {
-            Outcome::NewTip
-        } else {
-            Outcome::SideBranch
-        }
+        if self.chain(self.tip).contains(&at) { Outcome::NewTip } else { Outcome::SideBranch }
     }
 
     /// Assigns sequence numbers to `at` and those descendants whose ancestors now all have bodies.
@@ -333,12 +319,7 @@ impl Model {
             let whole = (0..self.entries.len())
                 .filter(|at| self.entries[*at].received.is_some() && !self.is_bad(*at));
             let best = whole
-                .max_by_key(|at| {
-                    (
-                        self.entries[*at].height,
-                        Reverse(self.entries[*at].received),
-                    )
-                })
+                .max_by_key(|at| (self.entries[*at].height, Reverse(self.entries[*at].received)))
                 .expect("the genesis block is always a candidate");
             let chain = self.chain(best);
             match chain.into_iter().find(|at| self.coins(*at).is_err()) {
@@ -368,10 +349,8 @@ impl Model {
     pub fn reconsider(&mut self, at: usize) -> Outcome {
         let mut family = self.descendants(at);
         family.extend(self.chain(at).into_iter().rev());
-        let changed: Vec<usize> = family
-            .into_iter()
-            .filter(|at| self.entries[*at].is_invalid)
-            .collect();
+        let changed: Vec<usize> =
+            family.into_iter().filter(|at| self.entries[*at].is_invalid).collect();
         for at in &changed {
             self.entries[*at].is_invalid = false;
             if self.entries[*at].body.is_none() {
@@ -413,19 +392,11 @@ impl Model {
         let tip = reader.tip();
         assert_eq!(
             (tip.hash, tip.height, tip.median_time_past),
-            (
-                self.hash(self.tip),
-                self.height(self.tip),
-                self.median_time(self.tip)
-            ),
+            (self.hash(self.tip), self.height(self.tip), self.median_time(self.tip)),
             "the tip"
         );
         for (height, at) in (0..).zip(self.chain(self.tip)) {
-            assert_eq!(
-                reader.hash_at(height),
-                Some(self.hash(at)),
-                "height {height}"
-            );
+            assert_eq!(reader.hash_at(height), Some(self.hash(at)), "height {height}");
         }
         let coins = self.coins(self.tip).expect("the active chain is valid");
         let stats = reader.coin_stats().expect("the database is readable");
@@ -436,31 +407,17 @@ impl Model {
             (tip.hash, count, total),
             "UTXO set statistics"
         );
-        let created: u128 = (1..=tip.height)
-            .map(|h| u128::from(self.spec.subsidy_at(h).units()))
-            .sum();
-        assert!(
-            u128::from(total) <= created,
-            "the UTXO set holds more than the total subsidy"
-        );
+        let created: u128 =
+            (1..=tip.height).map(|h| u128::from(self.spec.subsidy_at(h).units())).sum();
+        assert!(u128::from(total) <= created, "the UTXO set holds more than the total subsidy");
         let outpoints: Vec<OutPoint> = coins.keys().map(ours).collect();
         let found = reader.coins(&outpoints).expect("the database is readable");
         for ((outpoint, expected), found) in coins.iter().zip(found) {
             let found = found.unwrap_or_else(|| panic!("{outpoint} is missing"));
             let script = quarry_core::primitives::Script::p2pkh(&found.pubkey_hash);
             assert_eq!(
-                (
-                    found.value.units(),
-                    script.as_bytes(),
-                    found.height,
-                    found.is_coinbase
-                ),
-                (
-                    expected.value,
-                    expected.script.as_bytes(),
-                    expected.height,
-                    expected.is_coinbase
-                ),
+                (found.value.units(), script.as_bytes(), found.height, found.is_coinbase),
+                (expected.value, expected.script.as_bytes(), expected.height, expected.is_coinbase),
                 "{outpoint}"
             );
         }

@@ -45,20 +45,13 @@ impl Node {
     /// Starts an engine with an empty database.
     pub fn new(spec: ChainSpec) -> Self {
         let dir = TempDir::new().expect("a temporary directory can be created");
-        let mut node = Self {
-            running: None,
-            dir,
-            spec,
-        };
+        let mut node = Self { running: None, dir, spec };
         node.start();
         node
     }
 
     fn start(&mut self) {
-        let options = ChainOptions {
-            sync_writes: false,
-            clock: Arc::new(|| u64::from(NOW)),
-        };
+        let options = ChainOptions { sync_writes: false, clock: Arc::new(|| u64::from(NOW)) };
         let running = open(self.dir.path(), self.spec.clone(), options);
         self.running = Some(running.expect("the chain opens"));
     }
@@ -80,11 +73,7 @@ impl Node {
 
     /// Returns the handle for sending commands to the engine.
     pub fn handle(&self) -> &ChainHandle {
-        &self
-            .running
-            .as_ref()
-            .expect("the engine runs until the node is dropped")
-            .0
+        &self.running.as_ref().expect("the engine runs until the node is dropped").0
     }
 
     /// Returns the read-only view of the chain.
@@ -116,17 +105,12 @@ pub fn key_hash(number: u8) -> PubkeyHash {
 
 /// Returns the test key with this public key hash, if any.
 pub fn key_of(hash: &PubkeyHash) -> Option<SecretKey> {
-    (1..=KEYS)
-        .find(|number| key_hash(*number) == *hash)
-        .map(key)
+    (1..=KEYS).find(|number| key_hash(*number) == *hash).map(key)
 }
 
 /// Returns the BIP34 height push that starts a coinbase script, as rust-bitcoin encodes it.
 pub fn height_script(height: u32) -> Vec<u8> {
-    Builder::new()
-        .push_int(i64::from(height))
-        .into_script()
-        .into_bytes()
+    Builder::new().push_int(i64::from(height)).into_script().into_bytes()
 }
 
 /// Builds a coinbase that pays `units` satoshis to test key `to`. `salt` makes its txid unique.
@@ -148,10 +132,7 @@ pub fn coinbase(height: u32, to: u8, units: u64, salt: u32) -> Transaction {
 
 /// Builds a P2PKH output to test key `to`.
 pub fn output(to: u8, units: u64) -> TxOut {
-    TxOut {
-        value: UncheckedAmount(units),
-        script_pubkey: Script::p2pkh(&key_hash(to)),
-    }
+    TxOut { value: UncheckedAmount(units), script_pubkey: Script::p2pkh(&key_hash(to)) }
 }
 
 /// Builds an unsigned transaction that spends `coins`.
@@ -161,12 +142,7 @@ pub fn transaction(coins: &[OutPoint], outputs: Vec<TxOut>) -> Transaction {
         script_sig: Script::default(),
         sequence: SEQUENCE_FINAL,
     });
-    Transaction {
-        version: 2,
-        inputs: inputs.collect(),
-        outputs,
-        lock_time: 0,
-    }
+    Transaction { version: 2, inputs: inputs.collect(), outputs, lock_time: 0 }
 }
 
 /// Signs each input with the test key of the corresponding entry in `owners`.
@@ -258,19 +234,11 @@ pub fn sample_blocks() -> Vec<Block> {
     let base = base_blocks(&spec);
     let owner = base[0].transactions[0].outputs[0].script_pubkey.as_p2pkh();
     let owner = owner.expect("base blocks pay to keys");
-    let coin = OutPoint {
-        txid: base[0].transactions[0].txid(),
-        vout: 0,
-    };
-    let half = Amount::from_units(25 * 100_000_000)
-        .expect("below the supply")
-        .units();
+    let coin = OutPoint { txid: base[0].transactions[0].txid(), vout: 0 };
+    let half = Amount::from_units(25 * 100_000_000).expect("below the supply").units();
     let mut first = transaction(&[coin], vec![output(2, half), output(3, half - 500)]);
     sign(&mut first, &[owner]);
-    let next = OutPoint {
-        txid: first.txid(),
-        vout: 0,
-    };
+    let next = OutPoint { txid: first.txid(), vout: 0 };
     let mut second = transaction(&[next], vec![output(1, half - 1_000)]);
     second.inputs[0].sequence = 0;
     sign(&mut second, &[key_hash(2)]);

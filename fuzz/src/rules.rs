@@ -38,14 +38,9 @@ pub fn check_body(
     median_time: u32,
 ) -> Result<(), Rejection> {
     use Rejection::{Invalid, Mutated};
-    let txids: Vec<[u8; 32]> = block
-        .txdata
-        .iter()
-        .map(|tx| tx.compute_txid().to_byte_array())
-        .collect();
-    let root = block
-        .compute_merkle_root()
-        .unwrap_or(TxMerkleNode::all_zeros());
+    let txids: Vec<[u8; 32]> =
+        block.txdata.iter().map(|tx| tx.compute_txid().to_byte_array()).collect();
+    let root = block.compute_merkle_root().unwrap_or(TxMerkleNode::all_zeros());
     if root != block.header.merkle_root {
         return Err(Mutated("root"));
     }
@@ -72,11 +67,7 @@ pub fn check_body(
     }
     for tx in &block.txdata {
         let lock = tx.lock_time.to_consensus_u32();
-        let now = if lock < 500_000_000 {
-            height
-        } else {
-            median_time
-        };
+        let now = if lock < 500_000_000 { height } else { median_time };
         let ignored = tx.input.iter().all(|input| input.sequence.0 == u32::MAX);
         if lock >= now && lock != 0 && !ignored {
             return Err(Invalid("lock time"));
@@ -116,19 +107,11 @@ fn check_transaction(tx: &Transaction) -> Result<(), &'static str> {
     if tx.input.is_empty() || tx.output.is_empty() {
         return Err("empty");
     }
-    let sum = tx
-        .output
-        .iter()
-        .map(|output| u128::from(output.value.to_sat()))
-        .sum::<u128>();
+    let sum = tx.output.iter().map(|output| u128::from(output.value.to_sat())).sum::<u128>();
     if sum > u128::from(MAX_MONEY) {
         return Err("value");
     }
-    if !tx
-        .output
-        .iter()
-        .all(|output| output.script_pubkey.is_p2pkh())
-    {
+    if !tx.output.iter().all(|output| output.script_pubkey.is_p2pkh()) {
         return Err("output script");
     }
     let spent: HashSet<OutPoint> = tx.input.iter().map(|input| input.previous_output).collect();
@@ -137,11 +120,7 @@ fn check_transaction(tx: &Transaction) -> Result<(), &'static str> {
     }
     if tx.is_coinbase() {
         let length = tx.input[0].script_sig.len();
-        return if (2..=100).contains(&length) {
-            Ok(())
-        } else {
-            Err("coinbase script")
-        };
+        return if (2..=100).contains(&length) { Ok(()) } else { Err("coinbase script") };
     }
     if spent.contains(&OutPoint::null()) {
         return Err("null input");
@@ -168,13 +147,7 @@ pub fn connect(
                 if coin.is_coinbase && height - coin.height < spec.coinbase_maturity {
                     return Err("immature");
                 }
-                check_relative_lock(
-                    tx.version.0,
-                    input.sequence.0,
-                    &coin,
-                    height,
-                    median_time_at,
-                )?;
+                check_relative_lock(tx.version.0, input.sequence.0, &coin, height, median_time_at)?;
                 spent.push(coin);
             }
             let paid_in: u128 = spent.iter().map(|coin| u128::from(coin.value)).sum();
@@ -197,11 +170,7 @@ pub fn connect(
             assert_eq!(replaced, None, "a coin was overwritten (BIP30)");
         }
     }
-    let taken: u128 = block.txdata[0]
-        .output
-        .iter()
-        .map(|o| u128::from(o.value.to_sat()))
-        .sum();
+    let taken: u128 = block.txdata[0].output.iter().map(|o| u128::from(o.value.to_sat())).sum();
     let subsidy = u128::from(spec.subsidy.units()) >> (height / spec.halving_interval).min(100);
     if taken > subsidy + fees {
         return Err("coinbase amount");
@@ -245,8 +214,7 @@ fn check_signatures(tx: &Transaction, spent: &[Coin]) -> Result<(), &'static str
             .legacy_signature_hash(index, Script::from_bytes(coin.script.as_bytes()), 1)
             .map_err(|_| "no such input")?;
         let message = Message::from_digest(hash.to_byte_array());
-        secp.verify_ecdsa(&message, &signature, &key)
-            .map_err(|_| "signature")?;
+        secp.verify_ecdsa(&message, &signature, &key).map_err(|_| "signature")?;
     }
     Ok(())
 }

@@ -27,10 +27,7 @@ const MAX_ITEMS: usize = 12;
 
 /// Runs one input.
 pub fn run(data: &[u8]) {
-    let mut input = Input {
-        data,
-        scalars: vec![Scalar::ONE],
-    };
+    let mut input = Input { data, scalars: vec![Scalar::ONE] };
     match input.byte() % 4 {
         0 => field(&mut input),
         1 => linear_combination(&mut input),
@@ -65,10 +62,7 @@ impl Input<'_> {
             };
             u64::wrapping_add_signed(base, i64::from(choice.cast_signed() >> 2)).to_be_bytes()
         });
-        limbs
-            .as_flattened()
-            .try_into()
-            .expect("four limbs have 32 bytes")
+        limbs.as_flattened().try_into().expect("four limbs have 32 bytes")
     }
 
     /// Returns an earlier scalar. Zero selects the latest.
@@ -89,11 +83,9 @@ impl Input<'_> {
             6 => self.earlier() * self.earlier(),
             _ => self.earlier().invert_vartime().unwrap_or(Scalar::ZERO),
         };
-        for (bit, factor) in [
-            (8, -Scalar::ONE),
-            (16, Scalar::reduce(&LAMBDA)),
-            (32, Scalar::TWO_INV),
-        ] {
+        for (bit, factor) in
+            [(8, -Scalar::ONE), (16, Scalar::reduce(&LAMBDA)), (32, Scalar::TWO_INV)]
+        {
             if choice & bit != 0 {
                 scalar *= factor;
             }
@@ -118,11 +110,7 @@ fn reduce(bytes: [u8; 32]) -> Scalar {
 }
 
 fn or_one(scalar: Scalar) -> Scalar {
-    if scalar == Scalar::ZERO {
-        Scalar::ONE
-    } else {
-        scalar
-    }
+    if scalar == Scalar::ZERO { Scalar::ONE } else { scalar }
 }
 
 fn times_g(scalar: Scalar) -> AffinePoint {
@@ -148,15 +136,7 @@ fn field(input: &mut Input) {
         b = (element(b) * inverse).to_bytes().into();
     }
     let (x, y) = (element(a), element(b));
-    let expected = [
-        x + y,
-        x - y,
-        x * y,
-        x.square(),
-        -x,
-        x * Element::TWO_INV,
-        inverse,
-    ];
+    let expected = [x + y, x - y, x * y, x.square(), -x, x * Element::TWO_INV, inverse];
     let expected = expected.map(|element| <[u8; 32]>::from(element.to_bytes()));
     assert_eq!(fuzzing::field_operations(&a, &b), expected);
 }
@@ -188,11 +168,7 @@ struct Case {
 
 impl Case {
     fn read(input: &mut Input) -> Self {
-        let (secret, u2, u1) = (
-            input.nonzero_scalar(),
-            input.nonzero_scalar(),
-            input.scalar(),
-        );
+        let (secret, u2, u1) = (input.nonzero_scalar(), input.nonzero_scalar(), input.scalar());
         let (point, nonce) = (times_g(secret), times_g(u1 + u2 * secret));
         let mut key = [2 + point.y_is_odd().unwrap_u8(); 33];
         key[1..].copy_from_slice(&point.x());
@@ -215,11 +191,7 @@ impl Case {
         }
         let high_or_low = EcdsaSignature::from_scalars(r, s).expect("r and s are not zero");
         let signature = high_or_low.normalize_s();
-        let nonce = if signature == high_or_low {
-            nonce
-        } else {
-            -nonce
-        };
+        let nonce = if signature == high_or_low { nonce } else { -nonce };
         let hint = match input.byte() % 8 {
             1 => Hint::NONE,
             2 => hint_for(-nonce, point),
@@ -252,17 +224,8 @@ impl Case {
         }
         let signature = Signature::from_der_strict(signature.to_der().as_bytes())
             .expect("the signature is canonical");
-        let check = SignatureCheck {
-            key,
-            digest,
-            signature,
-            hint,
-        };
-        Self {
-            check,
-            right,
-            is_exceptional,
-        }
+        let check = SignatureCheck { key, digest, signature, hint };
+        Self { check, right, is_exceptional }
     }
 
     fn has_wrong_hint(&self) -> bool {
@@ -282,15 +245,10 @@ fn signatures(input: &mut Input) {
 
     let is_provable =
         |case: &Case| !case.check.hint.is_none() && case.right == Some(case.check.hint);
-    assert_eq!(
-        fuzzing::batch_accepts(&checks),
-        cases.iter().all(is_provable)
-    );
+    assert_eq!(fuzzing::batch_accepts(&checks), cases.iter().all(is_provable));
 
     let verdicts = fuzzing::verify_many(&mut checks);
-    let invalid: Vec<_> = (0..cases.len())
-        .filter(|i| cases[*i].right.is_none())
-        .collect();
+    let invalid: Vec<_> = (0..cases.len()).filter(|i| cases[*i].right.is_none()).collect();
     assert_eq!(verdicts.invalid, invalid);
     let exceptional = cases.iter().filter(|case| case.is_exceptional).count();
     assert!((invalid.len()..=invalid.len() + exceptional).contains(&verdicts.fallbacks));
@@ -311,23 +269,14 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let mut seeds = Vec::new();
     for kind in 0..8 {
         let last = [0, 1, 0, 2, 0, 3];
-        seeds.push((
-            format!("defect-{kind}"),
-            among_valid(&[&last[..], &[kind, 0, 9]].concat()),
-        ));
-        seeds.push((
-            format!("hint-{kind}"),
-            among_valid(&[&last[..], &[0, kind, 0, 9]].concat()),
-        ));
+        seeds.push((format!("defect-{kind}"), among_valid(&[&last[..], &[kind, 0, 9]].concat())));
+        seeds.push((format!("hint-{kind}"), among_valid(&[&last[..], &[0, kind, 0, 9]].concat())));
     }
     let special = [
         ("zero-digest", among_valid(&[0, 1, 0, 2, 1, 0, 0, 0])),
         ("equal-parts", among_valid(&[0, 1, 0, 2, 6, 0, 1, 0, 0])),
         ("opposite-parts", among_valid(&[0, 1, 0, 2, 14, 0, 1, 0, 0])),
-        (
-            "key-is-generator",
-            among_valid(&[1, 1, 17, 1, 2, 128, 0, 0]),
-        ),
+        ("key-is-generator", among_valid(&[1, 1, 17, 1, 2, 128, 0, 0])),
         (
             "errors-cancel",
             among_valid(&[0, 1, 0, 2, 0, 3, 3, 1, 1, 0, 0, 4, 0, 5, 0, 6, 3, 9, 1, 0]),
@@ -336,10 +285,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("sum-of-equal-points", vec![1, 1, 1, 0, 1, 7, 1, 2, 0, 1, 3]),
         ("sum-at-infinity", vec![1, 0, 1, 0, 2, 0, 8, 1, 0, 2, 0]),
         ("field-largest", [&[0][..], &[0xfc; 8]].concat()),
-        (
-            "field-extreme-product",
-            vec![0, 0xfc, 2, 9, 4, 1, 0xfc, 0xfc, 0xfc, 0xfd, 1],
-        ),
+        ("field-extreme-product", vec![0, 0xfc, 2, 9, 4, 1, 0xfc, 0xfc, 0xfc, 0xfd, 1]),
     ];
     seeds.extend(special.map(|(name, bytes)| (name.to_owned(), bytes)));
     seeds

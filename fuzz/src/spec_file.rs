@@ -28,9 +28,7 @@ pub fn run(data: &[u8]) {
 }
 
 fn read(text: &str) -> Result<ChainSpec, SpecError> {
-    bounded("spec", text.len(), FACTOR, FIXED, || {
-        ChainSpec::from_toml(text)
-    })
+    bounded("spec", text.len(), FACTOR, FIXED, || ChainSpec::from_toml(text))
 }
 
 fn with_nonce(text: &str, nonce: u32) -> Option<ChainSpec> {
@@ -47,19 +45,9 @@ fn check(spec: &ChainSpec) {
     assert_eq!(again.chain_id(), spec.chain_id());
     assert_eq!(again.differences(spec), [""; 0]);
     let genesis = spec.genesis_block();
-    assert_eq!(
-        Block::from_bytes(&genesis.to_bytes()).as_ref(),
-        Ok(&genesis)
-    );
-    assert_eq!(
-        genesis.compute_merkle_root(),
-        (genesis.header.merkle_root, false)
-    );
-    let target = spec
-        .genesis
-        .bits
-        .to_target()
-        .expect("the genesis bits encode a valid target");
+    assert_eq!(Block::from_bytes(&genesis.to_bytes()).as_ref(), Ok(&genesis));
+    assert_eq!(genesis.compute_merkle_root(), (genesis.header.merkle_root, false));
+    let target = spec.genesis.bits.to_target().expect("the genesis bits encode a valid target");
     assert!(target.is_met_by(&genesis.hash()) && target <= spec.pow_limit_target());
     assert!((1..=32).contains(&spec.name.len()) && !spec.name.contains(['/', '.', '\\']));
     assert!(spec.target_spacing > 0 && spec.halving_interval > 0 && spec.coinbase_maturity > 0);
@@ -70,16 +58,8 @@ fn check(spec: &ChainSpec) {
             u128::from(spec.subsidy_at(height).units()) * u128::from(spec.halving_interval)
         })
         .sum();
-    assert!(
-        supply <= u128::from(MAX_MONEY),
-        "total supply is {supply} satoshis"
-    );
-    if let Retarget::Exponential {
-        half_life,
-        stall_after,
-        stall_doubling,
-    } = spec.retarget
-    {
+    assert!(supply <= u128::from(MAX_MONEY), "total supply is {supply} satoshis");
+    if let Retarget::Exponential { half_life, stall_after, stall_doubling } = spec.retarget {
         assert!(half_life > 0 && stall_doubling > 0 && stall_after > spec.max_future_drift);
     }
 }
@@ -88,11 +68,7 @@ fn check(spec: &ChainSpec) {
 pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let easy = ChainSpec {
         name: "easy-1".to_owned(),
-        retarget: Retarget::Exponential {
-            half_life: 600,
-            stall_after: 7_201,
-            stall_doubling: 60,
-        },
+        retarget: Retarget::Exponential { half_life: 600, stall_after: 7_201, stall_doubling: 60 },
         ..ChainSpec::regtest()
     };
     let mut paid = easy.clone();
@@ -115,14 +91,8 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("rule", "\"exponential\"", "\"fixed\""),
         ("bits", "1e07ffff", "1e80ffff"),
     ] {
-        assert!(
-            dev.contains(from),
-            "the chain spec format no longer contains {from}"
-        );
+        assert!(dev.contains(from), "the chain spec format no longer contains {from}");
         seeds.push((name, dev.replacen(from, to, 1)));
     }
-    seeds
-        .into_iter()
-        .map(|(name, text)| (name.to_owned(), text.into_bytes()))
-        .collect()
+    seeds.into_iter().map(|(name, text)| (name.to_owned(), text.into_bytes())).collect()
 }

@@ -44,42 +44,21 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("submit", request("submit", submit)),
         ("submit-rolled", request("submit", rolled)),
         ("submit-short", request("submit", r#"["w", "1"]"#)),
-        (
-            "submit-number",
-            request("submit", &submit.replace(r#""b2957c02""#, "7")),
-        ),
+        ("submit-number", request("submit", &submit.replace(r#""b2957c02""#, "7"))),
         ("configure", request("configure", configure)),
-        (
-            "suggest-difficulty",
-            request("suggest_difficulty", "[1e-9]"),
-        ),
+        ("suggest-difficulty", request("suggest_difficulty", "[1e-9]")),
         ("suggest-negative", request("suggest_difficulty", "[-1]")),
-        (
-            "suggest-target",
-            request("suggest_target", &format!("[\"{}\"]", "0f".repeat(32))),
-        ),
+        ("suggest-target", request("suggest_target", &format!("[\"{}\"]", "0f".repeat(32)))),
         ("extranonce", request("extranonce.subscribe", "[]")),
         ("ping", request("ping", "[]")),
         ("version", request("get_version", "[]")),
         ("unknown", request("get_work", "[]")),
-        (
-            "id-text",
-            r#"{"id": "a\n", "method": "mining.ping"}"#.to_owned(),
-        ),
-        (
-            "id-object",
-            r#"{"id": {}, "method": "mining.ping"}"#.to_owned(),
-        ),
-        (
-            "answer",
-            r#"{"id": 1, "result": true, "error": null}"#.to_owned(),
-        ),
+        ("id-text", r#"{"id": "a\n", "method": "mining.ping"}"#.to_owned()),
+        ("id-object", r#"{"id": {}, "method": "mining.ping"}"#.to_owned()),
+        ("answer", r#"{"id": 1, "result": true, "error": null}"#.to_owned()),
         ("http", "GET / HTTP/1.1\r".to_owned()),
         ("nested", "[".repeat(200)),
         ("empty", String::new()),
     ];
-    seeds
-        .into_iter()
-        .map(|(name, line)| (name.to_owned(), line.into_bytes()))
-        .collect()
+    seeds.into_iter().map(|(name, line)| (name.to_owned(), line.into_bytes())).collect()
 }

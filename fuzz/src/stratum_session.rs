@@ -106,11 +106,7 @@ impl Miner {
             _ => ChainSpec::dev(),
         };
         // One hash in 2, 2^20 or 2^32 meets the block target.
-        let base = [
-            spec.pow_limit,
-            CompactTarget(0x1e0f_ffff),
-            CompactTarget(0x1d00_ffff),
-        ];
+        let base = [spec.pow_limit, CompactTarget(0x1e0f_ffff), CompactTarget(0x1d00_ffff)];
         let base = base[usize::from(kind / 2 % 3)];
         let payouts = Payouts {
             address_version: spec.address_version,
@@ -136,9 +132,8 @@ impl Miner {
             }
             1 => {
                 let response = self.request("mining.subscribe", json!(["fuzz/1"]));
-                let nonce = response["result"][1]
-                    .as_str()
-                    .expect("mining.subscribe always succeeds");
+                let nonce =
+                    response["result"][1].as_str().expect("mining.subscribe always succeeds");
                 self.extra_nonce1 = hex::decode(nonce).expect("hex");
                 assert_eq!(response["result"][2], 4);
             }
@@ -228,9 +223,7 @@ impl Miner {
         self.ids += 1;
         let line = json!({ "id": self.ids, "method": method, "params": params }).to_string();
         let session = &mut self.session;
-        let reply = bounded("line", line.len(), FACTOR, FIXED, || {
-            session.line(line.as_bytes())
-        });
+        let reply = bounded("line", line.len(), FACTOR, FIXED, || session.line(line.as_bytes()));
         assert!(!reply.took_share);
         self.response(reply, None)
     }
@@ -238,11 +231,7 @@ impl Miner {
     /// Returns the single response to the latest request.
     fn response(&mut self, reply: SessionReply, share: Option<(&Job, Share)>) -> Value {
         assert!(
-            !reply
-                .lines
-                .first()
-                .expect("the request has a response")
-                .contains("\"method\""),
+            !reply.lines.first().expect("the request has a response").contains("\"method\""),
             "the response must precede notifications"
         );
         let mut responses = self.process_reply(reply, share);
@@ -276,13 +265,7 @@ impl Miner {
         self.ids += 1;
         let hex = |number: u32| format!("{number:08x}");
         let (extra, time, nonce) = (share.extra_nonce2, share.time, share.nonce);
-        let mut params = vec![
-            "rig".to_owned(),
-            job.id.clone(),
-            hex(extra),
-            hex(time),
-            hex(nonce),
-        ];
+        let mut params = vec!["rig".to_owned(), job.id.clone(), hex(extra), hex(time), hex(nonce)];
         if share.version_bits != 0 {
             params.push(hex(share.version_bits));
         }
@@ -351,9 +334,7 @@ impl Miner {
             version: number(5),
             bits: number(6),
             time: number(7),
-            difficulty: self
-                .difficulty
-                .expect("mining.set_difficulty precedes the first job"),
+            difficulty: self.difficulty.expect("mining.set_difficulty precedes the first job"),
         };
         assert!(self.jobs.iter().all(|other| other.id != job.id));
         if self.jobs.iter().any(|other| other.previous != job.previous) {
@@ -396,10 +377,7 @@ impl Miner {
 
     fn suffices(&self, job: &Job, share: Share, tolerance: f64) -> bool {
         let hash = self.hash(job, share);
-        let value = hash
-            .iter()
-            .rev()
-            .fold(0.0, |sum, byte| sum * 256.0 + f64::from(*byte));
+        let value = hash.iter().rev().fold(0.0, |sum, byte| sum * 256.0 + f64::from(*byte));
         let target = 65_535.0 * 2_f64.powi(208) / job.difficulty;
         is_block(job, hash) || value <= target * tolerance
     }
@@ -422,10 +400,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let suggest = |exponent: u8| [6, exponent];
     let seeds = [
         ("join", joined(0)),
-        (
-            "authorize-first",
-            [&[0][..], &work, &authorize, &subscribe].concat(),
-        ),
+        ("authorize-first", [&[0][..], &work, &authorize, &subscribe].concat()),
         ("share", then(&[&share(0, 0)])),
         ("twice", then(&[&share(0, 0), &share(0, 0)])),
         (
@@ -433,10 +408,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             // Changing the minimum difficulty makes the server resend the work as a new job.
             then(&[&share(0, 0), &[5, 45], &share(0, 0), &share(1, 0)]),
         ),
-        (
-            "stale",
-            then(&[&[13, 1, 0], &share(0, 0), &[13, 0, 0], &share(0, 0)]),
-        ),
+        ("stale", then(&[&[13, 1, 0], &share(0, 0), &[13, 0, 0], &share(0, 0)])),
         (
             "rolled",
             [
@@ -449,38 +421,19 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             ]
             .concat(),
         ),
-        (
-            "time",
-            then(&[&[7, 0, 5, 0, 0, 0, 31], &[7, 0, 0xf0, 0, 0, 9, 31]]),
-        ),
-        (
-            "hard",
-            [joined(5), suggest(8).to_vec(), share(0, 0).to_vec()].concat(),
-        ),
+        ("time", then(&[&[7, 0, 5, 0, 0, 0, 31], &[7, 0, 0xf0, 0, 0, 9, 31]])),
+        ("hard", [joined(5), suggest(8).to_vec(), share(0, 0).to_vec()].concat()),
         ("floor", then(&[&[5, 45], &share(0, 0), &[5, 0x80 + 41]])),
-        (
-            "kept",
-            [&[0][..], &work, &subscribe, &[2, 0, 0, 20], &suggest(50)].concat(),
-        ),
+        ("kept", [&[0][..], &work, &subscribe, &[2, 0, 0, 20], &suggest(50)].concat()),
         ("paused", then(&[&[15], &share(0, 0), &suggest(9), &work])),
         ("idle", then(&[&[12, 200, 1], &[12, 61, 0]])),
-        (
-            "address",
-            [&[1][..], &work, &subscribe, &[2, 1, 2], &share(0, 0)].concat(),
-        ),
+        ("address", [&[1][..], &work, &subscribe, &[2, 1, 2], &share(0, 0)].concat()),
         ("nobody", [&[6][..], &work, &subscribe, &authorize].concat()),
         ("nonsense", then(&[&[0, 6], b"GET / "])),
         (
             "many-shares",
-            [
-                joined(0),
-                (0..20).flat_map(|nonce| share(0, 8 * nonce)).collect(),
-            ]
-            .concat(),
+            [joined(0), (0..20).flat_map(|nonce| share(0, 8 * nonce)).collect()].concat(),
         ),
     ];
-    seeds
-        .into_iter()
-        .map(|(name, bytes)| (name.to_owned(), bytes))
-        .collect()
+    seeds.into_iter().map(|(name, bytes)| (name.to_owned(), bytes)).collect()
 }

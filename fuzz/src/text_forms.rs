@@ -75,9 +75,7 @@ fn secret_key(bytes: &[u8]) {
 fn address(text: &str) {
     let theirs = bitcoin::base58::decode_check(text).ok();
     for version in [0, 0x6f] {
-        match bounded("address", text.len(), 16, 2048, || {
-            Address::parse(text, version)
-        }) {
+        match bounded("address", text.len(), 16, 2048, || Address::parse(text, version)) {
             Ok(address) => {
                 assert_eq!(address.to_string(), text, "an address has one encoding");
                 let payload = theirs.as_ref().expect("rust-bitcoin reads it too");
@@ -89,10 +87,7 @@ fn address(text: &str) {
                     .as_ref()
                     .is_some_and(|payload| payload.len() == 21 && payload[0] == version);
                 assert!(!right || text.len() > 64, "{text}: {error}");
-                assert!(
-                    error.to_string().len() < 600,
-                    "the error message quotes too much input"
-                );
+                assert!(error.to_string().len() < 600, "the error message quotes too much input");
             }
         }
     }
@@ -116,10 +111,7 @@ fn amount(text: &str) {
 fn hashes(text: &str) {
     if let Ok(hash) = BlockHash::from_str(text) {
         assert_eq!(hash.to_string(), text.to_ascii_lowercase());
-        assert_eq!(
-            Txid::from_str(text).map(Txid::to_bytes),
-            Ok(hash.to_bytes())
-        );
+        assert_eq!(Txid::from_str(text).map(Txid::to_bytes), Ok(hash.to_bytes()));
         let theirs: bitcoin::BlockHash = text.parse().expect("rust-bitcoin reads it too");
         assert_eq!(hash.to_bytes()[..], bitcoin::consensus::serialize(&theirs));
     }
@@ -149,52 +141,23 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         seeds.push((name.to_owned(), [&[choice][..], bytes].concat()));
     };
     let blocks = crate::node::sample_blocks();
-    for (index, transaction) in blocks
-        .iter()
-        .filter_map(|b| b.transactions.get(1))
-        .enumerate()
-    {
+    for (index, transaction) in blocks.iter().filter_map(|b| b.transactions.get(1)).enumerate() {
         let script = transaction.inputs[0].script_sig.as_bytes();
         add(&format!("script-{index}"), 0, script);
         add(&format!("key-{index}"), 1, &script[script.len() - 33..]);
-        add(
-            &format!("hash-{index}"),
-            5,
-            transaction.txid().to_string().as_bytes(),
-        );
+        add(&format!("hash-{index}"), 5, transaction.txid().to_string().as_bytes());
     }
     add("secret", 2, &[7; 32]);
     add("secret-too-large", 2, &[0xff; 32]);
     for (name, version) in [("dev", 0), ("regtest", 0x6f)] {
         let address = Address::new(PubkeyHash::from_bytes([0x5a; 20]), version);
-        add(
-            &format!("address-{name}"),
-            3,
-            address.to_string().as_bytes(),
-        );
+        add(&format!("address-{name}"), 3, address.to_string().as_bytes());
     }
     add("address-zeros", 3, "1".repeat(30).as_bytes());
-    for text in [
-        "50",
-        "0.00000001",
-        "21000000",
-        "20999999.9769",
-        ".5",
-        "1.",
-        "-1",
-        "1e8",
-    ] {
+    for text in ["50", "0.00000001", "21000000", "20999999.9769", ".5", "1.", "-1", "1e8"] {
         add(&format!("amount-{text}"), 4, text.as_bytes());
     }
-    add(
-        "hash-genesis",
-        5,
-        ChainSpec::dev()
-            .genesis_block()
-            .hash()
-            .to_string()
-            .as_bytes(),
-    );
+    add("hash-genesis", 5, ChainSpec::dev().genesis_block().hash().to_string().as_bytes());
     add("hash-key", 5, "0A".repeat(20).as_bytes());
     add("named-send", 6, b"sendtoaddress\naddress=x\namount=0.5");
     add("named-mixed", 6, b"getblock\n00\nverbosity=2");

@@ -50,33 +50,21 @@ fn open(path: &Path, bytes: &[u8]) {
         Ok(wallet) => wallet,
         Err(error) => {
             let text = format!("{error} {error:?}");
-            assert!(
-                !text.contains("abandon"),
-                "an error leaks the recovery phrase: {text}"
-            );
+            assert!(!text.contains("abandon"), "an error leaks the recovery phrase: {text}");
             return;
         }
     };
-    assert_eq!(
-        fs::read(path).ok().as_deref(),
-        Some(bytes),
-        "opening changed the file"
-    );
+    assert_eq!(fs::read(path).ok().as_deref(), Some(bytes), "opening changed the file");
     let addresses = addresses(&wallet, bytes);
     assert_eq!(wallet.is_encrypted(), wallet.is_locked());
     if wallet.is_encrypted() {
         let cost = cost.expect("an encrypted wallet has KDF parameters");
-        assert!(
-            cost.memory_kib <= LIMIT_KIB,
-            "excessive KDF cost {cost:?} was accepted"
-        );
+        assert!(cost.memory_kib <= LIMIT_KIB, "excessive KDF cost {cost:?} was accepted");
         if cost.memory_kib.saturating_mul(cost.passes) > MAX_KDF_COST {
             return;
         }
         let fixed = FIXED + cost.memory_kib * 1024;
-        match bounded("unlocking", bytes.len(), FACTOR, fixed, || {
-            wallet.unlock(PASSPHRASE)
-        }) {
+        match bounded("unlocking", bytes.len(), FACTOR, fixed, || wallet.unlock(PASSPHRASE)) {
             Ok(()) => {}
             Err(WalletError::WrongPassphrase | WalletError::Corrupt { .. }) => return,
             Err(other) => panic!("unlocking failed with {other:?}"),
@@ -129,18 +117,12 @@ fn open(path: &Path, bytes: &[u8]) {
 /// Returns the wallet's addresses for every account in the file.
 fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry_wallet::OwnedAddress> {
     let file: Value = serde_json::from_slice(bytes).expect("a wallet file is JSON");
-    let accounts = file["accounts"]
-        .as_array()
-        .expect("a wallet file lists accounts");
+    let accounts = file["accounts"].as_array().expect("a wallet file lists accounts");
     let coin_types = accounts.iter().map(|account| {
         let number = account["coin_type"].as_u64();
-        number
-            .and_then(|number| u32::try_from(number).ok())
-            .expect("a coin type is a number")
+        number.and_then(|number| u32::try_from(number).ok()).expect("a coin type is a number")
     });
-    let all: Vec<_> = coin_types
-        .flat_map(|coin_type| wallet.addresses(coin_type))
-        .collect();
+    let all: Vec<_> = coin_types.flat_map(|coin_type| wallet.addresses(coin_type)).collect();
     let hashes: HashSet<_> = all.iter().map(|address| address.hash).collect();
     assert_eq!(hashes.len(), all.len(), "an address is listed twice");
     assert!(all.iter().all(|address| wallet.owns(&address.hash)));
@@ -169,14 +151,9 @@ fn write(path: &Path, bytes: &[u8]) {
     let _ = fs::remove_file(path);
     // Remove the journal left by an earlier input.
     let _ = fs::remove_file(path.with_extension("json.sent"));
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.expect("the temporary directory is writable");
-    file.write_all(bytes)
-        .expect("the temporary directory has free space");
+    file.write_all(bytes).expect("the temporary directory has free space");
 }
 
 /// Returns the file with a recomputed checksum, in Quarry's formatting. Returns `None` unless the
@@ -224,29 +201,14 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let sealed = files[3].1.clone();
     let plain = files[1].1.clone();
     for (name, from, to) in [
-        (
-            "cost-2-40",
-            "\"memory_kib\": 8",
-            "\"memory_kib\": 1099511627776",
-        ),
-        (
-            "cost-2-64",
-            "\"memory_kib\": 8",
-            "\"memory_kib\": 18446744073709551616",
-        ),
-        (
-            "cost-at-limit",
-            "\"memory_kib\": 8",
-            "\"memory_kib\": 1048576",
-        ),
+        ("cost-2-40", "\"memory_kib\": 8", "\"memory_kib\": 1099511627776"),
+        ("cost-2-64", "\"memory_kib\": 8", "\"memory_kib\": 18446744073709551616"),
+        ("cost-at-limit", "\"memory_kib\": 8", "\"memory_kib\": 1048576"),
         ("passes", "\"passes\": 1", "\"passes\": 65"),
         ("lanes", "\"lanes\": 1", "\"lanes\": 0"),
         ("cipher", "xchacha20poly1305", "none"),
     ] {
-        assert!(
-            sealed.contains(from),
-            "the wallet format no longer contains {from}"
-        );
+        assert!(sealed.contains(from), "the wallet format no longer contains {from}");
         files.push((name.to_owned(), sealed.replacen(from, to, 1)));
     }
     for (name, from, to) in [
@@ -255,10 +217,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("foreign-id", "\"id\": \"", "\"id\": \"00"),
         ("word", "abandon about", "abandon above"),
     ] {
-        assert!(
-            plain.contains(from),
-            "the wallet format no longer contains {from}"
-        );
+        assert!(plain.contains(from), "the wallet format no longer contains {from}");
         files.push((name.to_owned(), plain.replacen(from, to, 1)));
     }
     let fixed = files

@@ -70,10 +70,7 @@ fn request(protocol: Protocol, bytes: &[u8]) {
         Request::Mempool(_) | Request::Addresses(_) => {}
     }
     let ours = request.encode();
-    assert!(
-        ours.len() <= protocol.max_request(),
-        "the re-encoded request exceeds the size limit"
-    );
+    assert!(ours.len() <= protocol.max_request(), "the re-encoded request exceeds the size limit");
     let again = Request::decode(protocol, &ours).expect("an encoded value decodes");
     assert_eq!(again, request);
 }
@@ -120,12 +117,7 @@ fn hinted_blocks(bytes: &[u8]) {
 /// The user agent appears in logs and web pages, so it must be short, printable ASCII.
 fn check_status(status: &Status) {
     assert!(status.agent.len() <= MAX_AGENT);
-    assert!(
-        status
-            .agent
-            .bytes()
-            .all(|byte| (0x20..0x7f).contains(&byte))
-    );
+    assert!(status.agent.bytes().all(|byte| (0x20..0x7f).contains(&byte)));
 }
 
 /// Gossip encoding is canonical: any message that decodes must re-encode to the same bytes.
@@ -138,11 +130,7 @@ fn block_gossip(bytes: &[u8]) {
         BlockGossip::Whole(block) => assert!(block.encoded_len() <= MAX_GOSSIP_BLOCK),
         BlockGossip::Compact(_) => assert!(bytes.len() <= MAX_COMPACT_BLOCK + FRAME),
         BlockGossip::Header(header) => {
-            assert_eq!(
-                bytes[2..],
-                header.to_array(),
-                "the protobuf framing is two bytes"
-            );
+            assert_eq!(bytes[2..], header.to_array(), "the protobuf framing is two bytes");
         }
     }
 }
@@ -154,9 +142,7 @@ fn transaction_batch(bytes: &[u8]) {
     assert!((1..=MAX_BATCH_TRANSACTIONS).contains(&transactions.len()));
     // The decoder drops the trailing rebroadcast round field. Everything before it must round-trip.
     let ours = encode_transaction_batch(&transactions, 0);
-    let round = bytes
-        .strip_prefix(&ours[..])
-        .expect("a batch has one encoding");
+    let round = bytes.strip_prefix(&ours[..]).expect("a batch has one encoding");
     assert!(round.len() <= 6, "invalid round field {round:?}");
 }
 
@@ -175,18 +161,12 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         is_optional: false,
     };
     let headers = blocks.iter().map(|block| block.header).collect();
-    let locator = HeadersRequest {
-        locator: hashes.clone(),
-        stop: hashes[0],
-    };
+    let locator = HeadersRequest { locator: hashes.clone(), stop: hashes[0] };
     let raw = blocks.iter().take(2).map(Encode::to_bytes).collect();
     let mut large = blocks[0].clone();
     let script = vec![0; MAX_GOSSIP_BLOCK];
     large.transactions[0].inputs[0].script_sig = script.into();
-    let spends: Vec<_> = blocks
-        .iter()
-        .flat_map(|block| block.transactions.clone())
-        .collect();
+    let spends: Vec<_> = blocks.iter().flat_map(|block| block.transactions.clone()).collect();
     let compact = CompactBlock {
         header: blocks[1].header,
         coinbase: spends[0].clone(),
@@ -197,56 +177,21 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         .map(Request::BlockTransactions)
         .expect("the indexes are ascending");
     let hinted = HintedBlocks {
-        blocks: vec![HintedBlock {
-            block: vec![7; 4],
-            hints: vec![9; 32],
-        }],
+        blocks: vec![HintedBlock { block: vec![7; 4], hints: vec![9; 32] }],
         is_unmetered: true,
         compact: None,
     };
     let mut seeds = vec![
         ("answer-hinted-blocks", 14, hinted.into_pieces().concat()),
-        (
-            "request-status",
-            0,
-            Request::Status(status.clone()).encode(),
-        ),
+        ("request-status", 0, Request::Status(status.clone()).encode()),
         ("request-headers", 1, Request::Headers(locator).encode()),
-        (
-            "request-blocks",
-            2,
-            Request::Blocks {
-                hashes,
-                compact: false,
-            }
-            .encode(),
-        ),
-        (
-            "answer-status",
-            3,
-            Response::Status(status).encode(Protocol::Status),
-        ),
-        (
-            "answer-headers",
-            4,
-            Response::Headers(headers).encode(Protocol::Headers),
-        ),
-        (
-            "answer-blocks",
-            5,
-            Response::RawBlocks(raw).encode(Protocol::Blocks),
-        ),
-        (
-            "gossip-block",
-            6,
-            BlockGossip::announce(&blocks[1], None).encode(),
-        ),
+        ("request-blocks", 2, Request::Blocks { hashes, compact: false }.encode()),
+        ("answer-status", 3, Response::Status(status).encode(Protocol::Status)),
+        ("answer-headers", 4, Response::Headers(headers).encode(Protocol::Headers)),
+        ("answer-blocks", 5, Response::RawBlocks(raw).encode(Protocol::Blocks)),
+        ("gossip-block", 6, BlockGossip::announce(&blocks[1], None).encode()),
         ("gossip-compact", 6, BlockGossip::Compact(compact).encode()),
-        (
-            "gossip-header",
-            6,
-            BlockGossip::announce(&large, None).encode(),
-        ),
+        ("gossip-header", 6, BlockGossip::announce(&large, None).encode()),
         ("request-block-transactions", 8, asked.encode()),
         (
             "answer-block-transactions",
@@ -264,11 +209,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             }])
             .encode(Protocol::Addresses),
         ),
-        (
-            "request-mempool",
-            12,
-            Request::Mempool(MempoolRequest::Page(Some([3; 32]))).encode(),
-        ),
+        ("request-mempool", 12, Request::Mempool(MempoolRequest::Page(Some([3; 32]))).encode()),
         (
             "answer-mempool",
             13,
@@ -280,11 +221,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
             .encode(Protocol::Mempool),
         ),
         ("gossip-batch", 7, encode_transaction_batch(&spends, 0)),
-        (
-            "gossip-batch-again",
-            7,
-            encode_transaction_batch(&spends[..1], 300),
-        ),
+        ("gossip-batch-again", 7, encode_transaction_batch(&spends[..1], 300)),
         ("lying-length", 5, vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         ("empty-entries", 5, [0x0a, 0].repeat(20)),
     ];

@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 use quarry_fuzz::TARGETS;
 
 fn dir(target: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("seeds")
-        .join(target)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(target)
 }
 
 #[test]
@@ -31,11 +29,7 @@ fn every_seed_replays_without_panic() {
 fn generated_seeds_are_committed() {
     for target in TARGETS {
         for (name, _) in (target.seeds)() {
-            assert!(
-                dir(target.name).join(&name).is_file(),
-                "{}/{name} is missing",
-                target.name
-            );
+            assert!(dir(target.name).join(&name).is_file(), "{}/{name} is missing", target.name);
         }
     }
 }

@@ -83,9 +83,7 @@ impl<'p> TipChange<'p> {
 
     /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
     fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
-        let (tip, lowest) = self
-            .unpublished
-            .unwrap_or((route.old_tip, route.old_height));
+        let (tip, lowest) = self.unpublished.unwrap_or((route.old_tip, route.old_height));
         self.unpublished = Some((tip, lowest.min(base_height)));
         self.has_disconnected |= base_height < route.old_height;
     }
@@ -161,10 +159,7 @@ impl<'s> Route<'s> {
     }
 
     fn check_shutdown(&self) -> Result<(), StepError> {
-        if self
-            .shutdown
-            .is_some_and(|flag| flag.load(Ordering::Relaxed))
-        {
+        if self.shutdown.is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(StepError::Interrupted);
         }
         Ok(())
@@ -262,9 +257,7 @@ impl Engine {
     ) -> Result<Step<'s>, StepError> {
         let block_index = shared.block_index();
         let bytes = change.pending.map_or(0, |pending| pending.raw.len());
-        let batch = shared
-            .store
-            .batch_with_capacity(bytes * BATCH_BYTES_PER_BLOCK_BYTE);
+        let batch = shared.store.batch_with_capacity(bytes * BATCH_BYTES_PER_BLOCK_BYTE);
         let mut update = ChainUpdate::new(shared, &block_index, &self.coins, batch);
         let base_height = route.disconnect_blocks(&mut update)?;
         if base_height < self.archived {
@@ -280,15 +273,8 @@ impl Engine {
         update.verify()?;
 
         let last_connected = route.connect[..connected].last().copied();
-        let tip = last_connected
-            .or_else(|| block_index.active_at(base_height))
-            .unwrap_or_default();
-        Ok(Step {
-            update: update.finish(&self.stats, &tip)?,
-            base_height,
-            connected,
-            tip,
-        })
+        let tip = last_connected.or_else(|| block_index.active_at(base_height)).unwrap_or_default();
+        Ok(Step { update: update.finish(&self.stats, &tip)?, base_height, connected, tip })
     }
 
     /// Commits a step and updates the in-memory state to match.
@@ -381,11 +367,7 @@ impl Engine {
         };
         let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
         let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
-        for (hash, below) in disconnected_hashes
-            .iter()
-            .rev()
-            .zip((0..disconnected).rev())
-        {
+        for (hash, below) in disconnected_hashes.iter().rev().zip((0..disconnected).rev()) {
             self.publish(ChainEvent::Disconnected {
                 hash: *hash,
                 height: lowest + 1 + below,
@@ -413,10 +395,7 @@ impl Engine {
                 connected,
             });
         }
-        self.publish(ChainEvent::TipChanged {
-            hash: new_tip,
-            height: self.stats.height,
-        });
+        self.publish(ChainEvent::TipChanged { hash: new_tip, height: self.stats.height });
         Ok(())
     }
 
@@ -476,11 +455,7 @@ impl Engine {
     ///
     /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
     pub(crate) fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
-        let known = self
-            .shared
-            .block_index()
-            .get(hash)
-            .map(|record| record.height);
+        let known = self.shared.block_index().get(hash).map(|record| record.height);
         if known.is_none_or(|height| height == 0) {
             return Err(SubmitError::UnknownBlock(*hash));
         }

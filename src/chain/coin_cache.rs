@@ -134,10 +134,7 @@ mod tests {
     }
 
     fn outpoint(number: u8) -> OutPoint {
-        OutPoint {
-            txid: Txid::from_bytes([number; 32]),
-            vout: 0,
-        }
+        OutPoint { txid: Txid::from_bytes([number; 32]), vout: 0 }
     }
 
     proptest! {

@@ -144,9 +144,7 @@ pub(super) fn validate_for_connect(
     Ok(ConnectEffects {
         diff: effect.diff,
         undo: effect.undo,
-        scripts: shared
-            .scripts
-            .verify(block, effect.script_checks, offered, urgency),
+        scripts: shared.scripts.verify(block, effect.script_checks, offered, urgency),
     })
 }
 
@@ -162,10 +160,7 @@ pub(super) fn put_connected(
         batch.put_history(&address, height, index, &block.txids()[index as usize]);
     }
     batch.put_active(&hash, height, undo, block.txids());
-    let connected = HeaderRecord {
-        state: BodyState::Connected,
-        ..*record
-    };
+    let connected = HeaderRecord { state: BodyState::Connected, ..*record };
     batch.put_header(&hash, &connected);
 }
 
@@ -280,20 +275,10 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             _ => (stored_block(&shared.store, hash)?, None, Urgency::Batched),
         };
         let height = self.height_of(hash);
-        let coins = CoinsView {
-            changes: &[&self.diff],
-            cache: self.cache,
-            store: &self.shared.store,
-        };
-        let validated = validate_for_connect(
-            shared,
-            block_index,
-            &block,
-            height,
-            &coins,
-            offered,
-            urgency,
-        );
+        let coins =
+            CoinsView { changes: &[&self.diff], cache: self.cache, store: &self.shared.store };
+        let validated =
+            validate_for_connect(shared, block_index, &block, height, &coins, offered, urgency);
         let effects = match validated {
             Ok(effects) => effects,
             Err(error) => {
@@ -334,17 +319,9 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             return Ok(());
         };
         self.unverified_bytes -= block.encoded_len();
-        scripts
-            .wait()
-            .map_err(|error| ConnectError::Rule(block.hash(), error))?;
+        scripts.wait().map_err(|error| ConnectError::Rule(block.hash(), error))?;
         let height = self.height_of(&block.hash());
-        put_hints(
-            &mut self.batch,
-            self.shared,
-            &block.hash(),
-            height,
-            &scripts,
-        );
+        put_hints(&mut self.batch, self.shared, &block.hash(), height, &scripts);
         scripts.add_to_cache(&self.shared.signatures);
         Ok(())
     }
@@ -390,9 +367,8 @@ pub(super) fn missing(what: &str, hash: &BlockHash) -> StorageError {
 
 /// Reads a block that must be stored. A missing body is reported as corruption.
 pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlock, StorageError> {
-    let (block, txids, length) = store
-        .body_hashed(hash)?
-        .ok_or_else(|| missing("the body", hash))?;
+    let (block, txids, length) =
+        store.body_hashed(hash)?.ok_or_else(|| missing("the body", hash))?;
     Ok(CheckedBlock::hashed(Arc::new(block), *hash, txids, length))
 }
 

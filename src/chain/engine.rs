@@ -64,13 +64,7 @@ pub(super) struct PendingWrite {
 impl PendingWrite {
     /// A change of header records only.
     pub(crate) const fn of_records(changed: Vec<BlockHash>) -> Self {
-        Self {
-            block: None,
-            raw: Vec::new(),
-            changed,
-            expects_more: false,
-            seen: None,
-        }
+        Self { block: None, raw: Vec::new(), changed, expects_more: false, seen: None }
     }
 }
 
@@ -129,22 +123,14 @@ impl Engine {
             store,
             events,
         });
-        let mut engine = Self {
-            shared,
-            stats,
-            coins: CoinCache::default(),
-            sync_writes,
-            unsynced: 0,
-            archived,
-        };
+        let mut engine =
+            Self { shared, stats, coins: CoinCache::default(), sync_writes, unsynced: 0, archived };
         if is_new {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
             let tip = engine.stats.tip;
             if !engine.shared.block_index_mut().restore_active(&tip) {
-                return Err(ChainError::Damaged(format!(
-                    "blocks below the tip {tip} are missing"
-                )));
+                return Err(ChainError::Damaged(format!("blocks below the tip {tip} are missing")));
             }
             engine.activate(None)?;
             // Side branches that were loaded for a change need not wait for the next batch.
@@ -212,9 +198,7 @@ impl Engine {
                 if block_index.get_header(&hash, header).is_some() {
                     check_known_header(&block_index, &hash).map(|()| None)
                 } else {
-                    shared
-                        .validate_header(&block_index, header, &hash, now)
-                        .map(Some)
+                    shared.validate_header(&block_index, header, &hash, now).map(Some)
                 }
             };
             match validated {
@@ -241,9 +225,7 @@ impl Engine {
         }
         let best = *shared.block_index().best_header().1;
         if best.chainwork > before {
-            self.publish(ChainEvent::HeadersAdvanced {
-                height: best.height,
-            });
+            self.publish(ChainEvent::HeadersAdvanced { height: best.height });
         }
         outcome.map(|()| HeadersAccepted { new })
     }
@@ -314,16 +296,10 @@ impl Engine {
         if !changed.contains(hash) {
             changed.push(*hash);
         }
-        let height = shared
-            .block_index()
-            .get(hash)
-            .map_or(0, |record| record.height);
+        let height = shared.block_index().get(hash).map_or(0, |record| record.height);
         let pending = PendingWrite {
             seen: Some(block.seen(height)),
-            block: Some(NewBlock {
-                block: checked,
-                hints: block.offered_hints().cloned(),
-            }),
+            block: Some(NewBlock { block: checked, hints: block.offered_hints().cloned() }),
             expects_more: block.is_sync_deferred(),
             raw: block.take_raw(),
             changed,

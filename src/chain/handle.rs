@@ -105,13 +105,7 @@ impl ChainHandle {
         failure: watch::Receiver<Option<StorageError>>,
         clock: Clock,
     ) -> Self {
-        Self {
-            reader: ChainReader::new(Arc::clone(&shared)),
-            shared,
-            commands,
-            failure,
-            clock,
-        }
+        Self { reader: ChainReader::new(Arc::clone(&shared)), shared, commands, failure, clock }
     }
 
     fn request_blocking<T>(
@@ -119,9 +113,7 @@ impl ChainHandle {
         command: impl FnOnce(Reply<T>) -> Command,
     ) -> Result<T, SubmitError> {
         let (reply, response) = oneshot::channel();
-        self.commands
-            .blocking_send(command(reply))
-            .map_err(|_| SubmitError::Stopped)?;
+        self.commands.blocking_send(command(reply)).map_err(|_| SubmitError::Stopped)?;
         response.blocking_recv().map_err(|_| SubmitError::Stopped)?
     }
 
@@ -293,8 +285,7 @@ impl ChainHandle {
     /// Whether any accepted block is not fsynced yet.
     #[doc(hidden)]
     pub fn has_unsynced_blocking(&self) -> bool {
-        self.request_blocking(Command::HasUnsynced)
-            .expect("the chain thread is running")
+        self.request_blocking(Command::HasUnsynced).expect("the chain thread is running")
     }
 
     /// Signals that the node is shutting down. Work in progress is completed, except reorgs and

@@ -144,11 +144,7 @@ impl Segment {
 
 impl<'s> IbdPipeline<'s> {
     pub(super) fn new(shared: &'s SharedState) -> Self {
-        Self {
-            shared,
-            full: None,
-            open: Segment::default(),
-        }
+        Self { shared, full: None, open: Segment::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -185,11 +181,7 @@ impl<'s> IbdPipeline<'s> {
         let changes: Vec<&UtxoDiff> = std::iter::once(&self.open.diff)
             .chain(self.full.as_ref().map(|(segment, _)| &segment.diff))
             .collect();
-        let coins = CoinsView {
-            changes: &changes,
-            cache: &engine.coins,
-            store: &shared.store,
-        };
+        let coins = CoinsView { changes: &changes, cache: &engine.coins, store: &shared.store };
         let validated = validate_for_connect(
             shared,
             &block_index,
@@ -211,29 +203,15 @@ impl<'s> IbdPipeline<'s> {
         if is_new {
             self.insert_header(engine, &checked, &record);
         }
-        let ConnectEffects {
-            diff,
-            undo,
-            scripts,
-        } = effects;
-        let record = HeaderRecord {
-            tx_count: u32::try_from(checked.txids().len()).ok(),
-            ..record
-        };
+        let ConnectEffects { diff, undo, scripts } = effects;
+        let record = HeaderRecord { tx_count: u32::try_from(checked.txids().len()).ok(), ..record };
         let segment = &mut self.open;
         segment.bytes += checked.encoded_len();
         segment.coins += diff.created().size_hint().0 + diff.spent().size_hint().0;
         segment.diff.merge(&diff);
         // The spent coins have just been looked up, so their entries are in the processor's cache.
         engine.coins.apply(&diff);
-        segment.blocks.push(Staged {
-            block,
-            checked,
-            record,
-            undo,
-            scripts,
-            reply,
-        });
+        segment.blocks.push(Staged { block, checked, record, undo, scripts, reply });
         if segment.is_full() {
             // In a batch with the next segment's checks, its last ones would delay its commit.
             shared.scripts.flush();
@@ -266,10 +244,7 @@ impl<'s> IbdPipeline<'s> {
             }
         };
         let received = block_index.next_received() + self.staged().count() as u64;
-        let record = HeaderRecord {
-            received: Some(received),
-            ..record
-        };
+        let record = HeaderRecord { received: Some(received), ..record };
         Some((record, is_new))
     }
 
@@ -367,10 +342,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         let height = staged.record.height;
         (staged.block.seen(height), height, staged.checked.clone())
     }));
-    engine.publish(ChainEvent::TipChanged {
-        hash: stats.tip,
-        height: stats.height,
-    });
+    engine.publish(ChainEvent::TipChanged { hash: stats.tip, height: stats.height });
     // A reader of the new tip must find its events, or a wallet would pay from the old tip.
     drop(block_index);
     engine.archive_old_blocks()

@@ -55,10 +55,7 @@ impl PreparedBlock {
 
     /// Wraps a block that this node has just mined.
     pub fn mined(block: Block) -> Self {
-        Self {
-            is_mined: true,
-            ..Self::received(Arc::new(block))
-        }
+        Self { is_mined: true, ..Self::received(Arc::new(block)) }
     }
 
     /// Attaches the txids, in block order, so that the checks need not hash the transactions.
@@ -69,10 +66,7 @@ impl PreparedBlock {
     #[must_use]
     pub fn with_txids(self, txids: Vec<Txid>) -> Self {
         assert_eq!(txids.len(), self.block.transactions.len());
-        Self {
-            txids: Some(txids),
-            ..self
-        }
+        Self { txids: Some(txids), ..self }
     }
 
     /// The announcement to publish once the block is stored at `height`.
@@ -90,10 +84,7 @@ impl PreparedBlock {
     /// immediately: the last block's fsync covers the earlier ones.
     #[must_use]
     pub fn defer_sync(self) -> Self {
-        Self {
-            fsync: Fsync::Deferred,
-            ..self
-        }
+        Self { fsync: Fsync::Deferred, ..self }
     }
 
     /// Decodes and hashes a block and runs the context-free checks. Keeps `raw` for storage.
@@ -115,10 +106,7 @@ impl PreparedBlock {
     /// none. Any other length than one hint per non-coinbase input marks `source` as failed.
     #[must_use]
     pub fn with_hints(self, hints: &[u8], source: &HintSource) -> Self {
-        Self {
-            hints: OfferedHints::parse(&self.block, hints, source),
-            ..self
-        }
+        Self { hints: OfferedHints::parse(&self.block, hints, source), ..self }
     }
 
     /// The unverified hints that came with the block.

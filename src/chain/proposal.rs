@@ -106,9 +106,7 @@ impl SharedState {
         let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
         let coins = view.snapshot.coins(&outpoints)?;
         let found = outpoints.into_iter().zip(coins);
-        Ok(found
-            .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
-            .collect())
+        Ok(found.filter_map(|(outpoint, coin)| Some((outpoint, coin?))).collect())
     }
 
     fn connect_proposal(
@@ -128,10 +126,7 @@ impl SharedState {
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);
         let effect = connect_block(&self.spec, block, &context, coins, &is_verified)?;
-        match self
-            .scripts
-            .verify(block, effect.script_checks, None, Urgency::Now)
-        {
+        match self.scripts.verify(block, effect.script_checks, None, Urgency::Now) {
             None => Ok(()),
             Some(scripts) => Ok(scripts.wait()?),
         }

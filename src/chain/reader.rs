@@ -121,8 +121,7 @@ impl ChainReader {
     /// The valid header with the most work; its body may be missing.
     pub fn best_header(&self) -> HeaderInfo {
         let hash = self.shared.block_index().best_header().0;
-        self.header_info(&hash)
-            .expect("headers are never removed from the block index")
+        self.header_info(&hash).expect("headers are never removed from the block index")
     }
 
     /// How often `invalidateblock` and `reconsiderblock` have run since startup. They publish no
@@ -207,9 +206,7 @@ impl ChainReader {
                 // The hash at an old height takes another read, and only a fork needs it.
                 let active = match rivals {
                     [only] => Some(only),
-                    _ => rivals
-                        .iter()
-                        .find(|it| self.hash_at(height) == Some(it.hash)),
+                    _ => rivals.iter().find(|it| self.hash_at(height) == Some(it.hash)),
                 };
                 blocks.extend(active.map(|it| (height, it.hash, it.time)));
             }
@@ -225,25 +222,20 @@ impl ChainReader {
     /// Median time past of the active chain's block at `height`, or 0 above the tip.
     pub fn median_time_at(&self, height: u32) -> u32 {
         let block_index = self.shared.block_index();
-        self.active_at(&block_index, height)
-            .map_or(0, |hash| block_index.median_time_past(&hash))
+        self.active_at(&block_index, height).map_or(0, |hash| block_index.median_time_past(&hash))
     }
 
     /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
     /// the tip.
     pub fn transactions_up_to(&self, height: u32) -> u64 {
         let block_index = self.shared.block_index();
-        self.active_at(&block_index, height)
-            .map_or(0, |hash| block_index.transactions_up_to(&hash))
+        self.active_at(&block_index, height).map_or(0, |hash| block_index.transactions_up_to(&hash))
     }
 
     /// The context for validating a child of the tip.
     pub fn parent_context(&self) -> ParentContext {
         let tip = self.tip().hash;
-        self.shared
-            .block_index()
-            .parent_context(&tip)
-            .expect("the tip is in the block index")
+        self.shared.block_index().parent_context(&tip).expect("the tip is in the block index")
     }
 
     /// All chain tips, highest first (`getchaintips`).
@@ -286,9 +278,7 @@ impl ChainReader {
     ) -> Vec<BlockHeader> {
         let (view, base) = (self.view(), self.shared.block_index().base());
         let mut known = locator.iter().filter_map(|hash| view.header_info(hash));
-        let start = known
-            .find(|it| it.in_active_chain)
-            .map_or(1, |it| it.height + 1);
+        let start = known.find(|it| it.in_active_chain).map_or(1, |it| it.height + 1);
         let (mut headers, mut bytes) = (Vec::new(), 0);
         let mut scanned = view
             .old_blocks(start..base)
@@ -355,20 +345,14 @@ impl ChainReader {
     }
 
     fn active_block(&self, height: u32) -> Result<(BlockHash, u32, Block), StorageError> {
-        let hash = self
-            .hash_at(height)
-            .ok_or_else(|| no_block_at("heights", height))?;
-        let block = self
-            .block_at(&hash, height)?
-            .ok_or_else(|| no_block_at("bodies", height))?;
+        let hash = self.hash_at(height).ok_or_else(|| no_block_at("heights", height))?;
+        let block = self.block_at(&hash, height)?.ok_or_else(|| no_block_at("bodies", height))?;
         Ok((hash, height, block))
     }
 
     /// Iterates over the serialized blocks of the active chain, from the genesis block.
     pub fn each_raw_block(&self) -> impl Iterator<Item = Result<Vec<u8>, StorageError>> {
-        self.chainstate()
-            .active_blocks(0..u32::MAX)
-            .map_ok(|block| block.body)
+        self.chainstate().active_blocks(0..u32::MAX).map_ok(|block| block.body)
     }
 
     /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
@@ -523,21 +507,11 @@ impl ChainReader {
         let Some(record) = self.chainstate().transaction(txid)? else {
             return Ok(None);
         };
-        let Some(tx) = self
-            .store()
-            .body_transaction(&record.block, record.index as usize)?
-        else {
+        let Some(tx) = self.store().body_transaction(&record.block, record.index as usize)? else {
             return Ok(None);
         };
-        let height = self
-            .header_info(&record.block)
-            .map_or(0, |info| info.height);
-        Ok(Some(TxLocation {
-            tx,
-            block: record.block,
-            height,
-            index: record.index,
-        }))
+        let height = self.header_info(&record.block).map_or(0, |info| info.height);
+        Ok(Some(TxLocation { tx, block: record.block, height, index: record.index }))
     }
 
     /// Finds the confirmed transaction that spends an output.
@@ -562,10 +536,7 @@ impl ChainReader {
         };
         let newest = self.chainstate().each_history_before(&owner, None);
         let mut searched = HashSet::new();
-        for entry in self
-            .each_history_since(&owner, funding.height)
-            .interleave_shortest(newest)
-        {
+        for entry in self.each_history_since(&owner, funding.height).interleave_shortest(newest) {
             let (height, index, _) = entry?;
             // A miner's address has a coinbase, which spends nothing, in millions of blocks.
             if index == 0 || !searched.insert(height) {
@@ -573,12 +544,7 @@ impl ChainReader {
             }
             let (hash, _, block) = self.active_block(height)?;
             if let Some((index, tx)) = (0..).zip(block.transactions).find(|it| spends(&it.1)) {
-                return Ok(Some(TxLocation {
-                    tx,
-                    block: hash,
-                    height,
-                    index,
-                }));
+                return Ok(Some(TxLocation { tx, block: hash, height, index }));
             }
         }
         Ok(None)
@@ -599,9 +565,7 @@ impl ChainReader {
     /// statistics of the copy, which name its tip.
     pub fn checkpoint(&self, dir: &Path) -> Result<CoinStats, StorageError> {
         self.store().checkpoint(dir)?;
-        Ok(Store::open_read_only(dir)?
-            .coin_stats()?
-            .unwrap_or(CoinStats::EMPTY))
+        Ok(Store::open_read_only(dir)?.coin_stats()?.unwrap_or(CoinStats::EMPTY))
     }
 
     /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.

@@ -100,14 +100,12 @@ impl ScriptPool {
         };
         for number in 0..count {
             let jobs = Arc::clone(&pool.jobs);
-            let thread = Builder::new()
-                .name(format!("scripts-{number}"))
-                .spawn(move || {
-                    lower_priority(BACKGROUND_NICENESS);
-                    while let Some(unit) = jobs.take() {
-                        run(&unit);
-                    }
-                })?;
+            let thread = Builder::new().name(format!("scripts-{number}")).spawn(move || {
+                lower_priority(BACKGROUND_NICENESS);
+                while let Some(unit) = jobs.take() {
+                    run(&unit);
+                }
+            })?;
             pool.threads.push(thread);
         }
         Ok(pool)
@@ -135,10 +133,7 @@ impl ScriptPool {
                 Urgency::Batched => queue.push_batched(&job, inputs, source),
             });
         }
-        Some(PendingScripts {
-            job,
-            jobs: Arc::clone(&self.jobs),
-        })
+        Some(PendingScripts { job, jobs: Arc::clone(&self.jobs) })
     }
 
     /// Starts the checks that are waiting for later blocks to fill their batch.
@@ -244,12 +239,7 @@ impl Job {
             counted = index;
             let before = inputs;
             inputs += checks.key_hashes.len();
-            Check {
-                index,
-                scripts: checks.into(),
-                before,
-                first_hint,
-            }
+            Check { index, scripts: checks.into(), before, first_hint }
         };
         let checks = checks.into_iter().map(to_check).collect();
         Self {
@@ -407,10 +397,7 @@ mod tests {
     fn spend(inputs: usize) -> Transaction {
         let coins: Vec<OutPoint> = (0..)
             .take(inputs)
-            .map(|vout| OutPoint {
-                txid: Txid::from_bytes([9; 32]),
-                vout,
-            })
+            .map(|vout| OutPoint { txid: Txid::from_bytes([9; 32]), vout })
             .collect();
         pay(1, &coins, &[(2, 5)])
     }
@@ -431,19 +418,14 @@ mod tests {
     fn verify(pool: &ScriptPool, spends: &[Transaction], urgency: Urgency) -> PendingScripts {
         let chain = TestChain::new();
         let block = Arc::new(chain.block_on(chain.reader().tip().hash, spends.to_vec(), 0));
-        let coin = Coin {
-            value: Amount::ZERO,
-            pubkey_hash: key_hash(1),
-            height: 0,
-            is_coinbase: false,
-        };
+        let coin =
+            Coin { value: Amount::ZERO, pubkey_hash: key_hash(1), height: 0, is_coinbase: false };
         let checks = spends.iter().enumerate().map(|(at, tx)| {
             let spent = vec![coin; tx.inputs.len()];
             (at + 1, ScriptChecks::new(tx, &spent))
         });
         let block = CheckedBlock::trusted(Arc::clone(&block), block.hash());
-        pool.verify(&block, checks.collect(), None, urgency)
-            .unwrap()
+        pool.verify(&block, checks.collect(), None, urgency).unwrap()
     }
 
     /// A transaction whose signatures are all invalid.
@@ -472,15 +454,9 @@ mod tests {
     #[test]
     fn invalid_block_does_not_affect_other_blocks_of_its_batch() {
         let pool = ScriptPool::with_threads(1).unwrap();
-        let blocks = [
-            [forged(1), spend(3)],
-            [spend(2), spend(3)],
-            [spend(2), forged(3)],
-        ];
+        let blocks = [[forged(1), spend(3)], [spend(2), spend(3)], [spend(2), forged(3)]];
         let pending = blocks.map(|spends| verify(&pool, &spends, Urgency::Batched));
-        let results = pending
-            .each_ref()
-            .map(|block| (block.wait().is_ok(), verified(block)));
+        let results = pending.each_ref().map(|block| (block.wait().is_ok(), verified(block)));
         assert_eq!(results, [(false, 0), (true, 5), (false, 2)]);
     }
 
@@ -495,11 +471,7 @@ mod tests {
         let pool = ScriptPool::with_threads(8).unwrap();
         let pending = verify(&pool, &spends, Urgency::Now);
         assert_eq!(pending.wait(), Ok(()));
-        let hashed = pending
-            .job
-            .checks
-            .iter()
-            .map(|it| it.scripts.hashed_bytes());
+        let hashed = pending.job.checks.iter().map(|it| it.scripts.hashed_bytes());
         let [_, large, _, other] = spends.each_ref().map(min_hashed_bytes);
         // The small transactions fit in one unit and do not use the shared cache.
         assert_eq!(hashed.collect::<Vec<_>>(), [0, large, 0, other]);

@@ -22,10 +22,7 @@ pub(super) struct Unit<J> {
 
 impl<J> Unit<J> {
     const fn empty(source: Option<HintSource>) -> Self {
-        Self {
-            source,
-            parts: Vec::new(),
-        }
+        Self { source, parts: Vec::new() }
     }
 
     fn inputs(&self) -> usize {
@@ -75,19 +72,12 @@ pub(super) struct ScriptQueue<J> {
 
 impl<J> ScriptQueue<J> {
     pub(super) const fn new(threads: usize) -> Self {
-        Self {
-            threads,
-            ready: VecDeque::new(),
-            filling: Vec::new(),
-        }
+        Self { threads, ready: VecDeque::new(), filling: Vec::new() }
     }
 
     /// Adds a job's inputs, divided among all threads at once.
     pub(crate) fn push_now(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
-        self.share(Unit {
-            source: source.cloned(),
-            parts: vec![(Arc::clone(job), 0..inputs)],
-        });
+        self.share(Unit { source: source.cloned(), parts: vec![(Arc::clone(job), 0..inputs)] });
     }
 
     /// Adds a job's inputs to those held back for `source`, and releases the units that fill up.
@@ -162,9 +152,7 @@ mod tests {
     fn drain(queue: &mut ScriptQueue<char>) -> Vec<Vec<(char, usize, usize)>> {
         let part = |(job, range): &(Arc<char>, Range<usize>)| (**job, range.start, range.end);
         let units = std::iter::from_fn(|| queue.pop());
-        units
-            .map(|unit| unit.parts.iter().map(part).collect())
-            .collect()
+        units.map(|unit| unit.parts.iter().map(part).collect()).collect()
     }
 
     #[test]

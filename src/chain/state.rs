@@ -44,15 +44,11 @@ pub(super) struct SharedState {
 impl SharedState {
     /// Readers must hold this lock only for lookups, never while waiting or reading a block.
     pub(crate) fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
-        self.block_index
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.block_index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
-        self.block_index
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.block_index.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn view(&self) -> Arc<View> {
@@ -74,8 +70,7 @@ impl SharedState {
         if block_index.get(&hash).is_some() {
             return check_known_header(&block_index, &hash);
         }
-        self.validate_header(&block_index, header, &hash, now)
-            .map(|_| ())
+        self.validate_header(&block_index, header, &hash, now).map(|_| ())
     }
 
     pub(crate) fn validate_header(
@@ -90,16 +85,13 @@ impl SharedState {
         // attacker.
         check_header_context_free(spec, header, hash)?;
         let parent = header.prev_block;
-        let context = block_index
-            .parent_context(&parent)
-            .ok_or(SubmitError::UnknownParent(parent))?;
+        let context =
+            block_index.parent_context(&parent).ok_or(SubmitError::UnknownParent(parent))?;
         if block_index.is_invalid(&parent) {
             return Err(SubmitError::InvalidParent(parent));
         }
         check_header_contextual(spec, header, &context, now)?;
-        let parent_work = block_index
-            .get(&parent)
-            .map_or(Work::ZERO, |record| record.chainwork);
+        let parent_work = block_index.get(&parent).map_or(Work::ZERO, |record| record.chainwork);
         header_record(spec, header, &context, parent_work)
     }
 
@@ -174,9 +166,7 @@ fn header_record(
     parent_work: Work,
 ) -> Result<HeaderRecord, SubmitError> {
     let bits = header.bits;
-    let target = bits
-        .to_target()
-        .map_err(|reason| RuleError::TargetInvalid { bits, reason })?;
+    let target = bits.to_target().map_err(|reason| RuleError::TargetInvalid { bits, reason })?;
     Ok(HeaderRecord {
         header: *header,
         height: parent.height + 1,

@@ -42,22 +42,13 @@ impl TestChain {
     pub fn with_spec(spec: ChainSpec) -> Self {
         let dir = TempDir::new().unwrap();
         let clock = Arc::new(AtomicU64::new(START));
-        let mut chain = Self {
-            running: None,
-            clock,
-            dir,
-            spec,
-            sync_writes: false,
-        };
+        let mut chain = Self { running: None, clock, dir, spec, sync_writes: false };
         chain.start();
         chain
     }
 
     fn start(&mut self) {
-        let options = ChainOptions {
-            sync_writes: self.sync_writes,
-            clock: self.as_clock(),
-        };
+        let options = ChainOptions { sync_writes: self.sync_writes, clock: self.as_clock() };
         self.running = Some(open(self.dir.path(), self.spec.clone(), options).unwrap());
     }
 
@@ -155,11 +146,7 @@ fn child_of(
     salt: u32,
 ) -> Block {
     let height = parent.height + 1;
-    let time = parent
-        .header
-        .time
-        .max(parent.median_time_past)
-        .saturating_add(1);
+    let time = parent.header.time.max(parent.median_time_past).saturating_add(1);
     let mut script = height_push(height);
     script.push(4);
     script.extend_from_slice(&salt.to_le_bytes());
@@ -218,10 +205,7 @@ pub fn key_hash(number: u8) -> PubkeyHash {
 
 /// The outpoint of a block's first coinbase output.
 pub fn coinbase_coin(block: &Block) -> OutPoint {
-    OutPoint {
-        txid: block.transactions[0].txid(),
-        vout: 0,
-    }
+    OutPoint { txid: block.transactions[0].txid(), vout: 0 }
 }
 
 /// A signed transaction that spends coins of [`key`]`(from)` to `(key number, satoshis)` outputs.

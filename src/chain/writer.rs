@@ -43,10 +43,7 @@ pub struct ChainOptions {
 
 impl Default for ChainOptions {
     fn default() -> Self {
-        Self {
-            sync_writes: true,
-            clock: system_clock(),
-        }
+        Self { sync_writes: true, clock: system_clock() }
     }
 }
 
@@ -83,12 +80,7 @@ pub fn open(
 ) -> Result<(ChainHandle, ChainWriter), ChainError> {
     let store = Store::open(path, &spec.chain_id(), &spec.to_toml())
         .map_err(|error| to_chain_error(error, path, &spec))?;
-    let engine = Engine::open(
-        store,
-        Arc::new(spec),
-        EventLog::default(),
-        options.sync_writes,
-    )?;
+    let engine = Engine::open(store, Arc::new(spec), EventLog::default(), options.sync_writes)?;
     let shared = Arc::clone(engine.shared());
     let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
     let (failed, failure) = watch::channel(None);
@@ -97,10 +89,7 @@ pub fn open(
         .name("chain".into())
         .spawn(move || run(engine, queue, &clock, &failed))
         .map_err(ChainError::Thread)?;
-    Ok((
-        ChainHandle::new(shared, commands, failure, options.clock),
-        ChainWriter { thread },
-    ))
+    Ok((ChainHandle::new(shared, commands, failure, options.clock), ChainWriter { thread }))
 }
 
 /// Converts a storage error, adding the differing chain spec fields to a network mismatch.
@@ -112,10 +101,7 @@ pub(super) fn to_chain_error(error: StorageError, path: &Path, spec: &ChainSpec)
         Ok(stored) => stored.differences(spec),
         Err(unreadable) => vec![format!("cannot parse the stored chain spec: {unreadable}")],
     };
-    ChainError::OtherNetwork {
-        path: path.display().to_string(),
-        differences,
-    }
+    ChainError::OtherNetwork { path: path.display().to_string(), differences }
 }
 
 fn run(
@@ -225,10 +211,7 @@ impl Queue {
                 return Some(command);
             }
             let mut context = Context::from_waker(&self.waker);
-            match self
-                .receiver
-                .poll_recv_many(&mut context, &mut self.taken, QUEUE_CAPACITY)
-            {
+            match self.receiver.poll_recv_many(&mut context, &mut self.taken, QUEUE_CAPACITY) {
                 Poll::Ready(0) => return Some(Command::Stop),
                 Poll::Ready(_) => self.taken.reverse(),
                 Poll::Pending => match deadline.map(|at| at.checked_duration_since(Instant::now()))

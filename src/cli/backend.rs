@@ -214,10 +214,7 @@ pub(crate) fn missing_chain_hint(context: &Context) -> String {
 
 /// Connects to the running node, for commands that have no offline mode.
 pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
-    find_node(
-        context,
-        &format!("; start one with `{}`", context.command("up")),
-    )
+    find_node(context, &format!("; start one with `{}`", context.command("up")))
 }
 
 /// Connects to the running node, or says what runs in its place. If nothing does, adds `advice`.

@@ -101,9 +101,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (target, link) = (dir.path().join("mine.txt"), dir.path().join("node.log"));
         std::os::unix::fs::symlink(&target, &link).unwrap();
-        assert_eq!(
-            log_numbers(File::create(target).unwrap(), link).len(),
-            1_000
-        );
+        assert_eq!(log_numbers(File::create(target).unwrap(), link).len(), 1_000);
     }
 }

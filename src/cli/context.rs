@@ -61,25 +61,19 @@ impl Context {
         settings: NodeSettings,
         is_ephemeral: bool,
     ) -> CliResult<Self> {
-        let spec = selected
-            .chain(settings.chain.as_deref())
-            .map_err(|error| match &error {
-                ChainChoiceError::Unknown(name) => {
-                    let stored =
-                        Some(selected.path().join(name).join("db")).filter(|db| db.is_dir());
-                    let hint =
-                        stored.map(|db| format!("; for the stored chain, use {}", shell_word(&db)));
-                    CliError::Usage(format!("--chain: {error}{}", hint.unwrap_or_default()))
-                }
-                ChainChoiceError::Unreadable { .. } | ChainChoiceError::Damaged { .. } => {
-                    CliError::failure(error)
-                }
-            })?;
-        let datadir = if is_ephemeral {
-            selected.ephemeral(&spec)
-        } else {
-            selected.in_use_for(&spec)
-        };
+        let spec = selected.chain(settings.chain.as_deref()).map_err(|error| match &error {
+            ChainChoiceError::Unknown(name) => {
+                let stored = Some(selected.path().join(name).join("db")).filter(|db| db.is_dir());
+                let hint =
+                    stored.map(|db| format!("; for the stored chain, use {}", shell_word(&db)));
+                CliError::Usage(format!("--chain: {error}{}", hint.unwrap_or_default()))
+            }
+            ChainChoiceError::Unreadable { .. } | ChainChoiceError::Damaged { .. } => {
+                CliError::failure(error)
+            }
+        })?;
+        let datadir =
+            if is_ephemeral { selected.ephemeral(&spec) } else { selected.in_use_for(&spec) };
         let typed = global.wallet.as_deref();
         let wallet = typed.map(|name| meant_name(datadir.path(), name).to_owned());
         let name = wallet.as_deref().unwrap_or_default();
@@ -174,9 +168,7 @@ impl Context {
             .or_fail_to(format_args!("delete {}", path.path().display()))?;
         let log = log.map(|log| format!(", and its log is now {}", log.display()));
         let log = log.unwrap_or_default();
-        Ok(format!(
-            "the ephemeral node had died; its data is deleted{log}"
-        ))
+        Ok(format!("the ephemeral node had died; its data is deleted{log}"))
     }
 
     /// Fails if a node of the selected network is running.
@@ -249,9 +241,7 @@ pub(crate) fn selection_flags(global: &GlobalArgs) -> String {
     let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     let chain = selected_chain(global).map(PathBuf::from);
     let flags = [("--config", config), ("--chain", chain)].into_iter();
-    flags
-        .filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(&value?))))
-        .collect()
+    flags.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(&value?)))).collect()
 }
 
 /// Makes a `--chain` value independent of the working directory: a file path becomes absolute.

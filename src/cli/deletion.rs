@@ -20,23 +20,21 @@ pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
         return;
     };
     // The node also works without this thread.
-    let _ = thread::Builder::new()
-        .name("directory".into())
-        .spawn(move || {
-            let removal = RemovalWatch::new(&lock);
-            while !stop.is_cancelled() {
-                let is_gone = match fs::metadata(&lock) {
-                    Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
-                    Err(error) => error.kind() == io::ErrorKind::NotFound,
-                };
-                if is_gone && !stop.is_cancelled() {
-                    let _ = crossterm::terminal::disable_raw_mode();
-                    let lock = escape_controls(&lock.to_string_lossy());
-                    let _ = writeln!(io::stderr(), "\nerror: {lock} was deleted or moved");
-                    // A graceful shutdown would write into the directory of the next node.
-                    signal_hook::low_level::exit(FAILURE.into());
-                }
-                removal.wait();
+    let _ = thread::Builder::new().name("directory".into()).spawn(move || {
+        let removal = RemovalWatch::new(&lock);
+        while !stop.is_cancelled() {
+            let is_gone = match fs::metadata(&lock) {
+                Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
+                Err(error) => error.kind() == io::ErrorKind::NotFound,
+            };
+            if is_gone && !stop.is_cancelled() {
+                let _ = crossterm::terminal::disable_raw_mode();
+                let lock = escape_controls(&lock.to_string_lossy());
+                let _ = writeln!(io::stderr(), "\nerror: {lock} was deleted or moved");
+                // A graceful shutdown would write into the directory of the next node.
+                signal_hook::low_level::exit(FAILURE.into());
             }
-        });
+            removal.wait();
+        }
+    });
 }

@@ -129,10 +129,7 @@ impl Caller {
     pub(crate) fn find() -> Option<Self> {
         env::var_os(MARK).map(|_| Self {
             inherited: Inherited::list(),
-            errors: io::stderr()
-                .as_fd()
-                .try_clone_to_owned()
-                .map(|it| Arc::new(it.into())),
+            errors: io::stderr().as_fd().try_clone_to_owned().map(|it| Arc::new(it.into())),
         })
     }
 

@@ -159,11 +159,8 @@ mod tests {
 
     #[test]
     fn database_errors_suggest_doctor_through_every_wrapper() {
-        let corrupt = || StorageError::Damaged {
-            column: "coins",
-            key: String::new(),
-            reason: String::new(),
-        };
+        let corrupt =
+            || StorageError::Damaged { column: "coins", key: String::new(), reason: String::new() };
         let storage = || ChainError::Storage(corrupt());
         let rpc = RpcError::new(code::DATABASE_ERROR, "");
         let errors: [Box<dyn Error>; 8] = [

@@ -74,15 +74,14 @@ pub(crate) fn start_output(
     let colours = !is_detached && io::stderr().is_terminal();
     stream::never_block();
     match screen.clone().filter(|_| colours) {
-        Some(screen) => context.log_to(SCREEN_FILTER, colours, caller, move |line| {
-            screen.styled(line)
-        }),
+        Some(screen) => {
+            context.log_to(SCREEN_FILTER, colours, caller, move |line| screen.styled(line))
+        }
         None => {
             let own = [context.network().log_file(), context.datadir.lab_log_file()];
             let filter = if is_replica() { REPLICA_FILTER } else { "info" };
-            context.log_to(filter, colours, caller, move |line| {
-                super::bounded_log::write(&own, line)
-            })
+            context
+                .log_to(filter, colours, caller, move |line| super::bounded_log::write(&own, line))
         }
     }?;
     Ok(screen)

@@ -27,10 +27,7 @@ impl Interrupts {
             is_pending: Arc::default(),
             signal: Arc::default(),
         };
-        for signal in [SIGINT, SIGTERM, SIGHUP]
-            .into_iter()
-            .filter(|it| !is_ignored(*it))
-        {
+        for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|it| !is_ignored(*it)) {
             let number = usize::try_from(signal).expect("signal numbers are positive");
             register_conditional_default(signal, Arc::clone(&made.is_allowed))
                 .and_then(|_| register_usize(signal, Arc::clone(&made.signal), number))

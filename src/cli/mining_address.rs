@@ -23,10 +23,7 @@ pub(crate) fn configured(
     let sources = [
         (VARIABLE, env::var(VARIABLE).ok()),
         ("the node's mining address", of_node),
-        (
-            "mining-address in the settings file",
-            context.settings.mining_address.clone(),
-        ),
+        ("mining-address in the settings file", context.settings.mining_address.clone()),
     ];
     for (source, text) in sources {
         let text = input::address(&text.unwrap_or_default());

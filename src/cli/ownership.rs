@@ -25,9 +25,7 @@ pub(crate) fn check(datadir: &DataDir) -> CliResult {
 
 /// Some file systems, such as FAT and network shares, give every file the same owner.
 fn owner_of_new_file(datadir: &DataDir) -> Option<u32> {
-    let path = datadir
-        .path()
-        .join(format!(".owner-{}", std::process::id()));
+    let path = datadir.path().join(format!(".owner-{}", std::process::id()));
     let file = File::create_new(&path).ok()?.metadata();
     let _ = fs::remove_file(path);
     file.ok().map(|file| file.uid())

@@ -186,11 +186,8 @@ impl Payout {
 
 /// Fails if [`open_or_create`] would refuse to create the wallet.
 fn check_create(context: &Context) -> CliResult {
-    let passphrase = if context.is_passphrase_streamed {
-        None
-    } else {
-        context.passphrase.given()?
-    };
+    let passphrase =
+        if context.is_passphrase_streamed { None } else { context.passphrase.given()? };
     let passphrase = passphrase.as_deref().map(String::as_str);
     Wallet::check_create(&context.wallet_file, passphrase).or_fail()
 }

@@ -61,11 +61,7 @@ impl<'a> WalletClient<'a> {
     }
 
     const fn new(context: &'a Context, service: Service) -> Self {
-        Self {
-            context,
-            service,
-            passphrase: None,
-        }
+        Self { context, service, passphrase: None }
     }
 
     pub(crate) const fn has_node(&self) -> bool {
@@ -93,9 +89,7 @@ impl<'a> WalletClient<'a> {
     /// for a node's, it shows a spinner.
     pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
         let result = if self.has_node() {
-            progress::during("The node is loading the wallet", || {
-                self.call(method, params)
-            })
+            progress::during("The node is loading the wallet", || self.call(method, params))
         } else {
             self.call(method, params)
         };
@@ -109,10 +103,7 @@ impl<'a> WalletClient<'a> {
 
     /// Returns the balance of one of the wallet's addresses, or of the whole wallet.
     pub(crate) fn balance(&self, address: Option<Address>) -> CliResult<GetWalletBalance> {
-        self.query(
-            "getwalletbalance",
-            json!([address.map(|it| it.to_string())]),
-        )
+        self.query("getwalletbalance", json!([address.map(|it| it.to_string())]))
     }
 
     pub(crate) fn chain(&self) -> CliResult<GetBlockchainInfo> {

@@ -36,9 +36,10 @@ impl FromStr for CorsOrigin {
                 let origin = origin.strip_suffix(default_port).unwrap_or(origin);
                 Ok(Self::Named(origin.to_owned()))
             }
-            Some(_) | None => Err(
-                "expected an origin without a path, such as http://localhost:5173, or *".to_owned(),
-            ),
+            Some(_) | None => {
+                Err("expected an origin without a path, such as http://localhost:5173, or *"
+                    .to_owned())
+            }
         }
     }
 }
@@ -70,10 +71,8 @@ pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<
     let origin = request.headers().get(ORIGIN)?;
     let is_named = allowed.contains(&CorsOrigin::Named(origin.to_str().ok()?.to_owned()));
     let is_allowed = is_named || allowed.contains(&CorsOrigin::Any);
-    (is_allowed && request.uri().path().starts_with("/api/")).then(|| Grant {
-        origin: origin.clone(),
-        is_named,
-    })
+    (is_allowed && request.uri().path().starts_with("/api/"))
+        .then(|| Grant { origin: origin.clone(), is_named })
 }
 
 /// Whether a request comes from a page whose origin is allowed only by `*`.

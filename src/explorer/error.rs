@@ -19,10 +19,7 @@ pub(crate) struct RequestError {
 
 impl RequestError {
     pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self {
-            status,
-            message: message.into(),
-        }
+        Self { status, message: message.into() }
     }
 
     /// 400: the request is malformed.

@@ -26,24 +26,15 @@ pub(super) fn age(time: u32) -> String {
 /// Formats a difficulty as `12.345678`, or as `4.657e-10` if it is too small for six decimals, as
 /// on `regtest`.
 pub(super) fn difficulty(difficulty: f64) -> String {
-    if difficulty < 1e-4 {
-        format!("{difficulty:.3e}")
-    } else {
-        format!("{difficulty:.6}")
-    }
+    if difficulty < 1e-4 { format!("{difficulty:.3e}") } else { format!("{difficulty:.6}") }
 }
 
 /// Renders miner-chosen bytes as printable ASCII, with a dot for every other byte. This removes
 /// bidirectional overrides and invisible characters (U+202E, NUL). HTML is escaped separately, when
 /// the page is rendered.
 pub(super) fn readable(bytes: &[u8]) -> String {
-    let shown = bytes.iter().map(|byte| {
-        if matches!(byte, 0x20..=0x7e) {
-            char::from(*byte)
-        } else {
-            '.'
-        }
-    });
+    let shown =
+        bytes.iter().map(|byte| if matches!(byte, 0x20..=0x7e) { char::from(*byte) } else { '.' });
     shown.collect()
 }
 

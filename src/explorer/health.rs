@@ -15,10 +15,7 @@ pub(super) async fn healthy() -> &'static str {
 pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (StatusCode, String) {
     match why_not_ready(&site, quarry_http::is_local(&request)) {
         None => (StatusCode::OK, "ready\n".to_owned()),
-        Some(reason) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("not ready: {reason}\n"),
-        ),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
     }
 }
 
@@ -26,11 +23,7 @@ pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (S
 /// or `None` if it is ready. Only a viewer that `is_local` gets details with paths or addresses.
 pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
-        let detail = if is_local {
-            &failure.to_string()
-        } else {
-            "see the log"
-        };
+        let detail = if is_local { &failure.to_string() } else { "see the log" };
         return Some(format!("the chain has failed: {detail}"));
     }
     let network = site.context.network.as_ref()?;
@@ -60,19 +53,13 @@ mod tests {
 
     #[test]
     fn readiness_names_why_the_node_is_alone_or_stuck() {
-        let mut alone = Diagnosis {
-            alone: Some("a cause".into()),
-            ..Diagnosis::default()
-        };
+        let mut alone = Diagnosis { alone: Some("a cause".into()), ..Diagnosis::default() };
         let expected = Some("no peers are connected: a cause".to_owned());
         assert_eq!(peer_problem(&alone, true), expected);
         assert_eq!(peer_problem(&alone, false), None);
         alone.has_only_itself = true;
         assert_eq!(peer_problem(&alone, true), None);
-        let stuck = Diagnosis {
-            stuck: Some("the clock".into()),
-            ..Diagnosis::default()
-        };
+        let stuck = Diagnosis { stuck: Some("the clock".into()), ..Diagnosis::default() };
         assert_eq!(peer_problem(&stuck, false).as_deref(), Some("the clock"));
     }
 }

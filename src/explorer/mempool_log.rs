@@ -137,11 +137,7 @@ impl State {
                     if let Some(tx) = self.remove(txid)
                         && *reason != RemovalReason::Confirmed
                     {
-                        self.remember(Removed {
-                            txid: *txid,
-                            tx,
-                            reason: *reason,
-                        });
+                        self.remember(Removed { txid: *txid, tx, reason: *reason });
                     }
                 }
                 Ok(_) => {}
@@ -196,9 +192,7 @@ impl State {
     }
 
     pub(super) fn find_removed(&self, txid: &Txid) -> Option<Removed> {
-        self.removed()
-            .find(|removed| removed.txid == *txid)
-            .cloned()
+        self.removed().find(|removed| removed.txid == *txid).cloned()
     }
 
     /// Iterates over the IDs of the mempool's transactions and of the removed ones.

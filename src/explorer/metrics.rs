@@ -30,16 +30,8 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         ["name", "version", "chain"],
         [([&*site.node_name(), VERSION, &reader.spec().name], 1)],
     );
-    page.gauge(
-        "quarry_chain_height",
-        "Height of the active chain tip.",
-        tip.height,
-    );
-    page.gauge(
-        "quarry_chain_header_height",
-        "Height of the best known header.",
-        best.height,
-    );
+    page.gauge("quarry_chain_height", "Height of the active chain tip.", tip.height);
+    page.gauge("quarry_chain_header_height", "Height of the best known header.", best.height);
     page.gauge(
         "quarry_chain_tip_timestamp_seconds",
         "Header timestamp of the tip, as Unix time.",
@@ -84,11 +76,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         count(&counters.missed),
     );
     if let Some(mempool) = mempool {
-        page.gauge(
-            "quarry_mempool_transactions",
-            "Transactions in the mempool.",
-            mempool.count,
-        );
+        page.gauge("quarry_mempool_transactions", "Transactions in the mempool.", mempool.count);
         page.gauge(
             "quarry_mempool_bytes",
             "Total serialized size of mempool transactions, in bytes.",
@@ -113,11 +101,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         );
         let status = network.status().borrow().clone();
         page.gauge("quarry_network_peers", "Connected peers.", status.peers);
-        page.gauge(
-            "quarry_network_peers_inbound",
-            "Connected inbound peers.",
-            status.inbound,
-        );
+        page.gauge("quarry_network_peers_inbound", "Connected inbound peers.", status.inbound);
         network_metrics(&mut page, &status);
         page.counter(
             "quarry_network_poll_discoveries_total",
@@ -138,11 +122,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
             "Hash rate of the CPU miner.",
             status.hash_rate,
         );
-        page.gauge(
-            "quarry_miner_threads",
-            "Number of CPU mining threads.",
-            status.threads,
-        );
+        page.gauge("quarry_miner_threads", "Number of CPU mining threads.", status.threads);
         page.counter(
             "quarry_miner_blocks_found_total",
             "Blocks found by the CPU miner that became the tip.",
@@ -180,9 +160,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
     page.gauge(
         "quarry_runtime_tasks",
         "Number of live tokio tasks.",
-        tokio::runtime::Handle::current()
-            .metrics()
-            .num_alive_tasks(),
+        tokio::runtime::Handle::current().metrics().num_alive_tasks(),
     );
     page.gauge(
         "quarry_uptime_seconds",
@@ -209,10 +187,7 @@ fn network_metrics(page: &mut MetricsPage, network: &NetworkStatus) {
         "quarry_network_mesh_peers",
         "Peers in the gossipsub mesh, by topic.",
         ["topic"],
-        [
-            (["blocks"], metrics.mesh_blocks),
-            (["txs"], metrics.mesh_transactions),
-        ],
+        [(["blocks"], metrics.mesh_blocks), (["txs"], metrics.mesh_transactions)],
     );
     page.counter(
         "quarry_network_silent_links_total",
@@ -220,34 +195,19 @@ fn network_metrics(page: &mut MetricsPage, network: &NetworkStatus) {
         metrics.silent_links,
     );
     page.gauge("quarry_network_bans", "Active bans.", metrics.bans);
-    page.gauge(
-        "quarry_network_known_peers",
-        "Peers in the address book.",
-        metrics.addresses,
-    );
+    page.gauge("quarry_network_known_peers", "Peers in the address book.", metrics.addresses);
     page.labelled(
         "counter",
         "quarry_network_bytes_total",
         "Bytes transferred on peer streams since startup, by direction.",
         ["direction"],
-        [
-            (["received"], metrics.bytes.received),
-            (["sent"], metrics.bytes.sent),
-        ],
+        [(["received"], metrics.bytes.received), (["sent"], metrics.bytes.sent)],
     );
 }
 
 fn external_miners(page: &mut MetricsPage, stratum: &StratumInfo) {
-    page.gauge(
-        "quarry_stratum_connections",
-        "Open Stratum connections.",
-        stratum.connections,
-    );
-    page.gauge(
-        "quarry_stratum_workers",
-        "Connected Stratum workers.",
-        stratum.active_workers,
-    );
+    page.gauge("quarry_stratum_connections", "Open Stratum connections.", stratum.connections);
+    page.gauge("quarry_stratum_workers", "Connected Stratum workers.", stratum.active_workers);
     page.gauge(
         "quarry_stratum_hashes_per_second",
         "Hash rate of Stratum workers, estimated from accepted shares.",
@@ -258,11 +218,7 @@ fn external_miners(page: &mut MetricsPage, stratum: &StratumInfo) {
         "Accepted Stratum shares.",
         stratum.accepted,
     );
-    page.counter(
-        "quarry_stratum_shares_stale_total",
-        "Stale Stratum shares.",
-        stratum.stale,
-    );
+    page.counter("quarry_stratum_shares_stale_total", "Stale Stratum shares.", stratum.stale);
     page.counter(
         "quarry_stratum_shares_rejected_total",
         "Rejected Stratum shares, excluding stale shares.",

@@ -19,11 +19,7 @@ pub(super) struct Miner {
 
 /// Returns `None` if the block is not stored, or pays no address.
 pub(super) fn miner_of(site: &Site, block: BlockHash) -> Result<Option<Miner>, RequestError> {
-    let own = site
-        .context
-        .miner
-        .as_ref()
-        .and_then(|it| it.status().payout);
+    let own = site.context.miner.as_ref().and_then(|it| it.status().payout);
     Ok(recipient(site, block)?.map(|hash| Miner {
         hash,
         address: Address::new(hash, site.reader().spec().address_version).to_string(),

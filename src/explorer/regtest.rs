@@ -8,10 +8,7 @@ use super::site::Site;
 /// Returns the regtest tools, or `None` on another network.
 pub(super) fn tools(site: &Site) -> Option<Regtest> {
     let context = &site.context;
-    let miner = context
-        .miner
-        .as_ref()
-        .filter(|_| site.reader().spec().is_regtest())?;
+    let miner = context.miner.as_ref().filter(|_| site.reader().spec().is_regtest())?;
     Some(miner.regtest(&context.chain, &context.mempool))
 }
 

@@ -48,9 +48,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 
 /// Returns the server's limits, lowered to `connections` if given.
 pub fn limits(connections: Option<usize>) -> Limits {
-    Limits {
-        connections: connections.map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
-    }
+    Limits { connections: connections.map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)) }
 }
 
 /// Returns the explorer's routes, and its background work, which ends when `cancel` fires.
@@ -63,11 +61,8 @@ pub fn application(
     let reader = context.chain.reader().clone();
     let index = Index::new(reader, config.index_dir.clone(), cancel.clone());
     let counters = Arc::<Counters>::default();
-    let counting = counters::count(
-        context.chain.subscribe(),
-        Arc::clone(&counters),
-        cancel.clone(),
-    );
+    let counting =
+        counters::count(context.chain.subscribe(), Arc::clone(&counters), cancel.clone());
     let site = Arc::new(Site {
         index: Arc::new(index),
         mempool_log: MempoolLog::new(&events, context.mempool.clone()),
@@ -139,9 +134,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
         grant.add_headers(response.headers_mut());
     }
     for (name, value) in HEADERS {
-        response
-            .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
 }

@@ -102,10 +102,7 @@ impl Site {
     }
 
     pub(super) fn peer_id(&self) -> Option<&str> {
-        self.context
-            .network
-            .as_ref()
-            .map(NetworkHandle::local_peer_id)
+        self.context.network.as_ref().map(NetworkHandle::local_peer_id)
     }
 
     /// Returns the current P2P network status.

@@ -80,10 +80,7 @@ impl BlockWithUndo {
     ) -> Result<Option<Self>, StorageError> {
         let undo = reader.undo(hash)?;
         let block = reader.block(hash)?;
-        Ok(block.map(|block| Self {
-            block,
-            spent: undo.map_or_else(Vec::new, |undo| undo.spent),
-        }))
+        Ok(block.map(|block| Self { block, spent: undo.map_or_else(Vec::new, |undo| undo.spent) }))
     }
 
     /// Returns the coins spent by the transaction at `index`, in input order. The result is empty

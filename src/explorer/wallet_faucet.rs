@@ -188,9 +188,7 @@ mod tests {
             Box::new(|| None),
         );
         for _ in 0..=PAYMENTS_PER_CLIENT {
-            let error = faucet
-                .send(Client(None), PubkeyHash::ZERO, Amount::MAX)
-                .unwrap_err();
+            let error = faucet.send(Client(None), PubkeyHash::ZERO, Amount::MAX).unwrap_err();
             assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
             assert!(!error.message.contains("disk"));
         }

@@ -116,10 +116,7 @@ async fn requests(client: &mut Stream, server: Stream, from: IpAddr) {
         sender.send_request(request).await
     });
     let mut serving = hyper::server::conn::http1::Builder::new();
-    serving
-        .timer(TokioTimer::new())
-        .title_case_headers(true)
-        .header_read_timeout(HEADER_TIMEOUT);
+    serving.timer(TokioTimer::new()).title_case_headers(true).header_read_timeout(HEADER_TIMEOUT);
     let mut downstream = pin!(serving.serve_connection(TokioIo::new(client), relay));
     tokio::select! {
         _ = downstream.as_mut() => return,
@@ -210,13 +207,7 @@ mod tests {
         let app = Router::new().route("/", post(async |body: String| body));
         let start_server = async |connections| {
             let (listener, address) = listen().await;
-            serve(
-                "test",
-                listener,
-                app.clone(),
-                Limits { connections },
-                stop.clone(),
-            );
+            serve("test", listener, app.clone(), Limits { connections }, stop.clone());
             address
         };
         let start_entrance = async |server: Option<SocketAddr>| {

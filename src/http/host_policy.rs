@@ -38,9 +38,7 @@ impl HostPolicy {
     /// Allows `names` (case-insensitive, without port) in addition to `localhost` and IP addresses.
     pub fn new(names: impl IntoIterator<Item = String>) -> Self {
         let names = names.into_iter().map(|name| name.to_ascii_lowercase());
-        Self {
-            names: names.collect(),
-        }
+        Self { names: names.collect() }
     }
 
     /// Checks the `Host` and `Origin` headers of a request.
@@ -86,9 +84,7 @@ fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a st
 
 /// The origin `null`, which browsers send for sandboxed pages and local files, never matches.
 fn is_same_origin(origin: &str, host: &str) -> bool {
-    origin
-        .split_once("://")
-        .is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
+    origin.split_once("://").is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
 }
 
 #[cfg(test)]
@@ -99,16 +95,10 @@ mod tests {
     fn check(host: &[&str], origin: Option<&str>) -> Result<(), HostRejection> {
         let mut headers = HeaderMap::new();
         for host in host {
-            headers.append(
-                HOST,
-                HeaderValue::from_str(host).expect("test headers are text"),
-            );
+            headers.append(HOST, HeaderValue::from_str(host).expect("test headers are text"));
         }
         if let Some(origin) = origin {
-            headers.append(
-                ORIGIN,
-                HeaderValue::from_str(origin).expect("test headers are text"),
-            );
+            headers.append(ORIGIN, HeaderValue::from_str(origin).expect("test headers are text"));
         }
         HostPolicy::new(["Node".to_owned()]).check(&headers)
     }
@@ -137,18 +127,11 @@ mod tests {
             "127.0.0.1.evil.example",
             "node.evil",
         ] {
-            assert!(
-                matches!(check(&[host], None), Err(HostRejection::ForeignHost(_))),
-                "{host}"
-            );
+            assert!(matches!(check(&[host], None), Err(HostRejection::ForeignHost(_))), "{host}");
         }
-        for hosts in [
-            &[][..],
-            &[""],
-            &["localhost", "localhost"],
-            &["a@localhost"],
-            &["local host"],
-        ] {
+        for hosts in
+            [&[][..], &[""], &["localhost", "localhost"], &["a@localhost"], &["local host"]]
+        {
             assert_eq!(check(hosts, None), Err(HostRejection::BadHost), "{hosts:?}");
         }
     }
@@ -161,10 +144,7 @@ mod tests {
 
     #[test]
     fn rejects_cross_origin_requests() {
-        assert_eq!(
-            check(&["127.0.0.1:7668"], Some("http://127.0.0.1:7668")),
-            Ok(())
-        );
+        assert_eq!(check(&["127.0.0.1:7668"], Some("http://127.0.0.1:7668")), Ok(()));
         for origin in [
             "null",
             "",

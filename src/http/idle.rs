@@ -65,12 +65,7 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn new(list: Arc<IdleList>, close: CancellationToken) -> Arc<Self> {
         let number = AtomicU64::new(list.enter(&close));
-        Arc::new(Self {
-            list,
-            close,
-            number,
-            busy: AtomicUsize::new(0),
-        })
+        Arc::new(Self { list, close, number, busy: AtomicUsize::new(0) })
     }
 
     /// Marks the connection as busy with a new request.
@@ -95,12 +90,7 @@ pub(super) struct Busy(Arc<Connection>);
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        let Connection {
-            list,
-            close,
-            number,
-            busy,
-        } = &*self.0;
+        let Connection { list, close, number, busy } = &*self.0;
         if busy.fetch_sub(1, Ordering::Relaxed) == 1 {
             number.store(list.enter(close), Ordering::Relaxed);
         }

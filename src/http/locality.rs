@@ -8,14 +8,8 @@ use quarry_core::os::pod::is_replica;
 pub(super) const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Headers that a reverse proxy adds.
-const PROXY_HEADERS: [&str; 6] = [
-    "forwarded",
-    "via",
-    FORWARDED_FOR,
-    "x-forwarded-host",
-    "x-forwarded-proto",
-    "x-real-ip",
-];
+const PROXY_HEADERS: [&str; 6] =
+    ["forwarded", "via", FORWARDED_FOR, "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
 
 /// Returns the client's address. A Compose replica believes `X-Forwarded-For`, because other machines
 /// reach it only through the entrance, which sets that header.

@@ -47,9 +47,7 @@ impl MetricsPage {
 }
 
 fn escape(text: &str) -> String {
-    text.replace('\\', r"\\")
-        .replace('"', "\\\"")
-        .replace('\n', r"\n")
+    text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 impl IntoResponse for MetricsPage {
@@ -69,9 +67,6 @@ mod tests {
         let samples = [(["a\"} 2\nb\\", "é"], 1)];
         page.labelled("gauge", "m", "Help.", ["x", "y"], samples);
         let sample = r#"m{x="a\"} 2\nb\\",y="é"} 1"#;
-        assert_eq!(
-            page.text,
-            format!("# HELP m Help.\n# TYPE m gauge\n{sample}\n")
-        );
+        assert_eq!(page.text, format!("# HELP m Help.\n# TYPE m gauge\n{sample}\n"));
     }
 }

@@ -12,8 +12,5 @@ pub fn unknown_parameter(uri: &Uri, known: &[&str]) -> Option<String> {
         [] => "this route has none".to_owned(),
         _ => format!("expected {}", known.join(" or ")),
     };
-    Some(format!(
-        "unknown query parameter '{}': {expected}",
-        excerpt(name)
-    ))
+    Some(format!("unknown query parameter '{}': {expected}", excerpt(name)))
 }

@@ -30,11 +30,7 @@ impl PermitPool {
     /// Creates a pool of `count` permits. A request waits at most `acquire_timeout` for its
     /// permits.
     pub fn new(count: u16, acquire_timeout: Duration) -> Self {
-        Self {
-            free: Arc::new(Semaphore::new(count.into())),
-            count: count.into(),
-            acquire_timeout,
-        }
+        Self { free: Arc::new(Semaphore::new(count.into())), count: count.into(), acquire_timeout }
     }
 
     /// Acquires one permit, or returns `None` on timeout.
@@ -119,10 +115,7 @@ mod tests {
         assert!(gone.is_err(), "the handler is still running");
         assert!(pool.acquire().await.is_none());
         finish.send(()).expect("the handler is still running");
-        let long_timeout = PermitPool {
-            acquire_timeout: Duration::from_secs(20),
-            ..pool
-        };
+        let long_timeout = PermitPool { acquire_timeout: Duration::from_secs(20), ..pool };
         assert!(long_timeout.acquire().await.is_some());
     }
 
@@ -140,31 +133,19 @@ mod tests {
         drop(other);
         let ended = waiting.await.expect("no panic").expect("no panic");
         assert_eq!(ended, (true, true));
-        assert!(
-            pool.acquire().await.is_some(),
-            "the permit is released afterwards"
-        );
+        assert!(pool.acquire().await.is_some(), "the permit is released afterwards");
     }
 
     #[tokio::test]
     async fn acquire_many_and_shrink_respect_pool_size() {
         let pool = PermitPool::new(4, Duration::from_millis(20));
-        let large = pool
-            .acquire_many(3)
-            .await
-            .expect("the permits are available");
+        let large = pool.acquire_many(3).await.expect("the permits are available");
         assert!(pool.acquire_many(3).await.is_none());
         let small = pool.acquire().await.expect("one is left");
         large.shrink(1);
-        let others = pool
-            .acquire_many(2)
-            .await
-            .expect("shrinking released two permits");
+        let others = pool.acquire_many(2).await.expect("shrinking released two permits");
         assert!(pool.acquire().await.is_none());
         drop((large, small, others));
-        assert!(
-            pool.acquire_many(u32::MAX).await.is_some(),
-            "capped at the pool size"
-        );
+        assert!(pool.acquire_many(u32::MAX).await.is_some(), "capped at the pool size");
     }
 }

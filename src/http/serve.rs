@@ -87,14 +87,7 @@ pub fn serve_browsers(
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
     let app = app.layer(from_fn(compress));
-    tokio::spawn(accept(
-        name,
-        Listener::new(listener),
-        app,
-        limits,
-        BROWSER_HEADER_BYTES,
-        cancel,
-    ))
+    tokio::spawn(accept(name, Listener::new(listener), app, limits, BROWSER_HEADER_BYTES, cancel))
 }
 
 /// A server's socket. One on 127.0.0.1 is joined by one on ::1, to which `localhost` may resolve.
@@ -309,9 +302,7 @@ mod tests {
             address
         });
         let mut stream = std::net::TcpStream::connect(address).expect("the server listens");
-        stream
-            .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
-            .expect("a request");
+        stream.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a request");
         let response = std::io::read_to_string(stream).expect("a response");
         assert!(response.contains("Connection: close\r\n"), "{response}");
     }
@@ -343,10 +334,7 @@ mod tests {
         let client = tokio::net::TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await;
         assert_eq!(client.is_ok(), has_ipv6);
         if let Ok(client) = client {
-            assert_eq!(
-                listener.accept().await.unwrap().1,
-                client.local_addr().unwrap()
-            );
+            assert_eq!(listener.accept().await.unwrap().1, client.local_addr().unwrap());
         }
     }
 }

@@ -26,16 +26,8 @@ pub fn exchange(address: SocketAddr, request: &[u8]) -> Response {
     let _ = stream.read_to_end(&mut bytes);
     let text = String::from_utf8_lossy(&bytes).into_owned();
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-    let status = head
-        .split(' ')
-        .nth(1)
-        .and_then(|status| status.parse().ok())
-        .unwrap_or(0);
-    Response {
-        status,
-        head: head.to_ascii_lowercase(),
-        body: body.to_owned(),
-    }
+    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
+    Response { status, head: head.to_ascii_lowercase(), body: body.to_owned() }
 }
 
 /// Raises the file descriptor limit to the hard limit. The usual 1,024 is too low for connection

@@ -59,11 +59,7 @@ fn rows(entry: &Entry) -> impl Iterator<Item = ((PubkeyHash, Txid), Amounts)> {
         Some(((output.script_pubkey.as_p2pkh()?, entry.txid), amounts))
     });
     outputs.chain(entry.spent.iter().map(|coin| {
-        let amounts = Amounts {
-            spent: coin.value.units(),
-            inputs: 1,
-            ..Amounts::default()
-        };
+        let amounts = Amounts { spent: coin.value.units(), inputs: 1, ..Amounts::default() };
         ((coin.pubkey_hash, entry.txid), amounts)
     }))
 }
@@ -117,9 +113,7 @@ impl AddressIndex {
 
     pub(super) fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
         let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0
-            .range(all)
-            .map(|((_, txid), amounts)| (txid, amounts))
+        self.0.range(all).map(|((_, txid), amounts)| (txid, amounts))
     }
 }
 
@@ -155,9 +149,6 @@ mod tests {
         let all = model.pool.address_transactions(&key_of(COIN_VALUE));
         assert_eq!(all.len(), usize::from(count));
         assert_eq!(delta.received, u128::from(count) * u128::from(COIN_VALUE));
-        assert_eq!(
-            model.pool.address_delta(&key_of(COIN_VALUE + 1)),
-            AddressDelta::default()
-        );
+        assert_eq!(model.pool.address_delta(&key_of(COIN_VALUE + 1)), AddressDelta::default());
     }
 }

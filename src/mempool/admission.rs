@@ -67,10 +67,7 @@ impl UtxoView for MempoolCoins<'_> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
         match self.graph.get(&outpoint.txid) {
             Some(parent) => {
-                let output = parent
-                    .tx
-                    .outputs
-                    .get(usize::try_from(outpoint.vout).ok()?)?;
+                let output = parent.tx.outputs.get(usize::try_from(outpoint.vout).ok()?)?;
                 Some(Coin {
                     value: output.value.check().ok()?,
                     pubkey_hash: output.script_pubkey.as_p2pkh()?,
@@ -81,9 +78,8 @@ impl UtxoView for MempoolCoins<'_> {
                 })
             }
             None => {
-                let package_coins = self
-                    .package_coins
-                    .and_then(|package_coins| package_coins.coin(outpoint));
+                let package_coins =
+                    self.package_coins.and_then(|package_coins| package_coins.coin(outpoint));
                 package_coins.or_else(|| self.view.coins.coin(outpoint))
             }
         }
@@ -93,13 +89,8 @@ impl UtxoView for MempoolCoins<'_> {
 /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
 /// own outputs, which reveal whether it is already confirmed.
 pub(super) fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
-    let created = (0..)
-        .zip(&tx.outputs)
-        .map(move |(vout, _)| OutPoint { txid, vout });
-    tx.inputs
-        .iter()
-        .map(|input| input.previous_output)
-        .chain(created)
+    let created = (0..).zip(&tx.outputs).map(move |(vout, _)| OutPoint { txid, vout });
+    tx.inputs.iter().map(|input| input.previous_output).chain(created)
 }
 
 /// A read-only view of the mempool state that admission checks need.
@@ -142,9 +133,7 @@ impl Validator<'_> {
         self.check_standard(tx)?;
         // BIP113: the transaction must be final in the next block.
         if !is_final(tx, tip_height.saturating_add(1), median_time_past) {
-            return Err(RejectError::NotFinal {
-                lock_time: tx.lock_time,
-            });
+            return Err(RejectError::NotFinal { lock_time: tx.lock_time });
         }
         if self.graph.contains(txid) {
             return Err(RejectError::AlreadyInMempool);
@@ -165,17 +154,11 @@ impl Validator<'_> {
             return Err(RejectError::TooManySigops { found, limit });
         }
         for (index, output) in tx.outputs.iter().enumerate() {
-            let value = output
-                .value
-                .check()
-                .map_err(|reason| RuleError::OutputValue { index, reason })?;
+            let value =
+                output.value.check().map_err(|reason| RuleError::OutputValue { index, reason })?;
             if value < policy.dust_limit {
                 let limit = policy.dust_limit;
-                return Err(RejectError::Dust {
-                    index,
-                    value,
-                    limit,
-                });
+                return Err(RejectError::Dust { index, value, limit });
             }
         }
         Ok(())
@@ -186,10 +169,7 @@ impl Validator<'_> {
         for input in &tx.inputs {
             let outpoint = input.previous_output;
             if let Some(other) = self.graph.spender(&outpoint) {
-                return Err(RejectError::Conflict {
-                    outpoint,
-                    other: *other,
-                });
+                return Err(RejectError::Conflict { outpoint, other: *other });
             }
         }
         Ok(())
@@ -218,18 +198,10 @@ impl Validator<'_> {
         package_coins: Option<&HashMap<OutPoint, Coin>>,
         arrival: Arrival,
     ) -> Result<Candidate, RejectError> {
-        self.check_without_coins(
-            view.spec,
-            &tx,
-            &txid,
-            view.tip_height,
-            view.median_time_past,
-        )?;
+        self.check_without_coins(view.spec, &tx, &txid, view.tip_height, view.median_time_past)?;
         // As in Core's `PreChecks`: if one of its outputs is in the UTXO set, the transaction is
         // already confirmed.
-        if (0..)
-            .zip(&tx.outputs)
-            .any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
+        if (0..).zip(&tx.outputs).any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
         {
             return Err(RejectError::AlreadyKnown);
         }
@@ -237,11 +209,7 @@ impl Validator<'_> {
             // Users never see this error. Peers and wallets must treat it as local policy.
             return Err(RejectError::Full);
         }
-        let coins = MempoolCoins {
-            graph: self.graph,
-            view,
-            package_coins,
-        };
+        let coins = MempoolCoins { graph: self.graph, view, package_coins };
         let (fee, spent) = coins.spend(&tx)?;
         Ok(Candidate {
             txid,
@@ -310,10 +278,7 @@ impl Validator<'_> {
             let required = amount(required);
             return Err(RejectError::FeeTooLow { fee, required });
         }
-        let required = fee_at(
-            self.min_fee.rate_at(self.graph, self.policy, now),
-            sums.size,
-        );
+        let required = fee_at(self.min_fee.rate_at(self.graph, self.policy, now), sums.size);
         if sums.fee < required.into() {
             let required = amount(required);
             return Err(RejectError::BelowFloor { fee, required });

@@ -55,10 +55,7 @@ pub(super) fn template(
         sigops: entry.sigops(),
         size: entry.size(),
     });
-    TemplateTransactions {
-        tip,
-        transactions: transactions.collect(),
-    }
+    TemplateTransactions { tip, transactions: transactions.collect() }
 }
 
 /// State of the selection.
@@ -83,10 +80,7 @@ fn select(graph: &TxGraph, max_bytes: u64, max_sigops: u64) -> Vec<&Entry> {
     let mut selection = Selection::default();
     let mut untouched = graph.by_ancestor_score().iter().rev().peekable();
     while failures < MAX_FAILURES {
-        while untouched
-            .next_if(|rank| selection.should_skip(&rank.txid))
-            .is_some()
-        {}
+        while untouched.next_if(|rank| selection.should_skip(&rank.txid)).is_some() {}
         let touched = selection.order.last();
         let Some(&best) = untouched.peek().copied().max(touched) else {
             break;
@@ -141,8 +135,7 @@ impl<'a> Selection<'a> {
         for entry in &group {
             self.taken.insert(entry.txid);
             if let Some(needed) = self.needed.remove(&entry.txid) {
-                self.order
-                    .remove(&entry.rank(mining_rate(&entry.own(), &needed)));
+                self.order.remove(&entry.rank(mining_rate(&entry.own(), &needed)));
             }
         }
         for entry in &group {
@@ -161,11 +154,9 @@ impl<'a> Selection<'a> {
                 continue;
             };
             let needed = self.needed.entry(descendant).or_insert(entry.ancestors());
-            self.order
-                .remove(&entry.rank(mining_rate(&entry.own(), needed)));
+            self.order.remove(&entry.rank(mining_rate(&entry.own(), needed)));
             needed.subtract(&taken.own());
-            self.order
-                .insert(entry.rank(mining_rate(&entry.own(), needed)));
+            self.order.insert(entry.rank(mining_rate(&entry.own(), needed)));
         }
     }
 }

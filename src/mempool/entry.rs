@@ -32,10 +32,7 @@ pub struct TxSubmission {
 impl TxSubmission {
     /// Creates a submission without a fee limit.
     pub(crate) const fn new(tx: Arc<Transaction>) -> Self {
-        Self {
-            tx,
-            max_fee_rate: None,
-        }
+        Self { tx, max_fee_rate: None }
     }
 }
 
@@ -53,20 +50,10 @@ pub struct Package {
 }
 
 impl Package {
-    const EMPTY: Self = Self {
-        count: 0,
-        size: 0,
-        sigops: 0,
-        fee: 0,
-    };
+    const EMPTY: Self = Self { count: 0, size: 0, sigops: 0, fee: 0 };
 
     fn of_one(size: u64, sigops: u64, fee: Amount, fee_delta: i64) -> Self {
-        Self {
-            count: 1,
-            size,
-            sigops,
-            fee: i128::from(fee.units()) + i128::from(fee_delta),
-        }
+        Self { count: 1, size, sigops, fee: i128::from(fee.units()) + i128::from(fee_delta) }
     }
 
     /// Returns the fee rate of the whole set.
@@ -291,11 +278,7 @@ impl Entry {
     }
 
     pub(super) const fn rank(&self, rate: FeeRate) -> Rank {
-        Rank {
-            rate,
-            arrival: Reverse(self.arrival),
-            txid: self.txid,
-        }
+        Rank { rate, arrival: Reverse(self.arrival), txid: self.txid }
     }
 
     /// Returns the totals for this transaction alone, using its base fee.

@@ -29,11 +29,7 @@ impl RollingMinFee {
             .ok()
             .and_then(|halvings| self.rate.checked_shr(halvings))
             .unwrap_or(0);
-        if rate < policy.incremental_fee / 2 {
-            0
-        } else {
-            rate
-        }
+        if rate < policy.incremental_fee / 2 { 0 } else { rate }
     }
 
     /// Evicts the lowest-scoring packages until memory use is within the limit, raising the rate to
@@ -49,16 +45,11 @@ impl RollingMinFee {
             let Some(worst) = graph.by_descendant_score().first().copied() else {
                 break;
             };
-            let rate = graph
-                .get(&worst.txid)
-                .map_or(0, |entry| entry.descendants().rate().per_kilobyte());
-            let raised = rate
-                .saturating_add(policy.incremental_fee)
-                .max(self.rate_at(graph, policy, now));
-            *self = Self {
-                rate: raised,
-                since: now,
-            };
+            let rate =
+                graph.get(&worst.txid).map_or(0, |entry| entry.descendants().rate().per_kilobyte());
+            let raised =
+                rate.saturating_add(policy.incremental_fee).max(self.rate_at(graph, policy, now));
+            *self = Self { rate: raised, since: now };
             evicted.extend(graph.unlink_with_descendants(&worst.txid));
         }
         evicted

@@ -71,8 +71,7 @@ impl TxGraph {
 
     /// Returns the index by address.
     pub(super) fn addresses(&self) -> &AddressIndex {
-        self.addresses
-            .get_or_init(|| AddressIndex::new(self.iter()))
+        self.addresses.get_or_init(|| AddressIndex::new(self.iter()))
     }
 
     /// Returns the mining order, best last.
@@ -82,8 +81,7 @@ impl TxGraph {
 
     /// Returns the eviction order, first to be evicted first.
     pub(super) fn by_descendant_score(&self) -> &BTreeSet<Rank> {
-        self.by_descendant_score
-            .get_or_init(|| self.iter().map(Entry::eviction_rank).collect())
+        self.by_descendant_score.get_or_init(|| self.iter().map(Entry::eviction_rank).collect())
     }
 
     /// Returns the entries that arrived before the Unix time `limit`, which the caller must remove.
@@ -127,14 +125,10 @@ impl TxGraph {
         };
         let ancestors = self.ancestors_of(entry.parents());
         for ancestor in ancestors {
-            self.update(&ancestor, |entry| {
-                entry.family_mut().descendants.fee += change
-            });
+            self.update(&ancestor, |entry| entry.family_mut().descendants.fee += change);
         }
         for descendant in self.descendants_of(&txid) {
-            self.update(&descendant, |entry| {
-                entry.family_mut().ancestors.fee += change
-            });
+            self.update(&descendant, |entry| entry.family_mut().ancestors.fee += change);
         }
         self.update(&txid, |entry| entry.priority = after);
     }
@@ -155,10 +149,7 @@ impl TxGraph {
         let mut entry = Entry::new(candidate, arrival);
         let own = entry.own();
         for ancestor in self.ancestors_of(entry.parents()) {
-            entry
-                .family_mut()
-                .ancestors
-                .add(&self.entries[&ancestor].own());
+            entry.family_mut().ancestors.add(&self.entries[&ancestor].own());
             self.update(&ancestor, |it| it.family_mut().descendants.add(&own));
         }
         for parent in entry.parents() {
@@ -262,9 +253,7 @@ impl TxGraph {
     /// Returns a transaction's in-mempool descendants, excluding itself.
     pub(super) fn descendants_of(&self, txid: &Txid) -> Vec<Txid> {
         let children = self.get(txid).map(Entry::children);
-        children.map_or_else(Vec::new, |children| {
-            self.traverse(children, Entry::children)
-        })
+        children.map_or_else(Vec::new, |children| self.traverse(children, Entry::children))
     }
 
     fn traverse(
@@ -318,9 +307,7 @@ impl TxGraph {
 
     pub(super) fn parents_of(&self, tx: &Transaction) -> BTreeSet<Txid> {
         let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
-        sources
-            .filter(|txid| self.entries.contains_key(txid))
-            .collect()
+        sources.filter(|txid| self.entries.contains_key(txid)).collect()
     }
 
     /// Empties the ordered indexes, which are most of the cost of a removal. Nothing may read them

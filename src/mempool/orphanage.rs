@@ -119,10 +119,7 @@ impl Orphanage {
 
     fn limit_all(&mut self) {
         while self.orphans.len() > MAX_ORPHANS || self.bytes > MAX_BYTES {
-            let largest = self
-                .accounts
-                .iter()
-                .max_by_key(|(_, account)| account.bytes);
+            let largest = self.accounts.iter().max_by_key(|(_, account)| account.bytes);
             let Some((peer, _)) = largest else {
                 return;
             };
@@ -206,10 +203,7 @@ impl Orphanage {
 
     /// Removes expired orphans. `now` is in Unix seconds.
     pub(super) fn expire(&mut self, now: u64) {
-        let old = self
-            .orphans
-            .iter()
-            .filter(|(_, orphan)| orphan.expires <= now);
+        let old = self.orphans.iter().filter(|(_, orphan)| orphan.expires <= now);
         let old: Vec<Txid> = old.map(|(txid, _)| *txid).collect();
         for txid in old {
             self.remove(&txid);
@@ -244,9 +238,7 @@ impl Orphanage {
 
     /// Returns the peer that an orphan is charged to.
     pub(super) fn peer_of(&self, txid: &Txid) -> Option<PeerName> {
-        self.orphans
-            .get(txid)
-            .map(|orphan| Arc::clone(&orphan.peer))
+        self.orphans.get(txid).map(|orphan| Arc::clone(&orphan.peer))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -298,10 +290,7 @@ mod tests {
         }
         assert_eq!((count, bytes), (orphans.orphans.len(), orphans.bytes));
         let indexed: usize = orphans.by_parent.values().map(BTreeSet::len).sum();
-        let expected = orphans
-            .orphans
-            .values()
-            .map(|orphan| parents(&orphan.tx).len());
+        let expected = orphans.orphans.values().map(|orphan| parents(&orphan.tx).len());
         assert_eq!(indexed, expected.sum::<usize>());
     }
 
@@ -357,9 +346,7 @@ mod tests {
         let parent = make_tx(&[initial_coin(0)], &vec![1; 2_000]);
         let mut all = HashSet::new();
         for number in 0..100_u32 {
-            let inputs: Vec<_> = (0..20)
-                .map(|vout| output(&parent, number * 20 + vout))
-                .collect();
+            let inputs: Vec<_> = (0..20).map(|vout| output(&parent, number * 20 + vout)).collect();
             let tx = make_tx(&inputs, &[1]);
             all.insert(tx.txid());
             orphans.insert(tx.txid(), Arc::new(tx), &peer(0), 0);
@@ -390,9 +377,8 @@ mod tests {
     #[test]
     fn orphan_with_many_parents_is_queued_once() {
         let mut orphans = Orphanage::default();
-        let parents: Vec<_> = (0..50)
-            .map(|number| make_tx(&[initial_coin(number)], &[1]))
-            .collect();
+        let parents: Vec<_> =
+            (0..50).map(|number| make_tx(&[initial_coin(number)], &[1])).collect();
         let inputs: Vec<_> = parents.iter().map(|parent| output(parent, 0)).collect();
         let child = make_tx(&inputs, &[1]);
         orphans.insert(child.txid(), Arc::new(child), &peer(0), 0);

@@ -47,12 +47,7 @@ pub(super) fn check_pair_replacement(
         .and_then(|()| check_child_pays(&parent.sums(), &sums))
         .and_then(|()| check_descendant_rates(graph, &sums, &replaced))
         .map_err(PairError::Child)?;
-    Ok(Pair {
-        parent,
-        child,
-        sums,
-        replaced,
-    })
+    Ok(Pair { parent, child, sums, replaced })
 }
 
 /// Checks that a member of a pair has no in-mempool parent, which might pay too little to be mined
@@ -71,8 +66,5 @@ fn check_child_pays(parent: &Package, both: &Package) -> Result<(), RejectError>
     if found > parent {
         return Ok(());
     }
-    Err(RejectError::ChildRate {
-        found: found.per_kilobyte(),
-        parent: parent.per_kilobyte(),
-    })
+    Err(RejectError::ChildRate { found: found.per_kilobyte(), parent: parent.per_kilobyte() })
 }

@@ -84,11 +84,7 @@ pub(super) fn page(
         let size: u64 = package.iter().map(|entry| entry.size().max(min_size)).sum();
         if bytes + size > max_bytes {
             let is_too_large = page.transactions.is_empty();
-            page.next = if is_too_large {
-                Some(Cursor(*rank))
-            } else {
-                last
-            };
+            page.next = if is_too_large { Some(Cursor(*rank)) } else { last };
             break;
         }
         last = Some(Cursor(*rank));
@@ -116,9 +112,7 @@ mod tests {
         let mut model = Model::new(Policy::default(), 20);
         for number in 0..18 {
             let value = COIN_VALUE - 1_000 - 100 * u64::from(number);
-            model
-                .submit(&make_tx(&[initial_coin(number)], &[value]))
-                .unwrap();
+            model.submit(&make_tx(&[initial_coin(number)], &[value])).unwrap();
         }
         let mut parent = make_tx(&[initial_coin(18)], &[COIN_VALUE]);
         model.submit(&parent).unwrap();
@@ -147,11 +141,8 @@ mod tests {
             let pages = all(&model.pool, count * size);
             let mut sent = HashSet::new();
             for page in &pages {
-                let bytes: u64 = page
-                    .transactions
-                    .iter()
-                    .map(|(_, tx)| tx.encoded_len() as u64)
-                    .sum();
+                let bytes: u64 =
+                    page.transactions.iter().map(|(_, tx)| tx.encoded_len() as u64).sum();
                 assert!(bytes <= count * size);
                 for (txid, _) in &page.transactions {
                     let parents = model.pool.graph().entries()[txid].parents();
@@ -167,10 +158,8 @@ mod tests {
         // The chain's last member does not fit in a page with its two ancestors, so it alone is
         // skipped.
         let pages = all(&model.pool, 2 * size);
-        let sent: HashSet<Txid> = pages
-            .iter()
-            .flat_map(|page| page.transactions.iter().map(|(txid, _)| *txid))
-            .collect();
+        let sent: HashSet<Txid> =
+            pages.iter().flat_map(|page| page.transactions.iter().map(|(txid, _)| *txid)).collect();
         assert_eq!(sent.len(), model.pool.len() - 1);
     }
 
@@ -183,13 +172,9 @@ mod tests {
         let block = first.transactions.iter().map(|(_, tx)| (**tx).clone());
         model.connect(block.collect());
         // The rest repeats the ancestors that were sent early with the best child.
-        rest.transactions
-            .retain(|sent| !first.transactions.contains(sent));
+        rest.transactions.retain(|sent| !first.transactions.contains(sent));
         assert_eq!(model.pool.page(first.next, u64::MAX), rest);
         assert_eq!(rest.transactions.len(), model.pool.len());
-        assert_eq!(
-            Model::new(Policy::default(), 0).pool.page(None, 9),
-            Page::default()
-        );
+        assert_eq!(Model::new(Policy::default(), 0).pool.page(None, 9), Page::default());
     }
 }

@@ -48,12 +48,7 @@ pub struct Saved {
 impl Saved {
     /// The record of a transaction that must stay out of the mempool.
     pub(super) const fn dropped(tx: Arc<Transaction>, time: u64) -> Self {
-        Self {
-            tx,
-            time,
-            priority: i64::MIN,
-            local: false,
-        }
+        Self { tx, time, priority: i64::MIN, local: false }
     }
 
     /// The record of a fee delta whose transaction is not in the mempool.
@@ -68,12 +63,7 @@ impl Saved {
             outputs: Vec::new(),
             lock_time: 0,
         };
-        Self {
-            tx: Arc::new(placeholder),
-            time: 0,
-            priority: delta,
-            local: false,
-        }
+        Self { tx: Arc::new(placeholder), time: 0, priority: delta, local: false }
     }
 }
 
@@ -95,9 +85,7 @@ impl From<Vec<Saved>> for Contents {
             if delta == i64::MIN {
                 contents.dropped.push(saved.tx);
             } else if let ([input], []) = (&saved.tx.inputs[..], &saved.tx.outputs[..]) {
-                contents
-                    .fee_deltas
-                    .insert(input.previous_output.txid, delta);
+                contents.fee_deltas.insert(input.previous_output.txid, delta);
             } else {
                 if delta != 0 {
                     contents.fee_deltas.insert(saved.tx.txid(), delta);
@@ -128,13 +116,7 @@ pub fn write_saved<'a>(
     saved: impl Iterator<Item = &'a Saved>,
 ) -> io::Result<()> {
     out.write_all(MAGIC)?;
-    for Saved {
-        tx,
-        time,
-        priority,
-        local,
-    } in saved
-    {
+    for Saved { tx, time, priority, local } in saved {
         let bytes = tx.to_bytes();
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
         let mut record = Vec::with_capacity(RECORD_HEADER_LEN + bytes.len() + CHECKSUM_LEN);
@@ -209,9 +191,7 @@ fn read_record(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, R
         return Ok(None);
     }
     input.read_exact(&mut record[1..])?;
-    let (length, rest) = record
-        .split_first_chunk()
-        .expect("the record header has 21 bytes");
+    let (length, rest) = record.split_first_chunk().expect("the record header has 21 bytes");
     let length = u32::from_le_bytes(*length);
     let (time, rest) = rest.split_first_chunk().expect("17 bytes are left");
     let (priority, local) = rest.split_first_chunk().expect("8 bytes and 1 are left");
@@ -232,12 +212,7 @@ fn read_record(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, R
     }
     let tx = Transaction::from_bytes(&record[RECORD_HEADER_LEN..end])
         .map_err(|_| ReadError::Corrupt("malformed transaction"))?;
-    Ok(Some(Saved {
-        tx: Arc::new(tx),
-        time,
-        priority,
-        local,
-    }))
+    Ok(Some(Saved { tx: Arc::new(tx), time, priority, local }))
 }
 
 #[cfg(test)]
@@ -293,10 +268,7 @@ mod tests {
             fs::write(&path, &flipped).unwrap();
             let (kept, corruption) = load(&path).unwrap();
             assert_eq!(kept, saved[..kept.len()], "flipped at {at}");
-            assert!(
-                corruption.is_some() && kept.len() < saved.len(),
-                "flipped at {at}"
-            );
+            assert!(corruption.is_some() && kept.len() < saved.len(), "flipped at {at}");
         }
     }
 }

@@ -84,10 +84,7 @@ impl Policy {
         if package.len() < 2 {
             return None;
         }
-        let bytes: usize = package
-            .iter()
-            .map(|submission| submission.tx.encoded_len())
-            .sum();
+        let bytes: usize = package.iter().map(|submission| submission.tx.encoded_len()).sum();
         if bytes > MAX_PACKAGE_BYTES {
             return Some("package-too-large");
         }
@@ -97,15 +94,8 @@ impl Policy {
         let mut later: HashSet<&Txid> = txids.iter().collect();
         let mut spent: HashSet<OutPoint> = HashSet::new();
         for (submission, txid) in package.iter().zip(txids) {
-            let inputs = submission
-                .tx
-                .inputs
-                .iter()
-                .map(|input| input.previous_output);
-            if inputs
-                .clone()
-                .any(|outpoint| later.contains(&outpoint.txid))
-            {
+            let inputs = submission.tx.inputs.iter().map(|input| input.previous_output);
+            if inputs.clone().any(|outpoint| later.contains(&outpoint.txid)) {
                 return Some("package-not-sorted");
             }
             later.remove(txid);
@@ -131,8 +121,6 @@ impl Policy {
         };
         let of_child = sources(child);
         parent_ids.iter().all(|txid| of_child.contains(txid))
-            && parents
-                .iter()
-                .all(|parent| sources(parent).iter().all(|txid| !txids.contains(txid)))
+            && parents.iter().all(|parent| sources(parent).iter().all(|txid| !txids.contains(txid)))
     }
 }

@@ -18,10 +18,7 @@ pub struct FeeRate {
 impl FeeRate {
     /// Creates the rate of `fee` satoshis per `size` bytes. A size of 0 is treated as 1.
     pub fn new(fee: i128, size: u64) -> Self {
-        Self {
-            fee,
-            size: size.max(1),
-        }
+        Self { fee, size: size.max(1) }
     }
 
     /// Returns the rate in sat/kvB, rounded down and clamped to at least 0.

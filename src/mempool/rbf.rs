@@ -109,13 +109,9 @@ pub(super) fn check_replacement_fee(
     let evicted_fees: i128 = evicted.map(|entry| entry.own().fee).sum();
     let required = evicted_fees + i128::from(fee_at(policy.incremental_fee, sums.size));
     if sums.fee < required {
-        let required = u64::try_from(required)
-            .ok()
-            .and_then(|units| Amount::from_units(units).ok());
-        return Err(RejectError::ReplacementFee {
-            fee,
-            required: required.unwrap_or(Amount::MAX),
-        });
+        let required =
+            u64::try_from(required).ok().and_then(|units| Amount::from_units(units).ok());
+        return Err(RejectError::ReplacementFee { fee, required: required.unwrap_or(Amount::MAX) });
     }
     Ok(())
 }

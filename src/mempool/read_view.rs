@@ -62,13 +62,7 @@ impl ReadView {
         let mut contents = self.write();
         for event in events {
             match event {
-                MempoolEvent::Added {
-                    tx,
-                    txid,
-                    local,
-                    relay,
-                    ..
-                } => {
+                MempoolEvent::Added { tx, txid, local, relay, .. } => {
                     if contents.all.insert(*txid, Arc::clone(tx)).is_none() {
                         contents.digest = contents.digest.wrapping_add(digest_term(txid));
                     }

@@ -125,13 +125,8 @@ impl ReorgQueue {
         let pending_txs = pending_txs
             .map(|PendingTx { tx, arrival, .. }| (Arc::clone(tx), arrival.time, arrival.local));
         let all = disconnected.chain(in_mempool).chain(pending_txs);
-        all.map(|(tx, time, local)| Saved {
-            time,
-            priority: fee_deltas.get(&tx.txid()),
-            local,
-            tx,
-        })
-        .collect()
+        all.map(|(tx, time, local)| Saved { time, priority: fee_deltas.get(&tx.txid()), local, tx })
+            .collect()
     }
 
     /// Queues the disconnected transactions, then the entries that the reorg may have invalidated,
@@ -211,12 +206,8 @@ impl ReorgQueue {
 /// Returns the entries that spend a coin created or spent by a disconnected transaction. Such a
 /// coin may now be gone, in the mempool or in another block.
 fn spenders(graph: &TxGraph, disconnected: &[(Txid, &Transaction)]) -> HashSet<Txid> {
-    let coins = disconnected
-        .iter()
-        .flat_map(|(txid, tx)| required_outpoints(tx, *txid));
-    coins
-        .filter_map(|coin| graph.spender(&coin).copied())
-        .collect()
+    let coins = disconnected.iter().flat_map(|(txid, tx)| required_outpoints(tx, *txid));
+    coins.filter_map(|coin| graph.spender(&coin).copied()).collect()
 }
 
 /// Removes transactions and their descendants, and returns them parents before children.

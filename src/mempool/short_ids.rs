@@ -17,9 +17,7 @@ pub(super) fn lookup(graph: &TxGraph, key: &ShortIdKey, ids: &[ShortId]) -> Vec<
     let candidates = graph.entries().iter();
     let candidates = candidates.map(|(txid, entry)| (key.short_id(txid), (txid, &entry.tx)));
     let matches = unambiguous(ids, candidates).into_iter();
-    matches
-        .map(|found| found.map(|(txid, tx)| (*txid, Arc::clone(tx))))
-        .collect()
+    matches.map(|found| found.map(|(txid, tx)| (*txid, Arc::clone(tx)))).collect()
 }
 
 fn unambiguous<T: Copy>(
@@ -65,22 +63,12 @@ mod tests {
             model.submit(make_tx).unwrap();
         }
         let key = ShortIdKey::new(&model.spec.genesis_block().header, 5);
-        let ids: Vec<_> = txs
-            .iter()
-            .rev()
-            .map(|tx| key.short_id(&tx.txid()))
-            .collect();
+        let ids: Vec<_> = txs.iter().rev().map(|tx| key.short_id(&tx.txid())).collect();
         let found = lookup(model.pool.graph(), &key, &ids);
-        let found: Vec<_> = found
-            .iter()
-            .map(|it| it.as_ref().map(|(_, tx)| &**tx))
-            .collect();
+        let found: Vec<_> = found.iter().map(|it| it.as_ref().map(|(_, tx)| &**tx)).collect();
         assert_eq!(found, [None, Some(&txs[1]), Some(&txs[0])]);
         let other_key = ShortIdKey::new(&model.spec.genesis_block().header, 6);
-        assert_eq!(
-            lookup(model.pool.graph(), &other_key, &ids),
-            [None, None, None]
-        );
+        assert_eq!(lookup(model.pool.graph(), &other_key, &ids), [None, None, None]);
     }
 
     #[test]

@@ -43,10 +43,7 @@ impl Running {
 
 impl From<(MempoolHandle, MempoolTask)> for Running {
     fn from((handle, task): (MempoolHandle, MempoolTask)) -> Self {
-        Self {
-            handle,
-            task: Some(task),
-        }
+        Self { handle, task: Some(task) }
     }
 }
 
@@ -58,10 +55,7 @@ impl MempoolHandle {
             // Both a message and a dropped sender release the thread.
             let _ = held.recv();
         }));
-        assert!(
-            self.commands.blocking_send(query).is_ok(),
-            "the mempool is running"
-        );
+        assert!(self.commands.blocking_send(query).is_ok(), "the mempool is running");
         release
     }
 

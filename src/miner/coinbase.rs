@@ -26,11 +26,7 @@ impl Coinbase {
     pub(super) fn new(height: u32, reward: Amount, payout: PubkeyHash) -> Self {
         let tx = coinbase(height, 0, reward, &payout);
         let extra_nonce_at = SCRIPT_AT + tx.inputs[0].script_sig.len() - EXTRA_NONCE_LEN;
-        Self {
-            bytes: tx.to_bytes(),
-            tx,
-            extra_nonce_at,
-        }
+        Self { bytes: tx.to_bytes(), tx, extra_nonce_at }
     }
 
     /// Returns the serialized bytes before the extra nonce (Stratum's `coinb1`).
@@ -65,10 +61,7 @@ impl Coinbase {
 
     /// Returns a coinbase that panics when serialized, to test panic handling.
     pub(super) fn broken(self) -> Self {
-        Self {
-            bytes: Vec::new(),
-            ..self
-        }
+        Self { bytes: Vec::new(), ..self }
     }
 }
 

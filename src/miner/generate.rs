@@ -42,13 +42,7 @@ pub struct GenerateOptions {
 impl GenerateOptions {
     /// One whole batch that ends at the current time, with no limit on the nonces.
     pub const fn new(payout: PubkeyHash, count: u32) -> Self {
-        Self {
-            payout,
-            count,
-            more: 0,
-            tries: u64::MAX,
-            dating: Dating::EndNow,
-        }
+        Self { payout, count, more: 0, tries: u64::MAX, dating: Dating::EndNow }
     }
 }
 

@@ -8,10 +8,7 @@ use quarry_core::sha256d::{NonceRange, NonceScanner};
 /// timestamp advances whenever the nonces are exhausted.
 pub fn mine_genesis(mut spec: ChainSpec) -> ChainSpec {
     let target = spec.pow_limit_target();
-    let nonces = NonceRange {
-        first: 0,
-        count: u32::MAX,
-    };
+    let nonces = NonceRange { first: 0, count: u32::MAX };
     loop {
         // A chain spec has no field for the version of its genesis block.
         let scanner = NonceScanner::with_fixed_version(&spec.genesis_block().header, &target);

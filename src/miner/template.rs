@@ -126,12 +126,7 @@ impl Template {
     /// See [`TemplateError`].
     pub(crate) fn at_time(&self, spec: &ChainSpec, now: u64) -> Result<Self, TemplateError> {
         let (time, bits, target) = time_and_target(spec, &self.parent, now)?;
-        Ok(Self {
-            time,
-            bits,
-            target,
-            ..self.clone()
-        })
+        Ok(Self { time, bits, target, ..self.clone() })
     }
 
     /// Returns the header for `extra_nonce`, with nonce 0.
@@ -141,10 +136,8 @@ impl Template {
 
     /// Returns the header that commits to the serialized `coinbase`, with nonce 0.
     pub(super) fn header_over(&self, coinbase: &[u8]) -> BlockHeader {
-        let root = self
-            .branch
-            .iter()
-            .fold(sha256d(coinbase), |left, right| hash_pair(&left, right));
+        let root =
+            self.branch.iter().fold(sha256d(coinbase), |left, right| hash_pair(&left, right));
         BlockHeader {
             version: self.version,
             prev_block: self.parent.hash,
@@ -175,18 +168,12 @@ impl Template {
     /// Assembles the full block from a header and the coinbase that the header commits to.
     fn block_with(&self, header: BlockHeader, coinbase: Transaction) -> Block {
         let others = self.transactions.iter().map(|tx| (*tx.tx).clone());
-        Block {
-            header,
-            transactions: std::iter::once(coinbase).chain(others).collect(),
-        }
+        Block { header, transactions: std::iter::once(coinbase).chain(others).collect() }
     }
 
     /// Returns a template that panics when mined, to test panic handling.
     pub(super) fn broken(self) -> Self {
-        Self {
-            coinbase: self.coinbase.broken(),
-            ..self
-        }
+        Self { coinbase: self.coinbase.broken(), ..self }
     }
 
     /// Returns the range of timestamps for which this template's target is valid. The range ignores
@@ -302,18 +289,12 @@ impl CoinbaseReserve {
     /// Reserve for a coinbase built by external software such as a pool, which may have many
     /// outputs. Matches Bitcoin Core's `DEFAULT_BLOCK_RESERVED_WEIGHT` and its 400 sigop cost, both
     /// divided by the witness scale factor of 4.
-    pub(crate) const EXTERNAL: Self = Self {
-        bytes: 2000,
-        sigops: 100,
-    };
+    pub(crate) const EXTERNAL: Self = Self { bytes: 2000, sigops: 100 };
 
     /// Returns [`Self::EXTERNAL`], or a fifth of the block if that would leave less than half of it.
     pub fn external(spec: &ChainSpec) -> Self {
         match u64::from(spec.max_block_size) {
-            size if size < 2 * Self::EXTERNAL.bytes => Self {
-                bytes: size / 5,
-                ..Self::EXTERNAL
-            },
+            size if size < 2 * Self::EXTERNAL.bytes => Self { bytes: size / 5, ..Self::EXTERNAL },
             _ => Self::EXTERNAL,
         }
     }
@@ -322,10 +303,7 @@ impl CoinbaseReserve {
     /// without sigops.
     fn own(height: u32) -> Self {
         let coinbase = Coinbase::new(height, Amount::ZERO, PubkeyHash::ZERO);
-        Self {
-            bytes: coinbase.encoded_len() as u64,
-            sigops: 1,
-        }
+        Self { bytes: coinbase.encoded_len() as u64, sigops: 1 }
     }
 
     /// Returns the reserved bytes.

@@ -70,10 +70,7 @@ pub(super) struct TemplateUpdater<M> {
     /// Whether that template is empty only because the mempool's selection is still pending.
     is_provisional: bool,
     /// The tip for which the mempool is selecting transactions, and the resulting template.
-    pending: Option<(
-        BlockHash,
-        BoxFuture<'static, Result<Template, TemplateError>>,
-    )>,
+    pending: Option<(BlockHash, BoxFuture<'static, Result<Template, TemplateError>>)>,
     rejected_tip: Option<BlockHash>,
     error_log: ErrorLog,
 }
@@ -266,10 +263,7 @@ mod tests {
     #[test]
     fn external_fee_interval_is_a_tenth_of_the_spacing_from_one_to_ten_seconds() {
         for (target_spacing, seconds) in [(1, 1), (10, 1), (19, 1), (60, 6), (100, 10), (600, 10)] {
-            let spec = ChainSpec {
-                target_spacing,
-                ..ChainSpec::dev()
-            };
+            let spec = ChainSpec { target_spacing, ..ChainSpec::dev() };
             assert_eq!(external_fee_interval(&spec), Duration::from_secs(seconds));
         }
     }

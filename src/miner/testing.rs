@@ -38,10 +38,7 @@ pub fn config(threads: usize) -> MinerConfig {
 
 /// Returns a miner configuration with a payout address.
 pub fn paid(threads: usize) -> MinerConfig {
-    MinerConfig {
-        payout: Some(key_hash(9)),
-        ..config(threads)
-    }
+    MinerConfig { payout: Some(key_hash(9)), ..config(threads) }
 }
 
 pub struct Node {
@@ -62,11 +59,7 @@ impl Node {
 
     pub fn with_spec(spec: ChainSpec) -> Self {
         let chain = TestChain::with_spec(spec);
-        Self {
-            mempool: Running::over(&chain),
-            clock: chain.as_clock(),
-            chain,
-        }
+        Self { mempool: Running::over(&chain), clock: chain.as_clock(), chain }
     }
 
     pub fn mempool(&self) -> &MempoolHandle {
@@ -95,16 +88,11 @@ impl Node {
             &cancel,
         )
         .unwrap();
-        hashes
-            .iter()
-            .map(|hash| self.chain.reader().block(hash).unwrap().unwrap())
-            .collect()
+        hashes.iter().map(|hash| self.chain.reader().block(hash).unwrap().unwrap()).collect()
     }
 
     pub fn submit_tx(&self, tx: &Transaction) {
-        self.mempool()
-            .submit_blocking(tx.clone(), TxSource::Local)
-            .unwrap();
+        self.mempool().submit_blocking(tx.clone(), TxSource::Local).unwrap();
     }
 
     /// Mines a block and returns a transaction that spends its coinbase.
@@ -120,18 +108,10 @@ impl Node {
             build_template_blocking(self.chain.reader(), Some(self.mempool()), key_hash(4), now)
                 .unwrap();
         let search = NonceScanner::new(&template.header(7), template.target());
-        let header = search
-            .run(NonceRange {
-                first: 0,
-                count: u32::MAX,
-            })
-            .unwrap();
+        let header = search.run(NonceRange { first: 0, count: u32::MAX }).unwrap();
         let block = template.block(7, header);
         let height = template.height();
-        assert_eq!(
-            self.chain.submit(&block),
-            Ok(BlockAccepted::NewTip { height })
-        );
+        assert_eq!(self.chain.submit(&block), Ok(BlockAccepted::NewTip { height }));
         block
     }
 }
@@ -155,20 +135,14 @@ fn unminable_spec() -> ChainSpec {
 pub fn unminable_with_tx() -> (Node, Transaction) {
     let mut spec = unminable_spec();
     spec.genesis.payout = GenesisPayout::KeyHash(key_hash(1));
-    let coin = OutPoint {
-        txid: spec.genesis_block().transactions[0].txid(),
-        vout: 0,
-    };
+    let coin = OutPoint { txid: spec.genesis_block().transactions[0].txid(), vout: 0 };
     (Node::with_spec(spec), pay(1, &[coin], &[(2, 49 * COIN)]))
 }
 
 pub fn wait_until(what: &str, done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !done() {
-        assert!(
-            begin.elapsed() < TEST_TIMEOUT,
-            "timed out waiting for {what}"
-        );
+        assert!(begin.elapsed() < TEST_TIMEOUT, "timed out waiting for {what}");
         thread::sleep(Duration::from_millis(5));
     }
 }
@@ -184,9 +158,7 @@ pub fn join(task: MinerTask) -> Result<(), MinerError> {
     let (sender, receiver) = channel();
     // The send fails if the receiver has already timed out.
     thread::spawn(move || drop(sender.send(task.join())));
-    receiver
-        .recv_timeout(TEST_TIMEOUT)
-        .expect("the miner exits before the timeout")
+    receiver.recv_timeout(TEST_TIMEOUT).expect("the miner exits before the timeout")
 }
 
 /// Starts a CPU miner on `node`.

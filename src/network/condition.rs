@@ -93,8 +93,7 @@ impl Condition {
     pub fn is_in(&self, list: &[Self]) -> bool {
         let is_same = |it: &Self| self.topic.is_some() || it.remedy == self.remedy;
         let key = |it: &Self| (it.topic, it.is_ordinary);
-        list.iter()
-            .any(|it| it.name == self.name && key(it) == key(self) && is_same(it))
+        list.iter().any(|it| it.name == self.name && key(it) == key(self) && is_same(it))
     }
 
     /// Formats the condition for a terminal, where a command gets a line of its own.

@@ -85,10 +85,7 @@ pub struct LinkTimes {
 
 impl Default for LinkTimes {
     fn default() -> Self {
-        Self {
-            gossip_silence: Duration::from_secs(60),
-            restart_age: Duration::from_secs(10),
-        }
+        Self { gossip_silence: Duration::from_secs(60), restart_age: Duration::from_secs(10) }
     }
 }
 

@@ -56,11 +56,7 @@ pub(crate) enum Effect {
     /// Feed an event to chain sync.
     Sync(Box<SyncEvent>),
     /// Reconstruct a compact block; `relayed` is whether we forwarded this announcement.
-    CompactBlock {
-        peer: PeerKey,
-        compact: Box<CompactBlock>,
-        relayed: bool,
-    },
+    CompactBlock { peer: PeerKey, compact: Box<CompactBlock>, relayed: bool },
     /// A reconstructed block will not be submitted to the chain.
     BlockDropped(BlockHash),
     /// We dropped transactions from this peer and should compare our mempools.
@@ -127,10 +123,7 @@ impl Context {
         counters: Arc<Counters>,
     ) -> Self {
         let spec = chain.reader().spec();
-        let network = NetworkId {
-            chain_id: spec.chain_id(),
-            genesis: spec.genesis_block().hash(),
-        };
+        let network = NetworkId { chain_id: spec.chain_id(), genesis: spec.genesis_block().hash() };
         Self {
             config,
             topics: Topics::new(&network.chain_id),
@@ -244,10 +237,7 @@ impl Context {
     pub(crate) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
         let (now, mut outgoing) = (self.now(), std::mem::take(&mut self.outgoing));
         let (mut arriving, mut arrivals) = (Vec::new(), Arrivals::default());
-        for open in outgoing
-            .values_mut()
-            .filter(|open| self.is_trusted(&open.peer))
-        {
+        for open in outgoing.values_mut().filter(|open| self.is_trusted(&open.peer)) {
             let round_trip = self.peers.get(&open.peer).and_then(|peer| peer.latency);
             let before = open.meter.received();
             let progress = open.meter.update(now, round_trip.unwrap_or_default());

@@ -223,11 +223,7 @@ mod tests {
     fn link_rule_is_parsed_and_checked() {
         let parse = str::parse::<LinkRule>;
         let rule = parse("*, latency=200ms,jitter=10ms,bandwidth=1mbit").unwrap();
-        let shape = Shape {
-            latency: ms(200),
-            jitter: ms(10),
-            bandwidth: Some(1_000_000),
-        };
+        let shape = Shape { latency: ms(200), jitter: ms(10), bandwidth: Some(1_000_000) };
         assert_eq!((rule.peer, rule.shape()), (None, shape));
         let id = PeerId::random();
         let bare = parse(&id.to_string()).unwrap();
@@ -240,9 +236,6 @@ mod tests {
         ] {
             assert_eq!(parse(text), Err(error));
         }
-        assert!(matches!(
-            parse("*,latency=soon"),
-            Err(ControlError::LinkValue(_))
-        ));
+        assert!(matches!(parse("*,latency=soon"), Err(ControlError::LinkValue(_))));
     }
 }

@@ -281,10 +281,7 @@ impl NetworkHandle {
 
     /// Returns the allowed peers and the link rules, also after the task has ended.
     pub fn controls(&self) -> Controls {
-        Controls {
-            allowed: self.allowed.borrow().clone(),
-            links: self.shaper.rules(),
-        }
+        Controls { allowed: self.allowed.borrow().clone(), links: self.shaper.rules() }
     }
 
     /// Makes the network task panic, to test task supervision.

@@ -146,12 +146,7 @@ const BLOCK_COST: u64 = 256;
 
 /// The cost of a request for `blocks` blocks, excluding the response size.
 pub(super) const fn blocks_request_cost(blocks: usize, is_unmetered: bool) -> u64 {
-    REQUEST_COST
-        + if is_unmetered {
-            0
-        } else {
-            BLOCK_COST * blocks as u64
-        }
+    REQUEST_COST + if is_unmetered { 0 } else { BLOCK_COST * blocks as u64 }
 }
 
 /// Per-peer quota for requests for missing transactions of compact blocks.

@@ -61,15 +61,9 @@ pub(crate) enum TaskResult {
         snapshot: ChainSnapshot,
     },
     /// The short IDs of a compact block were looked up in the mempool.
-    CompactMatched {
-        fill: ReconstructionId,
-        matches: Vec<Option<HashedTx>>,
-    },
+    CompactMatched { fill: ReconstructionId, matches: Vec<Option<HashedTx>> },
     /// A compact block was assembled; `block` is `None` if it does not match its header.
-    CompactAssembled {
-        fill: ReconstructionId,
-        block: Option<Box<PreparedBlock>>,
-    },
+    CompactAssembled { fill: ReconstructionId, block: Option<Box<PreparedBlock>> },
     /// The filter for a request of the mempool page after this cursor was built.
     MempoolFilterBuilt(PeerKey, Option<MempoolCursor>, Option<MempoolFilter>),
     /// A page of a peer's mempool was validated.
@@ -77,10 +71,7 @@ pub(crate) enum TaskResult {
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
     /// A DNS lookup finished.
-    Resolved {
-        target: TargetId,
-        addresses: io::Result<Vec<SocketAddr>>,
-    },
+    Resolved { target: TargetId, addresses: io::Result<Vec<SocketAddr>> },
     /// The free disk space was measured.
     DiskChecked(Option<(u64, Option<super::Condition>)>),
     /// The peers file was written.
@@ -93,18 +84,9 @@ pub(crate) enum TaskResult {
 #[derive(Debug)]
 pub(crate) enum AnnouncementResult {
     /// A block that we lack: relay and process it. `bytes` is the size of the message.
-    NewBlock {
-        hash: BlockHash,
-        form: Form,
-        bytes: usize,
-        content: Announced,
-    },
+    NewBlock { hash: BlockHash, form: Form, bytes: usize, content: Announced },
     /// A block that we already have: relay it.
-    Known {
-        hash: BlockHash,
-        form: Form,
-        bytes: usize,
-    },
+    Known { hash: BlockHash, form: Form, bytes: usize },
     /// The parent is unknown: hold the message and request headers from the sender.
     UnknownParent { parent: BlockHash },
     /// The block has too little work, is on an invalid chain or is too far in the future, or

@@ -12,9 +12,7 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub(crate) fn start() -> Self {
-        Self {
-            started: Instant::now(),
-        }
+        Self { started: Instant::now() }
     }
 
     /// The time since startup, in whole milliseconds like the public APIs of sync and scoring.
@@ -32,10 +30,7 @@ pub(crate) struct Timer {
 
 impl Timer {
     pub(crate) const fn new(period: Duration) -> Self {
-        Self {
-            period,
-            due: Duration::ZERO,
-        }
+        Self { period, due: Duration::ZERO }
     }
 
     /// Returns whether the timer is due, and if so starts the next period.

@@ -143,10 +143,8 @@ impl ActivityWatch {
             [(&before, &self.peers, false), (&self.peers, &before, true)]
         {
             let changed = with.iter().filter(|(id, _)| !without.contains_key(*id));
-            found.extend(changed.map(|(_, name)| Activity::Peer {
-                name: name.clone(),
-                has_joined,
-            }));
+            found
+                .extend(changed.map(|(_, name)| Activity::Peer { name: name.clone(), has_joined }));
         }
         found
     }
@@ -196,15 +194,8 @@ impl ActivityWatch {
                         reward: reward(block.block(), &owned),
                     });
                 }
-                Event::Chain(ChainEvent::Reorg {
-                    fork_height,
-                    old_tip,
-                    ..
-                }) => {
-                    found.extend(
-                        self.reorg(*fork_height, *old_tip, stop)
-                            .map(Activity::Reorg),
-                    );
+                Event::Chain(ChainEvent::Reorg { fork_height, old_tip, .. }) => {
+                    found.extend(self.reorg(*fork_height, *old_tip, stop).map(Activity::Reorg));
                 }
                 _ => {}
             }
@@ -215,11 +206,7 @@ impl ActivityWatch {
     /// Returns the operator's addresses among those that the blocks reward.
     fn owned<'a>(&self, blocks: impl IntoIterator<Item = &'a Block>) -> HashSet<PubkeyHash> {
         let coin_type = self.chain.reader().spec().coin_type;
-        let paid = blocks
-            .into_iter()
-            .flat_map(payouts)
-            .map(|(hash, _)| hash)
-            .collect();
+        let paid = blocks.into_iter().flat_map(payouts).map(|(hash, _)| hash).collect();
         let mut owned = self.wallets.owned(coin_type, &paid);
         owned.extend(self.payout);
         owned
@@ -247,12 +234,7 @@ impl ActivityWatch {
             }
             hash = block.header.prev_block;
         }
-        Some(Reorg {
-            fork_height,
-            disconnected,
-            is_invalidated: old.is_invalid,
-            lost,
-        })
+        Some(Reorg { fork_height, disconnected, is_invalidated: old.is_invalid, lost })
     }
 }
 

@@ -104,22 +104,12 @@ pub struct BlockFileReader<R> {
 impl<R: BufRead> BlockFileReader<R> {
     /// Creates a reader for the network with the given magic and maximum block size.
     pub const fn new(input: R, magic: [u8; 4], longest_block: u32) -> Self {
-        Self {
-            input,
-            magic,
-            most: longest_block,
-            offset: 0,
-            key: PLAIN,
-        }
+        Self { input, magic, most: longest_block, offset: 0, key: PLAIN }
     }
 
     /// Reads a file that is obfuscated with `key`, whose input is positioned at `offset`.
     pub fn with_key(self, key: XorKey, offset: u64) -> Self {
-        Self {
-            offset,
-            key,
-            ..self
-        }
+        Self { offset, key, ..self }
     }
 
     /// Returns the key in use, which is dropped if the file starts with a plain record.
@@ -164,18 +154,12 @@ impl<R: BufRead> BlockFileReader<R> {
         self.read(&mut length, offset)?;
         let length = u32::from_le_bytes(length);
         if !(MIN_BLOCK_LEN..=self.most).contains(&length) {
-            return Err(BlockFileError::Length {
-                offset,
-                found: length,
-                most: self.most,
-            });
+            return Err(BlockFileError::Length { offset, found: length, most: self.most });
         }
         let mut bytes = vec![0; usize::try_from(length).expect("a length of at most 4 MB fits")];
         self.read(&mut bytes, offset)?;
-        let block = decode(bytes).map_err(|error| BlockFileError::Undecodable {
-            offset,
-            reason: error.to_string(),
-        })?;
+        let block = decode(bytes)
+            .map_err(|error| BlockFileError::Undecodable { offset, reason: error.to_string() })?;
         Ok(Some(block))
     }
 
@@ -224,12 +208,10 @@ impl<R: BufRead> BlockFileReader<R> {
 
     /// Fills `bytes` with the next part of the record at `offset`.
     fn read(&mut self, bytes: &mut [u8], offset: u64) -> Result<(), BlockFileError> {
-        self.input
-            .read_exact(bytes)
-            .map_err(|source| match source.kind() {
-                io::ErrorKind::UnexpectedEof => BlockFileError::CutOff { offset },
-                _ => BlockFileError::Io { offset, source },
-            })?;
+        self.input.read_exact(bytes).map_err(|source| match source.kind() {
+            io::ErrorKind::UnexpectedEof => BlockFileError::CutOff { offset },
+            _ => BlockFileError::Io { offset, source },
+        })?;
         self.unmask(bytes, self.offset);
         self.offset += bytes.len() as u64;
         Ok(())
@@ -239,10 +221,7 @@ impl<R: BufRead> BlockFileReader<R> {
     fn unmask(&self, bytes: &mut [u8], position: u64) {
         if self.key != PLAIN {
             let key = self.key.iter().cycle().skip((position % 8) as usize);
-            bytes
-                .iter_mut()
-                .zip(key)
-                .for_each(|(byte, key)| *byte ^= key);
+            bytes.iter_mut().zip(key).for_each(|(byte, key)| *byte ^= key);
         }
     }
 }
@@ -271,10 +250,7 @@ mod tests {
     #[test]
     fn blocks_round_trip_and_trailing_zeros_are_ignored() {
         let mut file = file();
-        let blocks = [
-            ChainSpec::dev().genesis_block(),
-            ChainSpec::regtest().genesis_block(),
-        ];
+        let blocks = [ChainSpec::dev().genesis_block(), ChainSpec::regtest().genesis_block()];
         assert_eq!(read(&file, MAGIC).unwrap(), blocks);
         file.extend([0; 100]);
         assert_eq!(read(&file, MAGIC).unwrap(), blocks);
@@ -288,22 +264,14 @@ mod tests {
             - u64::try_from(ChainSpec::regtest().genesis_block().to_bytes().len()).unwrap();
         let position = format!("byte {second}");
         for cut in [1, 100, 280] {
-            let error = read(&file[..file.len() - cut], MAGIC)
-                .unwrap_err()
-                .to_string();
+            let error = read(&file[..file.len() - cut], MAGIC).unwrap_err().to_string();
             assert!(error.contains(&position), "{cut}: {error}");
         }
         let error = read(&file, [1, 2, 3, 4]).unwrap_err().to_string();
-        assert!(
-            error.contains("fabfb5da") && error.contains("01020304"),
-            "{error}"
-        );
+        assert!(error.contains("fabfb5da") && error.contains("01020304"), "{error}");
         let mut long = file.clone();
         long[7] = 0x7f;
-        assert!(matches!(
-            read(&long, MAGIC),
-            Err(BlockFileError::Length { offset: 0, .. })
-        ));
+        assert!(matches!(read(&long, MAGIC), Err(BlockFileError::Length { offset: 0, .. })));
     }
 
     #[test]

@@ -87,19 +87,13 @@ impl Budgets {
 fn log_event(event: &Event, last_mined: Option<BlockHash>, notices: &broadcast::Sender<Notice>) {
     match event {
         Event::Chain(event) => log_chain_event(event, last_mined, notices),
-        Event::Mempool(MempoolEvent::Added {
-            txid, fee, local, ..
-        }) => {
+        Event::Mempool(MempoolEvent::Added { txid, fee, local, .. }) => {
             log::debug!(%txid, %fee, local, "transaction added");
         }
         Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
             log::debug!(%txid, ?reason, "transaction removed");
         }
-        Event::Peer(PeerEvent::Connected {
-            peer,
-            address,
-            inbound,
-        }) => {
+        Event::Peer(PeerEvent::Connected { peer, address, inbound }) => {
             log::info!(peer, address, inbound, "peer connected");
         }
         Event::Peer(PeerEvent::Disconnected { peer, reason }) => {
@@ -123,20 +117,10 @@ fn log_chain_event(
         ChainEvent::Disconnected { hash, height, .. } => {
             log::info!(height, %hash, "block disconnected");
         }
-        ChainEvent::Reorg {
-            fork_height,
-            old_tip,
-            new_tip,
-            disconnected,
-            connected,
-            ..
-        } => {
+        ChainEvent::Reorg { fork_height, old_tip, new_tip, disconnected, connected, .. } => {
             tracing::warn!(target: "reorg", fork_height, %old_tip, %new_tip, disconnected, connected, "REORG");
             // Sending fails if no terminal UI has subscribed, which is fine.
-            let _ = notices.send(Notice {
-                fork_height: *fork_height,
-                old_tip: *old_tip,
-            });
+            let _ = notices.send(Notice { fork_height: *fork_height, old_tip: *old_tip });
         }
         ChainEvent::TipChanged { hash, height } => log::debug!(height, %hash, "tip changed"),
         ChainEvent::HeadersAdvanced { height } => log::debug!(height, "headers advanced"),
@@ -157,10 +141,8 @@ mod tests {
     #[test]
     fn peer_triggered_log_lines_are_rate_limited() {
         let mut budgets = Budgets::new();
-        let gone = Event::Peer(PeerEvent::Disconnected {
-            peer: String::new(),
-            reason: String::new(),
-        });
+        let gone =
+            Event::Peer(PeerEvent::Disconnected { peer: String::new(), reason: String::new() });
         let rejected = Event::Chain(ChainEvent::Rejected {
             hash: BlockHash::default(),
             reason: String::new(),

@@ -34,29 +34,19 @@ impl FdLimit {
     /// # Errors
     /// [`TooFewFiles`] if the resulting limit is below the minimum.
     pub(super) fn raise(serves_miners: bool) -> Result<Self, TooFewFiles> {
-        let wanted = if serves_miners {
-            WANTED_WITH_MINERS
-        } else {
-            WANTED
-        };
+        let wanted = if serves_miners { WANTED_WITH_MINERS } else { WANTED };
         Self::check(raise_fd_limit(wanted))
     }
 
     fn check(limit: u64) -> Result<Self, TooFewFiles> {
-        if limit < MINIMUM {
-            Err(TooFewFiles { limit })
-        } else {
-            Ok(Self(limit))
-        }
+        if limit < MINIMUM { Err(TooFewFiles { limit }) } else { Ok(Self(limit)) }
     }
 
     /// Returns the connection budget of the Stratum server: the unreserved descriptors, but at
     /// least an eighth of the limit. The server also has its own maximum.
     pub(super) fn miners(self) -> usize {
         let left = self.0.saturating_sub(RESERVED);
-        usize::try_from(left)
-            .unwrap_or(usize::MAX)
-            .max(self.connections())
+        usize::try_from(left).unwrap_or(usize::MAX).max(self.connections())
     }
 
     /// Returns the connection budget of each HTTP server, and of inbound peers: an eighth of the
@@ -79,10 +69,7 @@ mod tests {
         assert_eq!((common.connections(), common.miners()), (128, 232));
         assert_eq!(FdLimit::check(u64::MAX).unwrap().connections() % 2, 1);
         let message = FdLimit::check(16).unwrap_err().to_string();
-        assert!(
-            message.contains("the limit is 16, a node needs 192"),
-            "{message}"
-        );
+        assert!(message.contains("the limit is 16, a node needs 192"), "{message}");
     }
 
     #[cfg(unix)]

@@ -19,11 +19,7 @@ pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
         let keys = test_keys(Branch::External, MAX_TEST_ACCOUNTS).into_iter();
         keys.map(|key| key.public_key().pubkey_hash()).collect()
     });
-    if spec.is_regtest() {
-        ACCOUNTS.clone()
-    } else {
-        Vec::new()
-    }
+    if spec.is_regtest() { ACCOUNTS.clone() } else { Vec::new() }
 }
 
 /// Mines to those of the first `count` test accounts that have no spendable coins. Blocking.
@@ -33,10 +29,7 @@ pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
 pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result<()> {
     let reader = chain.reader();
     let mut payouts = Vec::new();
-    for account in test_accounts(reader.spec())
-        .into_iter()
-        .take(count as usize)
-    {
+    for account in test_accounts(reader.spec()).into_iter().take(count as usize) {
         if spendable(reader, &account)? == Amount::ZERO {
             payouts.push((account, 1));
         }
@@ -55,10 +48,7 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     let mut more = rewards + spec.coinbase_maturity;
     for (payout, count) in payouts {
         more -= count;
-        let wanted = GenerateOptions {
-            more,
-            ..GenerateOptions::new(payout, count)
-        };
+        let wanted = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
         let mined = generate_blocking(chain, None, &wanted, clock, &AtomicBool::new(false));
         if mined.map_err(io::Error::other)?.len() < count as usize {
             return Err(io::Error::other(

@@ -53,11 +53,7 @@ impl P2pPorts {
             addresses.push(socket.local_addr().map_err(failure(address))?);
             reservations.extend(CAN_RESERVE_PORTS.then_some(socket));
         }
-        Ok(Self {
-            addresses,
-            instead_of: bound.instead_of,
-            _reservations: reservations,
-        })
+        Ok(Self { addresses, instead_of: bound.instead_of, _reservations: reservations })
     }
 }
 
@@ -71,10 +67,7 @@ fn with_defaults(configured: &[ListenAt]) -> Vec<ListenAt> {
     }
     let has_ip = listen.iter().any(|at| at.ip.is_some());
     if !has_ip && is_ipv6_preferred() {
-        listen.push(ListenAt {
-            ip: Some(Ipv6Addr::UNSPECIFIED.into()),
-            port: None,
-        });
+        listen.push(ListenAt { ip: Some(Ipv6Addr::UNSPECIFIED.into()), port: None });
     }
     listen
 }
@@ -101,13 +94,8 @@ fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
 
 fn failure(address: SocketAddr) -> impl Fn(io::Error) -> NetworkError {
     move |error| match error.kind() {
-        io::ErrorKind::AddrInUse => NetworkError::PortBusy {
-            address: address.to_string(),
-        },
-        _ => NetworkError::Listen {
-            address: address.to_string(),
-            reason: error.to_string(),
-        },
+        io::ErrorKind::AddrInUse => NetworkError::PortBusy { address: address.to_string() },
+        _ => NetworkError::Listen { address: address.to_string(), reason: error.to_string() },
     }
 }
 

@@ -55,9 +55,7 @@ pub enum NodeError {
 }
 
 fn reason(cause: &Option<TaskError>) -> String {
-    cause
-        .as_ref()
-        .map_or(UNEXPECTED_EXIT.to_owned(), TaskError::to_string)
+    cause.as_ref().map_or(UNEXPECTED_EXIT.to_owned(), TaskError::to_string)
 }
 
 /// Handles to the components of a started node.
@@ -168,11 +166,7 @@ impl NodeView {
 
 impl RunningNode {
     pub(super) const fn new(parts: Parts, tasks: Tasks, cancel: CancellationToken) -> Self {
-        Self {
-            parts,
-            tasks,
-            cancel,
-        }
+        Self { parts, tasks, cancel }
     }
 
     /// Returns the addresses that the node listens on.
@@ -244,14 +238,8 @@ impl RunningNode {
         if let ClockChange::Set(time) = self.parts.restart.clock() {
             adjustable.time.set(time);
         }
-        let presence = Presence {
-            servers: self.parts.servers,
-            published: self.parts.published,
-        };
-        Ok(Some(Handover {
-            presence,
-            adjustable,
-        }))
+        let presence = Presence { servers: self.parts.servers, published: self.parts.published };
+        Ok(Some(Handover { presence, adjustable }))
     }
 
     fn adjustable(&self) -> Adjustable {
@@ -330,10 +318,7 @@ mod tests {
             listen: vec![loopback],
             rpc_listen: loopback,
             explorer_listen: loopback,
-            stratum: Some(StratumSettings {
-                listen: loopback,
-                payout: None,
-            }),
+            stratum: Some(StratumSettings { listen: loopback, payout: None }),
             ..Config::new(dir.clone(), ChainSpec::regtest(), NodeSettings::default())
         };
         let node = start(&config, None, CancellationToken::new()).await;
@@ -353,9 +338,7 @@ mod tests {
             "miner" => {
                 let (miner, chain) = (node.parts.view.miner.clone(), node.parts.view.chain.clone());
                 let searched = move || miner.panic_on_its_threads(chain.reader());
-                tokio::task::spawn_blocking(searched)
-                    .await
-                    .expect("inject the panic");
+                tokio::task::spawn_blocking(searched).await.expect("inject the panic");
             }
             "network" => node.parts.view.network.panic_in_its_task().await,
             _ => node.tasks.panic_in(name),
@@ -387,10 +370,7 @@ mod tests {
                 panic!("{error}");
             };
             let reason = reason(cause);
-            assert_eq!(
-                (*task, reason.as_str()),
-                ("miner", "it exited unexpectedly")
-            );
+            assert_eq!((*task, reason.as_str()), ("miner", "it exited unexpectedly"));
         });
     }
 

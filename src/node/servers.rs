@@ -50,20 +50,12 @@ pub(super) struct Servers {
 impl Servers {
     /// Binds all ports. HTTP requests wait until their application is installed.
     pub(super) fn bind(config: &Config, connections: usize) -> Result<Self, StartError> {
-        let Sockets {
-            rpc,
-            explorer,
-            stratum,
-            p2p,
-        } = Sockets::bind(config)?;
+        let Sockets { rpc, explorer, stratum, p2p } = Sockets::bind(config)?;
         let busy_defaults = [
             (Service::P2p, p2p.instead_of),
             (Service::Rpc, rpc.instead_of),
             (Service::Explorer, explorer.instead_of),
-            (
-                Service::Stratum,
-                stratum.as_ref().and_then(|it| it.instead_of),
-            ),
+            (Service::Stratum, stratum.as_ref().and_then(|it| it.instead_of)),
         ];
         let endpoints = Endpoints {
             p2p: p2p.addresses[0],

@@ -72,10 +72,7 @@ pub async fn start(
     let (chain, writer) = {
         let config = config.clone();
         let is_restart = presence.is_some();
-        let options = ChainOptions {
-            clock: time.clock(),
-            ..ChainOptions::default()
-        };
+        let options = ChainOptions { clock: time.clock(), ..ChainOptions::default() };
         let ended = stop.clone();
         let open = move || {
             if !is_restart {
@@ -199,21 +196,13 @@ impl Starting<'_> {
             view,
             servers,
             restart,
-            published: published.unwrap_or_else(|| Published {
-                dir,
-                node_file,
-                cookie,
-            }),
+            published: published.unwrap_or_else(|| Published { dir, node_file, cookie }),
         })
     }
 
     /// Fails with [`StartError::Stopped`] if shutdown has been requested.
     fn check_cancelled(&self) -> Result<(), StartError> {
-        if self.cancel.is_cancelled() {
-            Err(StartError::Stopped)
-        } else {
-            Ok(())
-        }
+        if self.cancel.is_cancelled() { Err(StartError::Stopped) } else { Ok(()) }
     }
 
     /// Returns the users that the RPC server accepts besides the cookie.
@@ -293,10 +282,7 @@ impl Starting<'_> {
         };
         let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
         let (handle, task) = quarry_network::start(settings, chain, mempool.clone(), cancel)?;
-        self.tasks.spawn(
-            "network",
-            async move { task.await?.map_err(TaskError::from) },
-        );
+        self.tasks.spawn("network", async move { task.await?.map_err(TaskError::from) });
         Ok(handle)
     }
 
@@ -316,13 +302,9 @@ impl Starting<'_> {
             enabled: false,
             guest: self.config.guest,
         };
-        let (miner, mut task) = quarry_miner::spawn(
-            settings,
-            self.chain.clone(),
-            mempool.clone(),
-            self.time.clock(),
-        )
-        .map_err(system("the miner"))?;
+        let (miner, mut task) =
+            quarry_miner::spawn(settings, self.chain.clone(), mempool.clone(), self.time.clock())
+                .map_err(system("the miner"))?;
         self.tasks.spawn_join("miner", async move {
             task.ended().await;
             move || task.join()
@@ -416,10 +398,7 @@ impl Starting<'_> {
         cookie: &Arc<Cookie>,
         users: Vec<RpcUser>,
     ) -> Router {
-        let settings = RpcConfig {
-            allowed_hosts: self.config.allowed_hosts.clone(),
-            users,
-        };
+        let settings = RpcConfig { allowed_hosts: self.config.allowed_hosts.clone(), users };
         let cookie = Arc::clone(cookie);
         quarry_rpc::router(context, cookie, settings, self.cancel.clone())
     }
@@ -460,8 +439,7 @@ impl Starting<'_> {
         // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
         servers.explorer.install(explorer, self.cancel.clone());
         servers.rpc.install(rpc, self.cancel.clone());
-        self.tasks
-            .spawn("http", servers.supervise(self.cancel.clone()));
+        self.tasks.spawn("http", servers.supervise(self.cancel.clone()));
     }
 
     /// Stops the components started so far.
@@ -521,7 +499,5 @@ async fn after_cancel(stop: &CancellationToken, delay: Duration) {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)
 }

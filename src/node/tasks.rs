@@ -98,11 +98,7 @@ async fn with_panic_injection<T>(
 ) -> T {
     let mut task = std::pin::pin!(task);
     let mut triggered = std::pin::pin!(async move {
-        if panic_target
-            .wait_for(|panic_target| *panic_target == name)
-            .await
-            .is_err()
-        {
+        if panic_target.wait_for(|panic_target| *panic_target == name).await.is_err() {
             std::future::pending::<()>().await;
         }
     });
@@ -143,9 +139,7 @@ mod tests {
             (ended.name, ended.result.map_err(|error| error.to_string())),
             ("wrong", Err("no luck".to_owned()))
         );
-        tasks.spawn_join("loud", async {
-            || -> Result<(), String> { panic!("boo {}", 1) }
-        });
+        tasks.spawn_join("loud", async { || -> Result<(), String> { panic!("boo {}", 1) } });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
             (ended.name, ended.result.map_err(|error| error.to_string())),

@@ -44,10 +44,7 @@ impl GossipLogLimit {
 
     fn new() -> Self {
         let lines = TokenBucket::new(Self::LINES_PER_HOUR, Duration::from_secs(3_600));
-        Self {
-            lines: Mutex::new(lines),
-            started: Instant::now(),
-        }
+        Self { lines: Mutex::new(lines), started: Instant::now() }
     }
 }
 
@@ -141,17 +138,10 @@ pub fn check_log_level(level: &str) -> Result<(), TelemetryError> {
 
 /// Returns the filter for a level or a list of filter directives, and the text of that filter.
 fn parse_level(level: &str) -> Result<(EnvFilter, String), TelemetryError> {
-    let bad = |reason: String| TelemetryError::Level {
-        text: level.to_owned(),
-        reason,
-    };
+    let bad = |reason: String| TelemetryError::Level { text: level.to_owned(), reason };
     // A typo such as "inof" would parse as a module name and silence all logging.
     let plain = !level.contains(['=', ',']);
-    if plain
-        && level
-            .parse::<tracing::level_filters::LevelFilter>()
-            .is_err()
-    {
+    if plain && level.parse::<tracing::level_filters::LevelFilter>().is_err() {
         return Err(bad("unknown level".to_owned()));
     }
     let quiet = QUIET.join(",");
@@ -186,10 +176,8 @@ pub fn init(
     // Reloading fails only if the subscriber has been dropped, so its error is ignored.
     let (done, replace): (_, Box<dyn Fn(EnvFilter) + Send + Sync>) = match format {
         LogFormat::Text => {
-            let builder = builder
-                .fmt_fields(EscapedFields)
-                .with_target(false)
-                .with_filter_reloading();
+            let builder =
+                builder.fmt_fields(EscapedFields).with_target(false).with_filter_reloading();
             let handle = builder.reload_handle();
             (
                 builder.finish().with(GossipLogLimit::new()).try_init(),
@@ -207,10 +195,6 @@ pub fn init(
     };
     done.map_err(|_| TelemetryError::Twice)?;
     // `FILTER` is still unset, because a second initialization would have failed above.
-    let _ = FILTER.set(Filter {
-        directives,
-        debugged: Mutex::default(),
-        replace,
-    });
+    let _ = FILTER.set(Filter { directives, debugged: Mutex::default(), replace });
     Ok(())
 }

@@ -133,11 +133,7 @@ const LANGUAGES: &[(&str, &str)] = &[("languages/es.toml", super::language::SPAN
 
 /// Returns the content type and the content of a file.
 pub fn find(name: &str) -> Option<(&'static str, &'static str)> {
-    let (_, body) = OWN
-        .iter()
-        .chain(SHARED)
-        .chain(LANGUAGES)
-        .find(|(file, _)| *file == name)?;
+    let (_, body) = OWN.iter().chain(SHARED).chain(LANGUAGES).find(|(file, _)| *file == name)?;
     let content_type = match name.rsplit_once('.')?.1 {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",

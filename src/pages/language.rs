@@ -24,10 +24,7 @@ enum Direction {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(
-    untagged,
-    expecting = "expected a text in quotation marks, or a table of plural forms"
-)]
+#[serde(untagged, expecting = "expected a text in quotation marks, or a table of plural forms")]
 enum Translation {
     Text(String),
     Plural(BTreeMap<String, String>),
@@ -55,10 +52,7 @@ pub struct Language {
 pub struct Languages(BTreeMap<String, Language>);
 
 fn placeholders(text: &str) -> BTreeSet<&str> {
-    let names = text
-        .split('{')
-        .skip(1)
-        .filter_map(|rest| Some(rest.split_once('}')?.0));
+    let names = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     names
         .filter(|name| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_'))
         .collect()
@@ -87,10 +81,7 @@ impl Translation {
                     "the English text has no {{{name}}}; do not translate the names in braces"
                 ));
             }
-            if let Some(name) = wanted
-                .difference(&given)
-                .find(|name| Some(**name) != optional)
-            {
+            if let Some(name) = wanted.difference(&given).find(|name| Some(**name) != optional) {
                 return Err(format!("the translation lacks {{{name}}}"));
             }
         }
@@ -105,9 +96,7 @@ fn parse_code(text: &str) -> Option<String> {
     let digits = |part: &str| part.len() == 3 && part.bytes().all(|c| c.is_ascii_digit());
     let text = text.to_lowercase();
     let mut parts = text.split(['-', '_']).peekable();
-    let mut code = parts
-        .next_if(|part| letters(part, 2) || letters(part, 3))?
-        .to_owned();
+    let mut code = parts.next_if(|part| letters(part, 2) || letters(part, 3))?.to_owned();
     if let Some(script) = parts.next_if(|part| letters(part, 4)) {
         code = format!("{code}-{}{}", script[..1].to_uppercase(), &script[1..]);
     }
@@ -120,9 +109,7 @@ fn parse_code(text: &str) -> Option<String> {
 impl Default for Languages {
     fn default() -> Self {
         let mut languages = Self(BTreeMap::new());
-        languages
-            .add("es", SPANISH)
-            .expect("a test reads the built-in language");
+        languages.add("es", SPANISH).expect("a test reads the built-in language");
         languages
     }
 }
@@ -162,11 +149,9 @@ impl Languages {
         }
         language.note = file.note.or(language.note.take());
         language.direction = file.direction.unwrap_or(language.direction);
-        language.strings.extend(
-            file.strings
-                .into_iter()
-                .map(|(key, given)| (key.into_inner(), given)),
-        );
+        language
+            .strings
+            .extend(file.strings.into_iter().map(|(key, given)| (key.into_inner(), given)));
         Ok(keys)
     }
 
@@ -193,10 +178,7 @@ mod tests {
         for name in LESSONS {
             let lesson = Scenario::load(name, &[], &[], BackendKind::Nodes).unwrap();
             for text in lesson.texts() {
-                assert!(
-                    languages.0["es"].strings.contains_key(text),
-                    "{name}: {text}"
-                );
+                assert!(languages.0["es"].strings.contains_key(text), "{name}: {text}");
             }
         }
     }
@@ -204,12 +186,7 @@ mod tests {
     #[test]
     fn file_extends_a_built_in_language_and_an_empty_string_is_missing() {
         let mut languages = Languages::default();
-        languages
-            .add(
-                "ES",
-                "[strings]\nLanguage = ''\nFees = 'Tasas'\nMoon = 'Luna'",
-            )
-            .unwrap();
+        languages.add("ES", "[strings]\nLanguage = ''\nFees = 'Tasas'\nMoon = 'Luna'").unwrap();
         let spanish = json!(languages.get("es"));
         assert_eq!(spanish["name"], "Español");
         let found = ["Language", "Fees", "Moon"].map(|key| &spanish["strings"][key]);
@@ -228,10 +205,7 @@ mod tests {
         ] {
             let text = format!("[strings]\nNext = 'Suivant'\n{line}\n");
             let error = Languages(BTreeMap::new()).add("fr", &text).unwrap_err();
-            assert!(
-                error.starts_with("line 3") && error.contains(cause),
-                "{error}"
-            );
+            assert!(error.starts_with("line 3") && error.contains(cause), "{error}");
         }
     }
 

@@ -52,16 +52,13 @@ pub fn render(records: &str) -> String {
     // Otherwise a name could end the element.
     let records = records.replace('<', "\\u003c");
     let inline = |line: &'static str| {
-        let name = line
-            .split_once("\"assets/")
-            .and_then(|(_, rest)| rest.split('"').next());
+        let name = line.split_once("\"assets/").and_then(|(_, rest)| rest.split('"').next());
         match name {
             Some(name) if name.ends_with(".js") => scripts(name),
             Some(name) if name.ends_with(".css") => format!("<style>\n{}</style>", asset(name)),
-            Some(name) => line.replace(
-                &format!("assets/{name}"),
-                &data_url("image/svg+xml", asset(name)),
-            ),
+            Some(name) => {
+                line.replace(&format!("assets/{name}"), &data_url("image/svg+xml", asset(name)))
+            }
             None if line.starts_with("<meta charset") => format!(
                 "{line}\n{GENERATOR}\n\
                  <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">"

@@ -5,9 +5,7 @@ use quarry_sim::scenario::{BUILT_IN, LESSONS};
 use serde_json::{Value, json};
 
 fn scenarios() -> impl Iterator<Item = (&'static str, &'static str)> {
-    [("free-play", include_str!("free-play.toml"))]
-        .into_iter()
-        .chain(BUILT_IN)
+    [("free-play", include_str!("free-play.toml"))].into_iter().chain(BUILT_IN)
 }
 
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]
@@ -18,9 +16,7 @@ pub fn built_in_names() -> Vec<String> {
 /// The text of a built-in scenario.
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]
 pub fn built_in(name: &str) -> Option<String> {
-    scenarios()
-        .find(|(known, _)| *known == name)
-        .map(|(_, text)| text.to_owned())
+    scenarios().find(|(known, _)| *known == name).map(|(_, text)| text.to_owned())
 }
 
 /// The entries of `/api/lessons`. Loading the lessons in full would mine their genesis blocks.
@@ -31,11 +27,7 @@ pub fn lessons() -> String {
         let [title, description] = ["title", "description"].map(|key| file.get(key)?.as_str());
         Some(json!({ "name": name, "title": title, "description": description }))
     };
-    LESSONS
-        .into_iter()
-        .filter_map(entry)
-        .collect::<Value>()
-        .to_string()
+    LESSONS.into_iter().filter_map(entry).collect::<Value>().to_string()
 }
 
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]

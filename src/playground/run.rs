@@ -64,10 +64,7 @@ fn pending<T: Serialize + 'static>(response: Response<T>) -> Pending {
 }
 
 fn load(text: &str) -> Result<Scenario, Value> {
-    let source = Source {
-        name: "The scenario".to_owned(),
-        text: text.into(),
-    };
+    let source = Source { name: "The scenario".to_owned(), text: text.into() };
     match Scenario::from_source(&source, &[], &[], BackendKind::Simulator) {
         Ok(scenario) if scenario.config.nodes.len() > MAX_NODES => Err(failure(format!(
             "The playground runs at most {MAX_NODES} nodes, not {}. Install Quarry for more.",
@@ -83,10 +80,7 @@ fn load(text: &str) -> Result<Scenario, Value> {
 
 fn check_drawn(observed: &ObservedState) -> Result<(), LabError> {
     // The nodes outside a sample have had no record.
-    let nodes = observed
-        .nodes
-        .iter()
-        .filter(|node| node.state != NodeState::Starting);
+    let nodes = observed.nodes.iter().filter(|node| node.state != NodeState::Starting);
     let links = nodes.clone().map(|node| node.peers.len()).sum::<usize>() / 2;
     match nodes.count() {
         ..=MAX_DRAWN_NODES if links <= MAX_DRAWN_LINKS => Ok(()),
@@ -115,9 +109,7 @@ impl Run {
             next: Rc::clone(&next),
             has_captions: scenario.has_captions(),
             notes: scenario.inputs.notes(),
-            task: Some(Box::pin(async move {
-                simulation.run_yielding(&scenario, &next).await
-            })),
+            task: Some(Box::pin(async move { simulation.run_yielding(&scenario, &next).await })),
             pending: BTreeMap::new(),
         })
     }
@@ -149,23 +141,18 @@ impl Run {
 
     /// Begins a request for `action`, or for the details of a node, a block or a transaction.
     pub fn request(&mut self, id: u32, path: &str, body: &str) {
-        let begun = match path
-            .split_once('/')
-            .and_then(|(kind, id)| Query::parse(kind, id))
-        {
+        let begun = match path.split_once('/').and_then(|(kind, id)| Query::parse(kind, id)) {
             Some(query) => query.map(|query| pending(self.simulation.request_details(query))),
             None if path == "action" => self.act(body).map_err(|error| error.to_string()),
             None => Err("no such page".to_owned()),
         };
-        self.pending
-            .insert(id, begun.unwrap_or_else(|error| ready(failure(error))));
+        self.pending.insert(id, begun.unwrap_or_else(|error| ready(failure(error))));
     }
 
     /// Takes the responses that are ready, as pairs of an ID and a body.
     pub fn responses(&mut self) -> String {
         let mut done = Vec::new();
-        self.pending
-            .retain(|id, response| response().map(|body| done.push((*id, body))).is_none());
+        self.pending.retain(|id, response| response().map(|body| done.push((*id, body))).is_none());
         json!(done).to_string()
     }
 
@@ -176,10 +163,7 @@ impl Run {
         let limit = log.observed(check_drawn).map_or(0, |()| limit);
         let (mut records, next) = log.since(position.parse().unwrap_or(0), limit);
         if records.len() < limit {
-            records.push(Arc::new(Record {
-                t: log.now(),
-                event: Event::Clock,
-            }));
+            records.push(Arc::new(Record { t: log.now(), event: Event::Clock }));
         }
         let records: Vec<&Record> = records.iter().map(AsRef::as_ref).collect();
         vec![

@@ -23,23 +23,14 @@ fn respond(run: &mut Run, path: &str, body: &str) -> Value {
 fn one_poll_handles_a_request_and_the_log_outlasts_the_run() {
     let run = &mut start("nodes = 3").unwrap();
     let mine = r#"{"action": "mine", "node": 2}"#;
-    let hash = respond(run, "action", mine)["blocks"][0]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let hash = respond(run, "action", mine)["blocks"][0].as_str().unwrap().to_owned();
     assert_eq!(respond(run, &format!("block/{hash}"), "")["hash"], hash);
     run.stop();
-    assert_eq!(
-        respond(run, "action", mine),
-        json!({ "error": "the run has stopped" })
-    );
+    assert_eq!(respond(run, "action", mine), json!({ "error": "the run has stopped" }));
 
     let [all, first] = [usize::MAX, 4].map(|limit| run.records("", limit));
     let rest = run.records(&first[0], usize::MAX);
-    assert_eq!(
-        format!("{}{}", first[1], rest[1]).replace("][", ","),
-        all[1]
-    );
+    assert_eq!(format!("{}{}", first[1], rest[1]).replace("][", ","), all[1]);
     assert!(all[1].contains(&hash));
 }
 
@@ -48,17 +39,10 @@ fn invalid_and_oversized_scenarios_are_refused() {
     for (network, cause, line) in [
         ("nodes = 'many'", "nodes", json!(2)),
         ("nodes = 10001", "at most 10000 nodes", Value::Null),
-        (
-            "nodes = 100\ntopology = 'mesh'",
-            "not 100 and 4950",
-            Value::Null,
-        ),
+        ("nodes = 100\ntopology = 'mesh'", "not 100 and 4950", Value::Null),
     ] {
         let refusal = parse(&start(network).err().unwrap());
-        assert!(
-            refusal["error"].as_str().unwrap().contains(cause),
-            "{refusal}"
-        );
+        assert!(refusal["error"].as_str().unwrap().contains(cause), "{refusal}");
         assert_eq!(refusal["line"], line);
     }
 }
@@ -79,14 +63,7 @@ fn time_passes_faster_if_blocks_take_minutes() {
 
 #[test]
 fn free_play_and_all_lessons_are_offered() {
-    assert!(
-        !Run::start(&built_in("free-play").unwrap())
-            .unwrap()
-            .has_captions()
-    );
+    assert!(!Run::start(&built_in("free-play").unwrap()).unwrap().has_captions());
     let lessons = parse(&lessons());
-    assert_eq!(
-        [&lessons[2]["title"], &lessons[7]["name"]],
-        ["Fees", "selfish"]
-    );
+    assert_eq!([&lessons[2]["title"], &lessons[7]["name"]], ["Fees", "selfish"]);
 }

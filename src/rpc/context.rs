@@ -145,9 +145,7 @@ impl RpcContext {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Result<(T, ChainReader), RpcError> {
-        self.mempool
-            .query_with_view_blocking(query)
-            .ok_or_else(stopped)
+        self.mempool.query_with_view_blocking(query).ok_or_else(stopped)
     }
 
     /// The node's Unix time, which `setmocktime` can override.
@@ -190,8 +188,5 @@ pub async fn sync_wallets(
     context: Arc<RpcContext>,
     cancel: CancellationToken,
 ) -> Result<(), JoinError> {
-    context
-        .wallet
-        .run_sync(context.wallet_context(), cancel)
-        .await
+    context.wallet.run_sync(context.wallet_context(), cancel).await
 }

@@ -105,10 +105,7 @@ pub struct RpcError {
 impl RpcError {
     /// Creates an error with the given code.
     pub fn new(code: i32, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            message: message.into(),
-        }
+        Self { code, message: message.into() }
     }
 
     /// Error -8: a parameter value is invalid.
@@ -136,11 +133,7 @@ impl RpcError {
     pub(crate) fn of_spend(error: service::Error, code: i32) -> Self {
         let is_creation_failure = error.is_creation_failure();
         let error = Self::from(error);
-        if is_creation_failure {
-            Self { code, ..error }
-        } else {
-            error
-        }
+        if is_creation_failure { Self { code, ..error } } else { error }
     }
 
     /// Error -32603: a bug or other internal failure.
@@ -156,10 +149,7 @@ impl RpcError {
 
 impl From<AddressError> for RpcError {
     fn from(error: AddressError) -> Self {
-        Self::new(
-            code::INVALID_ADDRESS_OR_KEY,
-            format!("Invalid address: {error}"),
-        )
+        Self::new(code::INVALID_ADDRESS_OR_KEY, format!("Invalid address: {error}"))
     }
 }
 

@@ -22,10 +22,7 @@ pub struct Restart {
 impl Restart {
     /// Creates a restart during which `servers` hold their requests.
     pub fn new(servers: Vec<Server>) -> Self {
-        Self {
-            servers,
-            request: watch::Sender::default(),
-        }
+        Self { servers, request: watch::Sender::default() }
     }
 
     /// Returns false for an RPC server that no node supervises.

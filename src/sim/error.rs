@@ -17,11 +17,7 @@ pub enum LabError {
     AlreadyRunning(PathBuf),
     /// Another process has the database of one of the nodes open.
     #[error("a network is running in {} already (process {pid} is its node {number}); use another --datadir for a second network", .datadir.display())]
-    NodeInUse {
-        datadir: PathBuf,
-        number: usize,
-        pid: u32,
-    },
+    NodeInUse { datadir: PathBuf, number: usize, pid: u32 },
     /// The lab would have to replace a file that it cannot show to be its own.
     #[error("{} was not written by Quarry, and the lab would replace it; check --datadir, or move the file", .0.display())]
     Foreign(PathBuf),
@@ -33,11 +29,7 @@ pub enum LabError {
     OtherChain { datadir: PathBuf, chain: String },
     /// A node process exited while it was starting. `reason` is taken from its log.
     #[error("node {number} exited: {reason}\nsee its log, {}", .log.display())]
-    NodeExited {
-        number: usize,
-        reason: String,
-        log: PathBuf,
-    },
+    NodeExited { number: usize, reason: String, log: PathBuf },
     /// An action needs a node that is not running.
     #[error("node {0} is not running")]
     NodeDown(usize),
@@ -73,10 +65,7 @@ pub enum LabError {
     Rejected(String),
     /// An RPC call to a node failed.
     #[error("node {node}: {source}")]
-    Rpc {
-        node: usize,
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
+    Rpc { node: usize, source: Box<dyn std::error::Error + Send + Sync> },
     /// The running lab reported this error.
     #[error("{0}")]
     Remote(String),
@@ -130,9 +119,7 @@ impl LabError {
     }
 
     pub(crate) fn rival_too_large(amount: Amount) -> Self {
-        Self::invalid(format!(
-            "the coins of that payment are worth less than {amount}"
-        ))
+        Self::invalid(format!("the coins of that payment are worth less than {amount}"))
     }
 
     /// Returns a function that wraps the I/O error of `action`.

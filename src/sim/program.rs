@@ -204,10 +204,6 @@ impl Session for Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.end(if self.has_failed {
-            Duration::ZERO
-        } else {
-            self.timeout
-        });
+        self.end(if self.has_failed { Duration::ZERO } else { self.timeout });
     }
 }

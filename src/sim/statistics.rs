@@ -141,10 +141,7 @@ pub(crate) fn ratio_margins(
     level: Level,
 ) -> [f64; 2] {
     let sum = |term: &dyn Fn([f64; 2]) -> f64| -> f64 {
-        parts
-            .clone()
-            .map(|(part, times)| term(part) * times as f64)
-            .sum()
+        parts.clone().map(|(part, times)| term(part) * times as f64).sum()
     };
     let (n, total) = (sum(&|_| 1.0), sum(&|[_, y]| y));
     if n < 2.0 {
@@ -155,10 +152,7 @@ pub(crate) fn ratio_margins(
     if squares <= 0.0 {
         return [0.0; 2];
     }
-    let (t, error) = (
-        level.t(n as u64 - 1),
-        (squares * n / (n - 1.0)).sqrt() / total,
-    );
+    let (t, error) = (level.t(n as u64 - 1), (squares * n / (n - 1.0)).sqrt() / total);
     let skew = cubes / (squares * squares.sqrt()) * (2.0 * level.z().powi(2) + 1.0) / 6.0;
     [(t - skew.min(0.0)) * error, (t + skew.max(0.0)) * error]
 }
@@ -192,21 +186,13 @@ impl Default for Sample {
 impl Sample {
     /// A proportion of independent outcomes.
     pub const fn proportion(hits: usize, total: usize) -> Self {
-        Self::Proportion {
-            hits: hits as u64,
-            total: total as u64,
-            cycles: BTreeMap::new(),
-        }
+        Self::Proportion { hits: hits as u64, total: total as u64, cycles: BTreeMap::new() }
     }
 
     /// Adds equal, independent cycles to a proportion whose outcomes come in streaks, for which a
     /// binomial interval is too narrow.
     pub(crate) fn add_cycles(&mut self, more_hits: usize, outcomes: usize, times: u64) {
-        if let Self::Proportion {
-            hits,
-            total,
-            cycles,
-        } = self
+        if let Self::Proportion { hits, total, cycles } = self
             && outcomes > 0
             && times > 0
         {
@@ -260,17 +246,11 @@ impl Sample {
     /// The root of the sum of the squared lengths of the cycles, each without its last outcome, as a
     /// fraction of all outcomes. It is near 1 if one cycle fills the run, and 0 if no cycle can be cut.
     pub(crate) fn cycle_weight(&self) -> f64 {
-        let Self::Proportion {
-            total: total @ 1..,
-            cycles,
-            ..
-        } = self
-        else {
+        let Self::Proportion { total: total @ 1.., cycles, .. } = self else {
             return 0.0;
         };
-        let squares = cycles
-            .iter()
-            .map(|((_, length), times)| ((length - 1) as f64).powi(2) * *times as f64);
+        let squares =
+            cycles.iter().map(|((_, length), times)| ((length - 1) as f64).powi(2) * *times as f64);
         squares.sum::<f64>().sqrt() / *total as f64
     }
 
@@ -348,16 +328,8 @@ impl Sample {
     pub(crate) fn merge(&mut self, other: &Self) {
         match (self, other) {
             (
-                Self::Proportion {
-                    hits,
-                    total,
-                    cycles,
-                },
-                Self::Proportion {
-                    hits: more_hits,
-                    total: more_total,
-                    cycles: more_cycles,
-                },
+                Self::Proportion { hits, total, cycles },
+                Self::Proportion { hits: more_hits, total: more_total, cycles: more_cycles },
             ) => {
                 *hits += more_hits;
                 *total += more_total;
@@ -368,20 +340,14 @@ impl Sample {
             (Self::Mean(moments), Self::Mean(more)) => moments.merge(more),
             (
                 Self::Rate { count, seconds },
-                Self::Rate {
-                    count: more_count,
-                    seconds: more_seconds,
-                },
+                Self::Rate { count: more_count, seconds: more_seconds },
             ) => {
                 *count += more_count;
                 *seconds += more_seconds;
             }
             (
                 Self::PerHour { flow, durations },
-                Self::PerHour {
-                    flow: more,
-                    durations: more_durations,
-                },
+                Self::PerHour { flow: more, durations: more_durations },
             ) => {
                 flow.count += more.count;
                 flow.squares += more.squares;
@@ -480,11 +446,9 @@ mod tests {
     fn mean_has_students_interval() {
         let sample = mean([1.0, 2.0, 3.0, 4.0, 5.0]);
         assert_interval(&sample, Level::P95, [1.037, 4.963]);
-        for (degrees, level, expected) in [
-            (6, Level::P99, 3.707),
-            (19, Level::P95, 2.093),
-            (19, Level::P99, 2.861),
-        ] {
+        for (degrees, level, expected) in
+            [(6, Level::P99, 3.707), (19, Level::P95, 2.093), (19, Level::P99, 2.861)]
+        {
             assert!((level.t(degrees) / expected - 1.0).abs() < 0.003);
         }
     }
@@ -511,11 +475,7 @@ mod tests {
     #[test]
     fn rate_has_the_poisson_score_interval() {
         let (count, seconds) = (100, 10.0);
-        assert_interval(
-            &Sample::Rate { count, seconds },
-            Level::P95,
-            [8.223, 12.161],
-        );
+        assert_interval(&Sample::Rate { count, seconds }, Level::P95, [8.223, 12.161]);
     }
 
     #[test]

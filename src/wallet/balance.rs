@@ -114,11 +114,7 @@ impl AddressCoins {
         let mut points = OutPoints::default();
         for (txid, tx) in pending {
             points.extend(tx.inputs.iter().map(|input| input.previous_output));
-            points.extend(
-                (0..)
-                    .take(tx.outputs.len())
-                    .map(|vout| OutPoint { txid: *txid, vout }),
-            );
+            points.extend((0..).take(tx.outputs.len()).map(|vout| OutPoint { txid: *txid, vout }));
         }
         points
     }
@@ -138,12 +134,7 @@ impl AddressCoins {
                 special.push((point, coin));
             }
         }
-        Ok(Self {
-            context,
-            owner,
-            units,
-            special,
-        })
+        Ok(Self { context, owner, units, special })
     }
 
     /// Returns the confirmed balance and its parts, given the address's mempool transactions.
@@ -156,18 +147,9 @@ impl AddressCoins {
         let complete = || {
             let confirmed = Amount::from_units(self.units).ok()?;
             let left = confirmed.checked_sub(parts.being_spent)?;
-            let (spendable, total) = (
-                left.checked_sub(parts.immature)?,
-                left.checked_add(parts.pending)?,
-            );
-            Some((
-                confirmed,
-                Balances {
-                    spendable,
-                    total,
-                    ..parts
-                },
-            ))
+            let (spendable, total) =
+                (left.checked_sub(parts.immature)?, left.checked_add(parts.pending)?);
+            Some((confirmed, Balances { spendable, total, ..parts }))
         };
         complete().ok_or(BalanceOverflowError)
     }

@@ -98,7 +98,5 @@ fn wallet_files(path: &Path, depth: usize) -> Vec<PathBuf> {
         return Vec::new();
     }
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries
-        .flat_map(|entry| wallet_files(&entry.path(), depth - 1))
-        .collect()
+    entries.flat_map(|entry| wallet_files(&entry.path(), depth - 1)).collect()
 }

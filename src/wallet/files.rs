@@ -94,10 +94,7 @@ pub(super) fn names_of(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
         let read = |start| File::open(path).and_then(|mut file| file.read_exact(start));
         path.is_file() && read(&mut *start).is_ok() && has_id(&*start, id)
     };
-    named
-        .chain(wallet_file(data_dir, ""))
-        .filter(is_it)
-        .collect()
+    named.chain(wallet_file(data_dir, "")).filter(is_it).collect()
 }
 
 /// Returns whether the bytes of a wallet file, which may be damaged or cut off, have the wallet ID `id`.

@@ -91,11 +91,7 @@ impl Wallet {
         let next = NextSearch {
             chain,
             height: height.saturating_add(interval),
-            interval: if height == 0 {
-                1
-            } else {
-                interval.saturating_mul(4)
-            },
+            interval: if height == 0 { 1 } else { interval.saturating_mul(4) },
         };
         self.modify_journal(|journal, lock| journal.append_search(lock, next))
     }
@@ -238,9 +234,7 @@ impl Wallet {
 
     /// Counts the idempotency keys of a chain that the backup `saved` lacks.
     pub(crate) fn count_ids_since(&self, chain: ChainId, saved: Option<&Self>) -> usize {
-        self.journal
-            .ids_since(chain, saved.map(|it| &it.journal))
-            .count()
+        self.journal.ids_since(chain, saved.map(|it| &it.journal)).count()
     }
 
     /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
@@ -264,11 +258,7 @@ impl Wallet {
             // A pruned journal no longer has the transactions of the IDs that stay.
             let later: HashSet<_> = later.map(|key| key.txid).collect();
             let kept = History::new(&path, id).lines()?.filter_map_ok(|line| {
-                if line.chain == *chain {
-                    line.abandon_among(&later)
-                } else {
-                    Some(line)
-                }
+                if line.chain == *chain { line.abandon_among(&later) } else { Some(line) }
             });
             history.replace(lock, kept.chain(lines))?;
             journal.replace_chain(lock, *chain, saved, forgets_ids)
@@ -281,8 +271,7 @@ impl Wallet {
         self.modify(|file, _| {
             let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);
             file.locked_coins.retain(|locked| locked.chain != *chain);
-            file.locked_coins
-                .extend(locked.filter(|locked| locked.chain == *chain));
+            file.locked_coins.extend(locked.filter(|locked| locked.chain == *chain));
             Ok(())
         })
     }
@@ -291,20 +280,12 @@ impl Wallet {
     /// on that chain.
     pub fn abandon_all(&mut self, chain: ChainId) -> Result<(), WalletError> {
         let mut latest = BTreeMap::new();
-        for line in self
-            .history(chain, 0)?
-            .filter_ok(|(_, it)| !it.tx.is_coinbase())
-        {
+        for line in self.history(chain, 0)?.filter_ok(|(_, it)| !it.tx.is_coinbase()) {
             let (_, record) = line?;
             latest.insert(record.tx.txid(), record);
         }
         let records = latest.into_values().filter(|it| !it.abandoned);
-        let records = records
-            .map(|it| TxRecord {
-                abandoned: true,
-                ..it
-            })
-            .collect_vec();
+        let records = records.map(|it| TxRecord { abandoned: true, ..it }).collect_vec();
         if !records.is_empty() {
             self.append_history(chain, &records)?;
         }
@@ -315,9 +296,7 @@ impl Wallet {
     /// Returns a chain's locked coins, which automatic coin selection skips.
     pub(crate) fn locked_coins(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
         let locked = self.file.locked_coins.iter();
-        locked
-            .filter(move |locked| locked.chain == *chain)
-            .map(LockedCoinRecord::outpoint)
+        locked.filter(move |locked| locked.chain == *chain).map(LockedCoinRecord::outpoint)
     }
 
     /// Locks coins persistently, until [`Wallet::unlock_coins`].
@@ -330,16 +309,12 @@ impl Wallet {
         points: &[OutPoint],
     ) -> Result<(), WalletError> {
         self.modify(|file, _| {
-            let locked = file
-                .locked_coins
-                .iter()
-                .filter(|locked| locked.chain == chain);
+            let locked = file.locked_coins.iter().filter(|locked| locked.chain == chain);
             let mut known: HashSet<OutPoint> = locked.map(LockedCoinRecord::outpoint).collect();
             for point in points {
                 let (txid, vout) = (point.txid, point.vout);
                 if known.insert(*point) {
-                    file.locked_coins
-                        .push(LockedCoinRecord { chain, txid, vout });
+                    file.locked_coins.push(LockedCoinRecord { chain, txid, vout });
                 }
             }
             Ok(())

@@ -41,10 +41,7 @@ impl NaiveWallet {
 
     /// Allows the wallet to forget the transactions of others that no stored block has, as at a load.
     pub fn forget_unstored(&mut self) {
-        let unstored = self
-            .foreign
-            .keys()
-            .filter(|txid| !self.stored.contains(*txid));
+        let unstored = self.foreign.keys().filter(|txid| !self.stored.contains(*txid));
         self.forgotten.extend(unstored);
     }
 
@@ -70,26 +67,13 @@ impl NaiveWallet {
             self.height += 1;
             let (hash, height, time) = (block.hash(), self.height, block.header.time);
             for (index, tx) in (0..).zip(&block.transactions) {
-                self.see(
-                    tx,
-                    TxStatus::Block {
-                        hash,
-                        height,
-                        index,
-                        time,
-                    },
-                    owns,
-                );
+                self.see(tx, TxStatus::Block { hash, height, index, time }, owns);
             }
         }
         for tx in pool {
             self.see(tx, TxStatus::Mempool, owns);
         }
-        while let Some(txid) = self
-            .known
-            .keys()
-            .find(|txid| self.inherits_abandonment(txid))
-        {
+        while let Some(txid) = self.known.keys().find(|txid| self.inherits_abandonment(txid)) {
             self.abandoned.insert(*txid);
         }
     }
@@ -156,23 +140,12 @@ impl NaiveWallet {
     /// before it forgot that ancestor.
     fn expected_status(&self, txid: &Txid, store: &TxStore) -> TxStatus {
         let status = self.status(txid);
-        let Some(found) = store
-            .status(txid)
-            .and_then(|place| place.conflicting_block())
-        else {
+        let Some(found) = store.status(txid).and_then(|place| place.conflicting_block()) else {
             return status;
         };
-        let is_true = self
-            .conflicting_blocks(*txid, &BTreeSet::new())
-            .contains(&found);
-        let is_lowest = status
-            .conflicting_block()
-            .is_none_or(|(_, height)| found.1 < height);
-        if is_true && is_lowest {
-            TxStatus::Conflicted { with: Some(found) }
-        } else {
-            status
-        }
+        let is_true = self.conflicting_blocks(*txid, &BTreeSet::new()).contains(&found);
+        let is_lowest = status.conflicting_block().is_none_or(|(_, height)| found.1 < height);
+        if is_true && is_lowest { TxStatus::Conflicted { with: Some(found) } } else { status }
     }
 
     fn inherits_abandonment(&self, txid: &Txid) -> bool {
@@ -184,22 +157,13 @@ impl NaiveWallet {
         if let Some(status) = self.live_status(txid) {
             return status;
         }
-        let with = self
-            .conflicting_blocks(*txid, &self.forgotten)
-            .first()
-            .copied();
+        let with = self.conflicting_blocks(*txid, &self.forgotten).first().copied();
         if with.is_some() {
             return TxStatus::Conflicted { with };
         }
         let lineage = self.dead_lineage(*txid);
-        let needed: Vec<OutPoint> = lineage
-            .iter()
-            .flat_map(|it| inputs(&self.known[it]))
-            .collect();
-        let rival = self
-            .live
-            .iter()
-            .find(|it| it.1.iter().any(|point| needed.contains(point)));
+        let needed: Vec<OutPoint> = lineage.iter().flat_map(|it| inputs(&self.known[it])).collect();
+        let rival = self.live.iter().find(|it| it.1.iter().any(|point| needed.contains(point)));
         let lacks_reward = lineage.iter().any(|it| self.known[it].is_coinbase());
         match rival {
             _ if self.abandoned.contains(txid) || lacks_reward => TxStatus::Abandoned,
@@ -216,11 +180,8 @@ impl NaiveWallet {
 
     /// Asserts that the store has the same transactions, conflicts, coins and balances.
     pub fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
-        let statuses: BTreeMap<Txid, TxStatus> = self
-            .known
-            .keys()
-            .map(|txid| (*txid, self.expected_status(txid, store)))
-            .collect();
+        let statuses: BTreeMap<Txid, TxStatus> =
+            self.known.keys().map(|txid| (*txid, self.expected_status(txid, store))).collect();
         let found: BTreeMap<Txid, TxStatus> =
             store.history().map(|tx| (tx.txid, tx.place)).collect();
         assert_eq!(found, statuses, "{context}");
@@ -229,20 +190,12 @@ impl NaiveWallet {
         let mut spent = BTreeSet::new();
         for tx in store.history() {
             let points = inputs(&self.known[&tx.txid]);
-            let own = points
-                .iter()
-                .filter_map(|it| Some((*it, *self.outputs.get(it)?)));
-            let debits = tx
-                .debits
-                .iter()
-                .map(|(point, coin)| (*point, coin.value.units()));
+            let own = points.iter().filter_map(|it| Some((*it, *self.outputs.get(it)?)));
+            let debits = tx.debits.iter().map(|(point, coin)| (*point, coin.value.units()));
             assert_eq!(Vec::from_iter(debits), Vec::from_iter(own), "{context}");
             let shares_input =
                 |other: &Transaction| inputs(other).iter().any(|it| points.contains(it));
-            let rivals = self
-                .known
-                .iter()
-                .filter(|it| *it.0 != tx.txid && shares_input(it.1));
+            let rivals = self.known.iter().filter(|it| *it.0 != tx.txid && shares_input(it.1));
             let rivals: BTreeSet<Txid> = rivals.map(|it| *it.0).collect();
             assert_eq!(store.wallet_conflicts(&tx), rivals, "{context}");
             if !matches!(tx.place, TxStatus::Abandoned | TxStatus::Conflicted { .. }) {
@@ -269,15 +222,7 @@ impl NaiveWallet {
         let found: BTreeSet<OutPoint> = store.unspent().map(|coin| coin.outpoint).collect();
         assert_eq!(found, coins, "{context}");
         let [trusted, pending, immature] = sums.map(|sum| Amount::from_units(sum).expect("small"));
-        assert_eq!(
-            store.balances(),
-            WalletBalances {
-                trusted,
-                pending,
-                immature
-            },
-            "{context}"
-        );
+        assert_eq!(store.balances(), WalletBalances { trusted, pending, immature }, "{context}");
     }
 }
 
@@ -285,39 +230,21 @@ impl NaiveWallet {
 fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
     let history: Vec<_> = store.history().collect();
     for (total, is_confirmed) in store.reward_totals().iter().zip([true, false]) {
-        let rewards = history
-            .iter()
-            .filter(|tx| tx.is_coinbase && tx.place.is_confirmed() == is_confirmed);
-        let units = rewards
-            .clone()
-            .flat_map(|tx| &tx.credits)
-            .map(|it| it.value.units());
+        let rewards =
+            history.iter().filter(|tx| tx.is_coinbase && tx.place.is_confirmed() == is_confirmed);
+        let units = rewards.clone().flat_map(|tx| &tx.credits).map(|it| it.value.units());
         assert_eq!(
             (total.count, total.amount().units()),
             (rewards.count(), units.sum()),
             "{context}"
         );
     }
-    let payments: BTreeSet<_> = history
-        .iter()
-        .filter(|tx| !tx.is_coinbase)
-        .map(|tx| tx.txid)
-        .collect();
-    assert_eq!(
-        payments,
-        store.newest_payments().map(|tx| tx.txid).collect(),
-        "{context}"
-    );
-    let credits = || {
-        history
-            .iter()
-            .flat_map(|tx| tx.credits.iter().map(move |it| (tx, it)))
-    };
+    let payments: BTreeSet<_> =
+        history.iter().filter(|tx| !tx.is_coinbase).map(|tx| tx.txid).collect();
+    assert_eq!(payments, store.newest_payments().map(|tx| tx.txid).collect(), "{context}");
+    let credits = || history.iter().flat_map(|tx| tx.credits.iter().map(move |it| (tx, it)));
     let mut trusted: BTreeMap<_, _> = credits().map(|(_, it)| (it.hash, 0)).collect();
-    for it in store
-        .unspent()
-        .filter(|it| it.is_trusted && !it.is_immature)
-    {
+    for it in store.unspent().filter(|it| it.is_trusted && !it.is_immature) {
         *trusted.entry(it.coin.pubkey_hash).or_default() += it.coin.value.units();
     }
     assert_eq!(store.trusted_by_address(), trusted, "{context}");

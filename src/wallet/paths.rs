@@ -124,17 +124,7 @@ mod tests {
         assert_eq!(path, Path::new("/data/wallets/my wallet-2.x.json"));
         assert_eq!(wallet_name(&path).as_deref(), Some("my wallet-2.x"));
         assert_eq!(wallet_file(data, ""), Ok(data.join("wallet.json")));
-        let paths = [
-            "..",
-            ".",
-            "/a",
-            "a/",
-            "a//b",
-            "a/./b",
-            "a/..",
-            "a/../../b",
-            "a\\b",
-        ];
+        let paths = ["..", ".", "/a", "a/", "a//b", "a/./b", "a/..", "a/../../b", "a\\b"];
         let others = ["a%2Fb", "-a", "a\0", "ä", &"a".repeat(65)];
         for wrong in paths.into_iter().chain(others) {
             assert_eq!(wallet_file(data, wrong), Err(WalletNameError), "{wrong}");

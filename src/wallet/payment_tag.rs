@@ -50,10 +50,7 @@ impl PaymentTag {
         let hash = mac.finalize().into_bytes();
         let first = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
         let second = u32::from_be_bytes([hash[4], hash[5], hash[6], hash[7]]);
-        Self {
-            lock_time: reduce(first, LOCK_TIMES),
-            sequence: Some(reduce(second, SEQUENCES)),
-        }
+        Self { lock_time: reduce(first, LOCK_TIMES), sequence: Some(reduce(second, SEQUENCES)) }
     }
 
     /// Returns the tag that a transaction carries, if any.
@@ -117,10 +114,7 @@ mod tests {
     }
 
     fn tagged(tag: PaymentTag, sequence: u32) -> Transaction {
-        let input = OutPoint {
-            txid: Txid::from_bytes([1; 32]),
-            vout: 0,
-        };
+        let input = OutPoint { txid: Txid::from_bytes([1; 32]), vout: 0 };
         let mut tx = transaction(&[input], [(PubkeyHash::ZERO, 1)], 0);
         tx.inputs[0].sequence = sequence;
         tag.apply(&mut tx);
@@ -130,10 +124,7 @@ mod tests {
     /// The expected values are from Python's `hmac` module.
     #[test]
     fn derivation_never_changes() {
-        let expected = PaymentTag {
-            lock_time: 871_049_725,
-            sequence: Some(0x9342_035c),
-        };
+        let expected = PaymentTag { lock_time: 871_049_725, sequence: Some(0x9342_035c) };
         assert_eq!(tag("xpub", "order-42"), expected);
         assert_eq!(tag("xpub", " order-42\r\n"), expected);
     }
@@ -148,10 +139,7 @@ mod tests {
     #[test]
     fn equal_lock_time_of_another_id_is_no_match() {
         let first = tag("xpub", "a");
-        let second = PaymentTag {
-            lock_time: first.lock_time,
-            ..tag("xpub", "b")
-        };
+        let second = PaymentTag { lock_time: first.lock_time, ..tag("xpub", "b") };
         let tx = tagged(first, SEQUENCE_REPLACEABLE);
         assert_eq!(second.compare(&tx), TagMatch::None);
     }

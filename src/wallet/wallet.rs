@@ -207,10 +207,7 @@ impl Wallet {
         let stamp = FileStamp::of(path);
         let (file, hash) = read(path)?;
         let unlocked = checked_plain_secret(&file, path)?;
-        Ok(Self {
-            stamp,
-            ..Self::of_file(path, file, hash, unlocked)?
-        })
+        Ok(Self { stamp, ..Self::of_file(path, file, hash, unlocked)? })
     }
 
     /// Writes a backup to the new path `copy`, with a journal and a history unless they are empty.
@@ -299,17 +296,13 @@ impl Wallet {
 
     fn adopt(&mut self, file: WalletFile) -> Result<(), WalletError> {
         if file.id != self.file.id {
-            return Err(WalletError::Replaced {
-                path: self.path.clone(),
-            });
+            return Err(WalletError::Replaced { path: self.path.clone() });
         }
         let same_secret =
             file.phrase == self.file.phrase && file.encryption == self.file.encryption;
         if same_secret {
             if let Some(unlocked) = &mut self.unlocked {
-                unlocked.check(&file, &self.path, |hash| {
-                    self.address_index.get(hash).is_none()
-                })?;
+                unlocked.check(&file, &self.path, |hash| self.address_index.get(hash).is_none())?;
             }
         } else {
             self.unlocked = checked_plain_secret(&file, &self.path)?;

@@ -72,19 +72,13 @@ impl Client {
 }
 
 pub fn text(value: &Value) -> &str {
-    value
-        .as_str()
-        .unwrap_or_else(|| panic!("{value} is not a string"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
 pub fn number(value: &Value) -> u64 {
-    value
-        .as_u64()
-        .unwrap_or_else(|| panic!("{value} is not a number"))
+    value.as_u64().unwrap_or_else(|| panic!("{value} is not a number"))
 }
 
 pub fn list(value: &Value) -> &[Value] {
-    value
-        .as_array()
-        .unwrap_or_else(|| panic!("{value} is not an array"))
+    value.as_array().unwrap_or_else(|| panic!("{value} is not an array"))
 }

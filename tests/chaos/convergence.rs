@@ -29,10 +29,7 @@ pub struct Convergence {
 
 impl Convergence {
     pub fn new() -> Self {
-        Self {
-            exempt: Exemptions::new(),
-            links_idle_at: Instant::now(),
-        }
+        Self { exempt: Exemptions::new(), links_idle_at: Instant::now() }
     }
 
     /// Records that `reorg --drop` keeps a transaction out of a node's mempool.

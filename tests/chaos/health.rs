@@ -11,14 +11,8 @@ use crate::client::{list, text};
 
 /// The counters that must stay 0, and what an increase means.
 const COUNTERS: [(&str, &str); 2] = [
-    (
-        "quarry_network_poll_discoveries_total",
-        "only the periodic poll revealed a better chain",
-    ),
-    (
-        "quarry_network_penalties_total",
-        "it penalized an honest peer",
-    ),
+    ("quarry_network_poll_discoveries_total", "only the periodic poll revealed a better chain"),
+    ("quarry_network_penalties_total", "it penalized an honest peer"),
 ];
 
 /// How long after the event a node may count a discovery by the poll.
@@ -42,15 +36,10 @@ pub fn check_counters(metrics: &str, are_optional: bool) -> Result<(), String> {
 /// Checks the result of `getpeerinfo`.
 pub fn check_scores(peers: &Value) -> Result<(), String> {
     let is_penalized = |peer: &&Value| peer["score"].as_f64() != Some(0.0);
-    list(peers)
-        .iter()
-        .find(is_penalized)
-        .map_or(Ok(()), |peer| {
-            let (id, score) = (text(&peer["peerid"]), &peer["score"]);
-            Err(format!(
-                "it gave honest peer {id} a misbehavior score of {score}"
-            ))
-        })
+    list(peers).iter().find(is_penalized).map_or(Ok(()), |peer| {
+        let (id, score) = (text(&peer["peerid"]), &peer["score"]);
+        Err(format!("it gave honest peer {id} a misbehavior score of {score}"))
+    })
 }
 
 /// A node's log, over all its restarts.
@@ -61,10 +50,7 @@ pub struct Log {
 
 impl Log {
     pub fn new(path: PathBuf) -> Self {
-        Self {
-            path,
-            checked_bytes: 0,
-        }
+        Self { path, checked_bytes: 0 }
     }
 
     /// Checks the lines that were completed since the last call.

@@ -102,10 +102,7 @@ fn run_job() -> u64 {
     let mut job = Process::spawn(job.stdout(Stdio::piped()));
     let lines = job.stdout_lines();
     let tested = catch_unwind(AssertUnwindSafe(|| {
-        assert!(
-            lines.iter().any(|line| line == "run the tests"),
-            "`up` failed"
-        );
+        assert!(lines.iter().any(|line| line == "run the tests"), "`up` failed");
         run_tests(dir)
     }));
     // Waiting closes the job's input, upon which it stops its node.

@@ -50,8 +50,7 @@ impl Layout {
             }
             Step::Unshape(links) => self.shapes.retain(|link, _| !links.contains(link)),
             Step::MockTime { nodes, offset } => {
-                self.clocks
-                    .extend(nodes.iter().map(|node| (*node, *offset)));
+                self.clocks.extend(nodes.iter().map(|node| (*node, *offset)));
             }
             Step::Stop(node) | Step::Kill(node) => {
                 self.stopped.insert(*node);

@@ -117,9 +117,7 @@ fn run_seeds(family: Family, seeds: Range<u64>, steps: usize) {
     let started = Instant::now();
     let mut outcomes = Vec::new();
     thread::scope(|scope| {
-        let jobs: Vec<_> = (0..setting(JOBS).max(1))
-            .map(|_| scope.spawn(job))
-            .collect();
+        let jobs: Vec<_> = (0..setting(JOBS).max(1)).map(|_| scope.spawn(job)).collect();
         for job in jobs {
             outcomes.extend(job.join().expect("the walk itself does not panic"));
         }
@@ -129,10 +127,7 @@ fn run_seeds(family: Family, seeds: Range<u64>, steps: usize) {
     let rejected = total(outcomes.iter().map(|(_, outcome)| &outcome.rejected));
     println!("steps that ran: {ran:?}\nsteps that a node rejected: {rejected:?}");
     let (steps, seconds) = (ran.values().sum::<usize>(), started.elapsed().as_secs());
-    println!(
-        "total: {steps} steps, {} seeds, {seconds} s",
-        outcomes.len()
-    );
+    println!("total: {steps} steps, {} seeds, {seconds} s", outcomes.len());
     outcomes.retain(|(_, outcome)| outcome.failure.is_some());
     let mut failed: Vec<_> = outcomes.iter().map(|(seed, _)| seed).collect();
     failed.sort_unstable();
@@ -147,24 +142,16 @@ fn payments_arrive_exactly_once_with_fixed_seeds() {
     walk.envs([harness::SMALL_LIMITS]);
     // Without payments, the walk has only its last phase.
     let size: &[&str] = harness::sized(&["--payments=0"], &[]);
-    let summary = harness::stdout_of(
-        walk.args(["-B", script, "--quarry", harness::binary()])
-            .args(size),
-    );
+    let summary =
+        harness::stdout_of(walk.args(["-B", script, "--quarry", harness::binary()]).args(size));
     println!("{summary}");
 }
 
 fn run_and_print(seed: u64, options: &Options) -> Outcome {
     let started = Instant::now();
     let outcome = walk::run(seed, options);
-    let (steps, seconds) = (
-        outcome.ran.values().sum::<usize>(),
-        started.elapsed().as_secs(),
-    );
-    let line = format!(
-        "seed {seed} ({}): {steps} steps, {seconds} s",
-        outcome.topology
-    );
+    let (steps, seconds) = (outcome.ran.values().sum::<usize>(), started.elapsed().as_secs());
+    let line = format!("seed {seed} ({}): {steps} steps, {seconds} s", outcome.topology);
     match &outcome.failure {
         Some(report) => println!("{report}\n{line}, FAILED"),
         None => println!("{line}, ok"),

@@ -41,10 +41,7 @@ pub fn check(
             // A descendant of a missing transaction cannot be accepted. That ancestor is checked.
             if !exempt.contains(&difference) && !parents.iter().any(lacks) {
                 let reason = reject_reason(node, holder, txid);
-                if !POLICY_REASONS
-                    .iter()
-                    .any(|known| reason.as_deref() == Some(known))
-                {
+                if !POLICY_REASONS.iter().any(|known| reason.as_deref() == Some(known)) {
                     return Err(format!(
                         "node {node} lacks transaction {txid}, which its peer {holder} has at the same tip (reject reason: {})",
                         reason.as_deref().unwrap_or("none")

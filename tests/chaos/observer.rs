@@ -222,14 +222,9 @@ impl Observer {
         snapshot.mempool_bytes = snapshot.mempool_bytes.max(bytes);
         let with_parents = |(txid, entry): (&String, &Value)| {
             let parents = list(&entry["depends"]).iter();
-            (
-                txid.clone(),
-                parents.map(|txid| text(txid).to_owned()).collect(),
-            )
+            (txid.clone(), parents.map(|txid| text(txid).to_owned()).collect())
         };
-        snapshot
-            .mempools
-            .insert(id, entries.iter().map(with_parents).collect());
+        snapshot.mempools.insert(id, entries.iter().map(with_parents).collect());
         Ok(())
     }
 }

@@ -87,11 +87,7 @@ impl Plan {
         ];
         let is_opening =
             self.layout.topology.family != Family::Small && self.number < OPENING_PAYMENTS;
-        let draws: &[(usize, Draw)] = if is_opening {
-            &[(1, Self::payment)]
-        } else {
-            &draws
-        };
+        let draws: &[(usize, Draw)] = if is_opening { &[(1, Self::payment)] } else { &draws };
         let step = loop {
             if let Some(step) = self.rng.weighted(draws)(self) {
                 break step;
@@ -105,13 +101,8 @@ impl Plan {
     /// Returns a step that ends a disruption, or `None` once the network is intact.
     pub fn next_repair(&mut self) -> Option<Step> {
         self.busy.clear();
-        let draws: [Draw; 5] = [
-            Self::unshape,
-            Self::start,
-            Self::align_clocks,
-            Self::reconsider,
-            Self::heal,
-        ];
+        let draws: [Draw; 5] =
+            [Self::unshape, Self::start, Self::align_clocks, Self::reconsider, Self::heal];
         let step = draws.iter().find_map(|draw| draw(self))?;
         self.record(&step);
         Some(step)
@@ -130,11 +121,7 @@ impl Plan {
         match *step {
             Step::Payment { node, fee_rate, .. } | Step::Replacement { node, fee_rate, .. } => {
                 self.unconfirmed.retain(|tx| tx.node != node);
-                self.unconfirmed.push(Unconfirmed {
-                    node,
-                    step: self.number,
-                    fee_rate,
-                });
+                self.unconfirmed.push(Unconfirmed { node, step: self.number, fee_rate });
             }
             Step::Burst { .. } | Step::QuickBlocks { .. } => self.unconfirmed.clear(),
             _ => {}
@@ -229,10 +216,7 @@ impl Plan {
     }
 
     fn large_payment(&mut self) -> Option<Step> {
-        Some(Step::LargePayment {
-            node: self.rng.pick(self.idle())?,
-            coin: self.take_coins(1)?,
-        })
+        Some(Step::LargePayment { node: self.rng.pick(self.idle())?, coin: self.take_coins(1)? })
     }
 
     fn quick_blocks(&mut self) -> Option<Step> {
@@ -242,11 +226,7 @@ impl Plan {
         }
         let miner = self.miner()?;
         let others = self.layout.running().filter(|node| *node != miner);
-        Some(Step::QuickBlocks {
-            miner,
-            payer: self.rng.pick(others)?,
-            coin: self.take_coins(1)?,
-        })
+        Some(Step::QuickBlocks { miner, payer: self.rng.pick(others)?, coin: self.take_coins(1)? })
     }
 
     /// Returns the first of `count` unused stock coins.
@@ -261,11 +241,7 @@ impl Plan {
     }
 
     fn reorg(&mut self) -> Option<Step> {
-        let removals = [
-            (4, None),
-            (1, Some(Removal::Drop)),
-            (1, Some(Removal::DoubleSpend)),
-        ];
+        let removals = [(4, None), (1, Some(Removal::Drop)), (1, Some(Removal::DoubleSpend))];
         Some(Step::Reorg {
             node: self.miner()?,
             depth: self.depth(),
@@ -276,10 +252,7 @@ impl Plan {
     fn invalidate(&mut self) -> Option<Step> {
         let mut nodes = self.idle();
         nodes.retain(|node| !self.layout.invalidations.contains_key(node));
-        Some(Step::Invalidate {
-            node: self.rng.pick(nodes)?,
-            depth: self.depth(),
-        })
+        Some(Step::Invalidate { node: self.rng.pick(nodes)?, depth: self.depth() })
     }
 
     fn reconsider(&mut self) -> Option<Step> {
@@ -292,9 +265,7 @@ impl Plan {
     fn cut(&mut self) -> Option<Step> {
         let layout = &self.layout;
         if layout.topology.peering == Peering::Ordinary {
-            let online = layout
-                .running()
-                .filter(|node| !layout.isolated.contains(node));
+            let online = layout.running().filter(|node| !layout.isolated.contains(node));
             return self.rng.pick(online).map(Step::Isolate);
         }
         let mut links: Vec<Link> = layout.open_links().collect();
@@ -374,10 +345,7 @@ impl Plan {
     }
 
     fn start(&mut self) -> Option<Step> {
-        self.rng
-            .pick(&self.layout.stopped)
-            .copied()
-            .map(Step::Start)
+        self.rng.pick(&self.layout.stopped).copied().map(Step::Start)
     }
 }
 

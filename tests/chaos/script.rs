@@ -50,31 +50,15 @@ pub fn command(layout: &Layout, number: usize, step: &Step) -> String {
     let result = file(number);
     let commands = match *step {
         Step::Burst { node, blocks } => vec![mine(node, blocks)],
-        Step::Payment {
-            node,
-            recipient,
-            fee_rate,
-            has_lock_time,
-        } => {
-            let options = if has_lock_time {
-                ""
-            } else {
-                r#""locktime": 0"#
-            };
-            vec![format!(
-                "pay {node} {recipient} 0.1 {fee_rate} '{{{options}}}' >{result}"
-            )]
+        Step::Payment { node, recipient, fee_rate, has_lock_time } => {
+            let options = if has_lock_time { "" } else { r#""locktime": 0"# };
+            vec![format!("pay {node} {recipient} 0.1 {fee_rate} '{{{options}}}' >{result}")]
         }
         Step::Replacement { node, of, fee_rate } => vec![format!(
             r#"q {node} rpc bumpfee "$(<{})" '{{"fee_rate": {fee_rate}}}' | field txid | grep . >{result}"#,
             file(of)
         )],
-        Step::LargeBlock {
-            node,
-            first_coin,
-            transactions,
-            is_broadcast,
-        } => {
+        Step::LargeBlock { node, first_coin, transactions, is_broadcast } => {
             let large = format!("large {node} {first_coin} {transactions}");
             if is_broadcast {
                 vec![format!("{large} | broadcast {node}"), mine(node, 1)]
@@ -87,11 +71,7 @@ pub fn command(layout: &Layout, number: usize, step: &Step) -> String {
             let links = layout.topology.peers(miner).count();
             vec![format!("quick_blocks {miner} {links} {payer} {coin}")]
         }
-        Step::Reorg {
-            node,
-            depth,
-            removal,
-        } => {
+        Step::Reorg { node, depth, removal } => {
             let reorg = format!("q {node} reorg $(depth {node} {depth})");
             let flag = removal.map(|removal| match removal {
                 Removal::Drop => "--drop",
@@ -113,9 +93,9 @@ pub fn command(layout: &Layout, number: usize, step: &Step) -> String {
         Step::Reconsider { node, of } => {
             vec![format!("q {node} rpc reconsiderblock $(<{})", file(of))]
         }
-        Step::Cut(ref links) | Step::Heal(ref links) => ends(layout, links)
-            .map(|node| allow(layout, node))
-            .collect(),
+        Step::Cut(ref links) | Step::Heal(ref links) => {
+            ends(layout, links).map(|node| allow(layout, node)).collect()
+        }
         Step::Isolate(node) => vec![format!("q {node} rpc setnetworkactive false")],
         Step::Rejoin(node) => vec![format!("q {node} rpc setnetworkactive true")],
         Step::Shape(ref links, _) | Step::Unshape(ref links) => {
@@ -147,15 +127,11 @@ pub fn stop(node: NodeId) -> String {
 
 fn firewall(topology: &Topology) -> String {
     let pairs = |node| {
-        let reached = topology
-            .nodes()
-            .filter(move |peer| *peer != node && topology.reaches(node, *peer));
+        let reached =
+            topology.nodes().filter(move |peer| *peer != node && topology.reaches(node, *peer));
         reached.map(move |peer| format!(" {node}:{peer}"))
     };
-    format!(
-        "firewall{}",
-        topology.nodes().flat_map(pairs).collect::<String>()
-    )
+    format!("firewall{}", topology.nodes().flat_map(pairs).collect::<String>())
 }
 
 fn mine(node: NodeId, blocks: usize) -> String {
@@ -180,9 +156,7 @@ fn restart(layout: &Layout, node: NodeId) -> Vec<String> {
     }
     commands.extend(connect(layout, node));
     commands.extend(match layout.topology.peering {
-        Peering::Allowed => dialers(layout, node)
-            .map(|peer| allow(layout, peer))
-            .collect(),
+        Peering::Allowed => dialers(layout, node).map(|peer| allow(layout, peer)).collect(),
         Peering::Ordinary => update_dialers(layout, node, "add"),
     });
     commands

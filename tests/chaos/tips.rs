@@ -105,10 +105,7 @@ pub fn check(tree: &BlockTree, nodes: &BTreeMap<NodeId, ChainView>) -> Result<()
             return violation("on a block that is dated too far in its future".to_owned());
         }
         if node.fork_height > height {
-            return violation(format!(
-                "but reports a stored fork up to {}",
-                node.fork_height
-            ));
+            return violation(format!("but reports a stored fork up to {}", node.fork_height));
         }
         for tip in &node.former_tips {
             // The timestamp rule applies only when a block arrives.
@@ -118,9 +115,7 @@ pub fn check(tree: &BlockTree, nodes: &BTreeMap<NodeId, ChainView>) -> Result<()
         }
         for peer in &node.peers {
             if let Some(best) = node.gain(tree, &nodes[peer].tip, node.now + MAX_FUTURE_DRIFT) {
-                return violation(format!(
-                    "but its peer {peer} has a valid chain up to {best}"
-                ));
+                return violation(format!("but its peer {peer} has a valid chain up to {best}"));
             }
         }
     }
@@ -147,12 +142,7 @@ mod tests {
             ("b3", Some("b2"), 3, 0),
         ];
         let blocks = blocks.map(|(hash, parent, height, time)| {
-            let block = Block {
-                parent: parent.map(str::to_owned),
-                height,
-                time,
-                size: 100,
-            };
+            let block = Block { parent: parent.map(str::to_owned), height, time, size: 100 };
             (hash.to_owned(), block)
         });
         BlockTree(blocks.into())

@@ -116,13 +116,7 @@ impl Topology {
             };
             ((low, high), dialer)
         };
-        Self {
-            family,
-            graph,
-            peering,
-            size,
-            dialers: links.into_iter().map(with_dialer).collect(),
-        }
+        Self { family, graph, peering, size, dialers: links.into_iter().map(with_dialer).collect() }
     }
 
     pub fn nodes(&self) -> RangeInclusive<NodeId> {

@@ -166,8 +166,7 @@ impl Walk {
                 return Err(format!("step {number} failed with {error}"));
             }
             let error = error.replace('\n', " ");
-            self.shell
-                .note(&format!("# {number} was rejected with {error}"));
+            self.shell.note(&format!("# {number} was rejected with {error}"));
             *self.rejected.entry(step.kind()).or_default() += 1;
             return Ok(());
         }
@@ -181,11 +180,9 @@ impl Walk {
             Step::Stop(node) => self.observer.on_stopped(node),
             Step::Kill(node) => self.observer.on_killed(node),
             Step::Invalidate { node, .. } => self.observer.on_invalidated(node, result())?,
-            Step::Reorg {
-                node,
-                removal: Some(Removal::Drop),
-                ..
-            } => self.convergence.on_dropped(node, result()),
+            Step::Reorg { node, removal: Some(Removal::Drop), .. } => {
+                self.convergence.on_dropped(node, result())
+            }
             _ => {}
         }
         Ok(())

@@ -9,28 +9,16 @@ const OF_REGTEST: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 #[test]
 fn usage_errors_exit_with_2() {
     let datadir = DataDir::new();
-    for words in [
-        &[][..],
-        &["no-such-command"],
-        &["send"],
-        &["--no-such-flag", "status"],
-        &["r"],
-        &["rpc"],
-    ] {
+    for words in
+        [&[][..], &["no-such-command"], &["send"], &["--no-such-flag", "status"], &["r"], &["rpc"]]
+    {
         let run = datadir.run(words);
-        assert_eq!(
-            (run.status, run.stdout.as_str()),
-            (2, ""),
-            "{words:?}: {run:?}"
-        );
+        assert_eq!((run.status, run.stdout.as_str()), (2, ""), "{words:?}: {run:?}");
     }
     // QUARRY_DATADIR is set here, but the usage line must not list --datadir as required.
     for (words, usage) in [
         (&["--no-such-flag"][..], "quarry [OPTIONS] <COMMAND>"),
-        (
-            &["send"],
-            "quarry send [OPTIONS] --to <ADDRESS> --amount <COINS>",
-        ),
+        (&["send"], "quarry send [OPTIONS] --to <ADDRESS> --amount <COINS>"),
         (&["peers", "add"], "quarry peers add [OPTIONS] <ADDRESS>"),
     ] {
         let line = format!("\nUsage: {usage}\n");
@@ -39,18 +27,10 @@ fn usage_errors_exit_with_2() {
     datadir
         .run(&["--chain", "testnet", "status"])
         .fails(2, &["'testnet'", "neither dev nor regtest"]);
-    datadir
-        .run(&["--log-level", "lowd", "status"])
-        .fails(2, &["'lowd'", "debug"]);
-    datadir
-        .run(&["up", "--rpc-listen", "here"])
-        .fails(2, &["'here'", "IP:PORT"]);
-    datadir
-        .run(&["up", "--threads", "0"])
-        .fails(2, &["--threads"]);
-    datadir
-        .run(&["rpc", "getblockhash", "five"])
-        .fails(2, &["'five'"]);
+    datadir.run(&["--log-level", "lowd", "status"]).fails(2, &["'lowd'", "debug"]);
+    datadir.run(&["up", "--rpc-listen", "here"]).fails(2, &["'here'", "IP:PORT"]);
+    datadir.run(&["up", "--threads", "0"]).fails(2, &["--threads"]);
+    datadir.run(&["rpc", "getblockhash", "five"]).fails(2, &["'five'"]);
     assert_eq!(datadir.snapshot(), []);
 }
 
@@ -69,11 +49,7 @@ fn missing_command_prints_the_help() {
 fn suggested_commands_use_an_absolute_datadir() {
     let datadir = DataDir::new();
     let line = "cd \"$QUARRY_DATADIR\" && \"$quarry\" --datadir near status";
-    let full = datadir
-        .path()
-        .canonicalize()
-        .expect("the path exists")
-        .join("near");
+    let full = datadir.path().canonicalize().expect("the path exists").join("near");
     let next = format!("`quarry --datadir {} up`", full.display());
     datadir.shell(line).fails(1, &["no chain", &next]);
 }
@@ -97,18 +73,14 @@ fn invalid_addresses_are_rejected() {
         ("", "bytes"),
         (cut, "bytes"),
     ] {
-        datadir
-            .run(&["get-balance", "--address", wrong])
-            .fails(2, &["--address", wrong, why]);
+        datadir.run(&["get-balance", "--address", wrong]).fails(2, &["--address", wrong, why]);
         datadir
             .run(&["send", "--from", &a, "--to", wrong, "--amount", "1"])
             .fails(2, &["--to", wrong, why]);
         datadir
             .run(&["send", "--from", wrong, "--to", &a, "--amount", "1"])
             .fails(2, &["--from", wrong, why]);
-        datadir
-            .run(&["init-blockchain", "--address", wrong])
-            .fails(2, &["--address", wrong, why]);
+        datadir.run(&["init-blockchain", "--address", wrong]).fails(2, &["--address", wrong, why]);
         if !wrong.is_empty() {
             datadir
                 .run(&["up", "--mining-address", wrong])
@@ -120,10 +92,7 @@ fn invalid_addresses_are_rejected() {
     datadir
         .run(&["send", "--from", &foreign, "--to", &b, "--amount", "1"])
         .fails(1, &[&foreign, "list-addresses"]);
-    assert_eq!(
-        (datadir.snapshot(), datadir.balance(&a)),
-        (before, "50".into())
-    );
+    assert_eq!((datadir.snapshot(), datadir.balance(&a)), (before, "50".into()));
 }
 
 #[test]
@@ -165,34 +134,20 @@ fn invalid_specs_and_config_files_are_rejected() {
     let file = datadir.file("spec.toml");
     let name = file.to_str().expect("valid UTF-8");
     for (from, to, why) in [
-        (
-            "target_spacing = 10",
-            "target_spacing = 0",
-            "target_spacing",
-        ),
+        ("target_spacing = 10", "target_spacing = 0", "target_spacing"),
         ("halving_interval", "halving_intervall", "halving_intervall"),
         ("coin_type = 1", "", "coin_type"),
         ("time = 1767225600", "time = 1767225601", "genesis.nonce"),
         ("[genesis]", "[genesis", "TOML"),
-        (
-            "name = \"dev\"",
-            "name = \"wallets\"",
-            "invalid network name 'wallets'",
-        ),
+        ("name = \"dev\"", "name = \"wallets\"", "invalid network name 'wallets'"),
     ] {
         std::fs::write(&file, spec.replacen(from, to, 1)).expect("write the file");
-        datadir
-            .run(&["--chain", name, "status"])
-            .fails(1, &["spec.toml", why]);
-        datadir
-            .run(&["--chain", name, "up"])
-            .fails(1, &["spec.toml", why]);
+        datadir.run(&["--chain", name, "status"]).fails(1, &["spec.toml", why]);
+        datadir.run(&["--chain", name, "up"]).fails(1, &["spec.toml", why]);
     }
     std::fs::remove_file(&file).expect("remove the file");
     std::fs::write(datadir.file("quarry.toml"), "prot-offset = 5\n").expect("write the file");
-    datadir
-        .run(&["status"])
-        .fails(1, &["quarry.toml", "prot-offset"]);
+    datadir.run(&["status"]).fails(1, &["quarry.toml", "prot-offset"]);
     assert!(!datadir.file("dev").exists() && !datadir.file("wallet.json").exists());
 }
 
@@ -262,17 +217,10 @@ fn database_with_a_newer_schema_is_rejected() {
         let db = rocksdb::DB::open_cf(&rocksdb::Options::default(), &database, columns)
             .expect("open the database");
         let meta = db.cf_handle("meta").expect("the meta column family exists");
-        db.put_cf(meta, b"schema", 7_000_000_u32.to_be_bytes())
-            .expect("write the entry");
+        db.put_cf(meta, b"schema", 7_000_000_u32.to_be_bytes()).expect("write the entry");
     }
-    for words in [
-        &["print-blockchain"][..],
-        &["up", "--no-mine"],
-        &["verify-chain"],
-    ] {
-        datadir
-            .run(words)
-            .fails(1, &["schema version 7000000", "newer quarry"]);
+    for words in [&["print-blockchain"][..], &["up", "--no-mine"], &["verify-chain"]] {
+        datadir.run(words).fails(1, &["schema version 7000000", "newer quarry"]);
     }
 }
 
@@ -281,18 +229,9 @@ fn corrupt_wallet_is_rejected_and_left_unchanged() {
     let (datadir, a, b) = DataDir::with_network();
     let file = datadir.file("wallet.json");
     let good = std::fs::read_to_string(&file).expect("the path exists");
-    let digit = good
-        .rfind(|c: char| c.is_ascii_digit())
-        .expect("hexadecimal");
+    let digit = good.rfind(|c: char| c.is_ascii_digit()).expect("hexadecimal");
     let mut changed = good.clone();
-    changed.replace_range(
-        digit..=digit,
-        if &good[digit..=digit] == "1" {
-            "2"
-        } else {
-            "1"
-        },
-    );
+    changed.replace_range(digit..=digit, if &good[digit..=digit] == "1" { "2" } else { "1" });
     for bad in ["", "{", &good[..good.len() / 2], &changed] {
         std::fs::write(&file, bad).expect("the test owns the file");
         for words in [
@@ -327,23 +266,16 @@ fn wrong_passphrase_is_rejected() {
     let send = ["send", "--from", &a, "--to", &b, "--amount", "10"];
     datadir.set("QUARRY_PASSPHRASE", "wrong");
     datadir.run(&send).fails(1, &["wrong passphrase"]);
-    datadir
-        .run(&["wallet", "phrase"])
-        .fails(1, &["wrong passphrase"]);
+    datadir.run(&["wallet", "phrase"]).fails(1, &["wrong passphrase"]);
     datadir.set("QUARRY_PASSPHRASE", "");
-    datadir
-        .run(&send)
-        .fails(1, &["--passphrase-file", "QUARRY_PASSPHRASE"]);
+    datadir.run(&send).fails(1, &["--passphrase-file", "QUARRY_PASSPHRASE"]);
     assert_eq!(datadir.balance(&a), "50");
     // Commands that need no private key work with a locked wallet.
     assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
     let file = datadir.file("passphrase");
     std::fs::write(&file, "right\nsecond line\n").expect("write the file");
-    let with_file = [
-        &send[..],
-        &["--passphrase-file", file.to_str().expect("valid UTF-8")],
-    ]
-    .concat();
+    let with_file =
+        [&send[..], &["--passphrase-file", file.to_str().expect("valid UTF-8")]].concat();
     datadir.run(&with_file).ok();
     assert_eq!(datadir.balance(&b), "10");
 
@@ -359,20 +291,14 @@ fn invalid_block_files_are_rejected() {
     let (datadir, ..) = DataDir::with_network();
     let file = datadir.file("blocks.dat");
     let name = file.to_str().expect("valid UTF-8");
-    datadir
-        .run(&["import-blocks", name])
-        .fails(1, &["blocks.dat"]);
+    datadir.run(&["import-blocks", name]).fails(1, &["blocks.dat"]);
     datadir.run(&["export-blocks", name]).ok();
     let good = std::fs::read(&file).expect("the path exists");
     let other = DataDir::new();
-    other
-        .run(&["import-blocks", name])
-        .fails(1, &["byte 0", "another network"]);
+    other.run(&["import-blocks", name]).fails(1, &["byte 0", "another network"]);
     assert!(!other.file("dev").exists());
     std::fs::write(&file, &good[..good.len() - 1]).expect("the test owns the file");
-    datadir
-        .run(&["import-blocks", name])
-        .fails(1, &["byte 0", "truncated"]);
+    datadir.run(&["import-blocks", name]).fails(1, &["byte 0", "truncated"]);
     datadir
         .run(&["export-blocks", "/no/such/directory/blocks.dat"])
         .fails(1, &["/no/such/directory/blocks.dat"]);
@@ -382,14 +308,8 @@ fn invalid_block_files_are_rejected() {
 fn named_wallet_must_exist() {
     let datadir = DataDir::new();
     let advice = "--wallet nosuch create-wallet";
-    for words in [
-        &["list-addresses"][..],
-        &["--chain", "regtest", "mine", "1"],
-        &["up"],
-    ] {
-        datadir
-            .run(&[&["--wallet", "nosuch"], words].concat())
-            .fails(1, &["nosuch.json", advice]);
+    for words in [&["list-addresses"][..], &["--chain", "regtest", "mine", "1"], &["up"]] {
+        datadir.run(&[&["--wallet", "nosuch"], words].concat()).fails(1, &["nosuch.json", advice]);
     }
     assert!(!datadir.file("wallets/nosuch.json").exists());
 }
@@ -416,27 +336,18 @@ fn the_default_wallet_can_be_chosen_among_several() {
     datadir.set("QUARRY_WALLET", "shop");
     assert_eq!(name(&datadir, ""), "", "the flag overrides the variable");
     datadir.set("QUARRY_WALLET", "");
-    datadir
-        .run(&["rpc", "getwalletinfo"])
-        .fails(1, &["error code: -19"]);
+    datadir.run(&["rpc", "getwalletinfo"]).fails(1, &["error code: -19"]);
 }
 
 #[test]
 fn rpc_errors_are_printed_like_bitcoin_cli() {
     let datadir = DataDir::new();
-    datadir
-        .run(&["rpc", "getblockcount"])
-        .fails(1, &["no node", "start one with", " up`"]);
+    datadir.run(&["rpc", "getblockcount"]).fails(1, &["no node", "start one with", " up`"]);
     let _node = datadir.up(&["--no-mine"]);
     let run = datadir.run(&["rpc", "getblockhash", "99"]);
-    assert_eq!(
-        run.stderr,
-        "error code: -8\nerror message:\nBlock height out of range\n"
-    );
+    assert_eq!(run.stderr, "error code: -8\nerror message:\nBlock height out of range\n");
     run.fails(1, &[]);
-    datadir
-        .run(&["rpc", "nosuchmethod"])
-        .fails(1, &["error code: -32601", "Method not found"]);
+    datadir.run(&["rpc", "nosuchmethod"]).fails(1, &["error code: -32601", "Method not found"]);
 }
 
 /// A partly written network would block the next attempt.
@@ -449,7 +360,5 @@ fn failed_init_leaves_no_files() {
         format!("trap '' XFSZ; ulimit -f 0; exec \"$quarry\" init-blockchain --address {address}");
     datadir.shell(&line).fails(1, &["cannot write"]);
     assert!(!datadir.file("network.toml").exists() && !datadir.file("mine").exists());
-    datadir
-        .run(&["init-blockchain", "--address", &address])
-        .ok();
+    datadir.run(&["init-blockchain", "--address", &address]).ok();
 }

@@ -26,10 +26,7 @@ fn in_the_future() -> (Regtest, u64) {
     assert_eq!(datadir.json(&["snapshot", "save", "today"])["mocktime"], 0);
     datadir.rpc(&format!("setmocktime {later}"));
     datadir.run(&["mine", BLOCKS]).ok();
-    assert_eq!(
-        datadir.json(&["snapshot", "save", "later"])["mocktime"],
-        later
-    );
+    assert_eq!(datadir.json(&["snapshot", "save", "later"])["mocktime"], later);
     (datadir, later)
 }
 
@@ -49,10 +46,7 @@ fn restore_keeps_the_clock_with_a_warning_unless_the_flag_restores_it() {
     let restored = datadir.rpc("restoresnapshot later");
     assert!(restored["warnings"][0].is_string(), "{restored}");
     datadir.run(&["mine", "1"]).fails(1, &["setmocktime"]);
-    assert_eq!(
-        datadir.rpc("restoresnapshot later true").get("warnings"),
-        None
-    );
+    assert_eq!(datadir.rpc("restoresnapshot later true").get("warnings"), None);
     assert!(time_of_next_block(&datadir) >= later);
 }
 
@@ -66,9 +60,7 @@ fn restored_clock_keeps_the_saved_mempool_from_expiring() {
     datadir.rpc("--wallet= unloadwallet");
     datadir.run(&["snapshot", "save", "base"]).ok();
     datadir.rpc(&format!("setmocktime {}", unix_now() + MONTH));
-    datadir
-        .run(&["snapshot", "restore", "base", "--clock"])
-        .ok();
+    datadir.run(&["snapshot", "restore", "base", "--clock"]).ok();
     assert_eq!(datadir.rpc("getrawmempool")[0], txid);
 }
 
@@ -77,9 +69,7 @@ fn chain_from_the_future_can_be_extended_after_a_restart_and_without_a_node() {
     let (datadir, later) = in_the_future();
     datadir.run(&["stop"]).ok();
     datadir.run(&["mine", BLOCKS]).ok();
-    datadir
-        .run(&["send", "--to", RECIPIENT, "--amount", "1"])
-        .ok();
+    datadir.run(&["send", "--to", RECIPIENT, "--amount", "1"]).ok();
     datadir.run(&["verify-chain", "--full"]).ok();
     datadir.run(&["reindex"]).ok();
     let summary = datadir.detach(&["--fund", "1", "--automine"]);
@@ -104,10 +94,7 @@ fn clock_that_cannot_be_restored_is_an_error_that_changes_nothing() {
     datadir.run(&["stop"]).ok();
     restore("later").fails(1, &["only a running node", "up --detach"]);
     assert_eq!(datadir.json(&["status"])["height"], 114);
-    assert_eq!(
-        datadir.json(&["snapshot", "restore", "today"])["height"],
-        101
-    );
+    assert_eq!(datadir.json(&["snapshot", "restore", "today"])["height"], 101);
 }
 
 #[test]
@@ -116,10 +103,8 @@ fn reorg_replaces_a_block_from_the_future_after_the_clock_is_set_back() {
     datadir.detach(&["--fund", "1", "--automine"]);
     datadir.rpc(&format!("setmocktime {later}"));
     let status = datadir.run(&["status"]).ok();
-    for row in [
-        format!("Mock time    {later}"),
-        "Mining       a block for each transaction".into(),
-    ] {
+    for row in [format!("Mock time    {later}"), "Mining       a block for each transaction".into()]
+    {
         assert!(status.contains(&row), "{status}");
     }
     assert_eq!(time_of_next_block(&datadir), later);

@@ -50,11 +50,7 @@ impl Watched {
              2> \"$QUARRY_DATADIR/log\""
         ));
         run(&datadir, "rpc --wait=60 uptime");
-        Self {
-            datadir,
-            send: None,
-            _terminal: terminal,
-        }
+        Self { datadir, send: None, _terminal: terminal }
     }
 
     fn with_send(mut self) -> Self {
@@ -96,16 +92,8 @@ impl Watched {
             remedy = found["remedy"].as_str().unwrap_or_default().to_owned();
             found["cause"].as_str().is_some_and(|it| it.contains(cause))
         });
-        let has = |text: &str| {
-            [name, cause, &remedy]
-                .iter()
-                .all(|it| words(text).contains(it))
-        };
-        for text in [
-            self.run("status"),
-            self.datadir.run(&["doctor"]).stdout,
-            self.page(),
-        ] {
+        let has = |text: &str| [name, cause, &remedy].iter().all(|it| words(text).contains(it));
+        for text in [self.run("status"), self.datadir.run(&["doctor"]).stdout, self.page()] {
             assert!(has(&text), "{name}: {text}");
         }
         let send = self.send.as_ref().map(|_| "send");
@@ -123,9 +111,7 @@ impl Watched {
 
     fn ends(&self, name: &str) {
         let end = format!("the condition has ended condition=\"{name}\"");
-        wait_until(&end, || {
-            self.find(name).is_none() && self.read("log").contains(&end)
-        });
+        wait_until(&end, || self.find(name).is_none() && self.read("log").contains(&end));
         assert!(!self.page().contains(&format!("{name}:")));
     }
 
@@ -148,9 +134,7 @@ fn healthy_node_on_dev_has_no_condition_alone_or_with_a_peer() {
     let (datadir, other) = (DataDir::new(), DataDir::new());
     run(&datadir, "mine 1");
     let node = Watched::start(datadir, "--no-mdns");
-    wait_until("the node has looked for peers", || {
-        node.node()["why_no_peers"].is_string()
-    });
+    wait_until("the node has looked for peers", || node.node()["why_no_peers"].is_string());
     assert_eq!(node.node()["conditions"], json!([]));
     let peer = other.up(&["--no-mine"]);
     node.run(&format!("peers add {}", address(&peer)));
@@ -165,17 +149,11 @@ fn alone_wrong_clock_and_invalid_chain() {
     let peer = other.up(&[]);
     let node = Watched::start(regtest(110), &format!("--peer {}", address(&peer))).with_send();
     run(&other, "rpc waitforblockheight 110");
-    wait_until("the payment is made", || {
-        node.read("send").contains("Waiting")
-    });
+    wait_until("the payment is made", || node.read("send").contains("Waiting"));
 
     node.run("rpc setnetworkactive false");
     let remedy = node.shows("alone", "networking is disabled");
-    assert_eq!(
-        node.node()["warnings"],
-        json!([]),
-        "the user has chosen this"
-    );
+    assert_eq!(node.node()["warnings"], json!([]), "the user has chosen this");
     node.follow(&remedy);
     node.ends("alone");
 
@@ -207,21 +185,14 @@ fn behind_deep_reorg_and_undelivered_chain() {
     node.run("rpc setnetworkactive false");
     node.run("mine 8");
     run(&other, "mine 1000");
-    run(
-        &other,
-        "rpc setlinks [{\"peer\":\"*\",\"bandwidth\":200000}]",
-    );
+    run(&other, "rpc setlinks [{\"peer\":\"*\",\"bandwidth\":200000}]");
     node.run("rpc setnetworkactive true");
     node.shows("behind", "the chain is downloaded only up to block");
     let chain = node.datadir.json(&["rpc", "getblockchaininfo"]);
     assert!(chain["verificationprogress"].as_f64() < Some(1.0));
     let remedy = node.shows("deep_reorg", "is replacing 8 blocks");
     assert!(!remedy.contains("key"), "{remedy}");
-    assert!(
-        !node
-            .read("terminal.log")
-            .contains("resume when the download ends")
-    );
+    assert!(!node.read("terminal.log").contains("resume when the download ends"));
     run(&other, "rpc setlinks []");
     node.ends("behind");
     node.ends("deep_reorg");
@@ -248,11 +219,7 @@ fn slow_blocks() {
         target_spacing: 1,
         coinbase_maturity: 1,
         max_future_drift: 60,
-        retarget: Retarget::Exponential {
-            half_life: 120,
-            stall_after: 120,
-            stall_doubling: 10,
-        },
+        retarget: Retarget::Exponential { half_life: 120, stall_after: 120, stall_doubling: 10 },
         ..ChainSpec::regtest()
     };
     fs::write(datadir.file("network.toml"), spec.to_toml()).unwrap();
@@ -377,35 +344,21 @@ fn frequent_condition_hides_no_other_in_the_log_long_variant() {
     node.run("rpc setmocktime 1700000000");
     node.shows("wrong_clock", "the clock is behind the chain tip");
     let log = node.read("log");
-    assert!(
-        log.contains("about one condition") && !log.contains("misbehaving"),
-        "{log}"
-    );
+    assert!(log.contains("about one condition") && !log.contains("misbehaving"), "{log}");
 }
 
 #[test]
 fn link_to_an_absent_disk_is_named_and_blocks_only_its_chain() {
     let datadir = regtest(0);
     std::os::unix::fs::symlink("/absent/disk", datadir.file("regtest")).unwrap();
-    for line in [
-        "up",
-        "up --detach",
-        "status",
-        "mine 1",
-        "reset --yes",
-        "reindex",
-    ] {
+    for line in ["up", "up --detach", "status", "mine 1", "reset --yes", "reindex"] {
         let words: Vec<_> = line.split(' ').collect();
-        datadir
-            .run(&words)
-            .fails(1, &["is a broken link to /absent/disk"]);
+        datadir.run(&words).fails(1, &["is a broken link to /absent/disk"]);
     }
     run(&datadir, "create-wallet");
     run(&datadir, "down");
     let behind = format!("--datadir={}", datadir.file("regtest/data").display());
-    datadir
-        .run(&[&behind, "create-wallet"])
-        .fails(1, &["is a broken link"]);
+    datadir.run(&[&behind, "create-wallet"]).fails(1, &["is a broken link"]);
     let doctor = datadir.run(&["doctor"]);
     assert!(
         doctor.status == 1 && doctor.stdout.contains("is a broken link to /absent/disk"),
@@ -435,21 +388,15 @@ fn log_has_rejected_miners_the_steps_of_sync_and_the_end_of_regtest_rewards() {
         send("POST / HTTP/1.1");
         send(&login);
     }
-    for text in [
-        "requesting headers",
-        "requesting blocks",
-        "blocks received",
-        "about rejected miners",
-    ] {
+    for text in
+        ["requesting headers", "requesting blocks", "blocks received", "about rejected miners"]
+    {
         wait_until(text, || node.read("log").contains(text));
     }
     assert_eq!(lines(), 60);
 
     let miner = regtest(0);
-    let started = run(
-        &miner,
-        &format!("up --detach {PORTS} --mining-address {NOBODY}"),
-    );
+    let started = run(&miner, &format!("up --detach {PORTS} --mining-address {NOBODY}"));
     run(&miner, "stop");
     assert!(started.contains("reward can fall to 0"), "{started}");
 }
@@ -463,9 +410,7 @@ fn low_disk_space_on_the_disk_of_the_chain() {
         }
     }
     let mount = |disk: &DataDir, options: &str| {
-        disk.shell(&format!(
-            "mount -t tmpfs -o {options} none \"$QUARRY_DATADIR\""
-        ))
+        disk.shell(&format!("mount -t tmpfs -o {options} none \"$QUARRY_DATADIR\""))
     };
     let (disk, datadir) = (Mount(DataDir::new()), regtest(0));
     if mount(&disk.0, "size=200m,mode=700").status != 0 {

@@ -28,12 +28,7 @@ impl Regtest {
     /// Calls an RPC method. `line` holds the method and its parameters, separated by spaces.
     #[track_caller]
     pub fn rpc(&self, line: &str) -> Value {
-        self.json(
-            &["rpc"]
-                .into_iter()
-                .chain(line.split(' '))
-                .collect::<Vec<_>>(),
-        )
+        self.json(&["rpc"].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -60,18 +55,11 @@ fn detached_node_is_ready_when_up_returns_and_gone_when_stop_returns() {
     let datadir = Regtest::new();
     let summary = datadir.detach(&[]);
     assert_eq!(datadir.rpc("getblockcount"), 0);
-    datadir
-        .run(&["up", "--detach"])
-        .fails(1, &["in use by a running node"]);
-    datadir
-        .run(&["up", "--ephemeral"])
-        .fails(1, &["is running", "stop"]);
+    datadir.run(&["up", "--detach"]).fails(1, &["in use by a running node"]);
+    datadir.run(&["up", "--ephemeral"]).fails(1, &["is running", "stop"]);
     assert_eq!(datadir.json(&["stop"])["stopped"], summary["pid"]);
     let log = fs::read_to_string(datadir.file("regtest/node.log")).expect("the log");
-    assert!(
-        log.contains("node is up") && log.contains("node stopped"),
-        "{log}"
-    );
+    assert!(log.contains("node is up") && log.contains("node stopped"), "{log}");
     datadir.run(&["stop"]).fails(1, &["no node is running"]);
 }
 
@@ -81,12 +69,8 @@ fn detach_fails_with_the_reason_and_leaves_nothing() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("bind a port");
     let taken = taken.local_addr().expect("an address").to_string();
     let up = ["up", "--detach", "--ephemeral"];
-    datadir
-        .run(&[&up[..], &["--rpc-listen", &taken]].concat())
-        .fails(1, &[&taken, "in use"]);
-    datadir
-        .run(&[&up[..], &["--mining-address", "x"]].concat())
-        .fails(2, &["--mining-address"]);
+    datadir.run(&[&up[..], &["--rpc-listen", &taken]].concat()).fails(1, &[&taken, "in use"]);
+    datadir.run(&[&up[..], &["--mining-address", "x"]].concat()).fails(2, &["--mining-address"]);
     assert!(datadir.is_empty());
 }
 
@@ -98,18 +82,11 @@ fn ephemeral_node_neither_sees_nor_changes_stored_data() {
     datadir.detach(&["--ephemeral"]);
     datadir.run(&["mine", "5"]).ok();
     assert_eq!(datadir.rpc("getblockcount"), 5);
-    datadir
-        .run(&["up", "--ephemeral"])
-        .fails(1, &["running ephemeral node"]);
+    datadir.run(&["up", "--ephemeral"]).fails(1, &["running ephemeral node"]);
     datadir
         .shell("QUARRY_CHAIN= \"$quarry\" stop")
         .fails(1, &["an ephemeral node", "with --chain regtest"]);
-    assert!(
-        datadir
-            .run(&["doctor"])
-            .stdout
-            .contains("an ephemeral node")
-    );
+    assert!(datadir.run(&["doctor"]).stdout.contains("an ephemeral node"));
     datadir.run(&["stop"]).ok();
     assert_eq!(datadir.snapshot(), before);
     assert_eq!(datadir.json(&["status"])["height"], 2);
@@ -133,9 +110,7 @@ fn data_of_a_killed_ephemeral_node_is_never_used_and_is_deleted() {
 #[test]
 fn rpc_waits_for_a_starting_node_and_takes_named_parameters() {
     let datadir = Regtest::new();
-    datadir
-        .run(&["rpc", "--wait=0.1s", "uptime"])
-        .fails(1, &["within 100ms"]);
+    datadir.run(&["rpc", "--wait=0.1s", "uptime"]).fails(1, &["within 100ms"]);
     let _node = datadir.start(&["--ephemeral"]);
     let genesis = datadir.rpc("--wait getblockhash 0");
     assert_eq!(datadir.rpc("--named getblockhash height=0"), genesis);
@@ -151,14 +126,9 @@ fn node_controls_come_from_flags_variables_and_the_file() {
     datadir.detach(&["--hash-rate", "0"]);
     assert_eq!(datadir.rpc("getallowedpeers"), json!([]));
     assert!(datadir.rpc("getlinks").to_string().contains("200"));
-    assert_eq!(
-        datadir.rpc("getminingstatus")["target_hashrate"].as_f64(),
-        Some(0.0)
-    );
+    assert_eq!(datadir.rpc("getminingstatus")["target_hashrate"].as_f64(), Some(0.0));
     datadir.rpc("sethashrate 20");
-    wait_until("the paced miner has found a block", || {
-        datadir.rpc("getblockcount") != 0
-    });
+    wait_until("the paced miner has found a block", || datadir.rpc("getblockcount") != 0);
 }
 
 #[test]
@@ -201,9 +171,7 @@ fn funded_accounts_follow_the_test_phrase_and_can_spend() {
     let summary = datadir.detach(&["--ephemeral", "--fund", "3", "--automine"]);
     let phrase = "test test test test test test test test test test test junk";
     assert_eq!(summary["recovery_phrase"], phrase);
-    let seed = bip39::Mnemonic::parse(phrase)
-        .expect("a phrase")
-        .to_seed("");
+    let seed = bip39::Mnemonic::parse(phrase).expect("a phrase").to_seed("");
     let master = Xpriv::new_master(bitcoin::Network::Regtest, &seed).expect("a key");
     let curve = bitcoin::secp256k1::Secp256k1::new();
     for index in 0..3 {
@@ -217,9 +185,7 @@ fn funded_accounts_follow_the_test_phrase_and_can_spend() {
         assert_eq!(summary["accounts"][index], expected);
     }
     datadir.rpc(&format!("sendtoaddress {RECIPIENT} 149"));
-    wait_until("the payment is mined", || {
-        datadir.balance(RECIPIENT) == "149"
-    });
+    wait_until("the payment is mined", || datadir.balance(RECIPIENT) == "149");
     datadir.run(&["stop"]).ok();
     assert!(datadir.is_empty());
 }
@@ -228,10 +194,7 @@ fn funded_accounts_follow_the_test_phrase_and_can_spend() {
 fn stored_accounts_are_funded_once_and_never_become_the_default_wallet() {
     let datadir = Regtest::new();
     for _ in 0..2 {
-        assert_eq!(
-            datadir.detach(&["--fund", "2"])["accounts"][1]["balance"],
-            50
-        );
+        assert_eq!(datadir.detach(&["--fund", "2"])["accounts"][1]["balance"], 50);
         assert_eq!(datadir.rpc("getblockcount"), 102);
         datadir.run(&["stop"]).ok();
     }
@@ -242,9 +205,7 @@ fn stored_accounts_are_funded_once_and_never_become_the_default_wallet() {
 fn block_time_mines_without_transactions() {
     let datadir = Regtest::new();
     datadir.detach(&["--block-time", "100ms"]);
-    wait_until("two blocks are mined", || {
-        datadir.rpc("getblockcount").as_u64() >= Some(2)
-    });
+    wait_until("two blocks are mined", || datadir.rpc("getblockcount").as_u64() >= Some(2));
 }
 
 #[test]
@@ -256,13 +217,9 @@ fn regtest_features_are_refused_on_other_networks() {
         &["up", "--block-time", "1"],
         &["reorg", "1"],
     ] {
-        datadir
-            .run(words)
-            .fails(2, &["only on regtest", "--chain regtest"]);
+        datadir.run(words).fails(2, &["only on regtest", "--chain regtest"]);
     }
-    datadir
-        .run(&["up", "--fund", "101"])
-        .fails(2, &["0 to 100"]);
+    datadir.run(&["up", "--fund", "101"]).fails(2, &["0 to 100"]);
     assert_eq!(datadir.snapshot(), []);
 }
 
@@ -270,21 +227,16 @@ fn regtest_features_are_refused_on_other_networks() {
 fn faucet_pays_and_reorg_takes_the_payment_back() {
     let datadir = Regtest::new();
     datadir.detach(&["--ephemeral"]);
-    for (flag, label) in [
-        ("--double-spend", "Double-spent"),
-        ("--drop", "Dropped     "),
-    ] {
+    for (flag, label) in [("--double-spend", "Double-spent"), ("--drop", "Dropped     ")] {
         let paid = datadir.json(&["faucet", RECIPIENT, "2.5"]);
         assert_eq!(datadir.balance(RECIPIENT), "2.5");
         let txid = paid["txid"].as_str().expect("a txid");
         let printed = datadir.run(&["reorg", "1", flag, txid]).ok();
         let tip = datadir.run(&["rpc", "getbestblockhash"]).ok();
         let old = paid["blockhash"].as_str().expect("a hash");
-        for part in [
-            &format!("Disconnected {} {old}", paid["height"]),
-            &tip,
-            &format!("{label} {txid}"),
-        ] {
+        for part in
+            [&format!("Disconnected {} {old}", paid["height"]), &tip, &format!("{label} {txid}")]
+        {
             assert!(printed.contains(part), "{part}: {printed}");
         }
         assert_eq!(datadir.balance(RECIPIENT), "0");

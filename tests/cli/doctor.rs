@@ -57,10 +57,7 @@ pub fn follow_advice(datadir: &DataDir, what: &str) {
             Some(command) => run_suggested(command),
         }
     }
-    panic!(
-        "{what}: problems remain: {}",
-        datadir.run(&["doctor"]).stdout
-    );
+    panic!("{what}: problems remain: {}", datadir.run(&["doctor"]).stdout);
 }
 
 #[test]
@@ -86,10 +83,7 @@ fn doctor_reports_bad_files_without_changing_them() {
         }
         let before = datadir.snapshot();
         let run = datadir.run(&["doctor"]);
-        assert!(
-            run.status == status && run.stdout.contains(expected),
-            "{name}: {run:?}"
-        );
+        assert!(run.status == status && run.stdout.contains(expected), "{name}: {run:?}");
         assert!(datadir.snapshot() == before, "{name}");
         match whole {
             Some(whole) => fs::write(&file, whole).expect("write the file"),
@@ -134,10 +128,9 @@ fn edited_spec_is_restored_from_the_database() {
     let (datadir, a, _) = DataDir::with_network();
     let file = datadir.file("network.toml");
     let spec = fs::read_to_string(&file).expect("the path exists");
-    for (from, to) in [
-        ("coinbase_maturity = 1", "coinbase_maturity = 2"),
-        ("name = \"mine\"", "name = \"ours\""),
-    ] {
+    for (from, to) in
+        [("coinbase_maturity = 1", "coinbase_maturity = 2"), ("name = \"mine\"", "name = \"ours\"")]
+    {
         let changed = spec.replacen(from, to, 1);
         assert_ne!(changed, spec);
         fs::write(&file, &changed).expect("write the file");
@@ -196,16 +189,10 @@ fn killed_first_start_is_not_corruption() {
     let database = datadir.file("dev/db");
     drop(Store::open(&database, &spec.chain_id(), &spec.to_toml()).expect("create the database"));
     let run = datadir.run(&["doctor"]);
-    assert!(
-        run.status == 0 && run.stdout.contains("no block yet"),
-        "{run:?}"
-    );
+    assert!(run.status == 0 && run.stdout.contains("no block yet"), "{run:?}");
     assert_eq!(datadir.json(&["status"])["height"], 0);
     let run = datadir.run(&["doctor"]);
-    assert!(
-        run.status == 0 && run.stdout.contains("height 0"),
-        "{run:?}"
-    );
+    assert!(run.status == 0 && run.stdout.contains("height 0"), "{run:?}");
 }
 
 /// An unreadable `node.json` is treated like a stale one from a killed node.
@@ -215,13 +202,9 @@ fn corrupt_node_json_does_not_block_startup() {
     fs::write(datadir.file("mine/node.json"), "garbage").expect("write the file");
     assert_eq!(datadir.balance(&a), "50");
     for words in [["rpc", "getblockcount"], ["peers", "list-banned"]] {
-        datadir
-            .run(&words)
-            .fails(1, &["node.json", "the file is corrupt"]);
+        datadir.run(&words).fails(1, &["node.json", "the file is corrupt"]);
     }
-    datadir
-        .run(&["health"])
-        .fails(1, &["node.json", "the file is corrupt"]);
+    datadir.run(&["health"]).fails(1, &["node.json", "the file is corrupt"]);
     datadir.up(&["--no-mine"]);
 }
 
@@ -241,10 +224,7 @@ fn file_system_that_cannot_sync_a_directory_is_named() {
     shared("create-wallet").fails(1, &["cannot sync a directory"]);
     let report = shared("doctor");
     assert_eq!(report.status, 1, "{report:?}");
-    assert!(
-        report.stdout.contains("file system") && !report.stdout.contains(" up"),
-        "{report:?}"
-    );
+    assert!(report.stdout.contains("file system") && !report.stdout.contains(" up"), "{report:?}");
 }
 
 #[test]
@@ -252,8 +232,5 @@ fn node_of_another_network_is_named_and_no_second_one_is_advised() {
     let datadir = DataDir::new();
     let _node = datadir.up(&["--chain", "regtest"]);
     let report = datadir.run(&["doctor"]).ok();
-    assert!(
-        report.contains("--chain regtest") && !report.contains(" up"),
-        "{report}"
-    );
+    assert!(report.contains("--chain regtest") && !report.contains(" up"), "{report}");
 }

@@ -44,10 +44,7 @@ fn commands_fail_after_a_kill_until_stop_and_never_use_stored_data() {
         datadir.run(&words).fails(1, &parts);
     }
     let doctor = datadir.run(&["doctor"]);
-    assert!(
-        doctor.status == 1 && doctor.stdout.contains("has died"),
-        "{doctor:?}"
-    );
+    assert!(doctor.status == 1 && doctor.stdout.contains("has died"), "{doctor:?}");
     datadir.run(&["--chain", "dev", "list-addresses"]).ok();
 
     datadir.run(&["stop"]).fails(1, &["had died", KEPT_LOG]);
@@ -63,9 +60,7 @@ fn up_replaces_a_dead_node_with_the_kind_of_node_that_was_asked_for() {
     let datadir = Regtest::new();
     datadir.run(&["mine", "2"]).ok();
     let mut summary = datadir.detach(&["--ephemeral"]);
-    datadir
-        .run(&[&["up"], &FREE_PORTS[..]].concat())
-        .fails(1, &["is running in", "ephemeral"]);
+    datadir.run(&[&["up"], &FREE_PORTS[..]].concat()).fails(1, &["is running in", "ephemeral"]);
     for (flags, height) in [(&["--ephemeral"][..], 0), (&[], 2)] {
         datadir.run(&["mine", "1"]).ok();
         end(&datadir, &summary, "KILL");
@@ -91,9 +86,7 @@ fn node_that_fails_after_it_was_ready_leaves_its_reason_and_its_log() {
     assert_eq!(datadir.run(&["mine", "500"]).status, 1);
     wait_until("the node has exited", || has_exited(&pid));
     let reason = "File too large";
-    datadir
-        .run(&["status"])
-        .fails(1, &["has died", reason, LOG]);
+    datadir.run(&["status"]).fails(1, &["has died", reason, LOG]);
     let log = fs::read_to_string(datadir.file(LOG)).expect("the log is kept");
     assert!(log.contains(reason), "{log}");
 }

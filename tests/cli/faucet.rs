@@ -115,12 +115,8 @@ fn faucet_pays_from_an_unloaded_wallet_and_says_when_it_is_locked() {
     datadir.run(&["faucet", &to]).ok();
     datadir.run(&["rpc", "loadwallet", ""]).ok();
     datadir.run(&["rpc", "encryptwallet", "secret"]).ok();
-    datadir
-        .run(&["faucet", &to])
-        .fails(1, &["503", "is locked"]);
-    datadir
-        .run(&["rpc", "walletpassphrase", "secret", "60"])
-        .ok();
+    datadir.run(&["faucet", &to]).fails(1, &["503", "is locked"]);
+    datadir.run(&["rpc", "walletpassphrase", "secret", "60"]).ok();
     datadir.run(&["faucet", &to]).ok();
 }
 
@@ -145,13 +141,7 @@ fn only_a_page_whose_origin_is_named_may_use_the_faucet() {
 fn faucet_does_not_pay_while_its_node_is_behind() {
     let (datadir, to) = (DataDir::new(), address());
     datadir.run(&["mine", "2"]).ok();
-    let _node = datadir.up(&[
-        "--no-mine",
-        "--faucet",
-        "2",
-        "--minimum-chain-work",
-        "ffffffffffff",
-    ]);
+    let _node = datadir.up(&["--no-mine", "--faucet", "2", "--minimum-chain-work", "ffffffffffff"]);
     datadir.run(&["faucet", &to]).fails(1, &["503", "syncing"]);
     assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([]));
 }

@@ -8,11 +8,7 @@ use test_support::cli::{DataDir, Node, wait_until};
 use crate::payment_fate::easy_network;
 
 fn run(datadir: &DataDir, line: &str) -> String {
-    datadir
-        .run(&line.split(' ').collect::<Vec<_>>())
-        .ok()
-        .trim()
-        .to_owned()
+    datadir.run(&line.split(' ').collect::<Vec<_>>()).ok().trim().to_owned()
 }
 
 fn new_address(datadir: &DataDir) -> String {
@@ -30,9 +26,7 @@ fn start(datadir: &DataDir, line: &str) -> Node {
 }
 
 fn wait_for(datadir: &DataDir, file: &str, text: &str) {
-    wait_until(&format!("{file} has '{text}'"), || {
-        read(datadir, file).contains(text)
-    });
+    wait_until(&format!("{file} has '{text}'"), || read(datadir, file).contains(text));
 }
 
 /// A data directory on `regtest` that has the manual's shop as `shop.py`.
@@ -40,12 +34,7 @@ fn with_shop() -> DataDir {
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_CHAIN", "regtest");
     let manual = include_str!("../../docs/wallet.md");
-    let script = manual
-        .split("```python\n")
-        .nth(1)
-        .unwrap()
-        .split("```")
-        .next();
+    let script = manual.split("```python\n").nth(1).unwrap().split("```").next();
     fs::write(datadir.file("shop.py"), script.unwrap()).unwrap();
     datadir
 }
@@ -58,10 +47,8 @@ fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
     run(&datadir, "--wallet buyer mine 104");
     let mut node = datadir.up(&[]);
     let pay = |address: &str, amount: u32| {
-        let receipt = run(
-            &datadir,
-            &format!("--wallet buyer send --to {address} --amount {amount}"),
-        );
+        let receipt =
+            run(&datadir, &format!("--wallet buyer send --to {address} --amount {amount}"));
         receipt.lines().last().unwrap().to_owned()
     };
     let mine = |blocks: u32| run(&datadir, &format!("--wallet buyer mine {blocks}"));
@@ -92,11 +79,7 @@ fn shop_of_the_manual_ships_once_and_hears_of_a_loss() {
     lines.dedup();
     assert_eq!(
         lines,
-        [
-            format!("ship {paid}"),
-            format!("lost {doomed}: {reason}"),
-            format!("ship {cheap}")
-        ]
+        [format!("ship {paid}"), format!("lost {doomed}: {reason}"), format!("ship {cheap}")]
     );
     assert_eq!(out.matches("ship").count(), 2);
 }
@@ -118,11 +101,7 @@ fn shop_of_the_manual_ships_for_a_batch_of_its_own_and_hears_of_a_dropped_paymen
     wait_for(&datadir, "out", &format!("ship {dropped}"));
     let txid = receipt["txid"].as_str().unwrap();
     run(&datadir, &format!("reorg 4 --drop {txid}"));
-    wait_for(
-        &datadir,
-        "out",
-        &format!("dropped {dropped}: it is neither"),
-    );
+    wait_for(&datadir, "out", &format!("dropped {dropped}: it is neither"));
 }
 
 #[test]
@@ -134,11 +113,7 @@ fn follower_ends_when_its_node_cannot_return() {
     wait_for(&datadir, "err", "waiting for the node");
     let _node = datadir.up(&["--no-mine", "--ephemeral"]);
     assert_eq!(follower.wait(), Some(1));
-    wait_for(
-        &datadir,
-        "err",
-        "an ephemeral node, which has its own wallets",
-    );
+    wait_for(&datadir, "err", "an ephemeral node, which has its own wallets");
 
     new_address(&datadir);
     let mut follower = start(&datadir, follow);
@@ -163,10 +138,7 @@ fn program_can_resume_after_any_line_until_a_restore_removes_payments() {
     let _node = datadir.up(&["--no-mine"]);
     run(&datadir, "snapshot save empty");
     for id in ["a", "b"] {
-        run(
-            &datadir,
-            &format!("send --to {address} --amount 1 --id {id}"),
-        );
+        run(&datadir, &format!("send --to {address} --amount 1 --id {id}"));
     }
     // The command ends when its reader does.
     let first = |count: usize, cursor: &str| -> Vec<Value> {
@@ -174,10 +146,7 @@ fn program_can_resume_after_any_line_until_a_restore_removes_payments() {
             r#""$quarry" --json wallet history --follow --cursor '{cursor}' | head -n {count}"#
         );
         let lines = datadir.shell(&line).ok();
-        lines
-            .lines()
-            .map(|it| serde_json::from_str(it).unwrap())
-            .collect()
+        lines.lines().map(|it| serde_json::from_str(it).unwrap()).collect()
     };
     let lines = first(2, "");
     assert_eq!([&lines[0]["id"], &lines[1]["id"]], ["a", "b"]);
@@ -199,11 +168,7 @@ fn person_reads_the_history_and_then_each_change() {
     run(&datadir, "mine 2");
     let _node = datadir.up(&["--no-mine"]);
     let _follower = start(&datadir, "quarry wallet history --follow --confirmations 2");
-    wait_for(
-        &datadir,
-        "out",
-        "No payments yet.\nRewards: 100 from 2 blocks.\n",
-    );
+    wait_for(&datadir, "out", "No payments yet.\nRewards: 100 from 2 blocks.\n");
     run(&datadir, &format!("send --to {address} --amount 1"));
     for state in [": pending\n", ": 1 confirmation\n", ": 2 confirmations\n"] {
         wait_for(&datadir, "out", state);

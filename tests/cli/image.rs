@@ -31,10 +31,7 @@ fn failed_reindex_in_an_image_layer_leaves_the_chain_usable() {
         r#"export QUARRY_DATADIR=merged/data && ! "$quarry" reindex && "$quarry" mine 1 > out &&
         "$quarry" --json status"#,
     );
-    assert!(
-        run.stderr.contains("part of a container's image"),
-        "{run:?}"
-    );
+    assert!(run.stderr.contains("part of a container's image"), "{run:?}");
     assert!(run.ok().contains(r#""height": 3"#));
 }
 
@@ -62,10 +59,7 @@ fn node_in_a_container_says_how_to_publish_its_explorer() {
         }
         let _node = datadir.up(&[]);
         wait_until("the summary", || log(&datadir).contains("node is up"));
-        assert_eq!(
-            log(&datadir).contains("--explorer-listen 0.0.0.0:"),
-            is_container
-        );
+        assert_eq!(log(&datadir).contains("--explorer-listen 0.0.0.0:"), is_container);
     }
 }
 
@@ -77,8 +71,5 @@ fn replica_logs_one_line_for_a_block_that_it_has_mined() {
     wait_until("two blocks", || log(&datadir).contains("height=2 "));
     let log = log(&datadir);
     let lines: Vec<_> = log.lines().filter(|it| it.contains("height=1 ")).collect();
-    assert!(
-        matches!(lines[..], [line] if line.ends_with("mined=true")),
-        "{log}"
-    );
+    assert!(matches!(lines[..], [line] if line.ends_with("mined=true")), "{log}");
 }

@@ -9,11 +9,8 @@ use test_support::cli::{DataDir, FREE_PORTS, Node, Run, wait_until};
 /// A data directory whose default network has trivial proof of work. `variant` changes its ID.
 fn with_network(name: &str, variant: u32) -> DataDir {
     let datadir = DataDir::new();
-    let spec = ChainSpec {
-        name: name.into(),
-        halving_interval: 200 + variant,
-        ..ChainSpec::regtest()
-    };
+    let spec =
+        ChainSpec { name: name.into(), halving_interval: 200 + variant, ..ChainSpec::regtest() };
     fs::write(datadir.file("network.toml"), spec.to_toml()).unwrap();
     datadir
 }
@@ -28,22 +25,14 @@ fn up(datadir: &DataDir, flags: &[&str]) -> (Node, String) {
 /// Runs a join that is to fail, and checks that it changes no file.
 fn failed_join(datadir: &DataDir, invitation: &str, flags: &[&str]) -> Run {
     let before = datadir.snapshot();
-    let run = datadir.run(
-        &[
-            &["up", "--no-mdns", "--join", invitation],
-            &FREE_PORTS[..],
-            flags,
-        ]
-        .concat(),
-    );
+    let run =
+        datadir.run(&[&["up", "--no-mdns", "--join", invitation], &FREE_PORTS[..], flags].concat());
     assert_eq!(datadir.snapshot(), before);
     run
 }
 
 fn wait_for_height(datadir: &DataDir, height: u32) {
-    wait_until("the node has synced", || {
-        datadir.json(&["status"])["height"] == height
-    });
+    wait_until("the node has synced", || datadir.json(&["status"])["height"] == height);
 }
 
 #[test]
@@ -72,15 +61,10 @@ fn join_remembers_the_network_the_peer_and_the_key_and_keeps_the_old_chain() {
     drop(repeated);
     fs::remove_file(&key).unwrap();
     guest.run(&["up"]).fails(1, &[&key, "club/joined.toml"]);
-    guest
-        .run(&["status", "--chain", "old"])
-        .fails(2, &["old/db"]);
+    guest.run(&["status", "--chain", "old"]).fails(2, &["old/db"]);
 
     let old = guest.file("old/network.toml");
-    assert_eq!(
-        guest.json(&["status", "--chain", old.to_str().unwrap()])["height"],
-        5
-    );
+    assert_eq!(guest.json(&["status", "--chain", old.to_str().unwrap()])["height"], 5);
     assert_eq!(guest.run(&["list-addresses"]).ok(), addresses);
 }
 
@@ -110,17 +94,13 @@ fn failed_join_names_its_cause_and_changes_nothing() {
     failed_join(&guest, &invitation[1..], &[]).fails(2, &["64 hexadecimal digits"]);
     failed_join(&guest, &invitation, &["--chain", "dev"]).fails(2, &["remove that setting"]);
 
-    guest
-        .run(&["up", "--peer", &invitation])
-        .fails(2, &["--join"]);
+    guest.run(&["up", "--peer", &invitation]).fails(2, &["--join"]);
 
     drop(hosting);
     let impostor = with_network("dev", 0);
     let (_node, invitation) = up(&impostor, &[]);
     failed_join(&guest, &invitation, &[]).fails(1, &["differs from that built-in network"]);
-    impostor
-        .run(&["up", "--join", &invitation])
-        .fails(1, &["is running", "stop"]);
+    impostor.run(&["up", "--join", &invitation]).fails(1, &["is running", "stop"]);
 }
 
 #[test]
@@ -133,9 +113,7 @@ fn networks_with_one_name_keep_their_own_chains_and_coins() {
     let joined = up(&guest, &["--join", &invitation]);
     wait_for_height(&guest, 3);
     assert_ne!(guest.run(&["get-balance"]).ok(), balance);
-    guest
-        .run(&["chain", "use", "mine"])
-        .fails(1, &["is running"]);
+    guest.run(&["chain", "use", "mine"]).fails(1, &["is running"]);
     drop(joined);
 
     let other = format!("mine_{}", &invitation[..16]);
@@ -151,10 +129,8 @@ fn both_nodes_name_the_other_network_and_its_invitation_also_after_a_restart() {
     let (one, other) = (with_network("one", 0), with_network("other", 0));
     let (listening, to_one) = up(&one, &[]);
     for _ in 0..2 {
-        let (_dialing, to_other) = up(
-            &other,
-            &["--peer", listening.summary["p2p"].as_str().unwrap()],
-        );
+        let (_dialing, to_other) =
+            up(&other, &["--peer", listening.summary["p2p"].as_str().unwrap()]);
         for (datadir, name, invitation) in
             [(&one, "'other'", &to_other), (&other, "'one'", &to_one)]
         {
@@ -173,20 +149,14 @@ fn invitation_has_the_external_address() {
     for address in ["203.0.113.5:9", "node.example:9"] {
         let datadir = DataDir::new();
         let (_node, invitation) = up(&datadir, &["--external-address", address]);
-        assert_eq!(
-            invitation,
-            format!("{}@{address}", ChainSpec::dev().chain_id())
-        );
+        assert_eq!(invitation, format!("{}@{address}", ChainSpec::dev().chain_id()));
     }
 }
 
 #[test]
 fn only_local_clients_read_in_ready_which_peer_is_missing() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let (datadir, peer) = (
-        with_network("club", 0),
-        silent.local_addr().unwrap().to_string(),
-    );
+    let (datadir, peer) = (with_network("club", 0), silent.local_addr().unwrap().to_string());
     let _node = up(&datadir, &["--peer", &peer]);
     let explorer = datadir.json(&["status"])["node"]["explorer"].take();
     let ready = |header: &str| {
@@ -232,26 +202,16 @@ fn guest_without_a_mining_flag_mines_no_block() {
     assert_eq!(node.summary["guest"], "off");
     assert_eq!(mining_status(&guest)["address"], Value::Null);
     let status = guest.run(&["status"]).ok();
-    assert!(
-        status.contains("off (a guest of a paced network does not mine"),
-        "{status}"
-    );
+    assert!(status.contains("off (a guest of a paced network does not mine"), "{status}");
     for words in [
         &["mine", "1"][..],
         &["rpc", "generatetoaddress", "1", &address],
-        &[
-            "rpc",
-            "generatetodescriptor",
-            "1",
-            &format!("addr({address})"),
-        ],
+        &["rpc", "generatetodescriptor", "1", &format!("addr({address})")],
         &["rpc", "generateblock", &address, "[]"],
     ] {
         guest.run(words).fails(1, &refusal);
     }
-    guest
-        .run(&["rpc", "sethashrate", "null"])
-        .fails(1, &["does not mine"]);
+    guest.run(&["rpc", "sethashrate", "null"]).fails(1, &["does not mine"]);
     guest.run(&["stop"]).ok();
     drop(node);
 
@@ -274,38 +234,26 @@ fn guest_with_a_mining_flag_keeps_its_rate() {
     wait_for_height(&guest, 110);
     assert_eq!(mining_status(&guest)["address"], address);
     assert_share();
-    guest
-        .run(&["rpc", "sethashrate", "1"])
-        .fails(1, &["twentieth", "--hash-rate"]);
+    guest.run(&["rpc", "sethashrate", "1"]).fails(1, &["twentieth", "--hash-rate"]);
     guest.run(&["rpc", "sethashrate", "null"]).ok();
     assert_share();
     // The call takes over the miner's rate, and returns it when its client leaves.
     let waiting = guest.spawn(&["mine", "1"]);
-    wait_until("the call mines", || {
-        mining_status(&guest)["target_hashrate"] == 0.0
-    });
+    wait_until("the call mines", || mining_status(&guest)["target_hashrate"] == 0.0);
     assert_eq!(guest.json(&["status"])["height"], 110);
     drop(waiting);
-    wait_until("the call has ended", || {
-        mining_status(&guest)["target_hashrate"] != 0.0
-    });
+    wait_until("the call has ended", || mining_status(&guest)["target_hashrate"] != 0.0);
     guest.run(&["rpc", "setnetworkactive", "false"]).ok();
     guest.run(&["snapshot", "save", "now"]).ok();
     guest.run(&["snapshot", "restore", "now"]).ok();
     assert_share();
     drop(node);
 
-    for flags in [
-        &["--hash-rate=50"][..],
-        &["--hash-rate=0"],
-        &["--no-mine=false", "--hash-rate=0.0001"],
-    ] {
+    for flags in
+        [&["--hash-rate=50"][..], &["--hash-rate=0"], &["--no-mine=false", "--hash-rate=0.0001"]]
+    {
         let _node = guest.up(flags);
-        assert_eq!(
-            guest.run(&["mine", "2"]).ok().lines().count(),
-            2,
-            "{flags:?}"
-        );
+        assert_eq!(guest.run(&["mine", "2"]).ok().lines().count(), 2, "{flags:?}");
     }
 }
 
@@ -324,9 +272,7 @@ fn guest_without_a_node_pays_without_mining() {
     drop(node);
 
     let send = ["send", "--to", &payee, "--amount", "1"];
-    guest
-        .run(&[&send[..], &["--wait"]].concat())
-        .fails(1, &["needs a running node"]);
+    guest.run(&[&send[..], &["--wait"]].concat()).fails(1, &["needs a running node"]);
     let first = guest.json(&send);
     let second = guest.json(&send);
     let merged = guest.json(&["wallet", "consolidate"]);
@@ -340,9 +286,7 @@ fn guest_without_a_node_pays_without_mining() {
     wait_until("the host has the transactions", || {
         let mempool = host.json(&["rpc", "getrawmempool"]);
         let txids = [&first["txid"], &second["txid"], &merged["txids"][0]];
-        txids
-            .iter()
-            .all(|txid| mempool.as_array().unwrap().contains(txid))
+        txids.iter().all(|txid| mempool.as_array().unwrap().contains(txid))
     });
 }
 
@@ -366,11 +310,7 @@ fn key_in_the_data_directory_moves_with_it() {
     let key = old.run(&["network-key", "new"]).ok();
     // Release 0.7.0 remembered the absolute path.
     fs::create_dir(old.file("dev")).unwrap();
-    fs::write(
-        old.file("dev/joined.toml"),
-        format!("network-key-file = {key:?}"),
-    )
-    .unwrap();
+    fs::write(old.file("dev/joined.toml"), format!("network-key-file = {key:?}")).unwrap();
     drop(up(&old, &[]));
     for name in ["dev", "network.key"] {
         fs::rename(old.file(name), new.file(name)).unwrap();

@@ -39,11 +39,7 @@ fn logs_follows_a_detached_node_until_it_is_down() {
     let rest: Vec<_> = lines.collect();
     assert_eq!(follower.wait(), Some(0));
     assert!(rest.concat().contains("height=1"), "{rest:?}");
-    assert!(
-        run(&datadir, "logs")
-            .ok()
-            .starts_with(&format!("{first}\n{}", rest.join("\n")))
-    );
+    assert!(run(&datadir, "logs").ok().starts_with(&format!("{first}\n{}", rest.join("\n"))));
     assert_eq!(run(&datadir, "logs -n 1").ok().lines().count(), 1);
     assert!(run(&datadir, "down").ok().starts_with("No node"));
 }
@@ -93,9 +89,7 @@ fn wallet_is_right_after_a_reset_and_after_a_peer_has_brought_the_chain_back() {
     assert_eq!(balance_and_state(&datadir), json!([110 * 50, "dropped"]));
 
     let _node = join();
-    wait_until("the chain is back", || {
-        balance_and_state(&datadir) == before
-    });
+    wait_until("the chain is back", || balance_and_state(&datadir) == before);
     run(&datadir, &order).ok();
     assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([]));
 }
@@ -132,11 +126,7 @@ fn node_exits_if_only_its_files_are_deleted() {
     let datadir = regtest();
     let mut node = datadir.up(&[]);
     // This is how NFS deletes a file that is open.
-    fs::rename(
-        datadir.file("regtest/db/LOCK"),
-        datadir.file("regtest/db/.nfs1"),
-    )
-    .unwrap();
+    fs::rename(datadir.file("regtest/db/LOCK"), datadir.file("regtest/db/.nfs1")).unwrap();
     assert_eq!(node.wait(), Some(1));
 }
 
@@ -164,11 +154,7 @@ fn logs_is_about_the_running_node_or_says_that_it_is_not() {
 fn typo_in_the_settings_does_not_put_the_node_out_of_reach() {
     let datadir = DataDir::new();
     let settings = |more: &str| {
-        fs::write(
-            datadir.file("quarry.toml"),
-            format!("{more}\nchain = 'regtest'\n"),
-        )
-        .unwrap();
+        fs::write(datadir.file("quarry.toml"), format!("{more}\nchain = 'regtest'\n")).unwrap();
     };
     settings("");
     let mut node = datadir.up(&[]);
@@ -242,49 +228,26 @@ fn restart_is_not_taken_for_reset() {
 #[test]
 fn mine_pays_the_mining_address_and_status_names_it() {
     let datadir = regtest();
-    let _node = datadir.up(&[
-        "--mining-address",
-        NOBODY,
-        "--hash-rate",
-        "0",
-        "--allow-peer",
-        "none",
-    ]);
+    let _node =
+        datadir.up(&["--mining-address", NOBODY, "--hash-rate", "0", "--allow-peer", "none"]);
     assert_eq!(datadir.json(&["mine", "1"])["address"], NOBODY);
-    assert_eq!(
-        run(&datadir, &format!("mine 2 --address {NOBODY}")).stderr,
-        ""
-    );
+    assert_eq!(run(&datadir, &format!("mine 2 --address {NOBODY}")).stderr, "");
     wait_until("status has the balance", || {
         datadir.json(&["status"])["node"]["mining_balance"] == 150
     });
     let status = run(&datadir, "status").ok();
     assert!(status.contains(&format!("{NOBODY} (balance")), "{status}");
-    assert!(
-        status.contains("only for the node's allowed peers"),
-        "{status}"
-    );
+    assert!(status.contains("only for the node's allowed peers"), "{status}");
 }
 
 #[test]
 fn short_help_fits_one_screen_and_the_long_one_has_the_rest() {
     let datadir = DataDir::new();
-    for (command, omitted) in [
-        ("", "reindex"),
-        ("up ", "--kademlia"),
-        ("network up ", "--seed"),
-    ] {
+    for (command, omitted) in [("", "reindex"), ("up ", "--kademlia"), ("network up ", "--seed")] {
         let short = run(&datadir, &format!("{command}-h")).ok();
         let is_narrow = short.lines().all(|line| line.chars().count() <= 100);
-        assert!(
-            is_narrow && short.lines().count() <= 45 && !short.contains(omitted),
-            "{short}"
-        );
-        assert!(
-            run(&datadir, &format!("{command}--help"))
-                .ok()
-                .contains(omitted)
-        );
+        assert!(is_narrow && short.lines().count() <= 45 && !short.contains(omitted), "{short}");
+        assert!(run(&datadir, &format!("{command}--help")).ok().contains(omitted));
     }
 }
 
@@ -332,8 +295,6 @@ fn wait_ends_when_a_restore_removes_its_payment() {
             datadir.json(&["rpc", "getrawmempool"]) != json!([])
         });
         run(&datadir, "snapshot restore clean").ok();
-        send.join()
-            .unwrap()
-            .fails(1, &["no longer has the payment"]);
+        send.join().unwrap().fails(1, &["no longer has the payment"]);
     });
 }

@@ -49,10 +49,7 @@ fn wallet_flag_overrides_the_mining_address_but_its_variable_does_not() {
     configure(&datadir, COLD);
     assert_eq!(mine(&datadir, &[]), COLD);
     assert_eq!(mine(&datadir, &["--wallet=shop"]), shop);
-    assert_eq!(
-        datadir.json(&["--wallet=shop", "mine", "1"])["address"],
-        shop
-    );
+    assert_eq!(datadir.json(&["--wallet=shop", "mine", "1"])["address"], shop);
     assert_eq!(mine(&datadir, &["--wallet="]), default);
 }
 

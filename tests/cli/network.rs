@@ -17,13 +17,8 @@ impl Network {
     }
 
     fn start_in(datadir: DataDir, more: &[&str]) -> Self {
-        let program = datadir.spawn(
-            &[
-                &["network", "--json", "--dashboard-listen", "127.0.0.1:0"],
-                more,
-            ]
-            .concat(),
-        );
+        let program = datadir
+            .spawn(&[&["network", "--json", "--dashboard-listen", "127.0.0.1:0"], more].concat());
         Self { datadir, program }
     }
 
@@ -52,9 +47,7 @@ impl Network {
     }
 
     fn wait_for_tip(&self, nodes: &[usize], tip: &str) {
-        wait_until("the nodes have one tip", || {
-            nodes.iter().all(|node| self.tip(*node) == tip)
-        });
+        wait_until("the nodes have one tip", || nodes.iter().all(|node| self.tip(*node) == tip));
     }
 
     /// Waits until all nodes have shut down gracefully, and checks that `verify-chain` can open
@@ -85,11 +78,7 @@ fn partition_forks_the_chain_and_healing_reorgs_it() {
         let alone = network.datadir.run(&words);
         alone.fails(
             1,
-            &[
-                "`quarry network` is running",
-                "network exec 1 -- status`",
-                "network down`",
-            ],
+            &["`quarry network` is running", "network exec 1 -- status`", "network down`"],
         );
     }
     let wallet = network.datadir.file("wallet.json");
@@ -178,10 +167,7 @@ fn regtest_network_does_not_mine_and_cut_needs_no_chain_flag() {
     network.wait_for_peers(2);
     // The chain in the parent data directory does not belong to any of the nodes.
     let beside = network.datadir.run(&["--chain", "regtest", "status"]);
-    assert!(
-        beside.stderr.contains("the data directory's own chain"),
-        "{beside:?}"
-    );
+    assert!(beside.stderr.contains("the data directory's own chain"), "{beside:?}");
     // Continuous mining is off by default on regtest.
     let status = network.ask(1, &["status"]);
     assert!(status.contains("Mining       off"), "{status}");

@@ -17,9 +17,7 @@ fn regtest() -> DataDir {
 fn tilde_means_the_home_directory_unless_data_is_stored_under_it() {
     let datadir = regtest();
     let run = |line: &str| {
-        datadir.shell(&format!(
-            "cd \"$QUARRY_DATADIR\" && export HOME=\"$PWD/home\" && {line}"
-        ))
+        datadir.shell(&format!("cd \"$QUARRY_DATADIR\" && export HOME=\"$PWD/home\" && {line}"))
     };
     run("\"$quarry\" --datadir=~/flag create-wallet").ok();
     run("QUARRY_DATADIR='~/variable' \"$quarry\" create-wallet").ok();
@@ -46,10 +44,7 @@ fn pasted_addresses_and_network_names_are_accepted() {
         datadir.json(&["get-balance", "--address", &format!("\u{a0}'{ADDRESS}'\r")]),
         datadir.json(&["get-balance", "--address", ADDRESS])
     );
-    assert_eq!(
-        datadir.json(&["--chain", "dev", "chain", "show"])["name"],
-        "dev"
-    );
+    assert_eq!(datadir.json(&["--chain", "dev", "chain", "show"])["name"], "dev");
 }
 
 #[test]
@@ -59,12 +54,7 @@ fn byte_order_mark_is_not_part_of_a_passphrase() {
     fs::write(&file, "\u{feff}secret\r\n").expect("write the file");
     let file = file.to_str().expect("valid UTF-8");
     let restore = ["restore-wallet", "--passphrase-file", file];
-    datadir
-        .run_with_input(
-            &restore,
-            &format!("\u{feff}{}", PHRASE.replace(' ', ",\r\n")),
-        )
-        .ok();
+    datadir.run_with_input(&restore, &format!("\u{feff}{}", PHRASE.replace(' ', ",\r\n"))).ok();
     let mut wallet = quarry_wallet::Wallet::open(datadir.file("wallet.json")).expect("a wallet");
     for passphrase in ["secret", "\u{feff}secret"] {
         wallet.unlock(passphrase).expect("the mark does not count");
@@ -102,10 +92,7 @@ fn deeply_nested_toml_gives_a_one_line_error() {
     for name in ["network.toml", "quarry.toml"] {
         fs::write(datadir.file(name), &nested).expect("write the file");
         let run = datadir.run(&["status"]);
-        assert!(
-            run.stderr.len() < 400 && run.stderr.lines().count() == 1,
-            "{run:?}"
-        );
+        assert!(run.stderr.len() < 400 && run.stderr.lines().count() == 1, "{run:?}");
         run.fails(1, &[name, "line 1"]);
     }
 }
@@ -127,9 +114,7 @@ fn obfuscated_block_file_is_imported_and_one_of_zeros_is_not() {
     assert_eq!(target.json(&["import-blocks", name])["height"], 3);
 
     fs::write(&path, [0; 1000]).expect("write the file");
-    target
-        .run(&["import-blocks", name])
-        .fails(1, &["only zeros"]);
+    target.run(&["import-blocks", name]).fails(1, &["only zeros"]);
 }
 
 #[test]
@@ -140,18 +125,12 @@ fn values_from_a_windows_file_mean_what_the_file_shows() {
     datadir.set("QUARRY_PASSPHRASE", "\r");
     datadir.run(&["mine", "1\r"]).ok();
     datadir.set("QUARRY_PASSPHRASE", "granite 42\r");
-    datadir
-        .run(&["--wallet", "shop\r", "create-wallet", "--encrypt\r"])
-        .ok();
+    datadir.run(&["--wallet", "shop\r", "create-wallet", "--encrypt\r"]).ok();
     datadir.set("QUARRY_PASSPHRASE", "granite 42");
     datadir.run(&["wallet", "phrase"]).ok();
     datadir.set("QUARRY_WALLET", "shop");
     datadir.run(&["mine", "101"]).ok();
-    let send = |id| {
-        datadir
-            .run(&["send", "--to", PAYEE, "--amount", "2", "--id", id])
-            .ok()
-    };
+    let send = |id| datadir.run(&["send", "--to", PAYEE, "--amount", "2", "--id", id]).ok();
     assert_eq!(send("क्रम 42\r"), send("क्रम 42"));
     let history = datadir.run(&["wallet", "history"]).ok();
     assert_eq!(history.matches("ID \"क्रम 42\"").count(), 1, "{history}");

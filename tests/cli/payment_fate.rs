@@ -75,20 +75,13 @@ fn wallet_commands_say_what_their_user_needs() {
     assert!(!sent.stderr.contains("no other node"), "{sent:?}");
     let reason = |more: &str| {
         let refused = run(&datadir, &pay(more));
-        assert_eq!(
-            (refused.status, &*refused.stdout),
-            (1, "Not enough funds!\n")
-        );
+        assert_eq!((refused.status, &*refused.stdout), (1, "Not enough funds!\n"));
         refused.stderr
     };
     assert!(reason("43 --fee-rate 1").contains("The fee comes on top"));
     assert!(reason(&format!("1 --from {first}")).contains("The whole wallet can send 43"));
     let shop = run(&datadir, "--wallet shop create-wallet").ok();
-    run(
-        &datadir,
-        &format!("send --to {} --amount 3", shop.replace("New address: ", "")),
-    )
-    .ok();
+    run(&datadir, &format!("send --to {} --amount 3", shop.replace("New address: ", ""))).ok();
     let balance = run(&datadir, "get-balance");
     assert!(balance.stderr.contains("40 can be sent now"), "{balance:?}");
     let both = || {
@@ -98,18 +91,10 @@ fn wallet_commands_say_what_their_user_needs() {
     assert_eq!(json(&datadir, "rpc listwallets"), json!([""]));
     stop(node);
     assert_eq!(both(), with_node);
-    assert_eq!(
-        [&with_node[0]["available"], &with_node[1]["pending"]],
-        [40, 3]
-    );
+    assert_eq!([&with_node[0]["available"], &with_node[1]["pending"]], [40, 3]);
     assert!(reason("1 --wallet shop").contains("once a block has confirmed it"));
     let history = run(&datadir, "wallet history --count 1").ok();
-    for part in [
-        "1 older payment",
-        "Sent 3 to",
-        "pending",
-        "Rewards: 100 from 2 blocks.",
-    ] {
+    for part in ["1 older payment", "Sent 3 to", "pending", "Rewards: 100 from 2 blocks."] {
         assert!(history.contains(part), "{history}");
     }
 }
@@ -120,10 +105,7 @@ fn consolidate_without_a_node_confirms_its_transactions_and_prints_the_fee() {
     run(&datadir, "mine 4").ok();
     let merged = run(&datadir, "wallet consolidate --fee-rate 1").ok();
     assert_eq!(merged, "Merged 4 outputs into 1 for a fee of 0.00000636.");
-    assert_eq!(
-        json(&datadir, "wallet history")["payments"][0]["confirmations"],
-        1
-    );
+    assert_eq!(json(&datadir, "wallet history")["payments"][0]["confirmations"], 1);
 }
 
 #[test]
@@ -167,20 +149,14 @@ fn wait_ends_with_the_confirmations_the_loss_or_a_signal() {
     let _node = datadir.up(&["--no-mine"]);
     mine();
     assert_eq!(waiting.wait(), Some(0));
-    assert_eq!(
-        [&result()["success"], &result()["confirmations"]],
-        [&json!(true), &json!(2)]
-    );
+    assert_eq!([&result()["success"], &result()["confirmations"]], [&json!(true), &json!(2)]);
 
     let mut waiting = start(&datadir, &pay("2 --wait"));
     wait_for_mempool(&datadir, 1);
     waiting.signal("-TERM");
     assert_eq!(waiting.wait(), None);
     let txid = json(&datadir, "rpc getrawmempool")[0].take();
-    let receipt = format!(
-        "Sent, but the wait has not finished.\n{}\n",
-        txid.as_str().unwrap()
-    );
+    let receipt = format!("Sent, but the wait has not finished.\n{}\n", txid.as_str().unwrap());
     assert_eq!(read(&datadir, "out"), receipt);
     assert!(read(&datadir, "err").contains("the wait was interrupted"));
 
@@ -189,15 +165,8 @@ fn wait_ends_with_the_confirmations_the_loss_or_a_signal() {
     let first = run(&datadir, "rpc getblockhash 1").ok();
     run(&datadir, &format!("rpc invalidateblock {first}")).ok();
     assert_eq!(waiting.wait(), Some(1));
-    assert_eq!(
-        [&result()["success"], &result()["state"]],
-        [&json!(false), &json!("lost")]
-    );
-    assert!(
-        result()["error"]
-            .to_string()
-            .contains("the reward of a block")
-    );
+    assert_eq!([&result()["success"], &result()["state"]], [&json!(false), &json!("lost")]);
+    assert!(result()["error"].to_string().contains("the reward of a block"));
 
     run(&datadir, "mine 1").ok();
     let lost = result()["txid"].as_str().unwrap().to_owned();
@@ -242,11 +211,7 @@ fn killed_wait_has_named_its_payment_and_resumes_with_its_id() {
 
     let sent = run(&datadir, &pay("1 --id a\n\x1b[2J"));
     assert!(sent.stderr.starts_with("Sent "), "{sent:?}");
-    assert!(
-        run(&datadir, "wallet history")
-            .ok()
-            .contains(r#"ID "a\n\u{1b}[2J""#)
-    );
+    assert!(run(&datadir, "wallet history").ok().contains(r#"ID "a\n\u{1b}[2J""#));
 }
 
 #[test]
@@ -258,11 +223,7 @@ fn wait_and_its_repeat_fail_once_a_replacement_has_redirected_the_payment() {
     wait_for_mempool(&datadir, 1);
     let first = json(&datadir, "rpc getrawmempool")[0].take();
     let txid = first.as_str().unwrap();
-    run(
-        &datadir,
-        &format!(r#"rpc bumpfee {txid} {{"outputs":[{{{own}:3}}]}}"#),
-    )
-    .ok();
+    run(&datadir, &format!(r#"rpc bumpfee {txid} {{"outputs":[{{{own}:3}}]}}"#)).ok();
     wait_until("the wait names its cause", || {
         read(&datadir, "err").contains("is waiting, because")
     });
@@ -274,11 +235,7 @@ fn wait_and_its_repeat_fail_once_a_replacement_has_redirected_the_payment() {
 #[test]
 fn mine_without_a_node_confirms_the_payments_of_a_killed_node() {
     let datadir = easy_network();
-    for line in [
-        "mine 1",
-        "--wallet shop create-wallet",
-        "--wallet shop mine 1",
-    ] {
+    for line in ["mine 1", "--wallet shop create-wallet", "--wallet shop mine 1"] {
         run(&datadir, line).ok();
     }
     let node = datadir.up(&["--no-mine"]);
@@ -297,16 +254,11 @@ fn node_that_has_lost_its_peers_does_not_trust_the_depth_of_its_own_blocks() {
     let _node = join(&laptop, (&hub, &hub_node));
     run(&laptop, "rpc setnetworkactive false").ok();
     wait_until("the node is cut off", || {
-        run(&laptop, "get-balance")
-            .stderr
-            .contains("no peer is connected")
+        run(&laptop, "get-balance").stderr.contains("no peer is connected")
     });
     run(&laptop, "mine 110").ok();
     let [first, second] = ["1", "2"].map(|it| json(&laptop, &pay(it))["txid"].take());
-    let entry = json(
-        &laptop,
-        &format!("rpc getmempoolentry {}", second.as_str().unwrap()),
-    );
+    let entry = json(&laptop, &format!("rpc getmempoolentry {}", second.as_str().unwrap()));
     assert_eq!(entry["depends"], json!([first]));
 }
 
@@ -330,10 +282,7 @@ fn loser_of_two_machines_with_one_phrase_reports_the_loss() {
     });
     let history = json(&loser, "wallet history");
     let mut payments = history["payments"].as_array().unwrap().iter();
-    assert_eq!(
-        payments.find(|it| it["txid"] == lost).unwrap()["state"],
-        "lost"
-    );
+    assert_eq!(payments.find(|it| it["txid"] == lost).unwrap()["state"], "lost");
 }
 
 #[test]
@@ -352,9 +301,7 @@ fn payment_of_a_named_wallet_survives_a_crash() {
 /// Returns a node that has one reward and the headers of seven more blocks, and those blocks.
 fn node_that_is_behind() -> (DataDir, Node, Vec<String>) {
     let (datadir, other) = (easy_network(), easy_network());
-    let address = run(&datadir, "create-wallet")
-        .ok()
-        .replace("New address: ", "");
+    let address = run(&datadir, "create-wallet").ok().replace("New address: ", "");
     let _other_node = other.up(&["--no-mine"]);
     let hashes = run(&other, &format!("mine 8 --address {address}")).ok();
     let block = |hash| run(&other, &format!("rpc getblock {hash} 0")).ok();
@@ -375,9 +322,7 @@ fn send_waits_for_the_download() {
     run(&datadir, &pay("1")).fails(1, &["nothing was sent", "block 1 of 8"]);
     let _node = datadir.up(&["--no-mine"]);
     let mut waiting = start(&datadir, &pay("60"));
-    wait_until("send waits", || {
-        read(&datadir, "err").contains("block 1 of 8")
-    });
+    wait_until("send waits", || read(&datadir, "err").contains("block 1 of 8"));
     for block in &blocks[1..] {
         run(&datadir, &format!("rpc submitblock {block}")).ok();
     }
@@ -390,11 +335,7 @@ fn waiting_send_outlasts_the_restart_of_the_peer_that_has_the_blocks() {
     let (datadir, source, other) = (easy_network(), easy_network(), easy_network());
     let created = json(&datadir, "create-wallet");
     run(&source, "mine 140").ok();
-    run(
-        &source,
-        &format!("mine 9 --address {}", created["address"].as_str().unwrap()),
-    )
-    .ok();
+    run(&source, &format!("mine 9 --address {}", created["address"].as_str().unwrap())).ok();
     let node = datadir.up(&["--no-mine"]);
     let _peer = join(&other, (&datadir, &node));
     let flags = ["--no-mine", "--peer", node.summary["p2p"].as_str().unwrap()];
@@ -403,9 +344,7 @@ fn waiting_send_outlasts_the_restart_of_the_peer_that_has_the_blocks() {
         json(&datadir, "rpc getblockchaininfo")["sync"]["state"] == "downloading"
     });
     let mut waiting = start(&datadir, &pay("1"));
-    wait_until("send waits", || {
-        read(&datadir, "err").contains("note: behind")
-    });
+    wait_until("send waits", || read(&datadir, "err").contains("note: behind"));
     stop(slow);
     let _restarted = source.up(&flags);
     assert_eq!(waiting.wait(), Some(0), "{}", read(&datadir, "err"));
@@ -430,11 +369,7 @@ fn node_with_a_peer_pays_although_nobody_delivers_a_better_chain() {
     sent.ok();
     let receipt = run(&datadir, &format!("--json {}", pay("2")));
     assert!(receipt.ok().contains("no peer delivers"));
-    assert!(
-        run(&datadir, "get-balance")
-            .stderr
-            .contains("may be outdated")
-    );
+    assert!(run(&datadir, "get-balance").stderr.contains("may be outdated"));
     for command in ["status", "doctor"] {
         assert!(run(&datadir, command).ok().contains("no peer delivers"));
     }
@@ -454,9 +389,7 @@ fn wait_ends_when_the_directory_changes_to_another_network() {
     run(&datadir, "mine 1").ok();
     let node = datadir.up(&["--no-mine"]);
     let mut waiting = start(&datadir, &format!("{} --wait", pay("1")));
-    wait_until("the command waits", || {
-        read(&datadir, "err").contains("Waiting for")
-    });
+    wait_until("the command waits", || read(&datadir, "err").contains("Waiting for"));
     stop(node);
     let spec = read(&datadir, "network.toml").replace("\"easy\"", "\"other\"");
     fs::write(datadir.file("network.toml"), spec).unwrap();

@@ -18,26 +18,17 @@ fn reset_that_forgets_ids_starts_over() {
         let sent = datadir.json(&order.split(' ').collect::<Vec<_>>());
         let history = datadir.json(&["wallet", "history"]);
         let payments = history["payments"].as_array().unwrap().len();
-        let result = json!([
-            sent["warnings"],
-            payments,
-            history["rewards"],
-            datadir.balance(NOBODY)
-        ]);
+        let result =
+            json!([sent["warnings"], payments, history["rewards"], datadir.balance(NOBODY)]);
         assert!(
-            run(&datadir, "reset --yes --forget-ids")
-                .ok()
-                .contains("A repeated order pays again")
+            run(&datadir, "reset --yes --forget-ids").ok().contains("A repeated order pays again")
         );
         result
     };
     let first = script();
     assert_eq!(first[3], "7");
     assert_eq!([script(), script()], [first.clone(), first]);
-    assert_eq!(
-        datadir.json(&["--chain", "dev", "wallet", "history"])["rewards"]["count"],
-        1
-    );
+    assert_eq!(datadir.json(&["--chain", "dev", "wallet", "history"])["rewards"]["count"], 1);
 }
 
 #[test]
@@ -149,9 +140,7 @@ fn fee_bump_between_two_resets_keeps_the_id() {
     let file = datadir.file("blocks.dat");
     let undone_reset = || {
         run(&datadir, "stop").ok();
-        datadir
-            .run(&["export-blocks", "--force", file.to_str().unwrap()])
-            .ok();
+        datadir.run(&["export-blocks", "--force", file.to_str().unwrap()]).ok();
         run(&datadir, "reset --yes").ok();
         datadir.run(&["import-blocks", file.to_str().unwrap()]).ok();
     };
@@ -271,21 +260,14 @@ fn files_that_are_copied_over_an_open_wallet_bring_their_ids() {
     let (datadir, other) = (regtest(), regtest());
     let order = |id| format!("send --to {NOBODY} --amount 7 --id {id}");
     run(&datadir, "mine 110").ok();
-    other
-        .shell(&format!(
-            "cp -a '{}'/. \"$QUARRY_DATADIR\"",
-            datadir.path().display()
-        ))
-        .ok();
+    other.shell(&format!("cp -a '{}'/. \"$QUARRY_DATADIR\"", datadir.path().display())).ok();
     let _node = datadir.up(&[]);
     run(&datadir, &order(1)).ok();
     for id in [2, 3] {
         run(&other, &order(id)).ok();
     }
     let files = format!("'{}'/wallet.json*", other.path().display());
-    datadir
-        .shell(&format!("cp {files} \"$QUARRY_DATADIR\""))
-        .ok();
+    datadir.shell(&format!("cp {files} \"$QUARRY_DATADIR\"")).ok();
     let other_amount = format!("send --to {NOBODY} --amount 8 --id 2");
     run(&datadir, &other_amount).fails(1, &["another recipient or amount"]);
 }
@@ -297,11 +279,7 @@ fn wallet_under_two_names_pays_an_id_once() {
     let _node = datadir.up(&[]);
     let copy = elsewhere.file("copy.json");
     run(&datadir, &format!("rpc backupwallet {}", copy.display())).ok();
-    run(
-        &datadir,
-        &format!("rpc restorewallet twin {}", copy.display()),
-    )
-    .ok();
+    run(&datadir, &format!("rpc restorewallet twin {}", copy.display())).ok();
     for id in 1..=5 {
         let order = |name| format!("--wallet={name} send --to {NOBODY} --amount {id} --id {id}");
         let receipts = std::thread::scope(|scope| {
@@ -335,10 +313,8 @@ fn restored_phrase_finds_the_fee_bump_of_an_id() {
     let receipt = run(&datadir, &order).ok();
     let bump = datadir.json(&["rpc", "bumpfee", receipt.lines().last().unwrap()]);
     run(&datadir, "mine 7").ok();
-    let (restore, phrase) = (
-        ["--wallet=twin", "restore-wallet"],
-        run(&datadir, "wallet phrase").ok(),
-    );
+    let (restore, phrase) =
+        (["--wallet=twin", "restore-wallet"], run(&datadir, "wallet phrase").ok());
     datadir.run_with_input(&restore, &phrase).ok();
     let repeated = run(&datadir, &format!("--wallet=twin {order} --wait")).ok();
     assert_eq!(repeated.lines().last(), bump["txid"].as_str());

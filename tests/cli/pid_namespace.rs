@@ -45,14 +45,8 @@ fn a_database_that_another_container_has_open_is_not_reindexed() {
     let lock = lock.expect("open the LOCK file");
     fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).expect("the database is unlocked");
     let (is_done, output) = reindex();
-    assert!(
-        !is_done && output.contains("in use by another quarry process"),
-        "{output}"
-    );
-    assert!(
-        !network.join("db.rebuild").exists(),
-        "the reindex must not start"
-    );
+    assert!(!is_done && output.contains("in use by another quarry process"), "{output}");
+    assert!(!network.join("db.rebuild").exists(), "the reindex must not start");
     drop(lock);
     let (is_done, output) = reindex();
     assert!(is_done, "{output}");
@@ -63,19 +57,14 @@ fn node_in_another_container_is_not_taken_for_a_dead_one() {
     let (datadir, ..) = DataDir::with_network();
     let other = |words: &str| {
         let line = format!("ip link set lo up && \"$quarry\" {words}");
-        datadir.shell(&format!(
-            "unshare --net --pid --fork --mount-proc sh -c '{line}'"
-        ))
+        datadir.shell(&format!("unshare --net --pid --fork --mount-proc sh -c '{line}'"))
     };
     if other("--version").status != 0 {
         return skipped("another container", "unshare needs root");
     }
     let _node = datadir.up(&["--no-mine"]);
     let doctor = other("doctor").ok();
-    assert!(
-        doctor.contains("running (process") && !doctor.contains("killed"),
-        "{doctor}"
-    );
+    assert!(doctor.contains("running (process") && !doctor.contains("killed"), "{doctor}");
     other("down").fails(1, &["another container"]);
     other("reset --yes").fails(1, &["is running"]);
 }

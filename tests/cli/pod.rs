@@ -29,9 +29,7 @@ fn mining_node_keeps_its_wallets_and_identity_under_fs_group() {
     let mining = ["--hash-rate", "0"];
     let state = || {
         let calls = ["getbestblockhash", "getbalances", "listunspent"];
-        let mut state = calls
-            .map(|call| datadir.json(&["rpc", "--wallet=", call]))
-            .to_vec();
+        let mut state = calls.map(|call| datadir.json(&["rpc", "--wallet=", call])).to_vec();
         state.push(datadir.json(&["rpc", "listwallets"]));
         state.push(json!(fs::read(datadir.file("regtest/node.key")).unwrap()));
         state
@@ -39,18 +37,14 @@ fn mining_node_keeps_its_wallets_and_identity_under_fs_group() {
     let pay_and_mine = || {
         let pay = ["rpc", "--wallet=", "sendtoaddress", RECIPIENT, "1"];
         datadir.run(&pay).ok();
-        datadir
-            .run(&["rpc", "generatetoaddress", "1", RECIPIENT])
-            .ok();
+        datadir.run(&["rpc", "generatetoaddress", "1", RECIPIENT]).ok();
     };
 
     datadir.shell(FS_GROUP).ok();
     let mut node = datadir.up(&mining);
     datadir.run(&["mine", "102"]).ok();
     let named = ["createwallet", "wallet_name=shop", "load_on_startup=true"];
-    datadir
-        .run(&[&["rpc", "--named"], &named[..]].concat())
-        .ok();
+    datadir.run(&[&["rpc", "--named"], &named[..]].concat()).ok();
     pay_and_mine();
     datadir.run(&["snapshot", "save", "base"]).ok();
     let saved = state();
@@ -80,9 +74,7 @@ fn only_the_fs_group_of_a_pod_may_access_a_wallet() {
         let refused = datadir.run(&["list-addresses"]);
         refused.fails(1, &["accessible to other users", "chmod 600"]);
     };
-    datadir
-        .shell(r#"cd "$QUARRY_DATADIR" && chmod g-s . && chmod 660 wallet.json"#)
-        .ok();
+    datadir.shell(r#"cd "$QUARRY_DATADIR" && chmod g-s . && chmod 660 wallet.json"#).ok();
     assert_refused(&datadir);
     datadir.shell(FS_GROUP).ok();
     assert_eq!(datadir.run(&["list-addresses"]).ok(), addresses);
@@ -94,9 +86,7 @@ fn only_the_fs_group_of_a_pod_may_access_a_wallet() {
     assert!(report.stdout.contains("by other users"), "{report:?}");
 
     datadir.set(POD, "127.0.0.1");
-    datadir
-        .shell(r#"chmod 664 "$QUARRY_DATADIR/wallet.json""#)
-        .ok();
+    datadir.shell(r#"chmod 664 "$QUARRY_DATADIR/wallet.json""#).ok();
     assert_refused(&datadir);
 }
 
@@ -131,9 +121,7 @@ fn network_key_may_be_a_secret_only_on_a_read_only_mount_of_a_pod() {
     datadir.set("script", WITH_SECRET);
     let up = |datadir: &DataDir, mode_and_option: &str| {
         let ports = FREE_PORTS.join(" ");
-        datadir.shell(&format!(
-            r#"{unshare} sh -c "$script" sh {mode_and_option} {ports}"#
-        ))
+        datadir.shell(&format!(r#"{unshare} sh -c "$script" sh {mode_and_option} {ports}"#))
     };
     up(&datadir, "440 ro").ok();
     up(&datadir, "644 ro").ok();

@@ -151,10 +151,8 @@ fn detached_processes_outlive_their_terminal_and_stop_gracefully_on_signals() {
 
 /// Signals a command that is waiting for its second process. Both must be gone when it returns.
 fn interrupt(datadir: &Workspace, mut command: Node, signal: &str) {
-    let listed = datadir.shell(&format!(
-        "grep -ls '^PPid:\t{}$' /proc/[0-9]*/status",
-        command.pid()
-    ));
+    let listed =
+        datadir.shell(&format!("grep -ls '^PPid:\t{}$' /proc/[0-9]*/status", command.pid()));
     let second = listed.stdout.split('/').nth(2).expect("a child process");
     command.signal(&format!("-{signal}"));
     assert_eq!(command.wait(), None, "{signal} must end the command");
@@ -166,9 +164,7 @@ fn signal_to_a_waiting_detach_stops_the_second_process() {
     for signal in ["INT", "TERM", "HUP", "QUIT"] {
         let datadir = Workspace::new();
         let start = |line: &str| {
-            datadir.spawn_shell(&format!(
-                "ulimit -c 0; exec {DEFAULT_SIGNALS} {line} --detach"
-            ))
+            datadir.spawn_shell(&format!("ulimit -c 0; exec {DEFAULT_SIGNALS} {line} --detach"))
         };
         // The node waits for a passphrase that never comes.
         datadir.shell("mkfifo \"$QUARRY_DATADIR/pipe\"").ok();
@@ -229,10 +225,7 @@ fn ctrl_z_and_sigtstp_suspend_with_the_terminal_restored_and_keys_work_after_fg(
         datadir.assert_stops(&service, &pid);
         datadir.enter(&mut terminal, "stty -a >\"$QUARRY_DATADIR/modes\"");
         let modes = fs::read_to_string(datadir.file("modes")).expect("the output of stty");
-        assert!(
-            modes.contains(" icanon") && modes.contains(" echo "),
-            "{modes}"
-        );
+        assert!(modes.contains(" icanon") && modes.contains(" echo "), "{modes}");
     }
 }
 
@@ -249,10 +242,7 @@ fn job_runs_in_the_background_and_reads_keys_again_after_sigstop() {
                 // The job must leave this input, which has a `q`, to the shell.
                 let status = "\"$quarry\" --chain regtest status; \"$quarry\" network status";
                 datadir.enter(&mut terminal, status);
-                assert_eq!(
-                    process_state(&pid).filter(|state| "TZ".contains(*state)),
-                    None
-                );
+                assert_eq!(process_state(&pid).filter(|state| "TZ".contains(*state)), None);
             }
             terminal.type_in("fg\n");
             wait_until("the job reads keys", || !datadir.edits_lines(&pid));
@@ -308,28 +298,20 @@ fn input_that_is_not_utf8_is_rejected_at_the_start() {
     let datadir = DataDir::new();
     let run = |line: &str| {
         let latin = "cd \"$QUARRY_DATADIR\"; bad=$(printf 'caf\\351'); mkdir -p $bad";
-        datadir.shell(&format!(
-            "{latin}; q() {{ \"$quarry\" --json \"$@\"; }}; {line}"
-        ))
+        datadir.shell(&format!("{latin}; q() {{ \"$quarry\" --json \"$@\"; }}; {line}"))
     };
     for (line, named) in [
         ("q --datadir $bad up --detach", "--datadir"),
         ("QUARRY_DATADIR=$bad q network --detach", "--datadir"),
         ("cd $bad; q --datadir . doctor", "--datadir"),
-        (
-            "QUARRY_DATADIR= XDG_DATA_HOME=$PWD/$bad q status",
-            "--datadir",
-        ),
+        ("QUARRY_DATADIR= XDG_DATA_HOME=$PWD/$bad q status", "--datadir"),
         ("HOME=$PWD/$bad q --datadir '~/x' status", "--datadir"),
         ("cd $bad; q --config x status", "--config"),
         ("q export-blocks $bad/x", "<FILE>"),
         ("q network-key new --out $bad/x", "--out"),
         ("q --chain $bad status", "argument 3"),
         ("QUARRY_CHAIN=$bad q status", "QUARRY_CHAIN"),
-        (
-            "QUARRY_PASSPHRASE=$bad q create-wallet",
-            "QUARRY_PASSPHRASE",
-        ),
+        ("QUARRY_PASSPHRASE=$bad q create-wallet", "QUARRY_PASSPHRASE"),
     ] {
         run(line).fails(2, &[named, "not valid UTF-8"]);
     }

@@ -52,15 +52,11 @@ impl Original {
         let [a, b] = [(); 2].map(|()| datadir.new_address());
         let node = datadir.up(&["--no-mine"]);
         let generate = |count: u32| {
-            datadir
-                .run(&["rpc", "generatetoaddress", &count.to_string(), &a])
-                .ok();
+            datadir.run(&["rpc", "generatetoaddress", &count.to_string(), &a]).ok();
         };
         generate(count / 2);
         for amount in ["7", "0.5"] {
-            datadir
-                .run(&["send", "--from", &a, "--to", &b, "--amount", amount])
-                .ok();
+            datadir.run(&["send", "--from", &a, "--to", &b, "--amount", amount]).ok();
         }
         generate(1);
         datadir.run(&["rpc", "stop"]).ok();
@@ -69,16 +65,12 @@ impl Original {
         let older = datadir.file("older");
         copy_files(&datadir.file("mine/db"), &older);
         let node = datadir.up(&["--no-mine"]);
-        datadir
-            .run(&["rpc", "generatetoaddress", &(count / 2).to_string(), &a])
-            .ok();
+        datadir.run(&["rpc", "generatetoaddress", &(count / 2).to_string(), &a]).ok();
         datadir.run(&["rpc", "stop"]).ok();
         let mut node = node;
         node.wait();
         let blocks = datadir.file("blocks.dat");
-        datadir
-            .run(&["export-blocks", blocks.to_str().expect("UTF-8 path")])
-            .ok();
+        datadir.run(&["export-blocks", blocks.to_str().expect("UTF-8 path")]).ok();
         let audit = datadir.json(&["verify-chain"]);
         assert_eq!(audit["sound"], true);
         Self {
@@ -120,9 +112,7 @@ impl Original {
         }
         let first = datadir.file("first.dat");
         fs::write(&first, &file[..end]).expect("write the file");
-        datadir
-            .run(&["import-blocks", first.to_str().expect("UTF-8 path")])
-            .ok();
+        datadir.run(&["import-blocks", first.to_str().expect("UTF-8 path")]).ok();
         assert_eq!(datadir.json(&["status"])["height"], height);
         self.balances(&datadir).into_iter().map(Run::ok).collect()
     }
@@ -211,9 +201,7 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
                 }
                 _ => original.height,
             };
-            let expected = balances
-                .entry(height)
-                .or_insert_with(|| original.balances_at(height));
+            let expected = balances.entry(height).or_insert_with(|| original.balances_at(height));
             for (run, expected) in original.balances(&datadir).into_iter().zip(expected) {
                 if run.status == 0 {
                     assert_eq!(run.stdout.trim_end(), expected, "{what}");
@@ -228,16 +216,8 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
             let blocks = original.blocks.to_str().expect("UTF-8 path");
             datadir.run(&["import-blocks", blocks]).ok();
             let audit = datadir.json(&["verify-chain"]);
-            assert_eq!(
-                text(&audit["recorded"]["digest"]),
-                original.digest,
-                "{what}"
-            );
-            assert_eq!(
-                datadir.run(&["list-addresses"]).ok().lines().count(),
-                2,
-                "{what}"
-            );
+            assert_eq!(text(&audit["recorded"]["digest"]), original.digest, "{what}");
+            assert_eq!(datadir.run(&["list-addresses"]).ok().lines().count(), 2, "{what}");
         }
     }
     let files = names.len();
@@ -271,9 +251,7 @@ fn with_database(datadir: &DataDir, change: impl FnOnce(&rocksdb::DB)) {
 fn first_entry(db: &rocksdb::DB, column: &str) -> (Vec<u8>, Vec<u8>) {
     let rows = db.cf_handle(column).expect("the column family exists");
     let row = db.iterator_cf(rows, rocksdb::IteratorMode::Start).next();
-    let (key, value) = row
-        .expect("the column family is not empty")
-        .expect("the read succeeds");
+    let (key, value) = row.expect("the column family is not empty").expect("the read succeeds");
     (key.into_vec(), value.into_vec())
 }
 
@@ -281,14 +259,7 @@ fn first_entry(db: &rocksdb::DB, column: &str) -> (Vec<u8>, Vec<u8>) {
 #[test]
 fn edited_and_deleted_entries_are_detected_and_repaired() {
     let original = Original::new();
-    for column in [
-        "undo",
-        "heights",
-        "coins",
-        "address_coins",
-        "address_history",
-        "transactions",
-    ] {
+    for column in ["undo", "heights", "coins", "address_coins", "address_history", "transactions"] {
         for edit in [true, false] {
             let what = format!("{column} edited: {edit}");
             let datadir = original.copy();
@@ -314,15 +285,8 @@ fn edited_and_deleted_entries_are_detected_and_repaired() {
                 }
             }
             let audit = datadir.json(&["verify-chain", "--full"]);
-            assert_eq!(
-                (&audit["sound"], &audit["full"]["sound"]),
-                (&true.into(), &true.into())
-            );
-            assert_eq!(
-                text(&audit["recorded"]["digest"]),
-                original.digest,
-                "{what}"
-            );
+            assert_eq!((&audit["sound"], &audit["full"]["sound"]), (&true.into(), &true.into()));
+            assert_eq!(text(&audit["recorded"]["digest"]), original.digest, "{what}");
         }
     }
 }
@@ -355,10 +319,8 @@ fn edited_utxo_statistics_are_detected_at_startup() {
     let datadir = original.copy();
     with_database(&datadir, |db| {
         let meta = db.cf_handle("meta").expect("the column family exists");
-        let mut row = db
-            .get_cf(meta, "coin-stats")
-            .expect("the read succeeds")
-            .expect("the path exists");
+        let mut row =
+            db.get_cf(meta, "coin-stats").expect("the read succeeds").expect("the path exists");
         row[3] ^= 1;
         db.put_cf(meta, "coin-stats", row).expect("write the file");
     });
@@ -367,10 +329,7 @@ fn edited_utxo_statistics_are_detected_at_startup() {
         datadir.run(words).fails(1, &[&key, "doctor"]);
     }
     follow_advice(&datadir, "the UTXO statistics entry");
-    assert_eq!(
-        text(&datadir.json(&["verify-chain"])["recorded"]["digest"]),
-        original.digest
-    );
+    assert_eq!(text(&datadir.json(&["verify-chain"])["recorded"]["digest"]), original.digest);
 }
 
 /// Covers scenario D9.
@@ -381,8 +340,7 @@ fn schema_mismatch_is_reported_with_a_remedy() {
         let datadir = original.copy();
         with_database(&datadir, |db| {
             let meta = db.cf_handle("meta").expect("the column family exists");
-            db.put_cf(meta, "schema", schema.to_be_bytes())
-                .expect("write the file");
+            db.put_cf(meta, "schema", schema.to_be_bytes()).expect("write the file");
         });
         let run = datadir.run(&["doctor"]);
         assert!(run.status == 1 && run.stdout.contains(part), "{run:?}");
@@ -394,13 +352,8 @@ fn schema_mismatch_is_reported_with_a_remedy() {
     fs::remove_dir_all(datadir.file("mine/db")).expect("the path exists");
     copy_files(&other.file("mine/db"), &datadir.file("mine/db"));
     let run = datadir.run(&["doctor"]);
-    assert!(
-        run.status == 1 && run.stdout.contains("belongs to another network"),
-        "{run:?}"
-    );
-    datadir
-        .run(&["reindex"])
-        .fails(1, &["belongs to another network"]);
+    assert!(run.status == 1 && run.stdout.contains("belongs to another network"), "{run:?}");
+    datadir.run(&["reindex"]).fails(1, &["belongs to another network"]);
     assert!(!datadir.file("mine/db.rebuild").exists());
 }
 
@@ -442,10 +395,7 @@ fn killed_reindex_resumes_and_gives_the_same_digest() {
         kills += 1;
         assert_chain_is_unavailable(&datadir);
         let advised = advice(&datadir);
-        assert!(
-            advised.len() == 1 && advised[0].ends_with(" reindex"),
-            "{advised:?}"
-        );
+        assert!(advised.len() == 1 && advised[0].ends_with(" reindex"), "{advised:?}");
     }
     assert!(kills >= 5, "only {kills} of 9 kills came in time");
     let done = datadir.json(&["reindex"]);
@@ -467,10 +417,7 @@ fn a_reindex_killed_in_its_last_step_is_finished_by_the_next() {
         .expect("rename the database");
     assert_chain_is_unavailable(&datadir);
     follow_advice(&datadir, "an interrupted swap");
-    assert_eq!(
-        text(&datadir.json(&["verify-chain"])["recorded"]["digest"]),
-        original.digest
-    );
+    assert_eq!(text(&datadir.json(&["verify-chain"])["recorded"]["digest"]), original.digest);
 }
 
 /// After an interrupted swap, it is unknown whether all blocks were recovered, so the old database
@@ -508,10 +455,7 @@ fn database_in_use_is_neither_reindexed_nor_verified() {
         datadir.run(&words).fails(1, &["process", " stop`"]);
     }
     let run = datadir.run(&["doctor"]);
-    assert!(
-        run.status == 0 && run.stdout.contains("running (process"),
-        "{run:?}"
-    );
+    assert!(run.status == 0 && run.stdout.contains("running (process"), "{run:?}");
     node.signal("-KILL");
     node.wait();
     // The stale files of a killed node produce a note but block nothing.

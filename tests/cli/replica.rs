@@ -31,9 +31,7 @@ fn start(host: &DataDir, number: u32, flags: &str) -> Replica {
 
 /// Runs a command as `docker exec` does.
 fn exec(host: &DataDir, number: u32, words: &str) -> Run {
-    host.shell(&format!(
-        r#""$quarry" --datadir "$QUARRY_DATADIR/link-{number}" {words}"#
-    ))
+    host.shell(&format!(r#""$quarry" --datadir "$QUARRY_DATADIR/link-{number}" {words}"#))
 }
 
 /// Returns null while the node does not respond.
@@ -146,10 +144,8 @@ fn check_reads_the_flags_of_the_command() {
     let mut host = DataDir::new();
     host.set("QUARRY_REPLICA_CHECK", "true");
     host.shell(&replica_line(1, "-- up --threads 1")).ok();
-    host.shell(&replica_line(1, "-- up --thread 1"))
-        .fails(2, &["--thread"]);
-    host.shell(&replica_line(1, "-- up --mining-address typo"))
-        .fails(2, &["--mining-address"]);
+    host.shell(&replica_line(1, "-- up --thread 1")).fails(2, &["--thread"]);
+    host.shell(&replica_line(1, "-- up --mining-address typo")).fails(2, &["--mining-address"]);
 }
 
 #[test]

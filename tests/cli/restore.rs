@@ -96,9 +96,7 @@ fn restore_that_a_peer_would_undo_is_rejected_and_its_advice_works() {
     }
     first.run(&["mine", "1"]).ok();
     let tip = || first.run(&["rpc", "getbestblockhash"]).ok();
-    wait_until("they meet again", || {
-        second.run(&["rpc", "getbestblockhash"]).ok() == tip()
-    });
+    wait_until("they meet again", || second.run(&["rpc", "getbestblockhash"]).ok() == tip());
     assert!(synced(102));
 }
 
@@ -117,10 +115,7 @@ fn long_poll_returns_and_a_stalled_request_does_not_prevent_the_restore() {
         (height, waiting.call("getblockcount", json!([])))
     });
     wait_until("the long poll has begun", || {
-        datadir
-            .rpc("getrpcinfo")
-            .to_string()
-            .contains("waitfornewblock")
+        datadir.rpc("getrpcinfo").to_string().contains("waitfornewblock")
     });
     datadir.run(&["snapshot", "restore", "base"]).ok();
     let heights = long_poll.join().expect("both calls succeed");
@@ -199,12 +194,7 @@ fn rpc_password_needs_an_ephemeral_node_whatever_the_directory_holds() {
 fn rpc_password_reaches_no_wallet_outside_the_ephemeral_node() {
     let datadir = Regtest::new();
     datadir.run(&["create-wallet"]).ok();
-    let flags = [
-        "--ephemeral",
-        "--fund=1",
-        "--rpc-user=ci",
-        "--rpc-password=x",
-    ];
+    let flags = ["--ephemeral", "--fund=1", "--rpc-user=ci", "--rpc-password=x"];
     let rpc = datadir.detach(&flags)["rpc"].take();
     let as_user = |call: &str| {
         datadir.shell(&format!(
@@ -214,16 +204,10 @@ fn rpc_password_reaches_no_wallet_outside_the_ephemeral_node() {
     as_user("listdescriptors true").ok();
     for call in [
         format!("backupwallet {}", datadir.file("copy.json").display()),
-        format!(
-            "restorewallet dev {}",
-            datadir.file("wallet.json").display()
-        ),
+        format!("restorewallet dev {}", datadir.file("wallet.json").display()),
     ] {
         let run = as_user(&call);
-        assert!(
-            run.status == 1 && run.stderr.contains("--ephemeral"),
-            "{run:?}"
-        );
+        assert!(run.status == 1 && run.stderr.contains("--ephemeral"), "{run:?}");
         // The cookie still can. Neither method replaces a file, so the first call has written none.
         datadir.rpc(&call);
     }

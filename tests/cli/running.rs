@@ -32,10 +32,7 @@ fn signals_cause_a_graceful_shutdown() {
         assert_eq!(node.wait(), Some(0), "{signal}");
         assert!(!network.join("node.json").exists() && !network.join(".cookie").exists());
     }
-    assert!(
-        !datadir.file("wallet.json").exists(),
-        "without mining no wallet is needed"
-    );
+    assert!(!datadir.file("wallet.json").exists(), "without mining no wallet is needed");
 }
 
 /// A failure to write `fees.dat` must not fail `savemempool` or be logged as a lost mempool.
@@ -68,10 +65,7 @@ fn signal_during_startup_causes_a_graceful_shutdown() {
         node.signal("-TERM");
         let status = node.wait();
         let untouched = !datadir.file("wallet.json").exists() && !datadir.file("dev").exists();
-        assert!(
-            status == Some(0) || status.is_none() && untouched,
-            "{delay} ms: {status:?}"
-        );
+        assert!(status == Some(0) || status.is_none() && untouched, "{delay} ms: {status:?}");
         assert!(!datadir.file("dev/node.json").exists() && !datadir.file("dev/.cookie").exists());
         if datadir.file("dev/db").exists() {
             datadir.run(&["verify-chain"]).ok();
@@ -82,23 +76,13 @@ fn signal_during_startup_causes_a_graceful_shutdown() {
 #[test]
 fn two_nodes_on_one_machine_take_different_ports() {
     // Use an offset that no other test uses; a node on this machine may hold the default ports.
-    let offset = [
-        "--port-offset",
-        "21000",
-        "--no-mine",
-        "--listen",
-        "127.0.0.1",
-    ];
+    let offset = ["--port-offset", "21000", "--no-mine", "--listen", "127.0.0.1"];
     let (one, other) = (DataDir::new(), DataDir::new());
     let first = one.up_at(&offset);
     let second = other.up_at(&offset);
     let ports = |node: &test_support::cli::Node| {
-        ["p2p", "rpc", "explorer"].map(|service| {
-            node.summary[service]
-                .as_str()
-                .expect("valid address")
-                .to_owned()
-        })
+        ["p2p", "rpc", "explorer"]
+            .map(|service| node.summary[service].as_str().expect("valid address").to_owned())
     };
     for (a, b) in ports(&first).iter().zip(ports(&second)) {
         assert_ne!(*a, b);
@@ -117,14 +101,7 @@ fn an_explicit_busy_port_is_an_error() {
     for flag in ["--listen", "--rpc-listen", "--explorer-listen"] {
         let mut words = vec!["up", "--no-mine", "--no-mdns"];
         for other in ["--listen", "--rpc-listen", "--explorer-listen"] {
-            words.extend([
-                other,
-                if other == flag {
-                    &address
-                } else {
-                    "127.0.0.1:0"
-                },
-            ]);
+            words.extend([other, if other == flag { &address } else { "127.0.0.1:0" }]);
         }
         datadir.run(&words).fails(1, &[&address, flag]);
         assert!(!datadir.file("dev/node.json").exists());
@@ -136,9 +113,7 @@ fn datadir_in_use_is_reported_with_the_process_id() {
     let datadir = DataDir::new();
     let node = datadir.up(&["--no-mine"]);
     let pid = node.pid().to_string();
-    datadir
-        .run(&["up", "--no-mine", "--no-mdns"])
-        .fails(1, &["in use", &pid]);
+    datadir.run(&["up", "--no-mine", "--no-mdns"]).fails(1, &["in use", &pid]);
     datadir.run(&["verify-chain"]).fails(1, &[&pid, " stop`"]);
 }
 
@@ -159,9 +134,7 @@ fn a_stopped_node_starts_again_at_once() {
 fn health_status_and_peers() {
     let datadir = DataDir::new();
     datadir.run(&["health"]).fails(1, &["no node is running"]);
-    datadir
-        .run(&["peers"])
-        .fails(1, &["start one with", " up`"]);
+    datadir.run(&["peers"]).fails(1, &["start one with", " up`"]);
     let node = datadir.up(&["--no-mine"]);
     assert_eq!(datadir.run(&["health"]).ok(), "healthy");
     assert_eq!(datadir.run(&["peers"]).ok(), "no peers");
@@ -170,9 +143,7 @@ fn health_status_and_peers() {
     assert_eq!(node.page("healthy"), "healthy\n");
     // Dropping the handle kills the node without a graceful shutdown.
     drop(node);
-    datadir
-        .run(&["peers"])
-        .fails(1, &["cannot connect to", "start one with", " up`"]);
+    datadir.run(&["peers"]).fails(1, &["cannot connect to", "start one with", " up`"]);
 }
 
 /// The image's health check runs without the container's arguments, such as `--chain`.
@@ -214,10 +185,7 @@ fn omitted_chain_flag_points_to_the_existing_chain() {
     let datadir = DataDir::new();
     datadir.run(&["--chain", "regtest", "mine", "1"]).ok();
     let run = datadir.run(&["status"]);
-    run.fails(
-        1,
-        &["to use the existing 'regtest' chain add --chain regtest"],
-    );
+    run.fails(1, &["to use the existing 'regtest' chain add --chain regtest"]);
 }
 
 #[test]
@@ -277,11 +245,7 @@ fn flag_beats_environment_beats_file_beats_default() {
     assert_eq!(chain(&datadir, &[]), "\"regtest\"");
     assert_eq!(chain(&datadir, &["--chain", "dev"]), "\"dev\"");
     datadir.set("QUARRY_CHAIN", "");
-    assert_eq!(
-        chain(&datadir, &[]),
-        "\"mine\"",
-        "an empty variable counts as unset"
-    );
+    assert_eq!(chain(&datadir, &[]), "\"mine\"", "an empty variable counts as unset");
     for other in [
         "QUARRY_WALLET",
         "QUARRY_LOG_FORMAT",
@@ -306,10 +270,7 @@ fn logs_can_be_json() {
     for line in log.lines() {
         let event: serde_json::Value =
             serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
-        assert!(
-            event["level"].is_string() && event["timestamp"].is_string(),
-            "{line}"
-        );
+        assert!(event["level"].is_string() && event["timestamp"].is_string(), "{line}");
     }
 }
 
@@ -345,10 +306,7 @@ fn rpc_parameters_can_come_from_stdin() {
     let words = ["rpc", "--stdin", "getblockhash"];
     let hash = datadir.run_with_input(&words, "0\n");
     assert_eq!(hash.status, 0, "{}", hash.stderr);
-    assert_eq!(
-        hash.stdout,
-        datadir.run(&["rpc", "getblockhash", "0"]).stdout
-    );
+    assert_eq!(hash.stdout, datadir.run(&["rpc", "getblockhash", "0"]).stdout);
     let two = datadir.run_with_input(&["rpc", "--stdin", "getblockhash", "0"], "1\n");
     assert_ne!(two.status, 0, "one parameter too many");
     drop(node);
@@ -362,21 +320,10 @@ fn remote_rpc_authenticates_with_user_and_password() {
     let made = home.json(&["rpc-auth", "alice"]);
     let text = |name: &str| made[name].as_str().expect("a string").to_owned();
     let node = home.up(&["--no-mine", "--rpc-auth", &text("rpc-auth")]);
-    let address = node.summary["rpc"]
-        .as_str()
-        .expect("the endpoint is available")
-        .to_owned();
+    let address = node.summary["rpc"].as_str().expect("the endpoint is available").to_owned();
     let mut away = DataDir::new();
-    let ask = [
-        "rpc",
-        "--connect",
-        &address,
-        "--user",
-        "alice",
-        "getblockcount",
-    ];
-    away.run(&ask)
-        .fails(1, &["--password-file", "QUARRY_RPC_PASSWORD"]);
+    let ask = ["rpc", "--connect", &address, "--user", "alice", "getblockcount"];
+    away.run(&ask).fails(1, &["--password-file", "QUARRY_RPC_PASSWORD"]);
     std::fs::write(away.file("password"), text("password") + "\n")
         .expect("the directory is writable");
     let file = away.file("password").display().to_string();
@@ -388,8 +335,7 @@ fn remote_rpc_authenticates_with_user_and_password() {
     away.run(&ask).fails(1, &[&address, "rpc-auth"]);
     let nowhere = ["rpc", "--connect", "127.0.0.1", "--user", "alice", "stop"];
     away.run(&nowhere).fails(2, &["--connect", "HOST:PORT"]);
-    away.run(&["rpc", "--connect", &address, "uptime"])
-        .fails(2, &["--user"]);
+    away.run(&["rpc", "--connect", &address, "uptime"]).fails(2, &["--user"]);
     drop(node);
     away.run(&ask).fails(1, &["cannot connect to"]);
 }

@@ -38,10 +38,8 @@ fn no_secret_is_logged_or_printed() {
     datadir.set("QUARRY_PASSPHRASE", PASSPHRASE);
     let made = datadir.run(&["create-wallet", "--encrypt", "--show-phrase", "--json"]);
     let made: serde_json::Value = serde_json::from_str(&made.ok()).expect("JSON");
-    let phrase = made["recovery_phrase"]
-        .as_str()
-        .expect("--show-phrase prints the phrase")
-        .to_owned();
+    let phrase =
+        made["recovery_phrase"].as_str().expect("--show-phrase prints the phrase").to_owned();
     assert!(phrase.split(' ').count() == 12, "{phrase}");
     let mut node = datadir.up(&["--no-mine", "--log-level", "trace"]);
     let mut reported = Vec::new();
@@ -56,30 +54,11 @@ fn no_secret_is_logged_or_printed() {
     assert_ne!(rpc("importprivkey", &[BAD_WIF]), 0);
     assert_eq!(rpc("importprivkey", &[WIF]), 0);
     let request = format!(r#"[{{"desc": "pkh({BAD_WIF})#aaaaaaaa", "timestamp": 0}}]"#);
-    assert_eq!(
-        rpc("importdescriptors", &[&request]),
-        0,
-        "the error is reported inside the result"
-    );
+    assert_eq!(rpc("importdescriptors", &[&request]), 0, "the error is reported inside the result");
     assert_eq!(rpc("getnewaddress", &[]), 0);
-    assert_ne!(
-        rpc(
-            "signrawtransactionwithkey",
-            &["00", &format!("[\"{WIF}\"]")]
-        ),
-        0
-    );
-    assert_ne!(
-        rpc(
-            "walletpassphrasechange",
-            &[WRONG_PASSPHRASE, NEXT_PASSPHRASE]
-        ),
-        0
-    );
-    assert_eq!(
-        rpc("walletpassphrasechange", &[PASSPHRASE, NEXT_PASSPHRASE]),
-        0
-    );
+    assert_ne!(rpc("signrawtransactionwithkey", &["00", &format!("[\"{WIF}\"]")]), 0);
+    assert_ne!(rpc("walletpassphrasechange", &[WRONG_PASSPHRASE, NEXT_PASSPHRASE]), 0);
+    assert_eq!(rpc("walletpassphrasechange", &[PASSPHRASE, NEXT_PASSPHRASE]), 0);
     assert_eq!(rpc("getwalletinfo", &[]), 0);
     reported.push(node.page("metrics"));
     node.signal("-INT");
@@ -89,10 +68,7 @@ fn no_secret_is_logged_or_printed() {
     reported.push(log);
     let passphrases = [PASSPHRASE, NEXT_PASSPHRASE, WRONG_PASSPHRASE];
     for text in &reported {
-        for secret in passphrases
-            .into_iter()
-            .chain([phrase.as_str(), WIF, BAD_WIF])
-        {
+        for secret in passphrases.into_iter().chain([phrase.as_str(), WIF, BAD_WIF]) {
             assert!(!text.contains(secret), "'{secret}' is in {text}");
         }
     }
@@ -133,11 +109,7 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
                 }
             }
             buffer.fill(0);
-            at += if length < buffer.len() {
-                length as u64
-            } else {
-                length as u64 - OVERLAP
-            };
+            at += if length < buffer.len() { length as u64 } else { length as u64 - OVERLAP };
         }
     }
     counts
@@ -156,22 +128,14 @@ fn no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
         let mnemonic: Vec<u8> = phrase.bytes().map(|byte| byte ^ MASK).collect();
         let entropy = bip39::Mnemonic::parse_in_normalized(bip39::Language::English, &phrase);
         let entropy = zeroize::Zeroizing::new(entropy.expect("a phrase").to_entropy());
-        (
-            entropy.iter().map(|byte| byte ^ MASK).collect::<Vec<u8>>(),
-            mnemonic,
-        )
+        (entropy.iter().map(|byte| byte ^ MASK).collect::<Vec<u8>>(), mnemonic)
     };
     let wanted = [entropy, phrase];
     let mut wallet = Wallet::open(&path).expect("open the wallet");
     assert_eq!(count_in_memory(&wanted), [0, 0], "created and dropped");
     wallet.unlock("pass").expect("correct passphrase");
-    wallet
-        .new_address(ChainId::ZERO, 1, Branch::External)
-        .expect("valid address");
-    assert!(
-        count_in_memory(&wanted)[0] > 0,
-        "the scan finds the entropy of an unlocked wallet"
-    );
+    wallet.new_address(ChainId::ZERO, 1, Branch::External).expect("valid address");
+    assert!(count_in_memory(&wanted)[0] > 0, "the scan finds the entropy of an unlocked wallet");
     wallet.lock().expect("the wallet is encrypted");
     assert_eq!(count_in_memory(&wanted), [0, 0], "locked");
     wallet.unlock("pass").expect("correct passphrase");

@@ -4,10 +4,7 @@ use test_support::cli::{DataDir, Run};
 
 /// Runs `send` to `to`, with further arguments separated by spaces.
 fn send(datadir: &DataDir, to: &str, more: &str) -> Run {
-    let words: Vec<&str> = ["send", "--to", to]
-        .into_iter()
-        .chain(more.split(' '))
-        .collect();
+    let words: Vec<&str> = ["send", "--to", to].into_iter().chain(more.split(' ')).collect();
     datadir.run(&words)
 }
 
@@ -101,16 +98,11 @@ fn consolidate_merges_small_coins_of_an_encrypted_wallet() {
     // The 700 mature rewards are worth 14,328.125.
     send(&datadir, to, "--amount 14328").fails(1, &["--datadir", "regtest wallet consolidate`"]);
     let descriptors = datadir.json(&["rpc", "listdescriptors"]);
-    datadir
-        .run(&["wallet", "consolidate", "--fee-rate", "200"])
-        .fails(1, &["--max-tx-fee"]);
+    datadir.run(&["wallet", "consolidate", "--fee-rate", "200"]).fails(1, &["--max-tx-fee"]);
     assert_eq!(datadir.json(&["rpc", "listdescriptors"]), descriptors);
     for (coins, is_complete) in [(600, false), (100, true), (0, true)] {
         let merged = datadir.json(&["wallet", "consolidate", "--max-transactions", "1"]);
-        assert_eq!(
-            (&merged["coins"], &merged["complete"]),
-            (&coins.into(), &is_complete.into())
-        );
+        assert_eq!((&merged["coins"], &merged["complete"]), (&coins.into(), &is_complete.into()));
     }
     datadir.run(&["mine", "1", "--address", to]).ok();
     send(&datadir, to, "--amount 14328").ok();
@@ -165,17 +157,8 @@ fn waiting_payment_is_not_repeated_without_a_new_id() {
 fn repeat_of_a_waiting_payment_that_has_the_only_coin_is_named() {
     let (datadir, to) = regtest();
     let _node = datadir.up(&[]);
-    let (outputs, options) = (
-        format!(r#"outputs={{"{to}":7}}"#),
-        r#"options={"locktime":500}"#,
-    );
-    datadir
-        .run(&["rpc", "--named", "send", &outputs, options])
-        .ok();
+    let (outputs, options) = (format!(r#"outputs={{"{to}":7}}"#), r#"options={"locktime":500}"#);
+    datadir.run(&["rpc", "--named", "send", &outputs, options]).ok();
     send(&datadir, to, "--amount 7").fails(1, &["nothing was sent", "same recipient and amount"]);
-    assert!(
-        send(&datadir, to, "--amount 6")
-            .stdout
-            .contains("Not enough funds")
-    );
+    assert!(send(&datadir, to, "--amount 6").stdout.contains("Not enough funds"));
 }

@@ -29,9 +29,7 @@ fn node_mines_and_stops_while_nobody_reads_its_pipe_or_terminal() {
     // Ctrl-S
     terminal.type_in("\x13\n");
     let pids = [&piped, &paused].map(|datadir| {
-        datadir
-            .run(&["rpc", "--wait", "generatetoaddress", "3", ADDRESS])
-            .ok();
+        datadir.run(&["rpc", "--wait", "generatetoaddress", "3", ADDRESS]).ok();
         let pid = datadir.json(&["status"])["node"]["pid"].to_string();
         signal(&pid, "-TERM");
         pid
@@ -63,11 +61,7 @@ fn text_json_toml_and_logs_escape_control_characters() {
     datadir.set("QUARRY_CHAIN", "regtest");
     let inner = datadir.file(&format!("\u{1b}{HOSTILE}"));
     let inner = inner.to_str().unwrap();
-    safe(
-        datadir
-            .run(&["--datadir", inner, "network-key", "new"])
-            .ok(),
-    );
+    safe(datadir.run(&["--datadir", inner, "network-key", "new"]).ok());
     for format in ["text", "json"] {
         let _node = datadir.up(&["--datadir", inner, "--log-format", format]);
         safe(fs::read_to_string(datadir.file("test.log")).unwrap());
@@ -89,14 +83,9 @@ fn root_leaves_no_file_in_the_data_directory_of_another_user() {
     let mut node = datadir.up(&[]);
     run("get-balance").ok();
     chown("-R").ok();
-    for line in [
-        "status",
-        "get-balance",
-        "list-addresses",
-        "wallet phrase",
-        "snapshot list",
-        "doctor",
-    ] {
+    for line in
+        ["status", "get-balance", "list-addresses", "wallet phrase", "snapshot list", "doctor"]
+    {
         run(line).ok();
     }
     rejected("create-wallet");

@@ -29,9 +29,7 @@ fn completions_need_a_known_shell_but_no_valid_settings() {
         let script = datadir.run(&["completions", shell]).ok();
         assert!(script.contains("init-blockchain"), "{shell}");
     }
-    datadir
-        .run(&["completions", "csh"])
-        .fails(2, &["'csh'", "bash", "zsh"]);
+    datadir.run(&["completions", "csh"]).fails(2, &["'csh'", "bash", "zsh"]);
 }
 
 #[test]
@@ -43,7 +41,5 @@ fn man_writes_a_page_for_each_command() {
     assert!(page("quarry.1").contains(r"quarry\-send(1)"));
     assert!(page("quarry-send.1").contains(r"\-\-amount"));
     let file = pages.join("quarry.1");
-    datadir
-        .run(&["man", file.to_str().unwrap()])
-        .fails(1, &["cannot write man pages", "quarry.1"]);
+    datadir.run(&["man", file.to_str().unwrap()]).fails(1, &["cannot write man pages", "quarry.1"]);
 }

@@ -20,15 +20,8 @@ fn with_snapshot() -> Regtest {
 
 /// Returns what a client can see of the chain, the mempool and the default wallet.
 fn state(datadir: &Regtest) -> Value {
-    let calls = [
-        "getchaintips",
-        "getrawmempool",
-        "getbalances",
-        "listunspent 0",
-    ];
-    let mut seen = calls
-        .map(|call| datadir.rpc(&format!("--wallet= {call}")))
-        .to_vec();
+    let calls = ["getchaintips", "getrawmempool", "getbalances", "listunspent 0"];
+    let mut seen = calls.map(|call| datadir.rpc(&format!("--wallet= {call}"))).to_vec();
     seen.push(datadir.rpc("--wallet= getwalletinfo")["txcount"].take());
     json!(seen)
 }
@@ -49,22 +42,14 @@ fn running_node_returns_to_the_snapshot_and_its_clients_keep_working() {
     let later = state(&datadir);
     datadir.run(&["snapshot", "save", "later"]).ok();
     for _ in 0..2 {
-        client
-            .call("restoresnapshot", json!(["base"]))
-            .expect("restore");
-        assert_eq!(
-            client.call("getrawmempool", json!([])).expect("no refusal"),
-            saved[1]
-        );
+        client.call("restoresnapshot", json!(["base"])).expect("restore");
+        assert_eq!(client.call("getrawmempool", json!([])).expect("no refusal"), saved[1]);
         assert_eq!(state(&datadir), saved);
         move_on(&datadir);
     }
     datadir.run(&["snapshot", "restore", "later"]).ok();
     assert_eq!(state(&datadir), later);
-    assert_eq!(
-        fs::read(datadir.file("regtest/node.json")).expect("a running node"),
-        node
-    );
+    assert_eq!(fs::read(datadir.file("regtest/node.json")).expect("a running node"), node);
     datadir.run(&["stop"]).ok();
     datadir.run(&["verify-chain"]).ok();
 }
@@ -104,9 +89,7 @@ fn stopped_node_is_restored_even_without_its_history_and_database() {
 
 /// A newly started node loads its mempool in the background.
 fn wait_for_state(datadir: &Regtest, expected: &Value) {
-    wait_until("the mempool is loaded", || {
-        datadir.rpc("getmempoolinfo")["loaded"] == true
-    });
+    wait_until("the mempool is loaded", || datadir.rpc("getmempoolinfo")["loaded"] == true);
     assert_eq!(state(datadir), *expected);
 }
 
@@ -125,9 +108,7 @@ fn interrupted_restore_is_finished_by_the_next_start() {
         datadir.run(&["stop"]).ok();
         fs::write(datadir.file("regtest/snapshots/.restoring"), "base").expect("write");
         interrupt(&datadir);
-        datadir
-            .run(&["snapshot", "delete", "base"])
-            .fails(1, &["still being restored"]);
+        datadir.run(&["snapshot", "delete", "base"]).fails(1, &["still being restored"]);
         datadir.detach(&[]);
         wait_for_state(&datadir, &saved);
     }
@@ -146,15 +127,10 @@ fn bad_names_and_damaged_snapshots_change_nothing() {
         (["restore", "other"], "no snapshot named 'other'"),
         (["restore", "base"], "db/CURRENT is missing"),
     ] {
-        datadir
-            .run(&[&["snapshot"], &words[..]].concat())
-            .fails(1, &[why]);
+        datadir.run(&[&["snapshot"], &words[..]].concat()).fails(1, &[why]);
     }
     assert_eq!(state(&datadir), before);
-    assert_eq!(
-        datadir.json(&["snapshot", "list"]),
-        datadir.rpc("listsnapshots")
-    );
+    assert_eq!(datadir.json(&["snapshot", "list"]), datadir.rpc("listsnapshots"));
     assert!(datadir.run(&["snapshot", "list"]).ok().contains("\nbase "));
     datadir.rpc("deletesnapshot base");
     assert_eq!(datadir.json(&["snapshot", "list"]), json!([]));
@@ -200,11 +176,7 @@ fn snapshots_are_copies_on_a_file_system_without_hard_links() {
     }
     let files = fs::read_dir(datadir.file("regtest/snapshots/base/db")).expect("the snapshot");
     let files: Vec<_> = files.map(|file| file.expect("an entry").path()).collect();
-    assert!(
-        files
-            .iter()
-            .any(|file| file.extension() == Some("sst".as_ref()))
-    );
+    assert!(files.iter().any(|file| file.extension() == Some("sst".as_ref())));
     for file in files {
         assert_eq!(fs::metadata(&file).expect("a file").nlink(), 1, "{file:?}");
     }

@@ -32,12 +32,7 @@ struct Case {
 }
 
 fn broken(damage: &str, cause: &'static str) -> Case {
-    Case {
-        damage: damage.to_owned(),
-        flags: String::new(),
-        wrapper: "",
-        cause,
-    }
+    Case { damage: damage.to_owned(), flags: String::new(), wrapper: "", cause }
 }
 
 fn with_flags(flags: &str, cause: &'static str) -> Case {
@@ -49,10 +44,7 @@ fn with_settings(lines: &str, cause: &'static str) -> Case {
 }
 
 fn under(wrapper: &'static str, cause: &'static str) -> Case {
-    Case {
-        wrapper,
-        ..broken(":", cause)
-    }
+    Case { wrapper, ..broken(":", cause) }
 }
 
 impl Case {
@@ -63,12 +55,7 @@ impl Case {
 
     /// Runs both commands on a broken copy of `healthy`. Returns how they disagree, if they do.
     fn disagreement(&self, healthy: &DataDir) -> Option<String> {
-        let Self {
-            damage,
-            flags,
-            wrapper,
-            cause,
-        } = self;
+        let Self { damage, flags, wrapper, cause } = self;
         let (datadir, output) = (on_loopback(), DataDir::new());
         let (original, output_dir) = (healthy.path().display(), output.path().display());
         let script = format!(
@@ -146,10 +133,7 @@ fn settings_cases(busy_port: u16) -> Vec<Case> {
         with_flags(&format!("--stratum-listen {busy}"), "is in use"),
         with_flags("--rpc-listen 127.0.0.1 --port-offset 60000", "too large"),
         broken("export QUARRY_FUND=1", "--fund works only on regtest"),
-        broken(
-            "export QUARRY_DATADIR=\"$PWD/new\" QUARRY_MINING_ADDRESS=1O",
-            "--mining-address",
-        ),
+        broken("export QUARRY_DATADIR=\"$PWD/new\" QUARRY_MINING_ADDRESS=1O", "--mining-address"),
         broken("ulimit -n 150", "too few open files"),
     ]
 }
@@ -251,9 +235,7 @@ fn healthy() -> DataDir {
     datadir.run(&["stop"]).ok();
     node.wait();
     datadir.run(&["--chain", "regtest", "mine", "1"]).ok();
-    save_edited_database(&datadir, "newer-schema", "schema", |_| {
-        99_u32.to_be_bytes().to_vec()
-    });
+    save_edited_database(&datadir, "newer-schema", "schema", |_| 99_u32.to_be_bytes().to_vec());
     save_edited_database(&datadir, "edited-statistics", "coin-stats", |mut value| {
         value[3] ^= 1;
         value
@@ -297,9 +279,7 @@ fn up_and_doctor_name_the_same_cause() {
         system_cases(),
     ];
     let cases = groups.iter().flatten();
-    let disagreements: Vec<_> = cases
-        .filter_map(|case| case.disagreement(&healthy))
-        .collect();
+    let disagreements: Vec<_> = cases.filter_map(|case| case.disagreement(&healthy)).collect();
     assert!(disagreements.is_empty(), "{}", disagreements.join("\n"));
 }
 

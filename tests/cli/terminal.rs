@@ -43,14 +43,9 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     let _terminal = watched.on_terminal(&format!("stty cols 200; exec {up}"));
     wait_for(&watched, "stops the node");
     watched.run(&["mine", "1"]).ok();
-    wait_for(
-        &watched,
-        "This node found block 3. Your reward is 50 coins.",
-    );
+    wait_for(&watched, "This node found block 3. Your reward is 50 coins.");
 
-    watched
-        .run(&["peers", "add", peer.summary["p2p"].as_str().unwrap()])
-        .ok();
+    watched.run(&["peers", "add", peer.summary["p2p"].as_str().unwrap()]).ok();
     wait_for(&watched, "at 127.0.0.1 joined.");
     wait_for(
         &watched,
@@ -71,9 +66,7 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
             && log.contains("from you of 12.5 coins is no longer confirmed: it is pending")
     });
     drop(peer);
-    let txid = watched
-        .run(&["rpc", "sendtoaddress", &other_address, "2"])
-        .ok();
+    let txid = watched.run(&["rpc", "sendtoaddress", &other_address, "2"]).ok();
     watched.run(&["rpc", "bumpfee", &txid]).ok();
     wait_for(&watched, "A payment from you of 2 coins is replaced");
     wait_for(&watched, "at 127.0.0.1 left.");
@@ -90,15 +83,8 @@ fn send_shows_its_txid_once_on_a_terminal() {
     let shown = fs::read_to_string(datadir.file("terminal.log")).unwrap();
     let (_, receipt) = shown.split_once("Success!").expect("a receipt");
     let txid = receipt.split_whitespace().next().unwrap();
-    assert_eq!(
-        (txid.len(), shown.matches(txid).count()),
-        (64, 1),
-        "{shown}"
-    );
-    assert!(
-        shown.contains(&format!("Sent the payment …{}.", &txid[52..])),
-        "{shown}"
-    );
+    assert_eq!((txid.len(), shown.matches(txid).count()), (64, 1), "{shown}");
+    assert!(shown.contains(&format!("Sent the payment …{}.", &txid[52..])), "{shown}");
 }
 
 #[test]
@@ -116,10 +102,7 @@ fn background_job_shows_no_spinner() {
         datadir.on_terminal("set -m; \"$quarry\" rpc --wait=3s uptime & wait; echo ended $?");
     wait_for(&datadir, "ended 0");
     let shown = fs::read_to_string(datadir.file("terminal.log")).unwrap();
-    assert!(
-        shown.contains("error") && !shown.contains("Waiting for the node"),
-        "{shown}"
-    );
+    assert!(shown.contains("error") && !shown.contains("Waiting for the node"), "{shown}");
 }
 
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter
@@ -166,10 +149,7 @@ fn ctrl_c_at_a_prompt_exits_and_restores_the_terminal() {
     // The log starts with the command line, so match "over" only at the start of a line.
     wait_for(&datadir, "\nover");
     let shown = fs::read_to_string(datadir.file("terminal.log")).expect("read the terminal log");
-    assert!(
-        shown.contains("\ninterrupted") && !shown.contains("secret"),
-        "{shown}"
-    );
+    assert!(shown.contains("\ninterrupted") && !shown.contains("secret"), "{shown}");
     for mode in ["isig", "icanon", "echo "] {
         let is_off = shown.contains(&format!("-{mode}"));
         assert!(shown.contains(mode) && !is_off, "{mode}: {shown}");
@@ -183,9 +163,7 @@ fn ctrl_c_at_a_prompt_exits_and_restores_the_terminal() {
         terminal.type_in("secret\r");
     }
     assert_eq!(terminal.wait(), Some(0));
-    datadir
-        .run(&["wallet", "phrase"])
-        .fails(1, &["the wallet is encrypted"]);
+    datadir.run(&["wallet", "phrase"]).fails(1, &["the wallet is encrypted"]);
 }
 
 /// `nohup` starts its command with SIGHUP ignored.
@@ -208,13 +186,9 @@ fn ambiguous_phrase() -> String {
     entropy.resize(32, 0);
     let mut phrases = (0..=u8::MAX).map(|byte| {
         entropy[16] = byte;
-        bip39::Mnemonic::from_entropy(&entropy)
-            .expect("32 bytes")
-            .to_string()
+        bip39::Mnemonic::from_entropy(&entropy).expect("32 bytes").to_string()
     });
-    phrases
-        .find(|phrase| phrase.starts_with(half))
-        .expect("4 bits match")
+    phrases.find(|phrase| phrase.starts_with(half)).expect("4 bits match")
 }
 
 #[test]
@@ -242,17 +216,11 @@ fn phrase_typed_in_parts_ends_with_an_empty_line() {
     let datadir = DataDir::new();
     let mut terminal = datadir.on_terminal("\"$quarry\" restore-wallet");
     let rest = "thank year wave sausage worth useful legal winner thank yellow";
-    for (prompt, keys) in [
-        ("(hidden): ", "legal winnex\x7fr"),
-        ("far: 2.", rest),
-        ("far: 12.", ""),
-    ] {
+    for (prompt, keys) in [("(hidden): ", "legal winnex\x7fr"), ("far: 2.", rest), ("far: 12.", "")]
+    {
         wait_for(&datadir, prompt);
         terminal.type_in(&format!("{keys}\r"));
     }
     assert_eq!(terminal.wait(), Some(0));
-    assert_eq!(
-        datadir.run(&["wallet", "phrase"]).ok(),
-        format!("legal winner {rest}")
-    );
+    assert_eq!(datadir.run(&["wallet", "phrase"]).ok(), format!("legal winner {rest}"));
 }

@@ -34,10 +34,7 @@ fn readme_walk_through_works_without_a_node() {
     let lines: Vec<_> = made.lines().collect();
     assert_eq!(lines.len(), 3, "{made}");
     let genesis = lines[0].strip_prefix("Genesis block: ").expect("the hash");
-    assert_eq!(
-        lines[1],
-        format!("Spec: {}", datadir.file("network.toml").display())
-    );
+    assert_eq!(lines[1], format!("Spec: {}", datadir.file("network.toml").display()));
     assert_eq!(lines[2], "Done");
     assert_eq!(datadir.run(&["print-blockchain"]).ok(), genesis);
 
@@ -53,10 +50,7 @@ fn readme_walk_through_works_without_a_node() {
     assert_eq!(datadir.balance(&b), "0");
     let txid = pay_50_of_50(&datadir, &a, &b);
     // The sender received the reward of the block that contains the transaction.
-    assert_eq!(
-        (datadir.balance(&a), datadir.balance(&b)),
-        ("50".into(), "50".into())
-    );
+    assert_eq!((datadir.balance(&a), datadir.balance(&b)), ("50".into(), "50".into()));
     let whole = datadir.run(&["get-balance"]).ok();
     assert!(whole.starts_with("Balance of the wallet: 100"), "{whole}");
 
@@ -64,10 +58,7 @@ fn readme_walk_through_works_without_a_node() {
     let blocks: serde_json::Value = serde_json::from_str(&blocks).expect("JSON");
     assert_eq!(blocks[1]["hash"], genesis, "the newest block comes first");
     assert_eq!(blocks[0]["transactions"][1]["id"], txid);
-    assert_eq!(
-        blocks[0]["transactions"][1]["vin"][0]["txid"],
-        blocks[1]["transactions"][0]["id"]
-    );
+    assert_eq!(blocks[0]["transactions"][1]["vin"][0]["txid"], blocks[1]["transactions"][0]["id"]);
     assert!(datadir.json(&["verify-chain"])["sound"] == true);
 }
 
@@ -88,31 +79,13 @@ fn readme_walk_through_works_with_a_node() {
     // The transaction is in the mempool, and its inputs cannot be spent again.
     assert_eq!(datadir.json(&["rpc", "getrawmempool"]), json!([txid]));
     assert_eq!(datadir.balance(&b), "0");
-    assert_eq!(
-        datadir
-            .run(&["send", "--from", &a, "--to", &b, "--amount", "50"])
-            .status,
-        1
-    );
+    assert_eq!(datadir.run(&["send", "--from", &a, "--to", &b, "--amount", "50"]).status, 1);
 
     datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
-    assert_eq!(
-        (datadir.balance(&a), datadir.balance(&b)),
-        ("50".into(), "50".into())
-    );
+    assert_eq!((datadir.balance(&a), datadir.balance(&b)), ("50".into(), "50".into()));
     // Change returns to the sender.
     datadir
-        .run(&[
-            "send",
-            "--from",
-            &b,
-            "--to",
-            &c,
-            "--amount",
-            "0.00000001",
-            "--fee-rate",
-            "2",
-        ])
+        .run(&["send", "--from", &b, "--to", &c, "--amount", "0.00000001", "--fee-rate", "2"])
         .ok();
     datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
     assert_eq!(datadir.balance(&c), "0.00000001");
@@ -134,24 +107,15 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     assert!(hashes.len() == 3 && hashes.iter().all(|hash| is_hash(hash)));
     let first = regtest(&["list-addresses"]).ok();
     let other = regtest(&["create-wallet"]).ok();
-    let other = other
-        .strip_prefix("New address: ")
-        .expect("the address line");
+    let other = other.strip_prefix("New address: ").expect("the address line");
     let balance = |address: &str| regtest(&["get-balance", "--address", address]).ok();
     // Both the balance and the failed payment explain that the coinbase outputs are immature.
     let immature = "0 can be spent now, 150 immature (spendable at 101 confirmations)";
-    assert_eq!(
-        balance(&first),
-        format!("Balance of '{first}': 150\n{immature}")
-    );
+    assert_eq!(balance(&first), format!("Balance of '{first}': 150\n{immature}"));
     let refused = regtest(&["send", "--from", &first, "--to", &first, "--amount", "1"]);
     let needs = format!("The payment needs 1, but '{first}' can send 0.");
     assert_eq!(
-        (
-            refused.status,
-            refused.stdout.as_str(),
-            refused.stderr.as_str()
-        ),
+        (refused.status, refused.stdout.as_str(), refused.stderr.as_str()),
         (
             1,
             "Not enough funds!\n",
@@ -164,20 +128,11 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
     assert_eq!(more["address"], other);
     let blocks = more["blocks"].as_array().expect("a list");
     assert_eq!(blocks.len(), 20);
-    hashes.extend(
-        blocks
-            .iter()
-            .map(|hash| hash.as_str().expect("valid UTF-8").to_owned()),
-    );
+    hashes.extend(blocks.iter().map(|hash| hash.as_str().expect("valid UTF-8").to_owned()));
     let start = format!("Balance of '{other}': 1000\n0 can be spent now, 1000 immature");
     assert!(balance(other).starts_with(&start));
-    regtest(&[
-        "mine",
-        "1",
-        "--address",
-        "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2",
-    ])
-    .fails(2, &["--address"]);
+    regtest(&["mine", "1", "--address", "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"])
+        .fails(2, &["--address"]);
     drop(node);
 
     let last = regtest(&["mi", "1", "--address", other]).ok();
@@ -194,9 +149,7 @@ fn blocks_are_mined_on_demand_with_a_node_and_without_one() {
 #[test]
 fn mining_continues_after_stdout_closes() {
     let datadir = DataDir::new();
-    datadir
-        .shell("\"$quarry\" --chain regtest mine 500 | true")
-        .ok();
+    datadir.shell("\"$quarry\" --chain regtest mine 500 | true").ok();
     let status = datadir.json(&["--chain", "regtest", "status"]);
     assert_eq!(status["height"], 500);
 }
@@ -207,9 +160,11 @@ fn mining_continues_after_stdout_closes() {
 fn future_drift_limit_reports_the_mined_and_remaining_blocks() {
     let datadir = DataDir::new();
     let regtest = datadir.run(&["--chain", "regtest", "chain", "show"]).ok();
-    let short_drift = regtest
-        .replacen("name = \"regtest\"", "name = \"short-drift\"", 1)
-        .replacen("max_future_drift = 7200", "max_future_drift = 20", 1);
+    let short_drift = regtest.replacen("name = \"regtest\"", "name = \"short-drift\"", 1).replacen(
+        "max_future_drift = 7200",
+        "max_future_drift = 20",
+        1,
+    );
     std::fs::write(datadir.file("network.toml"), short_drift).expect("write the file");
     datadir.run(&["mine", "500"]).ok();
 
@@ -242,30 +197,15 @@ fn commands_have_letter_aliases_and_json_output() {
     let (datadir, a, b) = DataDir::with_network();
     assert_eq!(datadir.run(&["l"]).ok(), format!("{a}\n{b}"));
     assert!(is_hash(&datadir.run(&["p"]).ok()));
-    assert_eq!(
-        datadir.run(&["g", "--address", &a]).ok(),
-        format!("Balance of '{a}': 50")
-    );
+    assert_eq!(datadir.run(&["g", "--address", &a]).ok(), format!("Balance of '{a}': 50"));
     assert_eq!(datadir.json(&["list-addresses"])[0]["address"], a.as_str());
-    assert_eq!(
-        datadir.json(&["get-balance", "--address", &a])["balance"],
-        json!(50)
-    );
-    assert_eq!(
-        datadir
-            .json(&["print-blockchain"])
-            .as_array()
-            .expect("a list")
-            .len(),
-        1
-    );
+    assert_eq!(datadir.json(&["get-balance", "--address", &a])["balance"], json!(50));
+    assert_eq!(datadir.json(&["print-blockchain"]).as_array().expect("a list").len(), 1);
     assert_eq!(datadir.json(&["status"])["height"], 0);
     assert_eq!(datadir.json(&["chain", "show"])["name"], "mine");
     let sent = datadir.json(&["s", "--from", &a, "--to", &b, "--amount", "20"]);
     assert_eq!(sent["success"], true);
-    assert!(is_hash(
-        sent["block"].as_str().expect("the block that was mined")
-    ));
+    assert!(is_hash(sent["block"].as_str().expect("the block that was mined")));
     assert_eq!(datadir.balance(&a), "80");
     let refused = datadir.run(&["send", "--from", &b, "--to", &a, "--amount", "21", "--json"]);
     assert_eq!(refused.status, 1);
@@ -278,9 +218,7 @@ fn commands_have_letter_aliases_and_json_output() {
 fn import_accepts_blocks_in_any_order() {
     let (datadir, a, b) = DataDir::with_network();
     for amount in ["1", "2", "3", "4"] {
-        datadir
-            .run(&["send", "--from", &a, "--to", &b, "--amount", amount])
-            .ok();
+        datadir.run(&["send", "--from", &a, "--to", &b, "--amount", amount]).ok();
     }
     let path = datadir.file("blocks.dat");
     let file = path.to_str().expect("valid UTF-8");
@@ -316,54 +254,26 @@ fn import_accepts_blocks_in_any_order() {
 #[test]
 fn exported_blocks_import_into_another_datadir() {
     let (datadir, a, b) = DataDir::with_network();
-    datadir
-        .run(&["send", "--from", &a, "--to", &b, "--amount", "7"])
-        .ok();
+    datadir.run(&["send", "--from", &a, "--to", &b, "--amount", "7"]).ok();
     let file = datadir.file("blocks.dat");
     let file = file.to_str().expect("valid UTF-8");
-    assert!(
-        datadir
-            .run(&["export-blocks", file])
-            .ok()
-            .starts_with("Exported 2 blocks")
-    );
-    datadir
-        .run(&["export-blocks", file])
-        .fails(1, &["blocks.dat already exists", "--force"]);
+    assert!(datadir.run(&["export-blocks", file]).ok().starts_with("Exported 2 blocks"));
+    datadir.run(&["export-blocks", file]).fails(1, &["blocks.dat already exists", "--force"]);
 
     let other = DataDir::new();
     let spec = datadir.file("network.toml");
     let spec = spec.to_str().expect("valid UTF-8");
     let imported = other.json(&["--chain", spec, "import-blocks", file]);
-    assert_eq!(
-        (&imported["new"], &imported["known"]),
-        (&json!(1), &json!(1))
-    );
-    assert_eq!(
-        other.json(&["--chain", spec, "status"])["tip"],
-        datadir.json(&["status"])["tip"]
-    );
+    assert_eq!((&imported["new"], &imported["known"]), (&json!(1), &json!(1)));
+    assert_eq!(other.json(&["--chain", spec, "status"])["tip"], datadir.json(&["status"])["tip"]);
     // The import also works through a running node.
     let third = DataDir::new();
     let node = third.up(&["--chain", spec, "--no-mine"]);
     let imported = third.json(&["--chain", spec, "import-blocks", file]);
-    assert_eq!(
-        (&imported["new"], &imported["height"]),
-        (&json!(1), &json!(1))
-    );
-    assert_eq!(
-        third.json(&["--chain", spec, "import-blocks", file])["known"],
-        2
-    );
+    assert_eq!((&imported["new"], &imported["height"]), (&json!(1), &json!(1)));
+    assert_eq!(third.json(&["--chain", spec, "import-blocks", file])["known"], 2);
     let exported = third.file("again.dat");
-    third
-        .run(&[
-            "--chain",
-            spec,
-            "export-blocks",
-            exported.to_str().expect("valid UTF-8"),
-        ])
-        .ok();
+    third.run(&["--chain", spec, "export-blocks", exported.to_str().expect("valid UTF-8")]).ok();
     drop(node);
     assert_eq!(
         std::fs::read(exported).expect("the path exists"),
@@ -374,9 +284,7 @@ fn exported_blocks_import_into_another_datadir() {
 #[test]
 fn a_wallet_is_restored_from_its_phrase() {
     let (datadir, a, b) = DataDir::with_network();
-    datadir
-        .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
-        .ok();
+    datadir.run(&["send", "--from", &a, "--to", &b, "--amount", "1"]).ok();
     let phrase = datadir.run(&["wallet", "phrase"]).ok();
     assert_eq!(phrase.split(' ').count(), 12);
     std::fs::rename(datadir.file("wallet.json"), datadir.file("old.json"))
@@ -388,9 +296,7 @@ fn a_wallet_is_restored_from_its_phrase() {
     let restored = datadir.run_with_input(&["restore-wallet"], &phrase).ok();
     assert!(restored.contains("2 used addresses"), "{restored}");
     assert_eq!(datadir.run(&["list-addresses"]).ok(), format!("{a}\n{b}"));
-    datadir
-        .run_with_input(&["restore-wallet"], &phrase)
-        .fails(1, &["already"]);
+    datadir.run_with_input(&["restore-wallet"], &phrase).fails(1, &["already"]);
 }
 
 /// The newest addresses are recorded only in the journal. Without it, `get-balance` must rediscover
@@ -398,9 +304,7 @@ fn a_wallet_is_restored_from_its_phrase() {
 #[test]
 fn wallet_without_its_journal_has_the_same_balance() {
     let (datadir, a, b) = DataDir::with_network();
-    datadir
-        .run(&["send", "--from", &a, "--to", &b, "--amount", "1"])
-        .ok();
+    datadir.run(&["send", "--from", &a, "--to", &b, "--amount", "1"]).ok();
     let whole = datadir.run(&["get-balance"]).ok();
     std::fs::remove_file(datadir.file("wallet.json.sent")).expect("the test owns the file");
     assert_eq!(datadir.run(&["list-addresses"]).ok(), a);
@@ -414,10 +318,7 @@ fn a_wallet_is_restored_before_there_is_a_chain() {
     let phrase = datadir.run(&["wallet", "phrase"]).ok();
     std::fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
     let restored = datadir.run_with_input(&["restore-wallet"], &phrase).ok();
-    assert!(
-        restored.contains("There is no local chain yet"),
-        "{restored}"
-    );
+    assert!(restored.contains("There is no local chain yet"), "{restored}");
 }
 
 /// The error must say that the restore succeeded, and the wallet must have an address from which a
@@ -428,9 +329,7 @@ fn wallet_is_restored_despite_a_corrupt_database() {
     let phrase = datadir.run(&["wallet", "phrase"]).ok();
     std::fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
     std::fs::write(datadir.file("mine/db/CURRENT"), "").expect("write the file");
-    datadir
-        .run_with_input(&["restore-wallet"], &phrase)
-        .fails(1, &["the wallet is restored"]);
+    datadir.run_with_input(&["restore-wallet"], &phrase).fails(1, &["the wallet is restored"]);
     // The journal was not deleted, and it records the second address.
     let listed = datadir.run(&["list-addresses"]).ok();
     assert_eq!(listed, format!("{a}\n{b}"));
@@ -442,9 +341,7 @@ fn wallet_is_restored_while_a_node_runs() {
     let (datadir, a, b) = DataDir::with_network();
     let _node = datadir.up(&["--no-mine"]);
     for (from, to, amount) in [(&a, &b, "1"), (&b, &a, "1")] {
-        datadir
-            .run(&["send", "--from", from, "--to", to, "--amount", amount])
-            .ok();
+        datadir.run(&["send", "--from", from, "--to", to, "--amount", amount]).ok();
         datadir.run(&["rpc", "generatetoaddress", "1", &a]).ok();
     }
     assert_eq!(datadir.balance(&b), "0");

@@ -81,11 +81,7 @@ fn restore_finds_coins_beyond_a_gap_of_a_thousand() {
     run(&datadir, &format!("mine 200 --address {NOBODY}")).ok();
     let stale = datadir.file("stale.dat");
     run(&datadir, &format!("export-blocks {}", stale.display())).ok();
-    run(
-        &datadir,
-        &format!("mine 101 --address {}", last.as_str().unwrap()),
-    )
-    .ok();
+    run(&datadir, &format!("mine 101 --address {}", last.as_str().unwrap())).ok();
     let phrase = run(&datadir, "wallet phrase").ok();
     let restore = |name| {
         let restore = ["--wallet", name, "restore-wallet"];
@@ -118,9 +114,7 @@ fn wallet_file_that_is_mounted_by_itself_pays_nothing() {
     run(&datadir, "mine 101").ok();
     let mount = r#"cd "$QUARRY_DATADIR" && mount --bind wallet.json wallet.json"#;
     let in_mount = |unshare: &str, line: &str| {
-        datadir.shell(&format!(
-            r#"{unshare} sh -c '{mount} && "$0" {line}' "$quarry""#
-        ))
+        datadir.shell(&format!(r#"{unshare} sh -c '{mount} && "$0" {line}' "$quarry""#))
     };
     let ways = ["unshare --mount", "unshare --map-root-user --mount"];
     let Some(unshare) = ways.iter().find(|it| in_mount(it, "--version").status == 0) else {
@@ -131,41 +125,28 @@ fn wallet_file_that_is_mounted_by_itself_pays_nothing() {
     };
     let send = in_mount(unshare, &format!("send --to {NOBODY} --amount 7"));
     send.fails(1, &["wallet.json is mounted by itself"]);
-    assert!(
-        in_mount(unshare, "doctor")
-            .stdout
-            .contains("mounted by itself")
-    );
+    assert!(in_mount(unshare, "doctor").stdout.contains("mounted by itself"));
     assert_eq!(datadir.balance(NOBODY), "0");
 }
 
 #[test]
 fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
     let ((datadir, phrase), elsewhere) = (with_old_snapshot(), DataDir::new());
-    let (saved, backup) = (
-        datadir.file("regtest/snapshots/old/wallet.json"),
-        elsewhere.file("a"),
-    );
+    let (saved, backup) = (datadir.file("regtest/snapshots/old/wallet.json"), elsewhere.file("a"));
     fs::copy(&saved, &backup).unwrap();
     run(&datadir, "wallet passphrase").ok();
     let _node = datadir.up(&[]);
     let restore = format!(r#"echo '{phrase}' | "$quarry" --wallet twin restore-wallet"#);
     let without_passphrase = datadir.shell(&format!("unset QUARRY_PASSPHRASE; {restore}"));
     without_passphrase.fails(1, &["same wallet with a passphrase"]);
-    run(
-        &datadir,
-        &format!("rpc restorewallet twin {}", backup.display()),
-    )
-    .fails(1, &["same wallet with a passphrase"]);
+    run(&datadir, &format!("rpc restorewallet twin {}", backup.display()))
+        .fails(1, &["same wallet with a passphrase"]);
     datadir.shell(&format!("{restore} --encrypt")).ok();
     assert!(!has_phrase(&datadir, &phrase));
     run(&datadir, "doctor").ok();
     fs::copy(backup, saved).unwrap();
     let found = run(&datadir, "doctor").stdout;
-    assert!(
-        found.contains("old/wallet.json has the recovery phrase"),
-        "{found}"
-    );
+    assert!(found.contains("old/wallet.json has the recovery phrase"), "{found}");
 }
 
 #[test]
@@ -186,13 +167,6 @@ fn restored_backup_skips_a_shared_address_that_has_been_paid() {
     let paid = run(&datadir, "rpc getnewaddress").ok();
     assert_eq!(script(&paid), drawn[100]);
     run(&datadir, &format!("mine 1 --address {paid}")).ok();
-    run(
-        &datadir,
-        &format!("rpc restorewallet twin {}", copy.display()),
-    )
-    .ok();
-    assert_eq!(
-        script(&run(&datadir, "--wallet=twin rpc getnewaddress").ok()),
-        drawn[101]
-    );
+    run(&datadir, &format!("rpc restorewallet twin {}", copy.display())).ok();
+    assert_eq!(script(&run(&datadir, "--wallet=twin rpc getnewaddress").ok()), drawn[101]);
 }

@@ -12,11 +12,7 @@ fn hidden(line: &str) -> String {
 #[test]
 fn hangup_is_graceful_unless_ignored_and_the_lock_has_a_holder() {
     let (datadir, ..) = DataDir::with_network();
-    if datadir
-        .shell(&format!("({}) || echo no", hidden("true")))
-        .ok()
-        .contains("no")
-    {
+    if datadir.shell(&format!("({}) || echo no", hidden("true"))).ok().contains("no") {
         return skipped("a system without /proc", "unshare --mount needs root");
     }
     if !Path::new("/bin/ps").exists() {
@@ -37,12 +33,7 @@ fn hangup_is_graceful_unless_ignored_and_the_lock_has_a_holder() {
     // Without the node's file, only the lock shows who has the database.
     let doctor = "cd \"$QUARRY_DATADIR\"/*/db/.. && mv node.json away; \"$quarry\" doctor; mv away node.json";
     let report = datadir.shell(&hidden(doctor)).ok();
-    assert!(
-        report.contains(&format!("process {}", node.pid())),
-        "{report}"
-    );
-    datadir
-        .shell(&hidden("\"$quarry\" stop && \"$quarry\" verify-chain"))
-        .ok();
+    assert!(report.contains(&format!("process {}", node.pid())), "{report}");
+    datadir.shell(&hidden("\"$quarry\" stop && \"$quarry\" verify-chain")).ok();
     assert_eq!(node.wait(), Some(0));
 }

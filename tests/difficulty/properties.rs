@@ -27,11 +27,7 @@ fn holds(what: &str, value: f64, range: std::ops::RangeInclusive<f64>) -> Result
 /// Checks block spacing and difficulty variation at a constant hash rate.
 fn steady_property(constants: Constants, seed: u64) -> Result<(), String> {
     let day = step(constants, seed, 1.0, DAY);
-    holds(
-        "mean spacing in seconds",
-        DAY / after(&day).len() as f64,
-        9.9..=10.1,
-    )?;
+    holds("mean spacing in seconds", DAY / after(&day).len() as f64, 9.9..=10.1)?;
     holds("variation of the difficulty", variation(&day), 0.0..=0.25)
 }
 
@@ -40,11 +36,7 @@ fn steady_property(constants: Constants, seed: u64) -> Result<(), String> {
 /// half-life / spacing = 12 blocks each; the rest allows for variance.
 fn rise_property(constants: Constants, seed: u64) -> Result<(), String> {
     let outcome = Outcome::of((step(constants, seed, 100.0, 2.0 * HOUR), EVENT));
-    holds(
-        "seconds until the spacing recovered",
-        outcome.recovery,
-        0.0..=720.0,
-    )?;
+    holds("seconds until the spacing recovered", outcome.recovery, 0.0..=720.0)?;
     holds("blocks ahead of schedule", outcome.ahead, 0.0..=108.0)
 }
 
@@ -53,62 +45,28 @@ fn rise_property(constants: Constants, seed: u64) -> Result<(), String> {
 fn drop_property(constants: Constants, seed: u64) -> Result<(), String> {
     let outcome = Outcome::of((step(constants, seed, 0.01, 4.0 * HOUR), EVENT));
     holds("longest wait in seconds", outcome.longest, 0.0..=240.0)?;
-    holds(
-        "seconds until the spacing recovered",
-        outcome.recovery,
-        0.0..=1800.0,
-    )?;
+    holds("seconds until the spacing recovered", outcome.recovery, 0.0..=1800.0)?;
     holds("blocks ahead of schedule", outcome.ahead, 0.0..=24.0)?;
-    holds(
-        "mean interval of the fastest 30 blocks",
-        outcome.fastest,
-        4.0..=10.0,
-    )
+    holds("mean interval of the fastest 30 blocks", outcome.fastest, 4.0..=10.0)
 }
 
 /// After a week without mining, the next block is found at once. The chain gets at most 24 blocks
 /// ahead of schedule (the solve time cap of 2 × `stall_after`), plus 24 for variance.
 fn outage_property(constants: Constants, seed: u64) -> Result<(), String> {
-    let simulation = pause(
-        constants,
-        seed,
-        (0.0, TimestampStrategy::Honest),
-        WEEK,
-        2.0 * HOUR,
-    );
+    let simulation = pause(constants, seed, (0.0, TimestampStrategy::Honest), WEEK, 2.0 * HOUR);
     let outcome = Outcome::of((simulation, EVENT + WEEK));
     holds("seconds until the next block", outcome.next, 0.0..=1.0)?;
     holds("blocks ahead of schedule", outcome.ahead, 0.0..=48.0)?;
-    holds(
-        "mean interval of the fastest 30 blocks",
-        outcome.fastest,
-        3.0..=10.0,
-    )
+    holds("mean interval of the fastest 30 blocks", outcome.fastest, 3.0..=10.0)
 }
 
 /// Timestamp manipulation neither raises a miner's blocks per hash nor changes the block spacing.
 fn timestamp_property(simulation: &Simulation) -> Result<(), String> {
-    holds(
-        "gain from timestamp manipulation",
-        gain(simulation, 1),
-        -0.03..=0.01,
-    )?;
+    holds("gain from timestamp manipulation", gain(simulation, 1), -0.03..=0.01)?;
     let blocks = between(&simulation.blocks, EVENT, f64::INFINITY);
-    holds(
-        "mean spacing in seconds",
-        DAY / blocks.len() as f64,
-        9.9..=10.1,
-    )?;
-    let rejected = simulation
-        .miners
-        .iter()
-        .map(|miners| miners.rejected)
-        .sum::<u64>();
-    holds(
-        "blocks rejected as too far in the future",
-        rejected as f64,
-        0.0..=5.0,
-    )
+    holds("mean spacing in seconds", DAY / blocks.len() as f64, 9.9..=10.1)?;
+    let rejected = simulation.miners.iter().map(|miners| miners.rejected).sum::<u64>();
+    holds("blocks rejected as too far in the future", rejected as f64, 0.0..=5.0)
 }
 
 fn for_all_seeds(property: impl Fn(Constants, u64) -> Result<(), String>) {
@@ -162,12 +120,7 @@ fn spacing_recovers_from_a_90_percent_drop() {
     for seed in SEEDS {
         let outcome = Outcome::of((step(Constants::dev(), seed, 0.1, 2.0 * HOUR), EVENT));
         holds("longest wait in seconds", outcome.longest, 0.0..=240.0).unwrap();
-        holds(
-            "seconds until the spacing recovered",
-            outcome.recovery,
-            0.0..=1500.0,
-        )
-        .unwrap();
+        holds("seconds until the spacing recovered", outcome.recovery, 0.0..=1500.0).unwrap();
     }
 }
 
@@ -177,12 +130,7 @@ fn one_miner_can_bootstrap_a_network() {
     for seed in SEEDS {
         let outcome = Outcome::of((bootstrap(Constants::dev(), seed, 1e7, HOUR), 0.0));
         holds("blocks ahead of schedule", outcome.ahead, 0.0..=96.0).unwrap();
-        holds(
-            "seconds until the spacing recovered",
-            outcome.recovery,
-            0.0..=900.0,
-        )
-        .unwrap();
+        holds("seconds until the spacing recovered", outcome.recovery, 0.0..=900.0).unwrap();
     }
 }
 
@@ -197,12 +145,8 @@ fn spacing_follows_hash_rate_at_the_pow_limit() {
     for seed in SEEDS {
         let slow = bootstrap(Constants::dev(), seed, rate, DAY);
         let spacing = DAY / slow.blocks.len() as f64;
-        holds(
-            "mean spacing over the fastest possible",
-            spacing / (limit / rate),
-            0.93..=1.07,
-        )
-        .unwrap();
+        holds("mean spacing over the fastest possible", spacing / (limit / rate), 0.93..=1.07)
+            .unwrap();
     }
 }
 
@@ -232,11 +176,9 @@ fn coin_hopping_keeps_spacing_and_causes_no_stall() {
 #[test]
 fn timestamp_manipulation_is_unprofitable_at_steady_hash_rate() {
     for share in [0.3, 0.49] {
-        for attack in [
-            TimestampStrategy::Late,
-            TimestampStrategy::Early,
-            TimestampStrategy::Optimal,
-        ] {
+        for attack in
+            [TimestampStrategy::Late, TimestampStrategy::Early, TimestampStrategy::Optimal]
+        {
             for seed in SEEDS.take(4) {
                 timestamp_property(&with_attackers(
                     Constants::dev(),
@@ -261,17 +203,13 @@ fn parent_timestamps_would_make_manipulation_profitable() {
     for seed in SEEDS.take(4) {
         let spec = Constants::dev().spec();
         let miners = network(0.3, TimestampStrategy::Optimal, 1.0);
-        let mut simulation = Simulation::new(spec, seed, miners)
-            .at_cost(RATE * 10.0)
-            .on_parents_time();
+        let mut simulation =
+            Simulation::new(spec, seed, miners).at_cost(RATE * 10.0).on_parents_time();
         simulation.run_until(EVENT);
         simulation.reset_counters();
         simulation.run_until(EVENT + DAY);
         let broken = timestamp_property(&simulation);
-        assert!(
-            broken.is_err(),
-            "seed {seed}: the property holds with parent timestamps"
-        );
+        assert!(broken.is_err(), "seed {seed}: the property holds with parent timestamps");
     }
 }
 
@@ -281,10 +219,7 @@ fn parent_timestamps_would_make_manipulation_profitable() {
 /// Covers scenario H7.
 #[test]
 fn drift_near_stall_after_would_make_manipulation_profitable() {
-    let near = Constants {
-        drift: 119,
-        ..Constants::dev()
-    };
+    let near = Constants { drift: 119, ..Constants::dev() };
     for seed in SEEDS.take(4) {
         let broken = timestamp_property(&with_attackers(
             near,
@@ -294,10 +229,7 @@ fn drift_near_stall_after_would_make_manipulation_profitable() {
             1.0,
             DAY,
         ));
-        assert!(
-            broken.is_err(),
-            "seed {seed}: the property holds with a drift of 119 s"
-        );
+        assert!(broken.is_err(), "seed {seed}: the property holds with a drift of 119 s");
     }
 }
 
@@ -313,12 +245,8 @@ fn attackers_gain_no_lasting_share_after_a_drop() {
                 .map(|seed| with_attackers(Constants::dev(), seed, share, attack, 0.01, HOUR))
                 .collect();
             let taken = share_of_blocks(&drops, usize::MAX);
-            holds(
-                "share of the first five blocks",
-                share_of_blocks(&drops, 5),
-                0.5..=0.85,
-            )
-            .unwrap();
+            holds("share of the first five blocks", share_of_blocks(&drops, 5), 0.5..=0.85)
+                .unwrap();
             holds("share of the first hour", taken, share - 0.03..=most).unwrap();
         }
     }
@@ -357,37 +285,17 @@ fn raising_the_difficulty_of_a_private_chain_pays_only_for_a_large_attacker() {
 /// The trade-off of decision 18.
 #[test]
 fn longer_half_life_recovers_more_slowly_and_pays_coin_hoppers_less() {
-    for (half_life, minutes, hopping_gain) in [
-        (60, 6.0..=12.0, 0.7..=1.0),
-        (120, 14.0..=24.0, 0.3..=0.45),
-        (240, 28.0..=45.0, 0.1..=0.2),
-    ] {
-        let constants = Constants {
-            half_life,
-            ..Constants::dev()
-        };
+    for (half_life, minutes, hopping_gain) in
+        [(60, 6.0..=12.0, 0.7..=1.0), (120, 14.0..=24.0, 0.3..=0.45), (240, 28.0..=45.0, 0.1..=0.2)]
+    {
+        let constants = Constants { half_life, ..Constants::dev() };
         let drops = SEEDS.map(|seed| Outcome::of((step(constants, seed, 0.01, 2.0 * HOUR), EVENT)));
         let recovery = drops.map(|drop| drop.recovery / 60.0).sum::<f64>() / SEEDS.count() as f64;
-        holds(
-            &format!("{half_life} s: minutes to recover"),
-            recovery,
-            minutes,
-        )
-        .unwrap();
-        let day = coin_hoppers(
-            constants,
-            SEEDS.start,
-            10.0,
-            (1.0, 1.5),
-            TimestampStrategy::Late,
-            DAY,
-        );
-        holds(
-            &format!("{half_life} s: gain of coin hoppers"),
-            advantage(&day),
-            hopping_gain,
-        )
-        .unwrap();
+        holds(&format!("{half_life} s: minutes to recover"), recovery, minutes).unwrap();
+        let day =
+            coin_hoppers(constants, SEEDS.start, 10.0, (1.0, 1.5), TimestampStrategy::Late, DAY);
+        holds(&format!("{half_life} s: gain of coin hoppers"), advantage(&day), hopping_gain)
+            .unwrap();
     }
 }
 
@@ -414,17 +322,11 @@ fn engine_accepts_every_simulated_header() {
         TimestampStrategy::Early,
         TimestampStrategy::Optimal,
     ];
-    let miners = miners
-        .map(|strategy| Miners::new(strategy, part(0.25)))
-        .into();
+    let miners = miners.map(|strategy| Miners::new(strategy, part(0.25))).into();
     let mut simulation = Simulation::new(spec.clone(), 1, miners).solving();
     simulation.run_until(6_000.0);
     let headers: Vec<_> = simulation.blocks.iter().map(|block| block.header).collect();
-    let emergency = simulation
-        .blocks
-        .iter()
-        .filter(|block| block.cost < block.base_cost)
-        .count();
+    let emergency = simulation.blocks.iter().filter(|block| block.cost < block.base_cost).count();
     assert!(
         headers.len() > 300 && emergency > 3,
         "{} headers, {emergency} with an emergency target",
@@ -433,16 +335,10 @@ fn engine_accepts_every_simulated_header() {
 
     let dir = tempfile::tempdir().unwrap();
     let now = u64::from(spec.genesis.time) + 6_000;
-    let options = ChainOptions {
-        sync_writes: false,
-        clock: Arc::new(move || now),
-    };
+    let options = ChainOptions { sync_writes: false, clock: Arc::new(move || now) };
     let (chain, writer) = open(dir.path(), spec, options).unwrap();
     chain.submit_headers_blocking(headers.clone()).unwrap();
-    assert_eq!(
-        chain.reader().best_header().hash,
-        headers.last().unwrap().hash()
-    );
+    assert_eq!(chain.reader().best_header().hash, headers.last().unwrap().hash());
     chain.stop_blocking();
     drop(chain);
     writer.join().unwrap();

@@ -28,16 +28,9 @@ impl Constants {
     pub fn dev() -> Self {
         let spec = ChainSpec::dev();
         match spec.retarget {
-            Retarget::Exponential {
-                half_life,
-                stall_after,
-                stall_doubling,
-            } => Self {
-                half_life,
-                stall_after,
-                stall_doubling,
-                drift: spec.max_future_drift,
-            },
+            Retarget::Exponential { half_life, stall_after, stall_doubling } => {
+                Self { half_life, stall_after, stall_doubling, drift: spec.max_future_drift }
+            }
             Retarget::Fixed => panic!("dev retargets"),
         }
     }
@@ -57,10 +50,7 @@ impl Constants {
 
     /// Disables the emergency adjustment by delaying it for a year.
     pub fn without_emergency_adjustment(self) -> Self {
-        Self {
-            stall_after: 31_536_000,
-            ..self
-        }
+        Self { stall_after: 31_536_000, ..self }
     }
 }
 
@@ -91,11 +81,7 @@ pub fn settled(constants: Constants, seed: u64, miners: Vec<Miners>) -> Simulati
 
 /// Multiplies the hash rate by `factor` at the event, then runs for `length` seconds.
 pub fn step(constants: Constants, seed: u64, factor: f64, length: f64) -> Simulation {
-    let mut simulation = settled(
-        constants,
-        seed,
-        network(0.0, TimestampStrategy::Honest, factor),
-    );
+    let mut simulation = settled(constants, seed, network(0.0, TimestampStrategy::Honest, factor));
     simulation.run_until(EVENT + length);
     simulation
 }
@@ -142,10 +128,8 @@ pub fn coin_hoppers(
         here = view.cost < if here { leave * usual } else { come * usual };
         if here { times * RATE } else { 0.0 }
     };
-    let miners = vec![
-        Miners::steady(TimestampStrategy::Honest, RATE),
-        Miners::new(strategy, visit),
-    ];
+    let miners =
+        vec![Miners::steady(TimestampStrategy::Honest, RATE), Miners::new(strategy, visit)];
     let mut simulation = settled(constants, seed, miners);
     simulation.run_until(EVENT + length);
     simulation
@@ -257,11 +241,7 @@ pub fn share_of_blocks(simulations: &[Simulation], count: usize) -> f64 {
 
 /// Returns the relative standard deviation of the base difficulty.
 pub fn variation(simulation: &Simulation) -> f64 {
-    let logs = || {
-        after(simulation)
-            .iter()
-            .map(|block| libm::log(block.base_cost))
-    };
+    let logs = || after(simulation).iter().map(|block| libm::log(block.base_cost));
     let count = logs().count() as f64;
     let mean = logs().sum::<f64>() / count;
     (logs().map(|log| (log - mean) * (log - mean)).sum::<f64>() / count).sqrt()
@@ -287,26 +267,17 @@ impl Outcome {
     pub fn of((simulation, event): (Simulation, f64)) -> Self {
         let spacing = f64::from(simulation.spec().target_spacing);
         let blocks = between(&simulation.blocks, event, f64::INFINITY);
-        let starts = || {
-            [event]
-                .into_iter()
-                .chain(blocks.iter().map(|block| block.at))
-        };
+        let starts = || [event].into_iter().chain(blocks.iter().map(|block| block.at));
         let ends = starts().skip(1).chain([simulation.elapsed()]);
         Self {
-            next: blocks
-                .first()
-                .map_or(f64::INFINITY, |block| block.at - event),
+            next: blocks.first().map_or(f64::INFINITY, |block| block.at - event),
             recovery: recovery(blocks, event, spacing).unwrap_or(f64::INFINITY),
             ahead: (1..)
                 .zip(blocks)
                 .map(|(count, block)| f64::from(count) - (block.at - event) / spacing)
                 .fold(0.0, f64::max),
             fastest: fastest_run(blocks, 30),
-            longest: ends
-                .zip(starts())
-                .map(|(end, start)| end - start)
-                .fold(0.0, f64::max),
+            longest: ends.zip(starts()).map(|(end, start)| end - start).fold(0.0, f64::max),
         }
     }
 }

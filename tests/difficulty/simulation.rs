@@ -54,13 +54,7 @@ pub struct Miners {
 
 impl Miners {
     pub fn new(strategy: TimestampStrategy, rate: impl FnMut(&View) -> f64 + 'static) -> Self {
-        Self {
-            strategy,
-            rate: Box::new(rate),
-            hashes: 0.0,
-            expected: 0.0,
-            rejected: 0,
-        }
+        Self { strategy, rate: Box::new(rate), hashes: 0.0, expected: 0.0, rejected: 0 }
     }
 
     /// Creates a group with a constant hash rate.
@@ -197,11 +191,7 @@ impl Simulation {
             let attempts = self.attempts();
             let hazard: f64 = attempts.iter().map(|attempt| attempt.hazard).sum();
             let total: f64 = attempts.iter().map(|attempt| attempt.rate).sum();
-            let waited = if hazard * span >= left {
-                left / hazard
-            } else {
-                span
-            };
+            let waited = if hazard * span >= left { left / hazard } else { span };
             for (miners, attempt) in self.miners.iter_mut().zip(&attempts) {
                 miners.hashes += attempt.rate * waited;
                 miners.expected += attempt.hazard * waited;
@@ -229,10 +219,7 @@ impl Simulation {
     /// Returns each group's current hash rate, timestamp and block rate.
     fn attempts(&mut self) -> Vec<Attempt> {
         let base = required_bits(&self.spec, &self.parent, self.parent.latest_time).base;
-        let view = View {
-            elapsed: self.elapsed,
-            cost: self.cost_of(base),
-        };
+        let view = View { elapsed: self.elapsed, cost: self.cost_of(base) };
         (0..self.miners.len())
             .map(|index| {
                 let rate = (self.miners[index].rate)(&view);
@@ -293,10 +280,7 @@ impl Simulation {
             }
             Err(error) => panic!("the simulation violated a consensus rule: {error}"),
         }
-        let target = header
-            .bits
-            .to_target()
-            .expect("required_bits returns a valid target");
+        let target = header.bits.to_target().expect("required_bits returns a valid target");
         while self.solve && !target.is_met_by(&header.hash()) {
             header.nonce += 1;
         }
@@ -305,14 +289,7 @@ impl Simulation {
         }
         self.times.push_back(time);
         let (cost, base_cost) = (self.cost_of(required.bits), self.cost_of(required.base));
-        self.blocks.push(Found {
-            at: self.elapsed,
-            by,
-            cost,
-            base_cost,
-            rate,
-            header,
-        });
+        self.blocks.push(Found { at: self.elapsed, by, cost, base_cost, rate, header });
         let latest = self.parent.latest_time.max(time);
         self.parent = ParentContext {
             hash: header.hash(),
@@ -351,8 +328,5 @@ struct Attempt {
 
 /// Returns the expected number of hashes needed to meet a target.
 pub fn cost_of(bits: CompactTarget) -> f64 {
-    bits.to_target()
-        .expect("simulated bits encode a valid target")
-        .work()
-        .to_f64()
+    bits.to_target().expect("simulated bits encode a valid target").work().to_f64()
 }

@@ -47,9 +47,7 @@ impl Peer {
     fn connect(&self, client: &Client) {
         call(client, "addnode", json!([self.address, "add"]));
         let is_connected = |client| call(client, "getconnectioncount", json!([])) == 1;
-        wait_until("the nodes connect", || {
-            is_connected(client) && is_connected(&self.client)
-        });
+        wait_until("the nodes connect", || is_connected(client) && is_connected(&self.client));
     }
 
     /// Waits for the same tip, asserts the same balances, and returns them.
@@ -72,10 +70,7 @@ struct Hanging {
 impl Hanging {
     fn at(call: &str, datadir: &DataDir, flags: &[&str]) -> Self {
         let injection = Injection::new(call, "delay_enter=100s", "1+", &wal_files(datadir));
-        Self {
-            node: datadir.up_wrapped(&injection.wrapper(), flags),
-            _injection: injection,
-        }
+        Self { node: datadir.up_wrapped(&injection.wrapper(), flags), _injection: injection }
     }
 }
 
@@ -178,9 +173,7 @@ fn miner_finds_and_announces_its_next_block_during_an_fsync() {
     let (client, peer) = (hanging.node.client(), Peer::start());
     peer.connect(&client);
     call(&client, "sethashrate", json!([20]));
-    wait_until("the peer has two blocks", || {
-        tip(&peer.client).height == START + 2
-    });
+    wait_until("the peer has two blocks", || tip(&peer.client).height == START + 2);
     assert_eq!(tip(&client).height, START + 1);
 }
 
@@ -199,10 +192,7 @@ fn announced_block_that_proves_invalid_harms_nobody() {
         value: UncheckedAmount(COIN),
         script_pubkey: Script::p2pkh(&address.expect("an address").pubkey_hash()),
     };
-    let missing = OutPoint {
-        txid: Txid::from_bytes([7; 32]),
-        vout: 0,
-    };
+    let missing = OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 };
     for (height, outputs) in [(START, 1), (START + 1, 3_000)] {
         let before = peer.assert_agrees(&client, height);
         let next = u32::try_from(height + 1).expect("the height is small");
@@ -214,11 +204,7 @@ fn announced_block_that_proves_invalid_harms_nobody() {
         let time = serde_json::from_value(template["curtime"].clone()).expect("a time");
         let parent = tip(&client).hash.parse().expect("a hash");
         let invalid = block::mine(&spec, parent, time, transactions);
-        let result = call(
-            &client,
-            "submitblock",
-            json!([hex::encode(invalid.to_bytes())]),
-        );
+        let result = call(&client, "submitblock", json!([hex::encode(invalid.to_bytes())]));
         assert_eq!(result, "bad-txns-inputs-missingorspent");
         wait_until("the peer rejects the block", || {
             let tips = call(&peer.client, "getchaintips", json!([]));

@@ -22,10 +22,7 @@ fn await_logged_jump(node: &mut Quarry, logged: usize, offset: i64) -> usize {
         assert!(node.exit_status().is_none(), "the node exited");
         count(node) > logged
     });
-    assert!(
-        is_logged,
-        "the clock jump to offset {offset} was not logged"
-    );
+    assert!(is_logged, "the clock jump to offset {offset} was not logged");
     count(node)
 }
 
@@ -46,20 +43,10 @@ fn clock_jumps_are_logged_and_survived() {
     let peer_client = peer.client();
     // Mine a block at the current time, so that any backward jump puts the clock behind the tip.
     mine(&client, EXTERNAL_ADDRESS).expect("the clock is right");
-    let now = std::time::SystemTime::UNIX_EPOCH
-        .elapsed()
-        .expect("after 1970");
+    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().expect("after 1970");
     let to_the_beginning = 1 - i64::try_from(now.as_secs()).expect("before 2106");
     let mut logged = 0;
-    for offset in [
-        DAY,
-        -DAY,
-        365 * DAY,
-        -365 * DAY,
-        to_the_beginning,
-        3_600,
-        -3_600,
-    ] {
+    for offset in [DAY, -DAY, 365 * DAY, -365 * DAY, to_the_beginning, 3_600, -3_600] {
         clock.set(offset);
         logged = await_logged_jump(&mut node, logged, offset);
         // The RPC must keep working: mining either succeeds or returns an error.
@@ -73,23 +60,15 @@ fn clock_jumps_are_logged_and_survived() {
                 assert_eq!(tip(&client).height, before);
             }
         }
-        for method in [
-            "getpeerinfo",
-            "getmempoolinfo",
-            "getbalances",
-            "getmininginfo",
-            "listbanned",
-        ] {
-            client
-                .call(method, json!([]))
-                .expect("the RPC call succeeds");
+        for method in
+            ["getpeerinfo", "getmempoolinfo", "getbalances", "getmininginfo", "listbanned"]
+        {
+            client.call(method, json!([])).expect("the RPC call succeeds");
         }
         // Remove blocks with far-future timestamps, which the peer would never accept.
         if tip(&client).height > before && offset > 7_200 {
             let hash = tip(&client).hash;
-            client
-                .call("invalidateblock", json!([hash]))
-                .expect("the RPC call succeeds");
+            client.call("invalidateblock", json!([hash])).expect("the RPC call succeeds");
         }
     }
     clock.set(0);
@@ -101,15 +80,9 @@ fn clock_jumps_are_logged_and_survived() {
     assert!(has_synced, "{known:?} {:?}", tip(&peer_client));
     let output_text = node.log();
     assert!(!output_text.contains("panicked"), "{output_text}");
-    assert!(
-        output_text.contains("is behind the chain tip"),
-        "{output_text}"
-    );
+    assert!(output_text.contains("is behind the chain tip"), "{output_text}");
     drop((client, peer_client));
     peer.stop();
     node.stop();
-    assert_eq!(
-        datadir.assert_consistent("after a clock that jumped"),
-        known
-    );
+    assert_eq!(datadir.assert_consistent("after a clock that jumped"), known);
 }

@@ -94,11 +94,7 @@ impl fmt::Display for Coverage {
         writeln!(f, "|---|---|---|---|")?;
         for (phase, row) in &self.rows {
             let name = format!("{phase:?}");
-            let Row {
-                kills,
-                hits,
-                mid_write,
-            } = row;
+            let Row { kills, hits, mid_write } = row;
             writeln!(f, "| {name} | {kills} | {hits} | {mid_write} |")?;
         }
         let hits: u64 = self.rows.values().map(|row| row.hits).sum();

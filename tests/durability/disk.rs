@@ -71,10 +71,7 @@ impl Loop {
     /// Attaches the image with direct I/O, so that it holds exactly what was written to the device.
     fn new(image: &Path) -> Self {
         let image = image.display().to_string();
-        Self(system(
-            "losetup",
-            &["--find", "--show", "--direct-io=on", &image],
-        ))
+        Self(system("losetup", &["--find", "--show", "--direct-io=on", &image]))
     }
 
     /// Returns the device's write counters, and whether it has no I/O in flight.
@@ -85,10 +82,7 @@ impl Loop {
         let stat = read("stat");
         // Fields 5 to 7 count writes; field 9 counts in-flight requests.
         let fields: Vec<_> = stat.split_whitespace().collect();
-        (
-            fields.get(4..7).unwrap_or_default().join(" "),
-            fields.get(8) == Some(&"0"),
-        )
+        (fields.get(4..7).unwrap_or_default().join(" "), fields.get(8) == Some(&"0"))
     }
 }
 
@@ -112,8 +106,7 @@ impl Disk {
         let dir = TempDir::new().expect("a temporary directory can be created");
         let image = dir.path().join("image");
         let file = File::create(&image).expect("the file is accessible");
-        file.set_len(IMAGE_BYTES)
-            .expect("there is space for the image");
+        file.set_len(IMAGE_BYTES).expect("there is space for the image");
         let words = "-q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0";
         let image = image.display().to_string();
         let mut words: Vec<_> = words.split(' ').collect();
@@ -123,11 +116,7 @@ impl Disk {
     }
 
     fn in_dir(dir: TempDir) -> Self {
-        let mut disk = Self {
-            mounted: None,
-            device: None,
-            dir,
-        };
+        let mut disk = Self { mounted: None, device: None, dir };
         disk.power_on();
         disk
     }
@@ -155,11 +144,7 @@ impl Disk {
         let (from, to) = (self.dir.path().join("image"), dir.path().join("image"));
         for _ in 0..20 {
             let (before, idle) = device.traffic();
-            let words = [
-                "--sparse=always",
-                &from.display().to_string(),
-                &to.display().to_string(),
-            ];
+            let words = ["--sparse=always", &from.display().to_string(), &to.display().to_string()];
             system("cp", &words);
             if idle && device.traffic() == (before, true) {
                 return Some(Self::in_dir(dir));
@@ -171,10 +156,7 @@ impl Disk {
     /// Simulates a power loss, even mid-write. Nothing more reaches the device, and all further I/O
     /// fails.
     pub fn cut(&self) {
-        system(
-            "perl",
-            &["-e", SHUT_DOWN, &self.path().display().to_string()],
-        );
+        system("perl", &["-e", SHUT_DOWN, &self.path().display().to_string()]);
     }
 
     /// Remounts the file system after [`Self::cut`]. No process may be using it.
@@ -197,10 +179,7 @@ impl SmallDisk {
         let dir = TempDir::new().expect("a temporary directory can be created");
         let options = format!("size={bytes},mode=0777");
         let mounted = mount(&["-t", "tmpfs", "-o", &options, "none"], dir.path());
-        Self {
-            _mounted: mounted.unwrap_or_else(|why| panic!("{why}")),
-            dir,
-        }
+        Self { _mounted: mounted.unwrap_or_else(|why| panic!("{why}")), dir }
     }
 
     pub fn path(&self) -> &Path {
@@ -209,11 +188,7 @@ impl SmallDisk {
 
     /// Remounts the file system read-only or read-write.
     pub fn set_read_only(&self, read_only: bool) {
-        let how = if read_only {
-            "remount,ro"
-        } else {
-            "remount,rw"
-        };
+        let how = if read_only { "remount,ro" } else { "remount,rw" };
         system("mount", &["-o", how, &self.path().display().to_string()]);
     }
 
@@ -224,8 +199,7 @@ impl SmallDisk {
         let zeros = vec![0; 64 << 10];
         while file.write_all(&zeros).is_ok() {}
         let length = file.metadata().expect("the file has metadata").len();
-        file.set_len(length.saturating_sub(free))
-            .expect("the filler file is truncated");
+        file.set_len(length.saturating_sub(free)).expect("the filler file is truncated");
     }
 
     /// Deletes the filler file.

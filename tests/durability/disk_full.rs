@@ -42,10 +42,7 @@ fn full_disk_exits_without_data_loss() {
         round += 1;
     }
     eprintln!("full disks: {nodes} nodes, {wallets} wallet writes, {imports} imports failed");
-    assert!(
-        nodes > 0 && wallets > 0 && imports > 0,
-        "some workload never hit the full disk"
-    );
+    assert!(nodes > 0 && wallets > 0 && imports > 0, "some workload never hit the full disk");
 }
 
 /// If the log cannot be written, the node still accepts blocks and shuts down gracefully.
@@ -79,20 +76,14 @@ fn reindex_and_full_verify_check_free_space_first() {
     datadir.ok(&["import-blocks", &file]);
     let files = std::fs::read_dir(datadir.database()).expect("the directory is readable");
     let sizes = files.map(|file| {
-        file.expect("the file is accessible")
-            .metadata()
-            .expect("the file has metadata")
-            .len()
+        file.expect("the file is accessible").metadata().expect("the file has metadata").len()
     });
     disk.fill(sizes.sum::<u64>() / 2);
     for words in [&["verify-chain", "--full"][..], &["reindex"]] {
         let output = datadir.run(words);
         let output_text = text_of(&output);
         assert!(!output.status.success(), "{words:?}: {output_text}");
-        assert!(
-            output_text.contains("not enough disk space"),
-            "{words:?}: {output_text}"
-        );
+        assert!(output_text.contains("not enough disk space"), "{words:?}: {output_text}");
     }
     disk.free();
     datadir.ok(&["verify-chain", "--full"]);
@@ -103,11 +94,7 @@ fn reindex_and_full_verify_check_free_space_first() {
 fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -> bool {
     copy_dir(&wallet_template().datadir.path, &datadir.path);
     let mut node = datadir.up(&[]);
-    let job = if random.one_in(2) {
-        Job::Connect
-    } else {
-        Job::Toggle(4)
-    };
+    let job = if random.one_in(2) { Job::Connect } else { Job::Toggle(4) };
     let work = Workload::begin(node.client(), datadir, job);
     sleep(random.moment(Duration::from_millis(100)));
     disk.fill(random.below(64 << 10));
@@ -135,10 +122,7 @@ fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -
     progress.assert_allows(&found);
     let listed = datadir.ok(&["list-addresses"]);
     for address in &progress.addresses {
-        assert!(
-            listed.contains(address.as_str()),
-            "the address {address} was lost"
-        );
+        assert!(listed.contains(address.as_str()), "the address {address} was lost");
     }
     let mut node = datadir.up(&[]);
     assert_eq!(tip(&node.client()), found);
@@ -157,10 +141,7 @@ fn fill_during_wallet_updates(disk: &SmallDisk, datadir: &DataDir, random: &mut 
         let output = datadir.run(&["create-wallet"]);
         let output_text = text_of(&output);
         if output.status.success() {
-            let address = output_text
-                .trim()
-                .strip_prefix("New address: ")
-                .expect("an address");
+            let address = output_text.trim().strip_prefix("New address: ").expect("an address");
             listed = format!("{listed}\n{address}");
         } else {
             assert!(output_text.contains(NO_SPACE), "{output_text}");
@@ -181,9 +162,7 @@ fn fill_during_import(disk: &SmallDisk, datadir: &DataDir, random: &mut Rng) -> 
     let file = old_chain().file.display().to_string();
     let mut import = datadir.start(&[], &["import-blocks", &file]);
     // Wait for the first write, when hundreds of blocks remain to be imported.
-    watch_for(TIMEOUT, || {
-        datadir.wal_bytes() > 0 || import.exit_status().is_some()
-    });
+    watch_for(TIMEOUT, || datadir.wal_bytes() > 0 || import.exit_status().is_some());
     sleep(random.moment(Duration::from_millis(20)));
     disk.fill(random.below(64 << 10));
     let status = import.wait_for_exit(TIMEOUT);

@@ -49,10 +49,7 @@ fn only_an_ephemeral_node_skips_fsync_and_only_in_its_own_directory() {
     let has = |lines: &[String], file: &str| lines.iter().any(|line| line.contains(file));
     let (everyday, backup) = syncs(&["--ephemeral"], "regtest.ephemeral/regtest");
     // With the tests' small limits, the wallet creates its index, and RocksDB syncs each new database.
-    let own: Vec<_> = everyday
-        .iter()
-        .filter(|it| !it.contains("wallet-index"))
-        .collect();
+    let own: Vec<_> = everyday.iter().filter(|it| !it.contains("wallet-index")).collect();
     assert!(own.is_empty(), "{own:#?}");
     assert!(has(&backup, "backup.json"), "{backup:#?}");
 

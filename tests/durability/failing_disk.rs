@@ -54,23 +54,10 @@ fn failed_write_or_fsync_stops_the_node_without_retry() {
         let start = Instant::now();
         let status = node.wait_for_exit(END);
         let output_text = node.log();
-        eprintln!(
-            "{call} {error}: exited {:?} after the error",
-            start.elapsed()
-        );
-        assert!(
-            !status.success(),
-            "{call}: ended with {status}:\n{output_text}"
-        );
-        let name = if error == "EIO" {
-            IO_ERROR
-        } else {
-            "No space left"
-        };
-        assert!(
-            output_text.contains(name),
-            "{call}: {rejected}\n{output_text}"
-        );
+        eprintln!("{call} {error}: exited {:?} after the error", start.elapsed());
+        assert!(!status.success(), "{call}: ended with {status}:\n{output_text}");
+        let name = if error == "EIO" { IO_ERROR } else { "No space left" };
+        assert!(output_text.contains(name), "{call}: {rejected}\n{output_text}");
         assert!(!output_text.contains("panicked"), "{output_text}");
         drop(node);
         let record = injection.record();
@@ -78,18 +65,12 @@ fn failed_write_or_fsync_stops_the_node_without_retry() {
         if error == "EIO" {
             let after = record.split("(INJECTED)").skip(1).flat_map(str::lines);
             let again: Vec<_> = after.filter(|line| touches_wal(line)).collect();
-            assert!(
-                again.is_empty(),
-                "the WAL was written after {call} failed: {again:?}"
-            );
+            assert!(again.is_empty(), "the WAL was written after {call} failed: {again:?}");
         }
         let found = datadir.assert_consistent(call);
         // A block whose fsync failed was still written, so it may be present.
         let further = found.height == acknowledged.height + 1;
-        assert!(
-            found == acknowledged || further,
-            "{acknowledged:?} {found:?}"
-        );
+        assert!(found == acknowledged || further, "{acknowledged:?} {found:?}");
     }
 }
 
@@ -107,19 +88,13 @@ fn failed_read_never_yields_a_wrong_result() {
         let injection = Injection::new("pread64", "error=EIO", &nth.to_string(), &[]);
         let output = injection.run(&datadir, &["verify-chain", "--json"]);
         let output_text = text_of(&output);
-        assert!(
-            !output_text.contains("panicked"),
-            "read {nth}: {output_text}"
-        );
+        assert!(!output_text.contains("panicked"), "read {nth}: {output_text}");
         if !injection.happened() {
             break;
         }
         if output.status.success() {
             // The failed read was a readahead, or had a fallback.
-            assert!(
-                output_text.contains(&expected.hash),
-                "read {nth}: {output_text}"
-            );
+            assert!(output_text.contains(&expected.hash), "read {nth}: {output_text}");
         } else {
             assert!(output_text.contains(IO_ERROR), "read {nth}: {output_text}");
             failed += 1;
@@ -144,10 +119,9 @@ fn failed_write_leaves_the_wallet_intact() {
     }
     let file = [("fsync", 1), ("fsync", 2), ("rename", 1), ("write", 1)];
     let log = [&file[..], &[("fdatasync", 1)]].concat();
-    for (before, name, calls) in [
-        (template, "wallet.json.sent", &log[..]),
-        (&full, "wallet.json", &file),
-    ] {
+    for (before, name, calls) in
+        [(template, "wallet.json.sent", &log[..]), (&full, "wallet.json", &file)]
+    {
         for (call, nth) in calls {
             let datadir = DataDir::copy_of(&before.path);
             let (phrase, known) = (datadir.ok(&["wallet", "phrase"]), addresses(&datadir));
@@ -162,15 +136,9 @@ fn failed_write_leaves_the_wallet_intact() {
                 "{name}: {call} {nth} was never called:\n{}",
                 injection.record()
             );
-            assert!(
-                !output.status.success() && output_text.contains(IO_ERROR),
-                "{output_text}"
-            );
+            assert!(!output.status.success() && output_text.contains(IO_ERROR), "{output_text}");
             let now = addresses(&datadir);
-            assert!(
-                now.starts_with(&known),
-                "{name}, {call} {nth}: {known:?} {now:?}"
-            );
+            assert!(now.starts_with(&known), "{name}, {call} {nth}: {known:?} {now:?}");
             assert_eq!(datadir.ok(&["wallet", "phrase"]), phrase);
         }
     }
@@ -194,15 +162,7 @@ fn recovers_from_a_kill_at_each_writing_syscall() {
     let all = setting("QUARRY_TEST_POINTS", 0) > 0;
     let (crashed, compacting) = (crashed_datadir(), datadir_needing_compaction());
     let from = &wallet_template().address;
-    let send = [
-        "send",
-        "--from",
-        from,
-        "--to",
-        EXTERNAL_ADDRESS,
-        "--amount",
-        "1",
-    ];
+    let send = ["send", "--from", from, "--to", EXTERNAL_ADDRESS, "--amount", "1"];
     let longer = compacting.path.join("longer.dat");
     write_longer_branch(&longer);
     let import = ["import-blocks", longer.to_str().expect("a path")];
@@ -215,9 +175,7 @@ fn recovers_from_a_kill_at_each_writing_syscall() {
     ];
     for &(template, words) in sized(&cases[2..3], &cases) {
         // The height that the killed nodes had acknowledged.
-        let last = DataDir::copy_of(&template.path)
-            .assert_consistent("before")
-            .height;
+        let last = DataDir::copy_of(&template.path).assert_consistent("before").height;
         let mut points = 0;
         for call in CHANGING {
             let mut nth = 1;

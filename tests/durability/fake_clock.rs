@@ -33,10 +33,8 @@ impl FakeClock {
     /// times faster.
     pub fn fast(what: &str, speed: u64) -> Option<Self> {
         let mut clock = Self::compile(what)?;
-        clock.settings = vec![
-            format!("CLOCK_SPEED={speed}"),
-            format!("CLOCK_BEGAN={}", unix_now()),
-        ];
+        clock.settings =
+            vec![format!("CLOCK_SPEED={speed}"), format!("CLOCK_BEGAN={}", unix_now())];
         Some(clock)
     }
 
@@ -51,10 +49,7 @@ impl FakeClock {
         };
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/durability/fake_clock.c");
         let library = clock.path("clock.so").display().to_string();
-        system(
-            "cc",
-            &["-shared", "-fPIC", "-O1", "-o", &library, source, "-ldl"],
-        );
+        system("cc", &["-shared", "-fPIC", "-O1", "-o", &library, source, "-ldl"]);
         Some(clock)
     }
 

@@ -55,10 +55,7 @@ pub fn old_chain() -> &'static OldChain {
         OldChain {
             file: path,
             datadir,
-            hashes: blocks
-                .iter()
-                .map(|block| block.hash().to_string())
-                .collect(),
+            hashes: blocks.iter().map(|block| block.hash().to_string()).collect(),
             blocks,
             _temporary: temporary,
         }
@@ -77,20 +74,14 @@ pub fn wallet_template() -> &'static Template {
     MADE.get_or_init(|| {
         let datadir = DataDir::new();
         let output_text = datadir.ok(&["create-wallet"]);
-        let address = output_text
-            .strip_prefix("New address: ")
-            .expect("an address");
+        let address = output_text.strip_prefix("New address: ").expect("an address");
         let version = ChainSpec::regtest().address_version;
-        let hash = Address::parse(address, version)
-            .expect("an address of this network")
-            .pubkey_hash();
+        let hash =
+            Address::parse(address, version).expect("an address of this network").pubkey_hash();
         with_chain(&datadir, |chain, time| {
             mine(chain, None, hash, WALLET_BLOCKS, time);
         });
-        Template {
-            address: address.to_owned(),
-            datadir,
-        }
+        Template { address: address.to_owned(), datadir }
     })
 }
 
@@ -109,9 +100,7 @@ fn make_old_chain(datadir: &DataDir) -> Vec<Block> {
             }
             mine(chain, Some(&pool), owner, 1, time);
             let reader = chain.reader();
-            let block = reader
-                .block(&reader.tip().hash)
-                .expect("database I/O succeeds");
+            let block = reader.block(&reader.tip().hash).expect("database I/O succeeds");
             blocks.push(block.expect("the tip is stored"));
         }
         pool.stop_blocking();
@@ -135,24 +124,15 @@ fn mine(
     time: &SettableClock,
 ) {
     let never = AtomicBool::new(false);
-    generate_blocking(
-        chain,
-        pool,
-        &GenerateOptions::new(payout, count),
-        &time.clock(),
-        &never,
-    )
-    .expect("blocks are found");
+    generate_blocking(chain, pool, &GenerateOptions::new(payout, count), &time.clock(), &never)
+        .expect("blocks are found");
 }
 
 /// Opens a data directory's chain in this process, with a mock clock set to [`OLD_TIME`].
 fn with_chain<T>(datadir: &DataDir, work: impl FnOnce(&ChainHandle, &SettableClock) -> T) -> T {
     let time = SettableClock::default();
     time.set(OLD_TIME);
-    let options = ChainOptions {
-        sync_writes: false,
-        clock: time.clock(),
-    };
+    let options = ChainOptions { sync_writes: false, clock: time.clock() };
     let (chain, writer) = quarry_chain::open(&datadir.database(), ChainSpec::regtest(), options)
         .expect("a new chain");
     let result = work(&chain, &time);

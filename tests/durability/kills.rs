@@ -117,10 +117,7 @@ fn recovers_from_repeated_kills_during_recovery() {
     eprintln!(
         "killed {killed} recoveries, up to {longest} in a row, {written} after writing an SST file"
     );
-    assert!(
-        longest >= 3,
-        "at most {longest} recoveries in a row were killed"
-    );
+    assert!(longest >= 3, "at most {longest} recoveries in a row were killed");
 }
 
 /// With probability 1/2, kills one to three consecutive recoveries.
@@ -183,9 +180,7 @@ impl Online {
         }
         if phase == Phase::StartUp {
             kill_recoveries(&self.datadir, random, coverage);
-            let found = self
-                .datadir
-                .assert_consistent("after a kill during start-up");
+            let found = self.datadir.assert_consistent("after a kill during start-up");
             assert!(self.known.as_ref().is_none_or(|known| *known == found));
         }
     }
@@ -232,10 +227,7 @@ impl Online {
         self.addresses.extend_from_slice(&progress.addresses);
         let listed = self.datadir.ok(&["list-addresses"]);
         for address in &self.addresses {
-            assert!(
-                listed.contains(address.as_str()),
-                "the revealed address {address} was lost"
-            );
+            assert!(listed.contains(address.as_str()), "the revealed address {address} was lost");
         }
         self.known = Some(found);
     }
@@ -258,12 +250,7 @@ struct Peer {
 
 impl InitialSync {
     fn import() -> Self {
-        Self {
-            datadir: DataDir::new(),
-            phase: Phase::Import,
-            peer: None,
-            height: 0,
-        }
+        Self { datadir: DataDir::new(), phase: Phase::Import, peer: None, height: 0 }
     }
 
     fn sync() -> Self {
@@ -273,10 +260,7 @@ impl InitialSync {
         Self {
             datadir: DataDir::new(),
             phase: Phase::Sync,
-            peer: Some(Peer {
-                address,
-                _running: (process, datadir),
-            }),
+            peer: Some(Peer { address, _running: (process, datadir) }),
             height: 0,
         }
     }

@@ -41,12 +41,7 @@ impl WalletFixture {
     pub fn new() -> Self {
         let datadir = DataDir::copy_of(&wallet_template().datadir.path);
         let phrase = datadir.ok(&["wallet", "phrase"]);
-        Self {
-            datadir,
-            phrase,
-            addresses: vec![wallet_template().address.clone()],
-            paid: 0,
-        }
+        Self { datadir, phrase, addresses: vec![wallet_template().address.clone()], paid: 0 }
     }
 
     /// Starts a command that may need the passphrase.
@@ -60,14 +55,8 @@ impl WalletFixture {
         let mut command = self.datadir.command(&[]);
         command.env("QUARRY_PASSPHRASE", PASSPHRASE).args(words);
         let output = output_of(&mut command).expect("the process starts");
-        assert!(
-            output.status.success(),
-            "{words:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        String::from_utf8_lossy(&output.stdout)
-            .trim_end()
-            .to_owned()
+        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
     }
 
     fn is_encrypted(&self) -> bool {
@@ -91,9 +80,7 @@ impl WalletFixture {
         if random.one_in(4) {
             sleep(random.moment(duration));
         } else {
-            watch_for(FIRST_WRITE, || {
-                is_writing() || command.exit_status().is_some()
-            });
+            watch_for(FIRST_WRITE, || is_writing() || command.exit_status().is_some());
             if random.one_in(2) {
                 sleep(random.moment(WRITE));
             }
@@ -116,22 +103,11 @@ impl WalletFixture {
     /// Kills an offline `send`, which mines a block for its transaction itself.
     pub fn kill_send(&mut self, random: &mut Rng, coverage: &mut Coverage) {
         let before = self.balance();
-        assert!(
-            before >= self.paid,
-            "{} coins were sent, but {before} were received",
-            self.paid
-        );
+        assert!(before >= self.paid, "{} coins were sent, but {before} were received", self.paid);
         let recorded_before = self.recorded();
         let from = &wallet_template().address;
-        let mut command = self.start(&[
-            "send",
-            "--from",
-            from,
-            "--to",
-            EXTERNAL_ADDRESS,
-            "--amount",
-            "1",
-        ]);
+        let mut command =
+            self.start(&["send", "--from", from, "--to", EXTERNAL_ADDRESS, "--amount", "1"]);
         let log = self.datadir.wal_bytes();
         if random.one_in(3) {
             sleep(random.moment(LONG));
@@ -172,16 +148,12 @@ impl WalletFixture {
     /// Counts the payments in the wallet's history. One that was killed before its block is
     /// delivered by the block of the next.
     fn recorded(&self) -> u64 {
-        let history = self
-            .datadir
-            .ok(&["wallet", "history", "--json", "--count", "100000"]);
+        let history = self.datadir.ok(&["wallet", "history", "--json", "--count", "100000"]);
         history.matches(EXTERNAL_ADDRESS).count() as u64
     }
 
     fn balance(&self) -> u64 {
-        let output_text = self
-            .datadir
-            .ok(&["get-balance", "--address", EXTERNAL_ADDRESS]);
+        let output_text = self.datadir.ok(&["get-balance", "--address", EXTERNAL_ADDRESS]);
         let line = output_text.lines().next().unwrap_or_default();
         let coins = line.rsplit(' ').next().and_then(|text| text.parse().ok());
         coins.unwrap_or_else(|| panic!("no balance in '{output_text}'"))

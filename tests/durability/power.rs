@@ -122,10 +122,7 @@ fn power_loss_loses_no_acknowledged_write() {
     }
     eprintln!("power losses: {cuts:?}");
     assert!(cuts.copied > 0 && cuts.shut_down > 0 && cuts.in_flight > 0);
-    assert!(
-        cuts.parts_of_imports > 0,
-        "no power loss interrupted an import"
-    );
+    assert!(cuts.parts_of_imports > 0, "no power loss interrupted an import");
 }
 
 /// During initial block download, blocks are not fsynced individually. The last ones must be
@@ -164,10 +161,7 @@ fn ibd_blocks_are_fsynced_when_idle() {
 
 /// Syncs the file system, so that the test's own setup survives a power loss.
 fn sync(disk: &Disk) {
-    system(
-        "sync",
-        &["--file-system", &disk.path().display().to_string()],
-    );
+    system("sync", &["--file-system", &disk.path().display().to_string()]);
 }
 
 fn data(disk: &Disk) -> DataDir {
@@ -240,10 +234,7 @@ struct Acknowledged {
 
 impl Acknowledged {
     const fn of(progress: &Progress) -> Self {
-        Self {
-            tips: progress.acknowledged_tips.len(),
-            addresses: progress.addresses.len(),
-        }
+        Self { tips: progress.acknowledged_tips.len(), addresses: progress.addresses.len() }
     }
 }
 
@@ -261,10 +252,7 @@ fn assert_recovers(
     }
     let listed = datadir.ok(&["list-addresses"]);
     for address in &progress.addresses[..certain.addresses] {
-        assert!(
-            listed.contains(address.as_str()),
-            "the address {address} was lost"
-        );
+        assert!(listed.contains(address.as_str()), "the address {address} was lost");
     }
     assert_starts(datadir, &found);
 }
@@ -325,10 +313,9 @@ fn power_loss_during_import(
     } else {
         cuts.shut_down += 1;
     }
-    let height = found.as_ref().map_or_else(
-        || assert_is_prefix(&datadir, 0),
-        |copy| assert_is_prefix(&data(copy), 0),
-    );
+    let height = found
+        .as_ref()
+        .map_or_else(|| assert_is_prefix(&datadir, 0), |copy| assert_is_prefix(&data(copy), 0));
     cuts.parts_of_imports += u64::from(height < u64::from(OLD_BLOCKS) - 1);
     if datadir.path.exists() {
         datadir.reset(None);

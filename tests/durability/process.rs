@@ -164,10 +164,7 @@ fn second_process_on_a_datadir_is_rejected() {
     assert_eq!(status.code(), Some(1));
     let output_text = second.log();
     let pid = format!("process {}", node.pid());
-    assert!(
-        output_text.contains("in use") && output_text.contains(&pid),
-        "{output_text}"
-    );
+    assert!(output_text.contains("in use") && output_text.contains(&pid), "{output_text}");
     let output = datadir.run(&["verify-chain"]);
     assert!(!output.status.success(), "{}", text_of(&output));
     // The first node is unaffected.
@@ -183,10 +180,7 @@ fn second_process_on_a_datadir_is_rejected() {
     for command in &mut commands {
         let status = command.wait_for_exit(Duration::from_secs(60));
         let output_text = command.log();
-        assert!(
-            status.success() || output_text.contains("in use"),
-            "{output_text}"
-        );
+        assert!(status.success() || output_text.contains("in use"), "{output_text}");
     }
     let found = fresh.assert_consistent("after two imports at once");
     assert_eq!(found.height, u64::from(OLD_BLOCKS) - 1);
@@ -227,11 +221,7 @@ fn low_resource_limits_work_or_are_reported() {
     let mut worked = Vec::new();
     for files in [16, 32, 64, 256] {
         let limit = format!("--nofile={files}");
-        if works_or_reports(
-            &datadir,
-            &["prlimit", &limit],
-            &["too few open files are allowed"],
-        ) {
+        if works_or_reports(&datadir, &["prlimit", &limit], &["too few open files are allowed"]) {
             worked.push(limit);
         }
         datadir.assert_consistent("after a low open file limit");
@@ -240,22 +230,14 @@ fn low_resource_limits_work_or_are_reported() {
     let too_small = if cfg!(debug_assertions) { 2 } else { 0 };
     for mib in &[64_u64, 128, 256, 1024, 4096][too_small..] {
         let limit = format!("--as={}", mib << 20);
-        let words = [
-            "memory",
-            "alloc",
-            "mmap",
-            "Resource temporarily unavailable",
-        ];
+        let words = ["memory", "alloc", "mmap", "Resource temporarily unavailable"];
         if works_or_reports(&datadir, &["prlimit", &limit], &words) {
             worked.push(limit);
         }
         datadir.assert_consistent("after a low memory limit");
     }
     eprintln!("sufficient limits: {}", worked.join(" "));
-    assert!(
-        worked.iter().any(|limit| limit == "--nofile=256"),
-        "{worked:?}"
-    );
+    assert!(worked.iter().any(|limit| limit == "--nofile=256"), "{worked:?}");
 }
 
 /// Covers scenario S3.
@@ -267,12 +249,7 @@ fn permission_and_read_only_errors_are_reported() {
     let disk = SmallDisk::new(24 << 20);
     let theirs = DataDir::at(disk.path().join("theirs"));
     copy_dir(&wallet_template().datadir.path, &theirs.path);
-    let nobody = [
-        "setpriv",
-        "--reuid=65534",
-        "--regid=65534",
-        "--clear-groups",
-    ];
+    let nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"];
     if has_program("setpriv") && readable_by_all() {
         // A data directory owned by root gives a permission error; the user's own directory works.
         let rejected = works_or_reports(&theirs, &nobody, &["Permission denied"]);
@@ -291,11 +268,7 @@ fn permission_and_read_only_errors_are_reported() {
     disk.set_read_only(true);
     assert!(!works_or_reports(&theirs, &[], &["Read-only file system"]));
     let output = theirs.run(&["create-wallet"]);
-    assert!(
-        text_of(&output).contains("Read-only file system"),
-        "{}",
-        text_of(&output)
-    );
+    assert!(text_of(&output).contains("Read-only file system"), "{}", text_of(&output));
     disk.set_read_only(false);
     theirs.assert_consistent("after a read-only disk");
     assert!(works_or_reports(&theirs, &[], &[]));
@@ -303,12 +276,7 @@ fn permission_and_read_only_errors_are_reported() {
 
 /// Returns whether other users may execute the built binary.
 fn readable_by_all() -> bool {
-    let as_nobody = [
-        "setpriv",
-        "--reuid=65534",
-        "--regid=65534",
-        "--clear-groups",
-    ];
+    let as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"];
     let tried = output_of(quarry_under(&as_nobody).arg("--version"));
     tried.is_ok_and(|output| output.status.success())
 }
@@ -321,10 +289,9 @@ impl MemoryGroup {
         if !is_root() {
             return None;
         }
-        for (root, limit) in [
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-            ("/sys/fs/cgroup", "memory.max"),
-        ] {
+        for (root, limit) in
+            [("/sys/fs/cgroup/memory", "memory.limit_in_bytes"), ("/sys/fs/cgroup", "memory.max")]
+        {
             let path = PathBuf::from(root).join(format!("quarry-test-{}", std::process::id()));
             if !PathBuf::from(root).join("cgroup.procs").exists() || fs::create_dir(&path).is_err()
             {

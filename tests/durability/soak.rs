@@ -148,10 +148,8 @@ fn resource_usage_stays_bounded_under_sustained_load() {
     let mut work = node.client();
     let file = NodeFile::read(&datadir.network()).expect("node.json");
     let file = file.expect("the node runs");
-    let (address, explorer) = (
-        file.p2p[0].clone(),
-        file.explorer.expect("the explorer is enabled"),
-    );
+    let (address, explorer) =
+        (file.p2p[0].clone(), file.explorer.expect("the explorer is enabled"));
     let companion_datadir = DataDir::new();
     let mut companion = up(&companion_datadir, &[], &["--peer", &address]);
     let follower = companion.client();
@@ -203,8 +201,7 @@ fn resource_usage_stays_bounded_under_sustained_load() {
             // Advance mock time with the rounds. At real time, the timestamp rules allow at most
             // six blocks per second.
             let time = began - (all - rounds) * ROUND;
-            work.call("setmocktime", json!([time]))
-                .expect("the RPC call succeeds");
+            work.call("setmocktime", json!([time])).expect("the RPC call succeeds");
         }
         round(&mut work);
         rounds += 1;
@@ -213,15 +210,8 @@ fn resource_usage_stays_bounded_under_sustained_load() {
         let sample = take_sample(node.pid(), explorer, length.done(start, rounds));
         samples.push(sample);
         if let Some(record) = &mut record {
-            let Sample {
-                seconds,
-                resident_kib,
-                database_kib,
-                tables,
-                files,
-                threads,
-                tasks,
-            } = sample;
+            let Sample { seconds, resident_kib, database_kib, tables, files, threads, tasks } =
+                sample;
             let (height, queries_sent) = (tip(&work).height, queries_sent.load(Ordering::Relaxed));
             writeln!(
                 record,
@@ -237,9 +227,7 @@ fn resource_usage_stays_bounded_under_sustained_load() {
     }
     let known = tip(&work);
     await_tip(&follower, &known);
-    let uptime: u64 = work
-        .get("uptime", json!([]))
-        .expect("the RPC call succeeds");
+    let uptime: u64 = work.get("uptime", json!([])).expect("the RPC call succeeds");
     assert!(uptime >= length.least_true_seconds() * speed, "{uptime} s");
     drop((work, follower, peer, companion));
     match clock {
@@ -257,31 +245,20 @@ fn resource_usage_stays_bounded_under_sustained_load() {
     assert_bounded(&samples, length.seconds());
     let log = fs::metadata(datadir.path.join("wallet.json.sent"));
     let log = log.expect("the wallet journal exists").len();
-    assert!(
-        log < MAX_JOURNAL_BYTES,
-        "the wallet journal has {log} bytes"
-    );
+    assert!(log < MAX_JOURNAL_BYTES, "the wallet journal has {log} bytes");
 }
 
 /// Waits until the permanent peer has the node's tip.
 fn await_tip(follower: &Client, wanted: &Tip) {
     let has_synced = holds_within(TIMEOUT, || tip(follower) == *wanted);
-    assert!(
-        has_synced,
-        "the peer's tip is {:?}, expected {wanted:?}",
-        tip(follower)
-    );
+    assert!(has_synced, "the peer's tip is {:?}, expected {wanted:?}", tip(follower));
 }
 
 /// Returns the ID of the most recently connected peer.
 fn newest_peer(client: &Client) -> Option<u64> {
-    let peers = client
-        .call("getpeerinfo", json!([]))
-        .expect("the RPC call succeeds");
+    let peers = client.call("getpeerinfo", json!([])).expect("the RPC call succeeds");
     let peers = peers.as_array().expect("a list").iter();
-    peers
-        .map(|peer| peer["id"].as_u64().expect("a number"))
-        .max()
+    peers.map(|peer| peer["id"].as_u64().expect("a number")).max()
 }
 
 /// Sends three transactions, mines two blocks, and replaces them with three in a reorg.
@@ -291,18 +268,13 @@ fn round(client: &mut Client) {
         paid.expect("the wallet has coins");
     }
     let address = &wallet_template().address;
-    let mined: Vec<_> = (0..2)
-        .map(|_| mine(client, address).expect("the RPC call succeeds"))
-        .collect();
-    client
-        .call("invalidateblock", json!([mined[0]]))
-        .expect("the RPC call succeeds");
+    let mined: Vec<_> =
+        (0..2).map(|_| mine(client, address).expect("the RPC call succeeds")).collect();
+    client.call("invalidateblock", json!([mined[0]])).expect("the RPC call succeeds");
     for _ in 0..3 {
         mine(client, address).expect("the RPC call succeeds");
     }
-    client
-        .call("reconsiderblock", json!([mined[0]]))
-        .expect("the RPC call succeeds");
+    client.call("reconsiderblock", json!([mined[0]])).expect("the RPC call succeeds");
 }
 
 /// Spawns a thread that sends about a hundred RPC queries per second until `stop` is set.
@@ -360,10 +332,8 @@ fn take_sample(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
     let open = list("fd").filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
     let (tables, files): (Vec<_>, Vec<_>) =
         open.partition(|path| path.extension().is_some_and(|ending| ending == "sst"));
-    let [tasks, database] = metrics(
-        explorer,
-        ["quarry_runtime_tasks", "quarry_database_memory_bytes"],
-    );
+    let [tasks, database] =
+        metrics(explorer, ["quarry_runtime_tasks", "quarry_database_memory_bytes"]);
     Sample {
         seconds: done.as_secs_f64(),
         resident_kib: resident_kib(pid).expect("/proc is readable"),
@@ -398,21 +368,12 @@ fn assert_bounded(samples: &[Sample], seconds: u64) {
         assert!(is_bounded, "the database outgrows its limits: {sample:?}");
     }
     // The slack allows for an extra peer and for files that are being written.
-    assert!(
-        files.1 <= files.0.map(|count| count + 16),
-        "file descriptors leak"
-    );
-    assert!(
-        threads.1 <= threads.0.map(|count| count + 16),
-        "threads leak"
-    );
+    assert!(files.1 <= files.0.map(|count| count + 16), "file descriptors leak");
+    assert!(threads.1 <= threads.0.map(|count| count + 16), "threads leak");
     // Each short-lived peer accounts for a few tasks.
     assert!(tasks.1 <= tasks.0.map(|count| count + 30), "tasks leak");
     let most = samples.iter().map(|it| it.resident_kib).max();
-    assert!(
-        seconds >= LONG || most < Some(MAX_RESIDENT_KIB),
-        "{most:?} KiB"
-    );
+    assert!(seconds >= LONG || most < Some(MAX_RESIDENT_KIB), "{most:?} KiB");
     if seconds >= LONG {
         assert!(slope < MAX_GROWTH, "memory grows by {slope} MB an hour");
     }

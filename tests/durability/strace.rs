@@ -45,9 +45,8 @@ impl Injection {
         let record = TempDir::new().expect("a temporary directory can be created");
         let file = record.path().join("trace").display().to_string();
         // `-D` runs the tracer as a grandchild, so that the direct child is Quarry itself.
-        let mut words = ["strace", "-D", "-f", "-y", "-qq", "-o", &file]
-            .map(str::to_owned)
-            .to_vec();
+        let mut words =
+            ["strace", "-D", "-f", "-y", "-qq", "-o", &file].map(str::to_owned).to_vec();
         words.extend([
             "-e".to_owned(),
             format!("trace={},pread64,openat,mkdir", CHANGING.join(",")),
@@ -82,11 +81,6 @@ impl Injection {
 /// Returns the paths that RocksDB's write-ahead log (WAL) files may have.
 pub fn wal_files(datadir: &DataDir) -> Vec<String> {
     let database = datadir.database();
-    let name = |number| {
-        database
-            .join(format!("{number:06}.log"))
-            .display()
-            .to_string()
-    };
+    let name = |number| database.join(format!("{number:06}.log")).display().to_string();
     (1..200).map(name).collect()
 }

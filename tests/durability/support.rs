@@ -16,13 +16,8 @@ use test_support::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_o
 pub use test_support::harness::skipped;
 
 /// Arguments for a node that does not discover peers.
-const ISOLATED_ARGS: [&str; 5] = [
-    "up",
-    "--no-mdns",
-    "--threads=1",
-    "--log-level=info",
-    "--log-format=text",
-];
+const ISOLATED_ARGS: [&str; 5] =
+    ["up", "--no-mdns", "--threads=1", "--log-level=info", "--log-format=text"];
 
 /// A regtest address outside the test wallets. Nothing is ever spent from it.
 pub const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
@@ -31,8 +26,7 @@ pub const EXTERNAL_ADDRESS: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
 pub fn setting(name: &str, otherwise: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(otherwise, |text| {
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name} is '{text}', expected a whole number"))
+        text.parse().unwrap_or_else(|_| panic!("{name} is '{text}', expected a whole number"))
     })
 }
 
@@ -72,18 +66,12 @@ impl DataDir {
     /// Creates an empty temporary data directory.
     pub fn new() -> Self {
         let temporary = TempDir::new().expect("a temporary directory can be created");
-        Self {
-            path: temporary.path().join("data"),
-            _temporary: Some(temporary),
-        }
+        Self { path: temporary.path().join("data"), _temporary: Some(temporary) }
     }
 
     /// Refers to the data directory at `path`, which is not deleted on drop.
     pub const fn at(path: PathBuf) -> Self {
-        Self {
-            path,
-            _temporary: None,
-        }
+        Self { path, _temporary: None }
     }
 
     /// Creates a temporary copy of `template`.
@@ -177,9 +165,7 @@ impl DataDir {
 
     /// Returns the total size of RocksDB's write-ahead log files.
     pub fn wal_bytes(&self) -> u64 {
-        files(&self.database(), ".log")
-            .map(|(_, bytes)| bytes)
-            .sum()
+        files(&self.database(), ".log").map(|(_, bytes)| bytes).sum()
     }
 
     /// Returns the number of SST files.
@@ -267,9 +253,7 @@ impl DerefMut for Quarry {
 
 /// Returns the node's tip.
 pub fn tip(client: &Client) -> Tip {
-    let info = client
-        .call("getblockchaininfo", json!([]))
-        .expect("the RPC call succeeds");
+    let info = client.call("getblockchaininfo", json!([])).expect("the RPC call succeeds");
     Tip {
         height: info["blocks"].as_u64().expect("a height"),
         hash: info["bestblockhash"].as_str().expect("a hash").to_owned(),

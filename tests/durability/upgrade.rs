@@ -24,12 +24,8 @@ fn state(datadir: &DataDir) -> Result<Vec<Value>, String> {
         ("getbalances", json!([])),
         ("listtransactions", json!(["*", 2 * BLOCKS])),
     ];
-    let results = calls
-        .into_iter()
-        .map(|(method, params)| client.call(method, params));
-    results
-        .collect::<Result<_, _>>()
-        .map_err(|error| error.to_string())
+    let results = calls.into_iter().map(|(method, params)| client.call(method, params));
+    results.collect::<Result<_, _>>().map_err(|error| error.to_string())
 }
 
 /// A directory in the old formats, whose wallet has an orphaned reward and many others.
@@ -40,14 +36,8 @@ fn old_datadir() -> (DataDir, Vec<Value>) {
     let client = node.client();
     let call = |method, params| client.call(method, params).expect(method);
     call("getbalance", json!([]));
-    call(
-        "invalidateblock",
-        json!([call("getbestblockhash", json!([]))]),
-    );
-    call(
-        "generatetoaddress",
-        json!([BLOCKS, call("getnewaddress", json!([]))]),
-    );
+    call("invalidateblock", json!([call("getbestblockhash", json!([]))]));
+    call("generatetoaddress", json!([BLOCKS, call("getnewaddress", json!([]))]));
     node.stop();
     let expected = state(&datadir).unwrap();
     fs::remove_dir_all(datadir.network().join("wallet-index")).unwrap();

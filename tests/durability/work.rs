@@ -100,19 +100,12 @@ impl Workload {
                 Job::Toggle(_) => worker.toggle(&prepared),
             };
         });
-        Self {
-            datadir: DataDir::at(datadir.path.clone()),
-            progress,
-            thread,
-        }
+        Self { datadir: DataDir::at(datadir.path.clone()), progress, thread }
     }
 
     /// Returns whether the in-flight request has written to the write-ahead log.
     pub fn is_writing(&self) -> bool {
-        let before = lock(&self.progress)
-            .in_flight
-            .as_ref()
-            .map(|it| it.wal_bytes);
+        let before = lock(&self.progress).in_flight.as_ref().map(|it| it.wal_bytes);
         before.is_some_and(|before| self.datadir.wal_bytes() > before)
     }
 
@@ -123,13 +116,9 @@ impl Workload {
 
     /// Joins the client thread and returns all acknowledgements. The node must have exited.
     pub fn end(self) -> Progress {
-        self.thread
-            .join()
-            .expect("the client thread exits with the node");
+        self.thread.join().expect("the client thread exits with the node");
         let progress = Arc::into_inner(self.progress).expect("the client thread has exited");
-        progress
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner)
+        progress.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -147,10 +136,8 @@ impl Worker {
         to: Option<Tip>,
         send: impl FnOnce(&Client) -> Result<Option<String>, ClientError>,
     ) -> Result<(), ClientError> {
-        lock(&self.progress).in_flight = Some(InFlight {
-            to: to.clone(),
-            wal_bytes: self.datadir.wal_bytes(),
-        });
+        lock(&self.progress).in_flight =
+            Some(InFlight { to: to.clone(), wal_bytes: self.datadir.wal_bytes() });
         let response = send(&self.client)?;
         let mut progress = lock(&self.progress);
         progress.in_flight = None;
@@ -235,12 +222,10 @@ impl Worker {
     /// Builds both branches. Returns their tips and block `b1`.
     fn branches(&self, length: u64) -> Vec<Tip> {
         let one = self.extend(length);
-        self.invalidate(&one[1], &one[0])
-            .expect("the RPC call succeeds");
+        self.invalidate(&one[1], &one[0]).expect("the RPC call succeeds");
         let other = self.extend(length + 1);
         let end = other[other.len() - 1].clone();
-        self.reconsider(&one[1], &end)
-            .expect("the RPC call succeeds");
+        self.reconsider(&one[1], &end).expect("the RPC call succeeds");
         vec![one[one.len() - 1].clone(), end, other[1].clone()]
     }
 

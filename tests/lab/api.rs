@@ -16,11 +16,7 @@ fn actions_need_the_token_and_the_right_host_and_origin() {
         &[token, ("Origin", "http://other.example")],
         &[token, ("Host", "other.example")],
     ] {
-        assert_eq!(
-            lab.request("api/action", headers, cut).0,
-            403,
-            "{headers:?}"
-        );
+        assert_eq!(lab.request("api/action", headers, cut).0, 403, "{headers:?}");
     }
     let (code, status) = lab.request("api/status", &[], None);
     assert_eq!((code, &status["partition"]), (200, &json!([])));
@@ -38,18 +34,10 @@ fn log_and_queries_describe_both_branches_of_a_fork() {
     for words in ["cut", "mine 1", "mine 2 2"] {
         lab.ok(words);
     }
-    let heights = Vec::from_iter(
-        lab.events("block")
-            .iter()
-            .map(|block| block["height"].clone()),
-    );
+    let heights = Vec::from_iter(lab.events("block").iter().map(|block| block["height"].clone()));
     assert_eq!(heights, [0, 1, 1, 2]);
     let tips = lab.column("tip");
-    let (_, block) = lab.request(
-        &format!("api/block/{}", tips[1].as_str().unwrap()),
-        &[],
-        None,
-    );
+    let (_, block) = lab.request(&format!("api/block/{}", tips[1].as_str().unwrap()), &[], None);
     assert_eq!(block["txs"][0]["outputs"][0]["node"], 2, "{block}");
     lab.ok("heal");
     test_support::cli::wait_until("the reorg is logged", || !lab.events("reorg").is_empty());

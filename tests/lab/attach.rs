@@ -71,9 +71,7 @@ impl Host {
     }
 
     fn hash_rate(&self) -> f64 {
-        self.rpc("getminingstatus")["target_hashrate"]
-            .as_f64()
-            .unwrap()
+        self.rpc("getminingstatus")["target_hashrate"].as_f64().unwrap()
     }
 }
 
@@ -96,10 +94,7 @@ fn hosts<const N: usize>() -> ([Host; N], DataDir) {
     datadir.set("QUARRY_ATTACH", addresses.join(","));
     datadir.set("QUARRY_CHAIN", CHAIN);
     datadir.set("QUARRY_RPC_USER", "lab");
-    datadir.set(
-        "QUARRY_RPC_PASSWORD",
-        credentials["password"].as_str().unwrap(),
-    );
+    datadir.set("QUARRY_RPC_PASSWORD", credentials["password"].as_str().unwrap());
     datadir.set("QUARRY_DASHBOARD_LISTEN", "127.0.0.1:0");
     datadir.set("QUARRY_DASHBOARD_TOKEN", TOKEN);
     (hosts, datadir)
@@ -117,9 +112,7 @@ fn attach(datadir: DataDir, flags: &str) -> Lab {
 
 #[track_caller]
 fn wait_for(lab: &Lab, key: &str, expected: Value) {
-    wait_until(&format!("{key} is {expected}"), || {
-        lab.column(key) == expected
-    });
+    wait_until(&format!("{key} is {expected}"), || lab.column(key) == expected);
 }
 
 #[test]
@@ -134,47 +127,29 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
     lab.ok("mine 1");
     lab.ok("mine 3 2");
     lab.ok("wait");
-    assert_eq!(
-        hosts.each_ref().map(|host| host.rpc("getblockcount")),
-        [1, 1, 2]
-    );
+    assert_eq!(hosts.each_ref().map(|host| host.rpc("getblockcount")), [1, 1, 2]);
     let winner = hosts[2].rpc("getbestblockhash");
     lab.ok("heal");
     wait_for(&lab, "tip", json!([winner, winner, winner]));
-    let mut reorgs = Vec::from_iter(
-        lab.events("reorg")
-            .iter()
-            .map(|event| event["node"].as_u64()),
-    );
+    let mut reorgs = Vec::from_iter(lab.events("reorg").iter().map(|event| event["node"].as_u64()));
     reorgs.sort_unstable();
     assert_eq!(reorgs, [Some(1), Some(2)]);
     assert_eq!(hosts[0].rpc("getallowedpeers"), Value::Null);
 
-    hosts[1]
-        .datadir
-        .run(&["rpc", "invalidateblock", winner.as_str().unwrap()])
-        .ok();
-    lab.run("wait --timeout 100ms")
-        .fails(1, &["node 2 has tip", "at height 1, but node 1"]);
+    hosts[1].datadir.run(&["rpc", "invalidateblock", winner.as_str().unwrap()]).ok();
+    lab.run("wait --timeout 100ms").fails(1, &["node 2 has tip", "at height 1, but node 1"]);
     wait_until("the lab shows why node 2 stays behind", || {
         lab.column("conditions")[1][0]["name"] == "invalid_chain"
     });
     assert_eq!(lab.column("version")[1], env!("CARGO_PKG_VERSION"));
 
     for action in ["add", "stop 1", "kill 1", "start 1", "exec 1 -- status"] {
-        lab.run(action)
-            .fails(1, &["is unavailable", "did not start"]);
+        lab.run(action).fails(1, &["is unavailable", "did not start"]);
     }
     assert_eq!(lab.run("exec 2 -- rpc getblockcount").ok(), "1");
     assert_eq!(lab.token, TOKEN);
-    assert_eq!(
-        lab.request("healthy", &[("Host", "localhost:9")], None).0,
-        200
-    );
-    assert_eq!(
-        lab.request("healthy", &[("Host", "lab.example")], None).0,
-        403
-    );
+    assert_eq!(lab.request("healthy", &[("Host", "localhost:9")], None).0, 200);
+    assert_eq!(lab.request("healthy", &[("Host", "lab.example")], None).0, 403);
 }
 
 #[test]
@@ -183,14 +158,8 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
     hosts[0].start(&["--link", "*,latency=5ms"]);
     hosts[1].start(&[]);
     let own_links = hosts[0].rpc("getlinks");
-    let lab = attach(
-        datadir,
-        "--nodes 2 --block-time 1h --allow-host lab.example",
-    );
-    assert_eq!(
-        lab.request("healthy", &[("Host", "lab.example")], None).0,
-        200
-    );
+    let lab = attach(datadir, "--nodes 2 --block-time 1h --allow-host lab.example");
+    assert_eq!(lab.request("healthy", &[("Host", "lab.example")], None).0, 200);
     hosts[2].start(&[]);
     wait_for(&lab, "peers", json!([[2, 3], [1, 3], [1, 2]]));
 
@@ -202,8 +171,7 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
     for keeps_its_key in [true, false] {
         hosts[2].kill();
         wait_for(&lab, "up", json!([true, true, false]));
-        lab.run("wait --nodes 3 --timeout 1ms")
-            .fails(1, &["node 3 is not running"]);
+        lab.run("wait --nodes 3 --timeout 1ms").fails(1, &["node 3 is not running"]);
         wait_until("the others have taken over its half", || {
             (hosts[0].hash_rate() + hosts[1].hash_rate() - 2.0 * rate).abs() < 1e-6
         });
@@ -230,8 +198,7 @@ fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
 fn replicas_get_the_numbers_in_their_names_in_any_order_of_arrival() {
     let (mut hosts, datadir) = hosts::<4>();
     for (number, host) in (1..).zip(&mut hosts) {
-        host.datadir
-            .set("QUARRY_NODE_NAME", format!("node-{number}"));
+        host.datadir.set("QUARRY_NODE_NAME", format!("node-{number}"));
     }
     hosts[1].start(&[]);
     let lab = attach(datadir, "--nodes 1 --no-mine");
@@ -254,12 +221,8 @@ fn lab_starts_before_its_nodes_and_keeps_a_given_token_out_of_its_output() {
     let mut lab = datadir.spawn(&["network", "attach", "--no-mine", "--topology", "line"]);
     let mut lines = lab.lines();
     let log = || fs::read_to_string(datadir.file("test.log")).unwrap();
-    wait_until("the lab waits", || {
-        log().contains("waiting for nodes: found 0 of 1")
-    });
-    datadir
-        .run(&["network", "cut"])
-        .fails(1, &["still waiting"]);
+    wait_until("the lab waits", || log().contains("waiting for nodes: found 0 of 1"));
+    datadir.run(&["network", "cut"]).fails(1, &["still waiting"]);
     host.start(&[]);
     let banner = lines.find(|line| line.starts_with("Dashboard: ")).unwrap();
     assert!(!banner.contains(TOKEN) && !log().contains(TOKEN));
@@ -276,9 +239,7 @@ fn wrong_settings_are_reported_before_any_node_changes() {
     datadir
         .run(&["--chain", "dev", "network", "attach"])
         .fails(1, &["is on the chain 'lab'", "the lab is on 'dev'"]);
-    datadir
-        .run(&["network", "--no-mine", "attach"])
-        .fails(2, &["after the word"]);
+    datadir.run(&["network", "--no-mine", "attach"]).fails(2, &["after the word"]);
     datadir.set("QUARRY_RPC_PASSWORD", "guessed");
     let refused = datadir.run(&attach);
     assert!(!refused.stderr.contains("guessed"), "{refused:?}");

@@ -13,10 +13,7 @@ fn impossible_network_is_rejected_before_anything_is_written() {
     for (flags, cause) in [
         ("--nodes 513", "add --simulate"),
         ("--hash-shares 50,30", "add up to 80, not 100"),
-        (
-            "--nodes 3 --hash-shares 50,50",
-            "each of the 3 nodes, but got 2",
-        ),
+        ("--nodes 3 --hash-shares 50,50", "each of the 3 nodes, but got 2"),
         ("--hash-shares 150,-50", "percentage from 0 to 100"),
         ("--nodes 4 --topology random:1", "disconnected"),
         ("--nodes 4 --topology random:4", "needs more than 4 nodes"),
@@ -70,22 +67,13 @@ fn real_lab_rejects_requests_that_only_the_simulator_can_honour() {
     let token = [("Authorization", bearer.as_str())];
     for (request, limit) in [
         (json!({"action": "traffic", "rate": 1001}), "from 0 to 1000"),
-        (
-            json!({"action": "link", "a": 1, "b": 2, "latency": "1h"}),
-            "at most 2s",
-        ),
-        (
-            json!({"action": "link", "a": 1, "b": 2, "bandwidth": "1kbit"}),
-            "at least 10kbit",
-        ),
+        (json!({"action": "link", "a": 1, "b": 2, "latency": "1h"}), "at most 2s"),
+        (json!({"action": "link", "a": 1, "b": 2, "bandwidth": "1kbit"}), "at least 10kbit"),
     ] {
         let (code, response) = lab.request("api/action", &token, Some(&request.to_string()));
         let message = response.to_string();
         assert_eq!(code, 400, "{message}");
-        assert!(
-            message.contains(limit) && message.contains("--simulate"),
-            "{message}"
-        );
+        assert!(message.contains(limit) && message.contains("--simulate"), "{message}");
     }
     for words in ["traffic 1001", "link 1 2 --latency 3s"] {
         lab.run(words).fails(2, &["--simulate"]);

@@ -46,19 +46,14 @@ fn students_pay_and_mine_and_keep_their_coins_over_a_restart() {
     let too_much = json!({ "action": "pay", "from": 3, "to": 4, "amount": 7 });
     let (status, error) = ada.request(&lab, "api/action", Some(&too_much));
     assert_eq!(status, 400, "{error}");
-    assert!(
-        error["error"].as_str().unwrap().contains("has 6.5 coins"),
-        "{error}"
-    );
+    assert!(error["error"].as_str().unwrap().contains("has 6.5 coins"), "{error}");
 
     lab.ok("class rename Ada =1+1");
     let code = class(&lab)["code"].clone();
     let lab = Lab::start_in(lab.down(), "--class --no-mine --nodes 1 --block-time 2s");
     assert_eq!(class(&lab)["code"], code);
     for (student, balance) in [(&ada, "6.50000000"), (&ben, "63.50000000")] {
-        student.wait_for(&lab, "the coins are back", |me| {
-            me["balance"]["confirmed"] == balance
-        });
+        student.wait_for(&lab, "the coins are back", |me| me["balance"]["confirmed"] == balance);
     }
     assert_eq!(
         lab.ok("class export").trim_end(),
@@ -67,10 +62,7 @@ fn students_pay_and_mine_and_keep_their_coins_over_a_restart() {
          Ben,3,1,0,1,63.50000000,0,"
     );
     let lab = Lab::start_in(lab.down(), "--class --no-mine");
-    assert_eq!(
-        lab.column("name"),
-        json!(["Granite", "Marble", "Slate", "=1+1", "Ben"])
-    );
+    assert_eq!(lab.column("name"), json!(["Granite", "Marble", "Slate", "=1+1", "Ben"]));
 }
 
 #[test]
@@ -97,20 +89,12 @@ fn fresh_resets_either_the_class_or_the_plain_lab() {
     let of_plain_lab = state(&lab);
     let lab = Lab::start_in(lab.down(), CLASS);
     assert_eq!(state(&lab), of_class);
-    ada.wait_for(&lab, "the coins are back", |me| {
-        me["balance"]["confirmed"] == "10.00000000"
-    });
+    ada.wait_for(&lab, "the coins are back", |me| me["balance"]["confirmed"] == "10.00000000");
 
     let mut datadir = lab.down();
     let roster = fs::read(datadir.file("network/class.json")).unwrap();
     fs::write(datadir.file("network/class.json"), "{").unwrap();
-    let reset = [
-        "network",
-        "--class",
-        "--fresh",
-        "--dashboard-listen",
-        "127.0.0.1:0",
-    ];
+    let reset = ["network", "--class", "--fresh", "--dashboard-listen", "127.0.0.1:0"];
     datadir.run(&reset).fails(1, &["not a class roster"]);
     assert!(datadir.file("network/class/student-1/wallet.json").exists());
     fs::write(datadir.file("network/class.json"), &roster).unwrap();
@@ -123,10 +107,7 @@ fn fresh_resets_either_the_class_or_the_plain_lab() {
         assert_eq!(rejection["code"], "unknown_token");
         assert_ne!(state(&lab)[0], of_class[0]);
         two_students(&lab);
-        assert!(
-            !retired.exists(),
-            "a restored student would get this wallet"
-        );
+        assert!(!retired.exists(), "a restored student would get this wallet");
         datadir = lab.down();
     }
     let backup = fs::read(datadir.file("network/class.backup-1.json")).unwrap();
@@ -149,9 +130,7 @@ fn each_failed_join_says_why() {
             let body = json!({ "code": code, "name": "Ada" }).to_string();
             super::support::request(&format!("{url}api/class/join"), &[], Some(&body)).0
         };
-        [(); 3]
-            .map(|()| scope.spawn(join))
-            .map(|own| own.join().unwrap())
+        [(); 3].map(|()| scope.spawn(join)).map(|own| own.join().unwrap())
     });
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 409, 409]);
@@ -176,21 +155,14 @@ fn each_failed_join_says_why() {
     let [cy, di] = ["Cy", "Di"].map(|name| Student::join(&lab, name));
     assert_eq!(failure(&code, "Ed"), (409, "full".to_owned()));
     lab.ok("class release cy");
-    assert_eq!(
-        cy.request(&lab, "api/class/me", None).1["code"],
-        "unknown_token"
-    );
+    assert_eq!(cy.request(&lab, "api/class/me", None).1["code"], "unknown_token");
     assert_eq!(Student::join(&lab, "Cy").me(&lab)["node"], 5);
     lab.ok("class remove 6");
     assert_eq!(di.request(&lab, "api/class/me", None).1["code"], "removed");
     assert_eq!(Student::join(&lab, "Di").me(&lab)["node"], 7);
     let welcomes = lab.events("payment");
-    assert_eq!(
-        Vec::from_iter(welcomes.iter().map(|own| &own["to"])),
-        [3, 4, 5, 6, 7]
-    );
-    lab.run("class remove Ed")
-        .fails(1, &["no student has the name"]);
+    assert_eq!(Vec::from_iter(welcomes.iter().map(|own| &own["to"])), [3, 4, 5, 6, 7]);
+    lab.run("class remove Ed").fails(1, &["no student has the name"]);
 }
 
 #[test]
@@ -203,11 +175,7 @@ fn student_token_controls_only_the_own_node() {
         json!({ "action": "pay", "from": 3, "to": 4, "amount": 1, "double_spend": "welcome" }),
     ];
     for action in &attacks {
-        assert_eq!(
-            ada.request(&lab, "api/action", Some(action)).0,
-            403,
-            "{action}"
-        );
+        assert_eq!(ada.request(&lab, "api/action", Some(action)).0, 403, "{action}");
     }
     lab.ok("class allow-attacks");
     let before = lab.column("tip");
@@ -241,11 +209,7 @@ fn student_token_controls_only_the_own_node() {
         json!({ "action": "down" }),
     ] {
         let (status, body) = ada.request(&lab, "api/action", Some(&action));
-        assert_eq!(
-            (status, &body["code"]),
-            (403, &json!("forbidden")),
-            "{action}"
-        );
+        assert_eq!((status, &body["code"]), (403, &json!("forbidden")), "{action}");
     }
     for path in ["api/access", "api/class/qr", "api/class/export"] {
         assert_eq!(ada.request(&lab, path, None).0, 403, "{path}");
@@ -275,22 +239,15 @@ fn student_reverses_a_confirmed_payment_by_mining_in_private() {
     let pay = json!({ "action": "pay", "from": 3, "to": 4, "amount": 5, "via": 4 });
     let txid = ada.act(&lab, pay)["txid"].clone();
     ben.mine(&lab);
-    ben.wait_for(&lab, "the payment is confirmed", |me| {
-        has_payment(me, &txid, "confirmed")
-    });
+    ben.wait_for(&lab, "the payment is confirmed", |me| has_payment(me, &txid, "confirmed"));
     let rival = json!({ "action": "pay", "from": 3, "to": 3, "amount": 5, "double_spend": txid });
     ada.act(&lab, rival);
     ada.mine(&lab);
     let page = ada.mine(&lab);
-    assert!(
-        has_payment(&page, &txid, "elsewhere") && page["away"] == true,
-        "{page}"
-    );
+    assert!(has_payment(&page, &txid, "elsewhere") && page["away"] == true, "{page}");
 
     lab.ok("class forbid-attacks");
-    let reversed = ben.wait_for(&lab, "the private branch wins", |me| {
-        me["tip"] == page["tip"]
-    });
+    let reversed = ben.wait_for(&lab, "the private branch wins", |me| me["tip"] == page["tip"]);
     assert!(has_payment(&reversed, &txid, "reversed"), "{reversed}");
     assert_eq!(reversed["balance"]["confirmed"], "10.00000000");
 }
@@ -339,25 +296,15 @@ fn class_does_the_task_of_a_lesson_and_returns_to_its_coins() {
     fs::write(&lesson, text).unwrap();
     let lab = Lab::start_in(datadir, &format!("--class --scenario {}", lesson.display()));
     let [ada, ben] = ["Ada", "Ben"].map(|name| Student::join(&lab, name));
-    let page = ada.wait_for(&lab, "a caption", |me| {
-        me["lesson"]["caption"]["title"] == "Watch"
-    });
-    assert_eq!(
-        (&page["node"], &page["attacks"]),
-        (&Value::Null, &json!(false))
-    );
+    let page = ada.wait_for(&lab, "a caption", |me| me["lesson"]["caption"]["title"] == "Watch");
+    assert_eq!((&page["node"], &page["attacks"]), (&Value::Null, &json!(false)));
     let (_, error) = ada.request(&lab, "api/class/work", Some(&json!({})));
     assert_eq!(error["code"], "no_node");
 
     lab.ok("next");
-    ada.wait_for(&lab, "the task's coins", |me| {
-        me["balance"]["confirmed"] == "4.00000000"
-    });
+    ada.wait_for(&lab, "the task's coins", |me| me["balance"]["confirmed"] == "4.00000000");
     assert_eq!(lab.column("name"), json!(["shop", "ada", "Ada (2)", "Ben"]));
-    let txid = ada.act(
-        &lab,
-        json!({ "action": "pay", "from": 3, "to": 1, "amount": 2 }),
-    );
+    let txid = ada.act(&lab, json!({ "action": "pay", "from": 3, "to": 1, "amount": 2 }));
     ada.wait_for(&lab, "the first goal", |me| me["lesson"]["met"] == 1);
     // The block with the coins of a late student must not confirm that payment.
     Student::join(&lab, "Cy").wait_for(&lab, "the late student's coins", |me| {
@@ -379,10 +326,7 @@ fn class_does_the_task_of_a_lesson_and_returns_to_its_coins() {
         assert_eq!(ada.me(&lab)["node"], Value::Null);
     }
     let export = lab.ok("class export");
-    assert!(
-        export.contains("\nAda,,0,0,0,10.00000000,1,shop.toml\n"),
-        "{export}"
-    );
+    assert!(export.contains("\nAda,,0,0,0,10.00000000,1,shop.toml\n"), "{export}");
     assert!(export.contains("\nBen,,0,0,0,10.00000000,0,"), "{export}");
 }
 
@@ -394,10 +338,7 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
     let lab = Lab::start(&format!("{CLASS} --class-per-address 1"));
     let server = lab.url["http://".len()..].trim_end_matches('/');
     let code = class(&lab)["code"].clone();
-    let headers = format!(
-        "Host: {server}\r\nAuthorization: Bearer {}",
-        code.as_str().unwrap()
-    );
+    let headers = format!("Host: {server}\r\nAuthorization: Bearer {}", code.as_str().unwrap());
     // Returns the status, and the connection, which stays open.
     let send = async |device: u8, line: &str, body: String| {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
@@ -439,11 +380,7 @@ fn detached_class_without_miners_returns_with_its_code() {
     let class = datadir.json(&["network", "class"]);
     datadir.run(&["network", "down"]).ok();
     let code = class["code"].as_str().unwrap();
-    assert!(
-        started
-            .ok()
-            .contains(&format!("/join with the code {code}"))
-    );
+    assert!(started.ok().contains(&format!("/join with the code {code}")));
 }
 
 #[test]
@@ -459,23 +396,15 @@ fn fee_bump_is_no_attack_and_a_split_gives_students_no_block() {
     let [ada, ben] = two_students(&lab);
     let mut pay = json!({ "action": "pay", "from": 3, "to": 4, "amount": 2 });
     let txid = ada.act(&lab, pay.clone())["txid"].clone();
-    ben.wait_for(&lab, "the payment arrives", |me| {
-        has_payment(me, &txid, "pending")
-    });
+    ben.wait_for(&lab, "the payment arrives", |me| has_payment(me, &txid, "pending"));
     (pay["double_spend"], pay["fee"]) = (txid, json!(0.01));
     for (key, value) in [("to", json!(3)), ("amount", json!(1)), ("fee", Value::Null)] {
         let mut attack = pay.clone();
         attack[key] = value;
-        assert_eq!(
-            ada.request(&lab, "api/action", Some(&attack)).0,
-            403,
-            "{key}"
-        );
+        assert_eq!(ada.request(&lab, "api/action", Some(&attack)).0, 403, "{key}");
     }
     let bump = ada.act(&lab, pay)["txid"].clone();
-    ben.wait_for(&lab, "the bump arrives", |me| {
-        has_payment(me, &bump, "pending")
-    });
+    ben.wait_for(&lab, "the bump arrives", |me| has_payment(me, &bump, "pending"));
 
     assert_eq!(lab.ok("cut --fund").trim(), "cut: nodes 1, 3 | 2, 4");
     let found = lab.column("blocks_found");

@@ -13,12 +13,7 @@ use super::support::Lab;
 const SMALL: &str = "--no-mine --nodes 1 --class-size 3";
 
 fn column(lab: &Lab, key: &str) -> Value {
-    class(lab)["students"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|student| student[key].clone())
-        .collect()
+    class(lab)["students"].as_array().unwrap().iter().map(|student| student[key].clone()).collect()
 }
 
 #[test]
@@ -31,20 +26,12 @@ fn students_of_a_named_class_return_after_one_action_and_no_seat_changes_unnotic
     });
 
     let lab = Lab::start_in(lab.down(), &format!("--class --fresh {SMALL}"));
-    assert_eq!(
-        lab.ok("class list"),
-        "default: 0 students, running\nmonday: 2 students"
-    );
-    lab.run("class unlock --class-name monday")
-        .fails(1, &["'monday' is not running"]);
-    lab.run("--class-name monday lesson fees")
-        .fails(1, &["'monday' is not running"]);
-    lab.run("--class-name tuesday class")
-        .fails(1, &["no class 'tuesday'", "default, monday"]);
+    assert_eq!(lab.ok("class list"), "default: 0 students, running\nmonday: 2 students");
+    lab.run("class unlock --class-name monday").fails(1, &["'monday' is not running"]);
+    lab.run("--class-name monday lesson fees").fails(1, &["'monday' is not running"]);
+    lab.run("--class-name tuesday class").fails(1, &["no class 'tuesday'", "default, monday"]);
     let datadir = lab.down();
-    let csv = datadir
-        .run(&["network", "class", "export", "--class-name", "monday"])
-        .ok();
+    let csv = datadir.run(&["network", "class", "export", "--class-name", "monday"]).ok();
     assert!(csv.contains("\nAda,,0,0,0,10.00000000,0,\nBen,"), "{csv}");
 
     let lab = Lab::start_in(datadir, &format!("--class --class-name monday {SMALL}"));
@@ -52,18 +39,10 @@ fn students_of_a_named_class_return_after_one_action_and_no_seat_changes_unnotic
     assert_eq!(column(&lab, "waiting"), json!([true, false]));
     lab.ok("class readmit");
     ben.me(&lab);
-    assert_eq!(
-        try_join(&lab, &class(&lab)["code"], "Ada").1["code"],
-        "name_taken"
-    );
+    assert_eq!(try_join(&lab, &class(&lab)["code"], "Ada").1["code"], "name_taken");
     let returned = Student::come_back(&lab, "ada").unwrap();
-    returned.wait_for(&lab, "the coins are back", |me| {
-        me["balance"]["pending"] == "10.00000000"
-    });
-    assert_eq!(
-        ada.request(&lab, "api/class/me", None).1["code"],
-        "replaced"
-    );
+    returned.wait_for(&lab, "the coins are back", |me| me["balance"]["pending"] == "10.00000000");
+    assert_eq!(ada.request(&lab, "api/class/me", None).1["code"], "replaced");
     assert_eq!(column(&lab, "returned"), json!([true, false]));
     for (name, code) in [("Ada", "waiting"), ("Ben", "waiting"), ("Cy", "locked")] {
         assert_eq!(Student::come_back(&lab, name).err().unwrap(), code);
@@ -96,9 +75,7 @@ fn gift_on_a_losing_branch_is_replaced_once_also_in_a_roster_of_the_last_release
     let read = || serde_json::from_slice::<Value>(&fs::read(&path).unwrap()).unwrap();
     let mut roster = read();
     for seat in roster["seats"].as_array_mut().unwrap() {
-        seat.as_object_mut()
-            .unwrap()
-            .retain(|key, _| key != "gifts" && key != "address");
+        seat.as_object_mut().unwrap().retain(|key, _| key != "gifts" && key != "address");
     }
     let ada_gift = read()["seats"][0]["gifts"][1].clone();
     fs::write(&path, roster.to_string()).unwrap();
@@ -134,24 +111,12 @@ fn payments_pass_a_frozen_node_and_a_fee_bump_reverses_and_adds_none() {
     let signal = |name: &str| test_support::harness::signal(&pid, name);
     signal("-STOP");
     let action = json!({ "action": "pay", "from": 3, "to": 1, "amount": 1 });
-    let paid = [
-        pay(4, 0.01, &Value::Null),
-        ben.request(&lab, "api/action", Some(&action)).1,
-    ];
+    let paid = [pay(4, 0.01, &Value::Null), ben.request(&lab, "api/action", Some(&action)).1];
     signal("-CONT");
-    assert!(
-        paid.iter().all(|payment| payment["txid"].is_string()),
-        "{paid:?}"
-    );
+    assert!(paid.iter().all(|payment| payment["txid"].is_string()), "{paid:?}");
     for earlier in [first, bumped] {
         let refusal = pay(3, 0.5, &earlier["txid"]);
-        assert!(
-            refusal["error"]
-                .as_str()
-                .unwrap()
-                .contains("would cancel it"),
-            "{refusal}"
-        );
+        assert!(refusal["error"].as_str().unwrap().contains("would cancel it"), "{refusal}");
     }
     wait_until("each payment counts once", || {
         column(&lab, "payments_sent") == json!([2, 1, 0])
@@ -166,11 +131,7 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
     // Returns the head of the response, and the connection, which stays open.
     let get = |path: &str, header: &str| {
         let mut stream = TcpStream::connect(server).unwrap();
-        write!(
-            stream,
-            "GET {path} HTTP/1.1\r\nHost: {server}\r\n{header}\r\n\r\n"
-        )
-        .unwrap();
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: {server}\r\n{header}\r\n\r\n").unwrap();
         let (mut head, mut byte) = (String::new(), [0]);
         while !head.ends_with("\r\n\r\n") {
             stream.read_exact(&mut byte).unwrap();
@@ -183,11 +144,7 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
         ("/join/?code=A", public, ": ../join?code=A"),
         ("/Join", public, ": ./join\r"),
         ("/assets/student-main.js", public, "200 OK"),
-        (
-            "/assets/student-main.js",
-            "Origin: https://other.example",
-            "403 Forbidden",
-        ),
+        ("/assets/student-main.js", "Origin: https://other.example", "403 Forbidden"),
         ("/api/class/qr", public, "403 Forbidden"),
     ] {
         let (head, _) = get(path, header);
@@ -198,10 +155,7 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
     assert_eq!(status["class"]["locked"], false);
     assert!(status["class"]["code"].is_null() && status["class"]["join_url"].is_null());
 
-    for (name, change) in [
-        ("Rudeword", "rename Rudeword Ada"),
-        ("Worse", "remove Worse"),
-    ] {
+    for (name, change) in [("Rudeword", "rename Rudeword Ada"), ("Worse", "remove Worse")] {
         Student::join(&lab, name);
         assert!(!lab.ok(&format!("class {change}")).contains(name));
         assert!(!json!(lab.events("node")).to_string().contains(name));
@@ -211,11 +165,6 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
     let streams: Vec<_> = (0..260).map(|_| get("/api/events", &viewer)).collect();
     assert!(streams.iter().any(|(head, _)| head.contains("503 Service")));
     assert!(
-        get(
-            "/api/events",
-            &format!("Authorization: Bearer {}", lab.token)
-        )
-        .0
-        .contains("200 OK")
+        get("/api/events", &format!("Authorization: Bearer {}", lab.token)).0.contains("200 OK")
     );
 }

@@ -67,16 +67,12 @@ impl Walk {
     fn join(&mut self, lab: &Lab, step: usize) {
         if self.students.len() == SEATS {
             let name = self.anyone();
-            act(
-                lab,
-                json!({ "action": "student", "student": name, "remove": true }),
-            );
+            act(lab, json!({ "action": "student", "student": name, "remove": true }));
             self.students.remove(&name);
             self.may_reverse = true;
         }
         let name = format!("s{step:05}");
-        self.students
-            .insert(name.clone(), (Student::join(lab, &name), BTreeSet::new()));
+        self.students.insert(name.clone(), (Student::join(lab, &name), BTreeSet::new()));
     }
 
     /// Sends a payment, or raises its fee. The lab may refuse, as for a student with too few coins.
@@ -95,9 +91,7 @@ impl Walk {
         let (status, body) = student.request(lab, "api/action", Some(&action));
         println!("  {action}: {body}");
         assert!(status < 500, "{body}");
-        payment
-            .versions
-            .extend(body["txid"].as_str().map(|txid| (txid.to_owned(), fee)));
+        payment.versions.extend(body["txid"].as_str().map(|txid| (txid.to_owned(), fee)));
     }
 
     fn mine(&mut self, lab: &Lab) {
@@ -106,11 +100,7 @@ impl Walk {
         let work = student.ok(lab, "api/class/work", Some(&json!({})));
         let find = json!({ "job": work["job"], "nonce": nonce(&work, true) });
         let hash = student.ok(lab, "api/class/block", Some(&find))["hash"].clone();
-        self.blocks.push((
-            name,
-            hash.as_str().unwrap().to_owned(),
-            satoshis(&work["reward"]),
-        ));
+        self.blocks.push((name, hash.as_str().unwrap().to_owned(), satoshis(&work["reward"])));
     }
 
     /// Ends the lab in one of three ways, and starts one with these flags.
@@ -145,10 +135,8 @@ impl Walk {
     fn lesson(&mut self, lab: Lab) -> Lab {
         let path = lab.datadir.file("lesson.toml");
         fs::write(&path, LESSON).unwrap();
-        let lab = self.restart(
-            lab,
-            &format!("--class --class-size 4 --scenario {}", path.display()),
-        );
+        let lab =
+            self.restart(lab, &format!("--class --class-size 4 --scenario {}", path.display()));
         let (name, tasks) = (self.anyone(), 1 + self.below(2) as u64);
         let (student, done) = self.students.get_mut(&name).unwrap();
         for task in 1..=tasks {
@@ -173,10 +161,8 @@ impl Walk {
     /// payments since the last check that the chain lacks.
     fn expected(&self, lab: &Lab) -> (Vec<Value>, BTreeSet<usize>) {
         let is = |path: String, key: &str| {
-            let (path, bearer) = (
-                format!("explorer/1/api/{path}/status"),
-                format!("Bearer {}", lab.token),
-            );
+            let (path, bearer) =
+                (format!("explorer/1/api/{path}/status"), format!("Bearer {}", lab.token));
             lab.request(&path, &[("Authorization", &bearer)], None).1[key] == true
         };
         let mut missing = BTreeSet::new();
@@ -218,12 +204,8 @@ impl Walk {
             let (expected, missing) = self.expected(lab);
             let roster = class(lab);
             let rows = roster["students"].as_array().unwrap().iter().map(|row| {
-                let tasks: Vec<_> = row["tasks"]
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .map(|task| &task["number"])
-                    .collect();
+                let tasks: Vec<_> =
+                    row["tasks"].as_array().unwrap().iter().map(|task| &task["number"]).collect();
                 json!([
                     row["name"],
                     row["balance"],
@@ -256,19 +238,11 @@ impl Walk {
         match kind {
             "join" => self.join(&lab, step),
             "pay" => {
-                let (from, amount) = (
-                    self.anyone(),
-                    [COIN / 10, COIN, 4 * COIN, 10 * COIN][self.below(4)],
-                );
-                let to = Some(self.anyone())
-                    .filter(|to| *to != from)
-                    .unwrap_or("Granite".to_owned());
-                self.payments.push(Payment {
-                    from,
-                    to,
-                    amount,
-                    versions: Vec::new(),
-                });
+                let (from, amount) =
+                    (self.anyone(), [COIN / 10, COIN, 4 * COIN, 10 * COIN][self.below(4)]);
+                let to =
+                    Some(self.anyone()).filter(|to| *to != from).unwrap_or("Granite".to_owned());
+                self.payments.push(Payment { from, to, amount, versions: Vec::new() });
                 self.send(&lab, self.payments.len() - 1);
             }
             "bump" => {
@@ -293,9 +267,7 @@ impl Walk {
                     *student = Student::come_back(&lab, name).unwrap();
                 }
             }
-            "lesson" => ["lesson fees", "lesson"]
-                .into_iter()
-                .for_each(|words| drop(lab.ok(words))),
+            "lesson" => ["lesson fees", "lesson"].into_iter().for_each(|words| drop(lab.ok(words))),
             "tasks" => lab = self.lesson(lab),
             "other lab" => {
                 let other = [
@@ -342,10 +314,7 @@ fn class_loses_and_doubles_nothing_on_a_random_walk() {
         checked: 0,
         may_reverse: false,
     };
-    let weighted: Vec<_> = KINDS
-        .iter()
-        .flat_map(|(kind, weight)| vec![*kind; *weight])
-        .collect();
+    let weighted: Vec<_> = KINDS.iter().flat_map(|(kind, weight)| vec![*kind; *weight]).collect();
     let mut lab = Lab::start(CLASS);
     walk.join(&lab, 0);
     for step in 1..=steps {
@@ -356,9 +325,5 @@ fn class_loses_and_doubles_nothing_on_a_random_walk() {
         lab = walk.step(lab, step, kind);
     }
     walk.check(&lab);
-    assert!(
-        walk.payments
-            .iter()
-            .any(|payment| !payment.versions.is_empty())
-    );
+    assert!(walk.payments.iter().any(|payment| !payment.versions.is_empty()));
 }

@@ -17,10 +17,7 @@ fn ring_is_exact_before_and_after_a_cut_and_after_adding_a_node() {
     assert_eq!(lab.column("peers"), json!([[2], [1], [4], [3], []]));
     lab.ok("mine 1");
     lab.ok("mine 4 2");
-    assert_eq!(
-        lab.ok("heal"),
-        "healed: all nodes are connected and have the same tip"
-    );
+    assert_eq!(lab.ok("heal"), "healed: all nodes are connected and have the same tip");
     assert_eq!(lab.column("peers"), ring);
     assert_eq!(lab.column("blocks_found"), json!([1, 0, 0, 2, 0]));
     for node in 1..=5 {
@@ -29,10 +26,7 @@ fn ring_is_exact_before_and_after_a_cut_and_after_adding_a_node() {
         assert_eq!(lab.rpc(node, "listbanned"), json!([]));
     }
     assert_eq!(lab.ok("add"), "added node 6 (Flint)");
-    assert_eq!(
-        lab.column("peers"),
-        json!([[2, 6], [1, 3], [2, 4], [3, 5], [4, 6], [1, 5]])
-    );
+    assert_eq!(lab.column("peers"), json!([[2, 6], [1, 3], [2, 4], [3, 5], [4, 6], [1, 5]]));
     assert_eq!(lab.rpc(6, "getblockcount"), 2);
 }
 
@@ -43,45 +37,25 @@ fn heal_after_a_tie_says_that_the_next_block_decides() {
         lab.ok(words);
     }
     let healed = lab.ok("heal");
-    assert!(
-        healed.contains("equal work: the next block decides"),
-        "{healed}"
-    );
+    assert!(healed.contains("equal work: the next block decides"), "{healed}");
     lab.ok("mine 2");
     assert!(lab.ok("heal").ends_with("the same tip"));
-    assert_eq!(
-        lab.rpc(1, "getbestblockhash"),
-        lab.rpc(2, "getbestblockhash")
-    );
+    assert_eq!(lab.rpc(1, "getbestblockhash"), lab.rpc(2, "getbestblockhash"));
 }
 
 #[test]
 fn link_is_shaped_at_both_ends_and_delays_blocks() {
     let lab = Lab::start("--nodes 3 --topology line --no-mine --block-time 1s");
     let shown = lab.ok("link 2 1 --latency 300ms --bandwidth 1mbit");
-    assert_eq!(
-        shown,
-        "link 1-2: up, latency 300ms, jitter 0ms, bandwidth 1mbit"
-    );
+    assert_eq!(shown, "link 1-2: up, latency 300ms, jitter 0ms, bandwidth 1mbit");
     for node in [1, 2] {
-        assert_eq!(
-            lab.rpc(node, "getlinks")
-                .to_string()
-                .matches("1000000")
-                .count(),
-            1
-        );
+        assert_eq!(lab.rpc(node, "getlinks").to_string().matches("1000000").count(), 1);
     }
     lab.ok("mine 1");
-    wait_until("all nodes have the block", || {
-        lab.events("block_seen").len() == 3
-    });
+    wait_until("all nodes have the block", || lab.events("block_seen").len() == 3);
     let seen = lab.events("block_seen");
-    let at = |node: usize| {
-        seen.iter().find(|seen| seen["node"] == node).unwrap()["t"]
-            .as_f64()
-            .unwrap()
-    };
+    let at =
+        |node: usize| seen.iter().find(|seen| seen["node"] == node).unwrap()["t"].as_f64().unwrap();
     // Load can only add to the delay.
     assert!(at(2) - at(1) >= 0.3, "{seen:?}");
     lab.ok("link 2 3 --down");
@@ -92,11 +66,7 @@ fn link_is_shaped_at_both_ends_and_delays_blocks() {
 #[test]
 fn shares_set_the_hash_rates_and_only_miners_with_a_share_find_blocks() {
     let lab = Lab::start("--hash-shares 50,50,0 --block-time 500ms --no-mine");
-    let rate = |node| {
-        lab.rpc(node, "getminingstatus")["target_hashrate"]
-            .as_f64()
-            .unwrap()
-    };
+    let rate = |node| lab.rpc(node, "getminingstatus")["target_hashrate"].as_f64().unwrap();
     assert_eq!(rate(1), 0.0);
     lab.ok("shares 75,0,25");
     lab.ok("resume");
@@ -104,9 +74,7 @@ fn shares_set_the_hash_rates_and_only_miners_with_a_share_find_blocks() {
     for (node, share) in [(1, 0.75), (2, 0.0), (3, 0.25)] {
         assert!((rate(node) - share * 131_074.0).abs() < 1.0, "node {node}");
     }
-    wait_until("blocks are found", || {
-        lab.column("height")[1].as_u64() >= Some(5)
-    });
+    wait_until("blocks are found", || lab.column("height")[1].as_u64() >= Some(5));
     lab.ok("pause");
     assert_eq!(lab.column("blocks_found")[1], 0);
     assert_eq!(lab.column("hash_share"), json!([0.75, 0.0, 0.25]));
@@ -116,19 +84,13 @@ fn shares_set_the_hash_rates_and_only_miners_with_a_share_find_blocks() {
 fn traffic_fills_blocks_and_leaves_the_default_wallets_alone() {
     let lab = Lab::start("--nodes 2 --block-time 1s --traffic 10");
     let count = |block: &Value| block["transactions"].as_u64().unwrap() - 1;
-    wait_until("payments are mined", || {
-        lab.events("block").iter().map(count).sum::<u64>() > 20
-    });
+    wait_until("payments are mined", || lab.events("block").iter().map(count).sum::<u64>() > 20);
     assert_eq!(lab.events("transaction"), [] as [Value; 0]);
     for node in [1, 2] {
         assert_eq!(lab.rpc(node, "listwallets"), json!([""]));
         let history = lab.rpc(node, "listtransactions * 1000");
         assert!(
-            history
-                .as_array()
-                .unwrap()
-                .iter()
-                .all(|entry| entry["generated"] == true),
+            history.as_array().unwrap().iter().all(|entry| entry["generated"] == true),
             "{history}"
         );
     }
@@ -148,13 +110,7 @@ fn double_spend_by_commands_reverses_the_payment_and_works_twice() {
         lab.ok("heal");
         let states = |txid: &str| {
             let (_, tx) = lab.request(&format!("api/tx/{txid}"), &[], None);
-            Vec::from_iter(
-                tx["nodes"]
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .map(|node| node["state"].clone()),
-            )
+            Vec::from_iter(tx["nodes"].as_array().unwrap().iter().map(|node| node["state"].clone()))
         };
         assert_eq!(states(&rival), ["confirmed"; 3]);
         assert!(states(&paid).iter().all(|state| state == "unknown"));
@@ -167,24 +123,17 @@ fn double_spend_by_commands_reverses_the_payment_and_works_twice() {
 fn payment_funds_its_sender_first() {
     let lab = Lab::start("--nodes 2 --no-mine --block-time 1s");
     let txid = lab.ok("pay marble granite 1.5");
-    wait_until("the payment arrives", || {
-        lab.rpc(1, "getrawmempool") == json!([txid])
-    });
+    wait_until("the payment arrives", || lab.rpc(1, "getrawmempool") == json!([txid]));
     lab.ok("mine 2");
     lab.ok("heal");
-    assert_eq!(
-        lab.request("api/node/1", &[], None).1["balance"],
-        "1.50000000"
-    );
+    assert_eq!(lab.request("api/node/1", &[], None).1["balance"], "1.50000000");
 }
 
 #[test]
 fn dead_node_is_shown_and_catches_up_after_a_restart() {
     let lab = Lab::start("--no-mine --block-time 1s");
     signal(&lab.column("pid")[1], "-KILL");
-    wait_until("the lab shows the failure", || {
-        lab.column("state")[1] == "failed"
-    });
+    wait_until("the lab shows the failure", || lab.column("state")[1] == "failed");
     assert!(lab.ok("status").contains("failed: signal: 9"));
     lab.run("mine 2").fails(1, &["node 2 is not running"]);
     lab.ok("mine 1 3");
@@ -226,10 +175,7 @@ fn settings_file_of_a_node_is_honoured() {
     let explorer = lab.column("explorer")[1].to_string();
     assert!(explorer.contains("127.0.0.2"), "{explorer}");
     let notes = json!(lab.events("note")).to_string();
-    assert!(
-        notes.contains("'hash-rate' in") && notes.contains("has no effect"),
-        "{notes}"
-    );
+    assert!(notes.contains("'hash-rate' in") && notes.contains("has no effect"), "{notes}");
 }
 
 #[test]
@@ -242,29 +188,17 @@ fn detach_returns_a_linked_network_or_the_reason_why_there_is_none() {
         }
     }
     let Detached(datadir) = &Detached(DataDir::new());
-    let start = [
-        "network",
-        "--detach",
-        "--no-mine",
-        "--dashboard-listen",
-        "127.0.0.1:0",
-    ];
+    let start = ["network", "--detach", "--no-mine", "--dashboard-listen", "127.0.0.1:0"];
     let status = datadir.json(&start);
     assert_eq!(status["nodes"][0]["peers"], json!([2, 3]));
-    datadir
-        .run(&start)
-        .fails(1, &["is running in", "network down"]);
+    datadir.run(&start).fails(1, &["is running in", "network down"]);
     datadir.run(&["network", "down"]).ok();
     // `down` returns after the nodes have closed their databases.
-    datadir
-        .run(&["network", "exec", "1", "--", "verify-chain"])
-        .ok();
+    datadir.run(&["network", "exec", "1", "--", "verify-chain"]).ok();
 
     fs::write(datadir.file("network/node-2/quarry.toml"), "colour = 1").unwrap();
     datadir.run(&start).fails(1, &["node 2 exited", "colour"]);
-    datadir
-        .run(&["network", "status"])
-        .fails(1, &["no network is running"]);
+    datadir.run(&["network", "status"]).fails(1, &["no network is running"]);
 }
 
 #[test]
@@ -279,11 +213,7 @@ fn heal_undoes_rpc_changes_and_a_node_that_rejects_the_chain_does_not_block_the_
     lab.rpc(2, &format!("invalidateblock {}", tip.as_str().unwrap()));
     let lab = Lab::start_in(lab.down(), flags);
     assert_eq!(lab.column("height"), json!([1, 0]));
-    assert!(
-        json!(lab.events("note"))
-            .to_string()
-            .contains("reject the best chain")
-    );
+    assert!(json!(lab.events("note")).to_string().contains("reject the best chain"));
 }
 
 #[test]
@@ -329,29 +259,17 @@ fn stuck_node_is_named_with_its_reason_until_it_follows_again() {
     let own = lab.rpc(3, "getblockchaininfo")["conditions"].take();
     assert_eq!(json!([shown]), own);
     let status = lab.ok("status");
-    assert!(
-        status.contains(REASON) && status.contains(version),
-        "{status}"
-    );
-    lab.run("wait --timeout 100ms")
-        .fails(1, &["node 3 has tip", REASON]);
+    assert!(status.contains(REASON) && status.contains(version), "{status}");
+    lab.run("wait --timeout 100ms").fails(1, &["node 3 has tip", REASON]);
 
     lab.rpc(3, &format!("reconsiderblock {block}"));
     assert!(lab.ok("heal").ends_with("the same tip"));
-    wait_until("the condition has ended", || {
-        lab.column("conditions") == json!([[], [], []])
-    });
+    wait_until("the condition has ended", || lab.column("conditions") == json!([[], [], []]));
     let last: Value = lab.events("diagnosis").pop().unwrap();
-    assert_eq!(
-        (&last["node"], &last["conditions"]),
-        (&json!(3), &json!([]))
-    );
+    assert_eq!((&last["node"], &last["conditions"]), (&json!(3), &json!([])));
 
     lab.ok("kill 2");
-    assert!(
-        lab.ok("heal")
-            .ends_with("the same tip; node 2 is not running")
-    );
+    assert!(lab.ok("heal").ends_with("the same tip; node 2 is not running"));
 }
 
 #[test]
@@ -363,11 +281,9 @@ fn heal_names_every_node_behind_a_stuck_or_stopped_relay() {
     let block = lab.rpc(2, "getbestblockhash");
     lab.rpc(2, &format!("invalidateblock {}", block.as_str().unwrap()));
     lab.ok("mine 1 2");
-    lab.run("heal")
-        .fails(1, &["nodes 2-4 stay apart", "node 2 reports invalid_chain"]);
+    lab.run("heal").fails(1, &["nodes 2-4 stay apart", "node 2 reports invalid_chain"]);
     lab.ok("stop 2");
-    lab.run("heal")
-        .fails(1, &["node 1 stays apart", "node 2 is not running"]);
+    lab.run("heal").fails(1, &["node 1 stays apart", "node 2 is not running"]);
 }
 
 #[test]

@@ -9,14 +9,8 @@ use test_support::cli::DataDir;
 
 use super::support::Lab;
 
-const START: [&str; 6] = [
-    "network",
-    "--no-mine",
-    "--detach",
-    "--fresh",
-    "--dashboard-listen",
-    "127.0.0.1:0",
-];
+const START: [&str; 6] =
+    ["network", "--no-mine", "--detach", "--fresh", "--dashboard-listen", "127.0.0.1:0"];
 
 fn plant(path: &Path) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -64,21 +58,12 @@ fn fresh_deletes_chains_and_wallets_and_nothing_else() {
 
 #[test]
 fn lab_does_not_replace_the_files_of_another_program() {
-    for name in [
-        "lock",
-        "lab.json",
-        "lab.log",
-        "node-2/node.log",
-        "node-2/network.toml",
-    ] {
+    for name in ["lock", "lab.json", "lab.log", "node-2/node.log", "node-2/network.toml"] {
         let datadir = DataDir::new();
         let path = datadir.file(&format!("network/{name}"));
         plant(&path);
         let error = datadir.run(&START).stderr;
-        assert!(
-            error.contains(&format!("{name} was not written by Quarry")),
-            "{error}"
-        );
+        assert!(error.contains(&format!("{name} was not written by Quarry")), "{error}");
         assert_intact(&path);
     }
 }

@@ -140,10 +140,7 @@ fn alerts_fire_on_a_lasting_cut_but_not_on_a_stale_block() {
         lasting("up{job=\"quarry-nodes\"} 0", &[]),
         lasting("up{job=\"quarry-entrance\"} 0", &["QuarryEntranceClosed"]),
         lasting("quarry_faucet_empty{job=\"quarry-nodes\"} 1", &[]),
-        lasting(
-            "quarry_faucet_empty{job=\"quarry-entrance\"} 1",
-            &["QuarryFaucetEmpty"],
-        ),
+        lasting("quarry_faucet_empty{job=\"quarry-entrance\"} 1", &["QuarryFaucetEmpty"]),
         lasting("up{job=\"quarry-lab\"} 0", &["QuarryScrapeFailed"]),
     ];
     test_rules(lab.datadir.path(), &tests);
@@ -155,10 +152,6 @@ fn metrics_of_a_large_simulation_count_all_of_its_nodes() {
     for words in ["cut", "mine 1 5", "stop 2"] {
         lab.ok(words);
     }
-    let lines = [
-        "quarry_lab_nodes 300",
-        "quarry_lab_nodes_down 1",
-        "quarry_lab_fork_depth 5",
-    ];
+    let lines = ["quarry_lab_nodes 300", "quarry_lab_nodes_down 1", "quarry_lab_fork_depth 5"];
     scrape(&lab.url, &lines);
 }

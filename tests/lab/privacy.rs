@@ -59,22 +59,19 @@ fn no_route_of_a_class_shows_a_student_without_credentials() {
         format!("api/block/{block}/txs"),
     ];
     let paths = |route: &str| match route {
-        "/api/{kind}/{id}" => ["node/2", "node/7", &format!("tx/{txid}")]
-            .map(|rest| format!("/api/{rest}"))
-            .to_vec(),
-        "/explorer/{*rest}" => (explorer_pages.iter())
-            .map(|page| format!("/explorer/2/{page}"))
-            .collect(),
+        "/api/{kind}/{id}" => {
+            ["node/2", "node/7", &format!("tx/{txid}")].map(|rest| format!("/api/{rest}")).to_vec()
+        }
+        "/explorer/{*rest}" => {
+            (explorer_pages.iter()).map(|page| format!("/explorer/2/{page}")).collect()
+        }
         "/assets/{*name}" => vec!["/assets/main.js".to_owned()],
         _ => vec![route.replace(['{', '}'], "")],
     };
     let join = json!({ "code": "AAAAAA", "name": NAME }).to_string();
     let cookie = format!("quarry-class-{}=AAAAAA", lab.port());
     // The client is on the lab's own machine, which a class does not trust either.
-    for headers in [
-        &[][..],
-        &[("Authorization", "Bearer AAAAAA"), ("Cookie", &cookie)],
-    ] {
+    for headers in [&[][..], &[("Authorization", "Bearer AAAAAA"), ("Cookie", &cookie)]] {
         for (route, is_post) in routes() {
             for path in paths(route) {
                 let url = format!("{}{}", lab.url, &path[1..]);

@@ -15,9 +15,7 @@ fn with_examples() -> Workspace {
     let workspace = Workspace::new();
     fs::create_dir(workspace.path("regions")).unwrap();
     for (from, to) in [("strategies", ""), ("regions", "regions")] {
-        let examples = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("examples")
-            .join(from);
+        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(from);
         for entry in fs::read_dir(examples).unwrap().flatten() {
             fs::copy(entry.path(), workspace.path(to).join(entry.file_name())).unwrap();
         }
@@ -50,12 +48,7 @@ fn selfish_mining_as_a_program_and_as_rules_gives_the_same_blocks() {
     let workspace = with_examples();
     workspace.network("run selfish-mining --simulate --out built-in", 0);
     workspace.network("run selfish-rules.toml --simulate --out rules", 0);
-    run_program(
-        &workspace,
-        "run selfish-mining --simulate --out program",
-        PYTHON,
-        0,
-    );
+    run_program(&workspace, "run selfish-mining --simulate --out program", PYTHON, 0);
     for (out, strategy) in [("rules", "rules"), ("program", "external")] {
         let blocks = workspace.read(&format!("{out}/blocks.csv"));
         assert!(blocks == workspace.read("built-in/blocks.csv"), "{out}");
@@ -80,10 +73,7 @@ fn program_and_rules_withhold_blocks_on_real_nodes() {
     let program = "selfish=echo $QUARRY_STRATEGY_NODE $QUARRY_STRATEGY_SHARE \
                    $QUARRY_STRATEGY_BACKEND >> starts; python3 selfish.py";
     run_program(&workspace, &format!("{line} --out program"), program, 0);
-    assert_eq!(
-        workspace.read("starts"),
-        "selfish 0.45 nodes\nselfish 0.45 simulator\n"
-    );
+    assert_eq!(workspace.read("starts"), "selfish 0.45 nodes\nselfish 0.45 simulator\n");
     for out in ["rules", "program"] {
         let summary = workspace.json(&format!("{out}/summary.json"));
         assert!(summary["results"]["stale_blocks"].as_u64() > Some(0));
@@ -110,22 +100,10 @@ fn failing_program_ends_the_run_with_its_cause() {
     let workspace = Workspace::new();
     let line = "run selfish-mining --simulate --out out --overwrite";
     for (command, timeout, cause) in [
-        (
-            "exit 3",
-            "1m",
-            "ended (exit status: 3) before it answered {\"event\":",
-        ),
+        ("exit 3", "1m", "ended (exit status: 3) before it answered {\"event\":"),
         ("no-such-program", "1m", "exit status: 127"),
-        (
-            "sleep 600",
-            "200ms",
-            "within 200ms; it must end each answer",
-        ),
-        (
-            "while read e; do echo hello; done",
-            "1m",
-            "answered `hello` to",
-        ),
+        ("sleep 600", "200ms", "within 200ms; it must end each answer"),
+        ("while read e; do echo hello; done", "1m", "answered `hello` to"),
         (
             r#"while read e; do echo '{"do":"override"}'; done"#,
             "1m",
@@ -134,16 +112,10 @@ fn failing_program_ends_the_run_with_its_cause() {
     ] {
         let line = format!("{line} --strategy-timeout {timeout}");
         let text = run_program(&workspace, &line, &format!("selfish={command}"), 1);
-        assert!(
-            text.contains("the strategy of selfish") && text.contains(cause),
-            "{text}"
-        );
+        assert!(text.contains("the strategy of selfish") && text.contains(cause), "{text}");
     }
     let text = run_program(&workspace, line, "nobody=true", 2);
-    assert!(
-        text.contains("--strategy") && text.contains("nobody"),
-        "{text}"
-    );
+    assert!(text.contains("--strategy") && text.contains("nobody"), "{text}");
     let line = "run stubborn-mining --simulate --out both --set strategy=honest";
     let text = run_program(&workspace, line, "attacker=true", 2);
     assert!(text.contains("--strategy replaces the strategy"), "{text}");
@@ -156,17 +128,11 @@ fn sweep_runs_again_after_its_program_is_repaired() {
     let program = "selfish=python3 own.py";
     fs::write(workspace.path("own.py"), "1 / 0").unwrap();
     let text = run_program(&workspace, line, program, 1);
-    assert!(
-        text.contains("ZeroDivisionError") && text.contains("0 of 2 runs"),
-        "{text}"
-    );
+    assert!(text.contains("ZeroDivisionError") && text.contains("0 of 2 runs"), "{text}");
     fs::copy(workspace.path("selfish.py"), workspace.path("own.py")).unwrap();
     run_program(&workspace, line, program, 0);
     assert!(workspace.read("out/report.html").contains("python3 own.py"));
-    assert_eq!(
-        workspace.json("out/run-1/summary.json")["nodes"][2]["command"],
-        "python3 own.py"
-    );
+    assert_eq!(workspace.json("out/run-1/summary.json")["nodes"][2]["command"], "python3 own.py");
 }
 
 #[test]
@@ -191,18 +157,12 @@ fn runs_of_a_program_are_kept_only_on_request() {
     edit(&format!("{only_first}; {honest}"));
     for flags in ["", " --shard 1/2"] {
         let text = run(flags, 1);
-        assert!(
-            text.contains("1 finished run") && text.contains("--reuse"),
-            "{text}"
-        );
+        assert!(text.contains("1 finished run") && text.contains("--reuse"), "{text}");
     }
     // The second run fails, so the new first run waits in a subdirectory, and no command loses it.
     assert!(run(" --overwrite", 1).contains("1 of 2 runs finished"));
     let text = run(" --overwrite", 1);
-    assert!(
-        text.contains("unfinished-") && text.contains("--reuse"),
-        "{text}"
-    );
+    assert!(text.contains("unfinished-") && text.contains("--reuse"), "{text}");
     assert_eq!(first_run(), selfish);
 
     edit(honest);
@@ -218,9 +178,7 @@ fn interrupt_ends_a_program_that_hangs_and_its_children() {
     let program = "selfish=sleep 600 & touch started; wait";
     let mut command = with_program(&workspace, line, program);
     let process = Process::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
-    wait_until("the program has started", || {
-        workspace.path("started").exists()
-    });
+    wait_until("the program has started", || workspace.path("started").exists());
     process.signal("-INT");
     // The child has inherited standard error, so the output ends only when it is gone.
     workspace.check(&process.wait_with_output(), 1);
@@ -237,15 +195,9 @@ fn eight_nodes_in_four_regions_run_on_both_back_ends() {
         let summary = workspace.json(&format!("{out}/summary.json"));
         assert_eq!(summary["nodes"][2]["region"], "japan");
         let events = workspace.read(&format!("{out}/events.jsonl"));
-        assert!(
-            events.contains(r#""a":1,"b":8,"latency_ms":147.0"#),
-            "{out}"
-        );
+        assert!(events.contains(r#""a":1,"b":8,"latency_ms":147.0"#), "{out}");
         // Six of a block's seven arrivals are in other regions, and the nearest is 62 ms away.
-        assert!(
-            summary["results"]["median_delay"].as_f64() > Some(0.06),
-            "{out}"
-        );
+        assert!(summary["results"]["median_delay"].as_f64() > Some(0.06), "{out}");
     }
 }
 
@@ -255,23 +207,14 @@ fn matrix_is_found_beside_its_scenario_and_refused_with_its_position() {
     workspace.network("run regions/cities.toml --simulate --out out", 0);
     let summary = workspace.json("out/summary.json");
     let node_in = |city: &str| {
-        (1..=6_usize)
-            .find(|node| summary["nodes"][node - 1]["region"] == city)
-            .unwrap()
+        (1..=6_usize).find(|node| summary["nodes"][node - 1]["region"] == city).unwrap()
     };
     let [a, b]: [usize; 2] = ["Berlin", "Lagos"].map(node_in);
     let link = format!(r#""a":{},"b":{},"latency_ms":55.5"#, a.min(b), a.max(b));
     assert!(workspace.read("out/events.jsonl").contains(&link));
-    fs::write(
-        workspace.path("own.csv"),
-        "\u{feff};a;b\r\na;1;2,5\r\nb;x;1\r\n",
-    )
-    .unwrap();
+    fs::write(workspace.path("own.csv"), "\u{feff};a;b\r\na;1;2,5\r\nb;x;1\r\n").unwrap();
     let text = workspace.network("run regions/cities.toml --set regions=own.csv --out bad", 2);
-    assert!(
-        text.contains("own.csv, line 3, column 2: invalid latency"),
-        "{text}"
-    );
+    assert!(text.contains("own.csv, line 3, column 2: invalid latency"), "{text}");
 }
 
 #[test]
@@ -280,25 +223,16 @@ fn simulated_difficulty_follows_a_real_run_after_the_hash_rate_rises() {
     // One node has no stale blocks, which could differ between the back ends on a busy machine.
     let line = "run hash-rate-shock --set nodes=1 --set before=2 --set height=25 --set factor=4";
     workspace.network(&format!("{line} --out real"), 0);
-    workspace.network(
-        &format!("{line} --simulate --finds real/blocks.csv --out model"),
-        0,
-    );
+    workspace.network(&format!("{line} --simulate --finds real/blocks.csv --out model"), 0);
     let [real, model] = ["real", "model"].map(|out| column(&workspace, out, "difficulty"));
     assert_eq!(real.len(), model.len());
     // Each second of difference between the timestamps and the finds is a factor of 2^(1/12). The
     // setup block's timestamp is earlier than the start, by more on a busy machine.
-    let ratios = Vec::from_iter(
-        real.iter()
-            .zip(&model)
-            .skip(1)
-            .map(|(real, model)| (real / model).log2()),
-    );
+    let ratios =
+        Vec::from_iter(real.iter().zip(&model).skip(1).map(|(real, model)| (real / model).log2()));
     let spread = ratios
         .iter()
-        .fold([f64::MAX, f64::MIN], |[low, high], ratio| {
-            [low.min(*ratio), high.max(*ratio)]
-        });
+        .fold([f64::MAX, f64::MIN], |[low, high], ratio| [low.min(*ratio), high.max(*ratio)]);
     assert!(spread[1] - spread[0] < 4.0 / 12.0, "{real:?}\n{model:?}");
     assert!(
         (real[0] - 1.0).abs() < 0.01 && real.iter().any(|difficulty| *difficulty > 1.3),
@@ -318,10 +252,7 @@ fn cut_holds_for_an_attacker_on_real_nodes() {
         { until = { metric = 'height', node = 2, min = 3 } },\n]";
     fs::write(workspace.path("cut.toml"), text).unwrap();
     workspace.network("run cut.toml --out out", 0);
-    assert_eq!(
-        column(&workspace, "out", "height"),
-        [1.0, 2.0, 1.0, 2.0, 3.0]
-    );
+    assert_eq!(column(&workspace, "out", "height"), [1.0, 2.0, 1.0, 2.0, 3.0]);
     let summary = workspace.json("out/summary.json");
     assert_eq!(summary["measurements"]["model_agreement"]["value"], 1.0);
 }

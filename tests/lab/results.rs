@@ -63,9 +63,8 @@ fn ties(blocks: &[Row], attacker: &str) -> Vec<bool> {
         let at = |height: f64| {
             (blocks[..index].iter()).filter(move |other| other.number("height") == height)
         };
-        let (height, is_own) = (block.number("height"), |block: &Row| {
-            block.text("miner") == attacker
-        });
+        let (height, is_own) =
+            (block.number("height"), |block: &Row| block.text("miner") == attacker);
         let is_tie = at(height - 1.0).any(is_own) && !at(height - 1.0).all(is_own);
         if is_tie && !is_own(block) && at(height).count() == 0 {
             let mut own = at(height - 1.0).filter(|other| is_own(other));
@@ -89,9 +88,7 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
     let share = |name: &str| fraction(blocks.iter().map(|block| block.text("miner") == name));
     let delays = |name: &str, time: &str| {
         let delay = |row: &Row| {
-            let block = blocks
-                .iter()
-                .find(|block| block.text("hash") == row.text("hash"))?;
+            let block = blocks.iter().find(|block| block.text("hash") == row.text("hash"))?;
             let (miner, node) = (block.text("miner"), row.text("node"));
             (miner != node && ![miner, node].contains(&attacker))
                 .then(|| row.number(time) - block.number("found_at"))
@@ -106,58 +103,32 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
         let rank = (1..=count).find(|rank| *rank as f64 / count as f64 >= part)?;
         Some(arrivals[rank - 1])
     };
-    let sum = |column: &str| {
-        traffic
-            .iter()
-            .map(|period| period.number(column))
-            .sum::<f64>()
-    };
-    let most = |rows: &[Row], column: &str| {
-        rows.iter()
-            .map(|row| row.number(column))
-            .fold(0.0, f64::max)
-    };
+    let sum = |column: &str| traffic.iter().map(|period| period.number(column)).sum::<f64>();
+    let most =
+        |rows: &[Row], column: &str| rows.iter().map(|row| row.number(column)).fold(0.0, f64::max);
     let interval = (most(&blocks, "found_at") - summary["mining_started"].as_f64().unwrap())
         / blocks.len() as f64;
     let figures = [
         ("blocks", Some(blocks.len() as f64)),
         ("stale_blocks", Some((blocks.len() - main().count()) as f64)),
-        (
-            "height",
-            main().map(|block| block.number("height")).reduce(f64::max),
-        ),
+        ("height", main().map(|block| block.number("height")).reduce(f64::max)),
         ("largest_block", Some(most(&blocks, "size"))),
         ("reorgs", Some(reorgs.len() as f64)),
         ("deepest_reorg", Some(most(&reorgs, "disconnected"))),
         ("median_delay", quantile(0.5)),
         ("p95_delay", quantile(0.95)),
         ("mean_delay", mean(arrivals.iter().copied())),
-        (
-            "difficulty",
-            main().next_back().map(|block| block.number("difficulty")),
-        ),
-        (
-            "stale_rate",
-            fraction(blocks.iter().map(|block| block.flag("stale"))),
-        ),
+        ("difficulty", main().next_back().map(|block| block.number("difficulty"))),
+        ("stale_rate", fraction(blocks.iter().map(|block| block.flag("stale")))),
         ("mean_interval", Some(interval)),
         ("interval", Some(interval)),
         ("delay", mean(delays("tips", "became_tip_at").into_iter())),
-        (
-            "success_rate",
-            fraction(file("trials").iter().map(|trial| trial.flag("won"))),
-        ),
-        (
-            "revenue",
-            fraction(main().map(|block| block.text("miner") == attacker)),
-        ),
+        ("success_rate", fraction(file("trials").iter().map(|trial| trial.flag("won")))),
+        ("revenue", fraction(main().map(|block| block.text("miner") == attacker))),
         ("gamma", fraction(ties(&blocks, attacker).into_iter())),
         ("alpha", share(attacker)),
         ("q", share(attacker)),
-        (
-            "traffic_rate",
-            Some(sum("payments_sent") / (sum("ended_at") - sum("started_at"))),
-        ),
+        ("traffic_rate", Some(sum("payments_sent") / (sum("ended_at") - sum("started_at")))),
     ];
     let names = nodes.iter().map(|node| node["name"].as_str().unwrap());
     let of_miners = names.flat_map(|name| {
@@ -167,10 +138,7 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
             ("share", share(name)),
             ("stale_rate", fraction(own.map(|block| block.flag("stale")))),
             ("revenue", Some(earned / main().count() as f64)),
-            (
-                "revenue_per_hour",
-                Some(earned * 3600.0 / (interval * blocks.len() as f64)),
-            ),
+            ("revenue_per_hour", Some(earned * 3600.0 / (interval * blocks.len() as f64))),
         ]
         .map(|(key, value)| (format!("{key}.{name}"), value))
     });
@@ -189,17 +157,10 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
         *depth = u32::max(*depth, reorg.number("disconnected") as u32);
     }
     for depth in 1..=100 {
-        let count = |most| {
-            events
-                .values()
-                .filter(|found| (depth..=most).contains(*found))
-                .count() as f64
-        };
+        let count =
+            |most| events.values().filter(|found| (depth..=most).contains(*found)).count() as f64;
         all.insert(format!("events {depth}"), Some(count(depth)));
-        all.insert(
-            format!("reorg_rate.{depth}"),
-            Some(count(u32::MAX) / main().count() as f64),
-        );
+        all.insert(format!("reorg_rate.{depth}"), Some(count(u32::MAX) / main().count() as f64));
     }
     all
 }
@@ -209,10 +170,7 @@ fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> 
 fn assert_recomputable(line: &str, factors: &[&str]) {
     let workspace = Workspace::new();
     workspace.network(&format!("run {line} --repeat 2 --out out"), 0);
-    let (results, runs) = (
-        rows(&workspace, "out/results.csv"),
-        rows(&workspace, "out/runs.csv"),
-    );
+    let (results, runs) = (rows(&workspace, "out/results.csv"), rows(&workspace, "out/runs.csv"));
     assert_eq!(runs.len(), 2);
     for run in runs {
         let directory = format!("out/{}", run.text("run"));
@@ -249,9 +207,7 @@ fn assert_recomputable(line: &str, factors: &[&str]) {
             check(key, run.text(column).parse().ok());
         }
         for (key, found) in summary["measurements"].as_object().unwrap() {
-            let mut of_run = results
-                .iter()
-                .filter(|row| row.text("run") == run.text("run"));
+            let mut of_run = results.iter().filter(|row| row.text("run") == run.text("run"));
             let row = of_run.find(|row| row.text("measurement") == key).unwrap();
             if key == "model_agreement" {
                 // This one needs the simulator, so the files only have to agree with each other.
@@ -263,10 +219,7 @@ fn assert_recomputable(line: &str, factors: &[&str]) {
             check(key, row.text("value").parse().ok());
         }
         for key in factors {
-            check(
-                key,
-                summary["comparison"]["factors"][key]["measured"].as_f64(),
-            );
+            check(key, summary["comparison"]["factors"][key]["measured"].as_f64());
             check(key, run.text(&format!("measured_{key}")).parse().ok());
         }
     }
@@ -282,18 +235,12 @@ fn stale_rate_and_traffic_follow_from_the_csv_files() {
 
 #[test]
 fn race_attack_follows_from_the_csv_files() {
-    assert_recomputable(
-        "race-attack --set q=0.45 --set give_up=2 --set trials=4",
-        &["q"],
-    );
+    assert_recomputable("race-attack --set q=0.45 --set give_up=2 --set trials=4", &["q"]);
 }
 
 #[test]
 fn selfish_mining_follows_from_the_csv_files() {
-    assert_recomputable(
-        "selfish-mining --set blocks=30 --set latency=70ms",
-        &["alpha", "gamma"],
-    );
+    assert_recomputable("selfish-mining --set blocks=30 --set latency=70ms", &["alpha", "gamma"]);
 }
 
 #[test]
@@ -306,10 +253,7 @@ fn sweep_of_the_block_size_with_empty_blocks_warns_everywhere() {
     let files = ["report.html", "summary.json", "runs.csv"]
         .map(|name| workspace.read(&format!("out/{name}")));
     for text in files.iter().chain([&output]) {
-        assert!(
-            text.contains("no effect: the limit is 2000 bytes"),
-            "{text}"
-        );
+        assert!(text.contains("no effect: the limit is 2000 bytes"), "{text}");
     }
 }
 
@@ -341,10 +285,7 @@ fn overwrite_replaces_only_results_and_only_with_results() {
     let mut command = workspace.command("run one.toml --out out --overwrite");
     let output = output_of(command.env("TMPDIR", workspace.path("missing")));
     let text = workspace.check(&output.unwrap(), 1);
-    assert!(
-        text.contains("the earlier results in out are unchanged"),
-        "{text}"
-    );
+    assert!(text.contains("the earlier results in out are unchanged"), "{text}");
     assert_eq!(contents(&workspace, "out"), before);
 
     fs::write(workspace.path("out/blocks.csv"), "city,blocks\n").unwrap();

@@ -50,12 +50,8 @@ impl Workspace {
     /// Prepares `quarry network` with the words of `line`.
     pub(super) fn command(&self, line: &str) -> Command {
         let mut command = harness::quarry();
-        command
-            .current_dir(self.0.path())
-            .env("TMPDIR", self.path("tmp"));
-        command
-            .args(["--datadir", "data", "network"])
-            .args(line.split(' '));
+        command.current_dir(self.0.path()).env("TMPDIR", self.path("tmp"));
+        command.args(["--datadir", "data", "network"]).args(line.split(' '));
         command
     }
 
@@ -84,10 +80,7 @@ impl Workspace {
     fn rows(&self, name: &str, header: &str) -> Vec<Vec<String>> {
         let text = self.read(name);
         assert_eq!(text.lines().next(), Some(header));
-        text.lines()
-            .skip(1)
-            .map(|line| line.split(',').map(str::to_owned).collect())
-            .collect()
+        text.lines().skip(1).map(|line| line.split(',').map(str::to_owned).collect()).collect()
     }
 
     /// Reads the results of one run, and checks that its files agree with each other.
@@ -108,28 +101,17 @@ impl Workspace {
         let main: Vec<_> = blocks.iter().filter(|block| !block.is_stale).collect();
         assert!(main.windows(2).all(|pair| pair[1].parent == pair[0].hash));
         assert_eq!(summary["results"]["blocks"], blocks.len());
-        assert_eq!(
-            summary["results"]["stale_blocks"],
-            blocks.len() - main.len()
-        );
+        assert_eq!(summary["results"]["stale_blocks"], blocks.len() - main.len());
         let arrivals = self.rows(&format!("{out}/arrivals.csv"), "hash,node,seen_at");
         let arrivals: HashSet<_> = arrivals.iter().map(|row| (&row[0], &row[1])).collect();
-        assert!(
-            blocks
-                .iter()
-                .all(|block| arrivals.contains(&(&block.hash, &block.miner)))
-        );
+        assert!(blocks.iter().all(|block| arrivals.contains(&(&block.hash, &block.miner))));
         let events = self.read(&format!("{out}/events.jsonl"));
-        let events: Vec<Value> = events
-            .lines()
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect();
+        let events: Vec<Value> =
+            events.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert_eq!(events[0]["type"], "lab");
         let report = self.read(&format!("{out}/report.html"));
         assert!(
-            !["src=", "url(", "<script", "<link", "NaN"]
-                .iter()
-                .any(|part| report.contains(part))
+            !["src=", "url(", "<script", "<link", "NaN"].iter().any(|part| report.contains(part))
         );
         (summary, blocks)
     }
@@ -146,10 +128,7 @@ fn double_spend_reverses_the_shops_payment() {
     let (summary, blocks) = Workspace::new().run("double-spend");
     assert_eq!(miners(&blocks), "buyer miner* buyer buyer");
     let assertions = summary["assertions"].as_array().unwrap();
-    let values: Vec<_> = assertions
-        .iter()
-        .map(|check| check["value"].as_f64().unwrap())
-        .collect();
+    let values: Vec<_> = assertions.iter().map(|check| check["value"].as_f64().unwrap()).collect();
     assert_eq!(values, [1.0, 0.0, 2.0]);
 }
 
@@ -209,16 +188,11 @@ fn race_attack_counts_its_trials_and_wins_by_reorgs() {
     let (summary, blocks) =
         Workspace::new().run("race-attack --set q=0.7 --set trials=8 --set block_time=200ms");
     let success = &summary["measurements"]["success_rate"];
-    assert_eq!(
-        (&success["samples"], &success["theory"]),
-        (&json!(8), &json!(1.0))
-    );
+    assert_eq!((&success["samples"], &success["theory"]), (&json!(8), &json!(1.0)));
     // An attacker with this share loses fewer than one trial in a hundred.
     let won = (success["value"].as_f64().unwrap() * 8.0) as usize;
     assert!(won >= 4, "{summary:#}");
-    let reversed = blocks
-        .iter()
-        .filter(|block| block.is_stale && block.miner == "honest");
+    let reversed = blocks.iter().filter(|block| block.is_stale && block.miner == "honest");
     assert!(reversed.count() >= 2 * won);
 }
 
@@ -233,22 +207,14 @@ fn selfish_mining_reports_the_revenue_of_the_main_chain() {
     assert!((revenue["theory"].as_f64().unwrap() - 0.484).abs() < 0.001);
     // The miner adopts a longer public chain and publishes its lead, so it ends at the same height.
     let nodes = summary["nodes"].as_array().unwrap();
-    assert!(
-        nodes
-            .iter()
-            .all(|node| node["height"] == main.last().unwrap().height),
-        "{summary:#}"
-    );
+    assert!(nodes.iter().all(|node| node["height"] == main.last().unwrap().height), "{summary:#}");
 }
 
 #[test]
 fn stale_rate_sweep_pools_the_repeats_of_each_latency() {
     let workspace = Workspace::new();
     let settings = "--set latency=10ms,80ms --set nodes=2 --set blocks=8 --set block_time=200ms";
-    workspace.network(
-        &format!("run stale-rate --out out {settings} --repeat 2"),
-        0,
-    );
+    workspace.network(&format!("run stale-rate --out out {settings} --repeat 2"), 0);
     let sweep = workspace.json("out/summary.json");
     for (point, latency) in sweep["points"].as_array().unwrap().iter().zip([0.01, 0.08]) {
         let mut found = 0;
@@ -297,11 +263,7 @@ fn stale_rate_sweep_pools_the_repeats_of_each_latency() {
     ];
     let found = Vec::from_iter(rows.iter().map(|row| row[5].as_str()));
     assert_eq!(found, measurements.repeat(4));
-    assert!(
-        workspace
-            .read("out/report.html")
-            .contains("run-4/report.html")
-    );
+    assert!(workspace.read("out/report.html").contains("run-4/report.html"));
 }
 
 #[test]
@@ -315,22 +277,12 @@ fn failed_assertion_exits_with_1_and_keeps_the_results() {
         [[assert]]\nmetric = 'blocks'\nmin = 4\n";
     fs::write(workspace.path("mine.toml"), file).unwrap();
     let text = workspace.network("run mine.toml --out out", 1);
-    assert!(
-        text.contains("assertion passed: height of Marble = 3"),
-        "{text}"
-    );
-    assert!(
-        text.contains("assertion FAILED: blocks >= 4 (measured 3)"),
-        "{text}"
-    );
+    assert!(text.contains("assertion passed: height of Marble = 3"), "{text}");
+    assert!(text.contains("assertion FAILED: blocks >= 4 (measured 3)"), "{text}");
     assert_eq!(workspace.results("out").0["status"], "failed");
 
     let before = workspace.read("out/blocks.csv");
-    assert!(
-        workspace
-            .network("run mine.toml --out out", 1)
-            .contains("--overwrite")
-    );
+    assert!(workspace.network("run mine.toml --out out", 1).contains("--overwrite"));
     assert_eq!(workspace.read("out/blocks.csv"), before);
 }
 
@@ -342,9 +294,7 @@ fn interrupted_run_stops_its_nodes_and_writes_what_it_has() {
     );
     let run = Process::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
     let events = || fs::read_to_string(workspace.path("out/events.jsonl")).unwrap_or_default();
-    let has_mined = holds_within(Duration::from_secs(240), || {
-        events().contains(r#""mined":true"#)
-    });
+    let has_mined = holds_within(Duration::from_secs(240), || events().contains(r#""mined":true"#));
     // Interrupt the run in any case, so that it stops its nodes.
     run.signal("-INT");
     let text = workspace.check(&run.wait_with_output(), 1);
@@ -360,23 +310,14 @@ fn bad_input_is_rejected_before_anything_is_created() {
     fs::write(workspace.path("typo.toml"), "[network]\n  latncy = '5ms'\n").unwrap();
     fs::write(workspace.path("latin.toml"), b"\ntitle = '\xe9'\n").unwrap();
     for (line, expected) in [
-        (
-            "typo.toml",
-            "typo.toml, line 2, column 3: unknown key `latncy`",
-        ),
+        ("typo.toml", "typo.toml, line 2, column 3: unknown key `latncy`"),
         ("latin.toml", "line 2 is not UTF-8"),
         ("tmp", "not a regular file"),
         ("race", "neither a file nor a built-in scenario (partition,"),
-        (
-            "race-attack --set q=0.1,0.3,3",
-            "--set q=3: `share` must be a fraction",
-        ),
+        ("race-attack --set q=0.1,0.3,3", "--set q=3: `share` must be a fraction"),
         ("race-attack --set q=0.1 --set q=0.2", "given twice"),
         ("race-attack --set q", "KEY=VALUE"),
-        (
-            "race-attack --set n=1,2 --repeat 1000",
-            "more than 1000 runs",
-        ),
+        ("race-attack --set n=1,2 --repeat 1000", "more than 1000 runs"),
     ] {
         let text = workspace.network(&format!("run {line} --out out"), 2);
         assert!(text.contains(expected), "{text}");
@@ -388,25 +329,12 @@ fn bad_input_is_rejected_before_anything_is_created() {
 fn printed_scenario_runs_after_a_windows_editor_has_saved_it() {
     let workspace = Workspace::new();
     let list = workspace.network("scenarios", 0);
-    assert_eq!(
-        list.lines().filter(|line| !line.starts_with(' ')).count(),
-        18
-    );
-    assert!(
-        list.contains("parameters: q=0.3 n=2 give_up=6 trials=300"),
-        "{list}"
-    );
-    assert!(
-        workspace
-            .network("scenarios nope", 2)
-            .contains("expected one of: partition")
-    );
+    assert_eq!(list.lines().filter(|line| !line.starts_with(' ')).count(), 18);
+    assert!(list.contains("parameters: q=0.3 n=2 give_up=6 trials=300"), "{list}");
+    assert!(workspace.network("scenarios nope", 2).contains("expected one of: partition"));
     let file = workspace.network("scenarios stale-rate", 0);
-    fs::write(
-        workspace.path("copy.toml"),
-        format!("\u{feff}{}", file.replace('\n', "\r\n")),
-    )
-    .unwrap();
+    fs::write(workspace.path("copy.toml"), format!("\u{feff}{}", file.replace('\n', "\r\n")))
+        .unwrap();
     let (summary, _) = workspace.run("copy.toml --set nodes=1 --set blocks=1");
     assert_eq!(summary["title"], "Stale rate and latency");
 }

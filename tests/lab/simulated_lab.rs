@@ -74,9 +74,7 @@ fn commands_fork_heal_and_pay_on_a_simulation() {
     assert_eq!(lab.ok("cut 1,2"), "cut: nodes 1-2 | 3-4");
     lab.ok("mine 1");
     lab.ok("mine 3 2");
-    wait_until("each side has its own tip", || {
-        lab.column("height") == json!([1, 1, 2, 2])
-    });
+    wait_until("each side has its own tip", || lab.column("height") == json!([1, 1, 2, 2]));
     assert_eq!(lab.ok("heal"), "healed");
     assert_eq!(lab.column("height"), json!([2, 2, 2, 2]));
     assert_eq!(lab.column("blocks_found"), json!([1, 0, 2, 0]));
@@ -88,9 +86,7 @@ fn commands_fork_heal_and_pay_on_a_simulation() {
         get("api/node/1".into()).1["unconfirmed"] == "7.00000000"
     });
     lab.ok("mine 4");
-    wait_until("node 1 has the coins", || {
-        get("api/node/1".into()).1["balance"] == "7.00000000"
-    });
+    wait_until("node 1 has the coins", || get("api/node/1".into()).1["balance"] == "7.00000000");
     let tip = lab.column("tip")[0].clone();
     let (_, block) = get(format!("api/block/{}", tip.as_str().unwrap()));
     assert_eq!(block["txs"][0]["outputs"][0]["node"], 4);
@@ -119,19 +115,11 @@ fn paused_time_stands_still_and_delivers_no_block() {
     lab.ok("cut");
     lab.ok("mine 1");
     assert_eq!(lab.ok("speed 100000"), "time is paused at speed 100000");
-    assert_eq!(
-        lab.ok("heal"),
-        "healed; the nodes will catch up when time runs again"
-    );
-    assert_eq!(
-        (time(&lab), lab.column("height")),
-        (paused_at, json!([1, 0]))
-    );
+    assert_eq!(lab.ok("heal"), "healed; the nodes will catch up when time runs again");
+    assert_eq!((time(&lab), lab.column("height")), (paused_at, json!([1, 0])));
     assert_eq!(lab.events("block_seen")[0]["t"], paused_at);
     assert_eq!(lab.ok("speed resume"), "time runs at speed 100000");
-    wait_until("the block arrives", || {
-        lab.column("height") == json!([1, 1])
-    });
+    wait_until("the block arrives", || lab.column("height") == json!([1, 1]));
     assert!(lab.events("block_seen")[1]["t"].as_f64().unwrap() > paused_at + 600.0);
 }
 
@@ -142,21 +130,13 @@ fn impossible_speed_is_reported_once_and_old_blocks_are_dropped() {
     let lab = play(text, "--speed 1e6");
     wait_until("the scenario ends", || status(&lab)["mining"] == false);
     let mut notes = lab.events("note");
-    notes.retain(|note| {
-        note["text"]
-            .as_str()
-            .unwrap()
-            .contains("cannot keep speed 1000000")
-    });
+    notes.retain(|note| note["text"].as_str().unwrap().contains("cannot keep speed 1000000"));
     assert_eq!(notes.len(), 1);
     // The same seed gives the same hashes.
     let other = Lab::start("--simulate --no-mine");
     let genesis = other.column("tip")[0].as_str().unwrap().to_owned();
     let (_, body) = lab.request(&format!("api/block/{genesis}"), &[], None);
-    assert!(
-        body["error"].as_str().unwrap().contains("dropped"),
-        "{body}"
-    );
+    assert!(body["error"].as_str().unwrap().contains("dropped"), "{body}");
 }
 
 #[test]
@@ -164,11 +144,7 @@ fn large_simulation_logs_a_sample_and_counts_all_nodes() {
     let lab = Lab::start("--simulate --speed 1000 --nodes 20000 --topology random:4 --no-mine");
     let sample = || {
         BTreeSet::from_iter(
-            lab.column("node")
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(|node| node.as_u64().unwrap()),
+            lab.column("node").as_array().unwrap().iter().map(|node| node.as_u64().unwrap()),
         )
     };
     let first = sample();
@@ -183,18 +159,11 @@ fn large_simulation_logs_a_sample_and_counts_all_nodes() {
     assert!(!first.contains(&777));
     lab.ok("mine 777");
     assert!(sample().contains(&777));
-    wait_until("the larger side has the block", || {
-        tips(&lab) == json!([[1, [19_990]], [0, [10]]])
-    });
+    wait_until("the larger side has the block", || tips(&lab) == json!([[1, [19_990]], [0, [10]]]));
     let text = lab.ok("status");
-    assert!(
-        text.contains("19990 at 1 (") && text.lines().count() < 25,
-        "{text}"
-    );
+    assert!(text.contains("19990 at 1 (") && text.lines().count() < 25, "{text}");
     lab.ok("heal");
-    wait_until("all have the block", || {
-        tips(&lab) == json!([[1, [20_000]]])
-    });
+    wait_until("all have the block", || tips(&lab) == json!([[1, [20_000]]]));
     assert_eq!(lab.events("block_seen").len(), sample().len());
 
     let hidden = (2..).find(|node| !sample().contains(node)).unwrap();
@@ -205,9 +174,7 @@ fn large_simulation_logs_a_sample_and_counts_all_nodes() {
 #[test]
 fn census_has_the_groups_of_a_scenario_and_the_sample_its_named_nodes() {
     let lab = play(GROUPS, "");
-    wait_until("all have the block", || {
-        tips(&lab) == json!([[1, [200, 150, 1]]])
-    });
+    wait_until("all have the block", || tips(&lab) == json!([[1, [200, 150, 1]]]));
     let status = status(&lab);
     let groups = status["simulation"]["census"]["groups"].as_array().unwrap();
     let summary = |group: &Value| {
@@ -220,10 +187,7 @@ fn census_has_the_groups_of_a_scenario_and_the_sample_its_named_nodes() {
     );
     let sample = lab.column("node");
     for node in [1, 200, 201, 202, 351] {
-        assert!(
-            sample.as_array().unwrap().contains(&json!(node)),
-            "{sample}"
-        );
+        assert!(sample.as_array().unwrap().contains(&json!(node)), "{sample}");
     }
 }
 
@@ -293,39 +257,19 @@ fn misplaced_and_impossible_flags_are_usage_errors() {
         assert_fails(&datadir, &format!("network {words}"), 2, cause);
     }
     let file = datadir.file("speed.toml");
-    fs::write(
-        &file,
-        GROUPS.replace("\"mine\"\nnode = \"Pool\"", "\"speed\""),
-    )
-    .unwrap();
+    fs::write(&file, GROUPS.replace("\"mine\"\nnode = \"Pool\"", "\"speed\"")).unwrap();
     let words = format!("network --simulate --scenario {}", file.display());
     assert_fails(&datadir, &words, 2, "not \"speed\"");
 }
 
 #[test]
 fn hash_rate_command_changes_the_shares_of_both_back_ends() {
-    for flags in [
-        "--simulate --nodes 2",
-        "--nodes 2 --block-time 5s --traffic 0",
-    ] {
+    for flags in ["--simulate --nodes 2", "--nodes 2 --block-time 5s --traffic 0"] {
         let lab = Lab::start(flags);
-        assert_eq!(
-            lab.ok("hash-rate 3 --node 2"),
-            "total hash rate: 2 times that at the start"
-        );
-        wait_until("the status has the shares", || {
-            status(&lab)["nodes"][1]["hash_share"] == 0.75
-        });
-        assert_eq!(
-            lab.ok("hash-rate 0.25"),
-            "total hash rate: 0.5 times that at the start"
-        );
-        assert_fails(
-            &lab.datadir,
-            "network hash-rate 0",
-            1,
-            "must stay from 0.01",
-        );
+        assert_eq!(lab.ok("hash-rate 3 --node 2"), "total hash rate: 2 times that at the start");
+        wait_until("the status has the shares", || status(&lab)["nodes"][1]["hash_share"] == 0.75);
+        assert_eq!(lab.ok("hash-rate 0.25"), "total hash rate: 0.5 times that at the start");
+        assert_fails(&lab.datadir, "network hash-rate 0", 1, "must stay from 0.01");
     }
 }
 
@@ -342,8 +286,7 @@ fn wait_ends_when_a_simulated_block_has_arrived() {
     for command in ["speed pause", "cut 1,2", "mine 1"] {
         lab.ok(command);
     }
-    lab.run("wait --timeout 50ms")
-        .fails(1, &["node 2 has tip", "at height 0"]);
+    lab.run("wait --timeout 50ms").fails(1, &["node 2 has tip", "at height 0"]);
     lab.ok("speed resume");
     lab.ok("wait");
     assert_eq!(lab.column("height"), json!([1, 1, 0]));

@@ -57,16 +57,11 @@ fn column(workspace: &Workspace, file: &str, name: &str) -> Vec<String> {
 fn jobs_and_shards_give_the_same_bytes() {
     let workspace = Workspace::new();
     workspace.network(&format!("{SWEEP} --out one --jobs 1"), 0);
-    assert_eq!(
-        column(&workspace, "one/runs.csv", "alpha").join(" "),
-        "0.2 0.2 0.3 0.3 0.4 0.4"
-    );
+    assert_eq!(column(&workspace, "one/runs.csv", "alpha").join(" "), "0.2 0.2 0.3 0.3 0.4 0.4");
     assert_eq!(workspace.json("one/summary.json")["backend"], "simulator");
     let text = workspace.network(&format!("{SWEEP} --out three --jobs 3"), 0);
     assert_eq!(
-        text.lines()
-            .filter(|line| !line.starts_with('[') && !line.starts_with("limit: "))
-            .count(),
+        text.lines().filter(|line| !line.starts_with('[') && !line.starts_with("limit: ")).count(),
         4,
         "{text}"
     );
@@ -99,19 +94,12 @@ fn jobs_and_shards_give_the_same_bytes() {
 #[test]
 fn results_do_not_depend_on_the_directory_of_the_scenario_file() {
     let workspace = Workspace::new();
-    fs::write(
-        workspace.path("own.toml"),
-        "[network]\nblock_time = '1s'\n[end]\nblocks = 5\n",
-    )
-    .unwrap();
+    fs::write(workspace.path("own.toml"), "[network]\nblock_time = '1s'\n[end]\nblocks = 5\n")
+        .unwrap();
     workspace.network("run own.toml --simulate --repeat 2 --out one", 0);
     let path = workspace.path("own.toml");
     let mut command = workspace.command("run --simulate --repeat 2 --out other");
-    assert!(
-        Process::spawn(command.arg(path).stdout(Stdio::null()))
-            .wait()
-            .success()
-    );
+    assert!(Process::spawn(command.arg(path).stdout(Stdio::null())).wait().success());
     assert_same_bytes(&workspace, "one", "other");
 }
 
@@ -167,10 +155,7 @@ fn results_of_another_sweep_are_never_mixed_in() {
     let before = files(&workspace.path("out"));
     let assert_rejected = |flags: &str, cause: &str| {
         let text = workspace.network(&format!("{line}{flags}"), 1);
-        assert!(
-            text.contains(&format!("exists already, and is from {cause}")),
-            "{text}"
-        );
+        assert!(text.contains(&format!("exists already, and is from {cause}")), "{text}");
         assert_eq!(text.contains("--overwrite"), !flags.contains("--shard"));
     };
     assert_rejected(",7", "other values of --set");
@@ -182,19 +167,14 @@ fn results_of_another_sweep_are_never_mixed_in() {
     assert_rejected("", "another scenario");
     assert!(files(&workspace.path("out")) == before);
     let state = "out/run-1/quarry-state.json";
-    let older = workspace
-        .read(state)
-        .replace(r#""version":""#, r#""version":"0.0.1-"#);
+    let older = workspace.read(state).replace(r#""version":""#, r#""version":"0.0.1-"#);
     fs::write(workspace.path(state), older).unwrap();
     assert_rejected("", "Quarry 0.0.1-");
 
     workspace.network(&format!("{line} --overwrite"), 0);
     workspace.network(&line.replace("--out out", "--out new"), 0);
     assert_same_bytes(&workspace, "new", "out");
-    workspace.network(
-        "run own.toml --simulate --out out --record summary --overwrite",
-        0,
-    );
+    workspace.network("run own.toml --simulate --out out --record summary --overwrite", 0);
     assert_eq!(
         names(&workspace, "out"),
         "plot-block-intervals.svg plot-blocks-found-against-share.svg plot-blocks-over-time.svg \
@@ -226,18 +206,9 @@ fn failed_assertions_and_errors_do_not_stop_the_other_runs() {
     fs::write(workspace.path("own.toml"), file).unwrap();
     let line = "run own.toml --simulate --set mining=false,true --repeat 2";
     let text = workspace.network(&format!("{line} --out one --jobs 1"), 1);
-    assert!(
-        text.contains("run-1 and 1 other run ended with an error"),
-        "{text}"
-    );
-    assert!(
-        text.contains("assertion FAILED in run-3 and 1 other run"),
-        "{text}"
-    );
-    assert_eq!(
-        column(&workspace, "one/runs.csv", "status").join(" "),
-        "error error failed failed"
-    );
+    assert!(text.contains("run-1 and 1 other run ended with an error"), "{text}");
+    assert!(text.contains("assertion FAILED in run-3 and 1 other run"), "{text}");
+    assert_eq!(column(&workspace, "one/runs.csv", "status").join(" "), "error error failed failed");
     workspace.network(&format!("{line} --out four --jobs 4"), 1);
     assert_same_bytes(&workspace, "one", "four");
 }
@@ -246,19 +217,12 @@ fn failed_assertions_and_errors_do_not_stop_the_other_runs() {
 fn finds_of_a_run_reproduce_its_blocks() {
     let workspace = Workspace::new();
     let scenario = workspace.network("scenarios selfish-mining", 0);
-    fs::write(
-        workspace.path("own.toml"),
-        scenario.replace("\"bob\"", "\"=bob\""),
-    )
-    .unwrap();
+    fs::write(workspace.path("own.toml"), scenario.replace("\"bob\"", "\"=bob\"")).unwrap();
     let line = "run own.toml --simulate --set latency=50ms";
     workspace.network(&format!("{line} --set blocks=300 --out first"), 0);
     assert!(workspace.read("first/blocks.csv").contains("\"'=bob\""));
     assert!(column(&workspace, "first/blocks.csv", "stale").contains(&"true".to_owned()));
-    workspace.network(
-        &format!("{line},0ms --finds first/blocks.csv --out again"),
-        0,
-    );
+    workspace.network(&format!("{line},0ms --finds first/blocks.csv --out again"), 0);
     let [first, same, faster] =
         ["first", "again/run-1", "again/run-2"].map(|run| format!("{run}/blocks.csv"));
     assert_eq!(workspace.read(&same), workspace.read(&first));
@@ -275,10 +239,7 @@ fn finds_of_a_run_reproduce_its_blocks() {
     }
 
     for (finds, out) in [(&first, "first"), (&same, "again")] {
-        let text = workspace.network(
-            &format!("{line} --finds {finds} --out {out} --overwrite"),
-            2,
-        );
+        let text = workspace.network(&format!("{line} --finds {finds} --out {out} --overwrite"), 2);
         assert!(text.contains("from which --finds reads"), "{text}");
     }
 }
@@ -287,11 +248,7 @@ fn finds_of_a_run_reproduce_its_blocks() {
 fn input_that_would_be_ignored_is_rejected_before_anything_is_created() {
     let workspace = Workspace::new();
     for (before, after, cause) in [
-        (
-            "--latency 500ms ",
-            "",
-            "--latency has no effect before 'run'",
-        ),
+        ("--latency 500ms ", "", "--latency has no effect before 'run'"),
         ("--chain regtest ", "", "--chain has no effect"),
         ("--seed 7 ", " --set seed=8", "both give the seed"),
         ("--seed 9223372036854775808 ", "", "less than 2^63"),
@@ -316,10 +273,7 @@ fn runs_of_another_build_are_kept_only_on_request() {
     fs::write(workspace.path(path), state.to_string()).unwrap();
     let before = files(&workspace.path("out"));
     let text = workspace.network(&line, 1);
-    assert!(
-        text.contains("3 finished runs") && text.contains("another build"),
-        "{text}"
-    );
+    assert!(text.contains("3 finished runs") && text.contains("another build"), "{text}");
     assert!(files(&workspace.path("out")) == before);
     let text = workspace.network(&format!("{line} --reuse"), 0);
     assert!(text.contains("3 of 6 runs had finished already"), "{text}");
@@ -364,14 +318,8 @@ fn run_that_writes_far_more_than_expected_ends_with_an_error() {
     let file = "[network]\nnodes = 16\nblock_time = '1s'\n\
         [[step]]\nuntil = { metric = 'deepest_reorg', min = 50 }\n";
     fs::write(workspace.path("rare.toml"), file).unwrap();
-    let text = workspace.network(
-        "run rare.toml --simulate --repeat 100 --jobs 1 --out out",
-        1,
-    );
-    assert!(
-        text.contains("more than 10.0 MB") && text.contains("--record summary"),
-        "{text}"
-    );
+    let text = workspace.network("run rare.toml --simulate --repeat 100 --jobs 1 --out out", 1);
+    assert!(text.contains("more than 10.0 MB") && text.contains("--record summary"), "{text}");
     assert!(!workspace.path("out/run-001/quarry-state.json").exists());
     assert!(!workspace.path("out/run-002").exists());
 }
@@ -379,10 +327,7 @@ fn run_that_writes_far_more_than_expected_ends_with_an_error() {
 #[test]
 fn real_nodes_write_only_the_recorded_files() {
     let workspace = Workspace::new();
-    workspace.network(
-        "run stale-rate --set nodes=1 --set blocks=1 --record blocks --out out",
-        0,
-    );
+    workspace.network("run stale-rate --set nodes=1 --set blocks=1 --record blocks --out out", 0);
     assert_eq!(
         names(&workspace, "out"),
         "blocks.csv plot-block-intervals.svg plot-blocks-found-against-share.svg \
@@ -401,26 +346,17 @@ fn bad_input_is_rejected_before_anything_is_created() {
         ("--finds finds.csv", "--simulate"),
         ("--repeat 1001", "more than 1000 runs"),
         ("--set blocks=1..1001", "add --simulate"),
-        (
-            "--simulate --set blocks=1..2 --repeat 100000",
-            "more than 100000 runs",
-        ),
+        ("--simulate --set blocks=1..2 --repeat 100000", "more than 100000 runs"),
         ("--simulate --set blocks=1..1e9", "at most 100000 values"),
         ("--simulate --set latency=1ms..5ms", "it needs a step"),
         ("--simulate --jobs 0", "--jobs"),
         ("--simulate --repeat 2 --shard 0/2", "shards count from 1"),
         ("--simulate --repeat 2 --shard 3/2", "from 1 to N"),
-        (
-            "--simulate --repeat 2 --shard 1/2 --overwrite",
-            "cannot be used",
-        ),
+        ("--simulate --repeat 2 --shard 1/2 --overwrite", "cannot be used"),
         ("--simulate --shard 1/2", "single run"),
         ("--simulate --finds finds.csv --repeat 2", "the same finds"),
         ("--simulate --finds missing.csv", "cannot read missing.csv"),
-        (
-            "--simulate --finds finds.csv --set nodes=4,3",
-            "finds.csv, line 3: unknown miner \"4\"",
-        ),
+        ("--simulate --finds finds.csv --set nodes=4,3", "finds.csv, line 3: unknown miner \"4\""),
         (
             "--simulate --set blocks=1e9 --repeat 100000 --record events",
             "the results would take about",
@@ -440,9 +376,7 @@ fn run_with_a_missing_or_changed_file_is_repeated_and_the_change_is_kept() {
     }
     fs::remove_file(workspace.path("out/run-2/blocks.csv")).unwrap();
     let edited = ["out/run-3/summary.json", "out/results.csv"];
-    edited
-        .iter()
-        .for_each(|name| fs::write(workspace.path(name), "mine").unwrap());
+    edited.iter().for_each(|name| fs::write(workspace.path(name), "mine").unwrap());
     let text = workspace.network(&format!("{SWEEP} --record blocks --out out"), 0);
     assert!(
         text.contains("4 of 6 runs had finished") && text.contains("run-2/blocks.csv"),

@@ -44,10 +44,7 @@ impl Student {
     pub fn come_back(lab: &Lab, name: &str) -> Result<Self, Value> {
         let body = json!({ "code": class(lab)["code"], "name": name, "returning": true });
         let (_, body) = lab.request("api/class/join", &[], Some(&body.to_string()));
-        let token = body["token"]
-            .as_str()
-            .ok_or(body["code"].clone())?
-            .to_owned();
+        let token = body["token"].as_str().ok_or(body["code"].clone())?.to_owned();
         Ok(Self { token })
     }
 

@@ -35,24 +35,13 @@ impl Lab {
                 .unwrap_or_default();
             status["ready"] == true
         });
-        let (url, token) = status["control_url"]
-            .as_str()
-            .unwrap()
-            .split_once("#token=")
-            .unwrap();
-        Self {
-            process,
-            datadir,
-            url: url.to_owned(),
-            token: token.to_owned(),
-        }
+        let (url, token) = status["control_url"].as_str().unwrap().split_once("#token=").unwrap();
+        Self { process, datadir, url: url.to_owned(), token: token.to_owned() }
     }
 
     /// Runs a `network` subcommand, given as space-separated words.
     pub fn run(&self, words: &str) -> Run {
-        self.datadir.run(&Vec::from_iter(
-            ["network"].into_iter().chain(words.split_whitespace()),
-        ))
+        self.datadir.run(&Vec::from_iter(["network"].into_iter().chain(words.split_whitespace())))
     }
 
     #[track_caller]
@@ -74,12 +63,7 @@ impl Lab {
     /// Returns one field of every node in `status --json`.
     pub fn column(&self, key: &str) -> Value {
         let status = self.datadir.json(&["network", "status"]);
-        status["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|node| node[key].clone())
-            .collect()
+        status["nodes"].as_array().unwrap().iter().map(|node| node[key].clone()).collect()
     }
 
     /// Calls a node's RPC, with the method and its parameters as space-separated words.
@@ -102,10 +86,7 @@ impl Lab {
     /// Sends a request with the token, which must succeed.
     #[track_caller]
     pub fn owner(&self, path: &str, body: Option<Value>) -> Value {
-        let (bearer, body) = (
-            format!("Bearer {}", self.token),
-            body.map(|body| body.to_string()),
-        );
+        let (bearer, body) = (format!("Bearer {}", self.token), body.map(|body| body.to_string()));
         let (status, response) = self.request(path, &[("Authorization", &bearer)], body.as_deref());
         assert_eq!(status, 200, "{path} {body:?}: {response}");
         response
@@ -122,9 +103,7 @@ impl Lab {
         let batches = lines.filter_map(|line| {
             serde_json::from_str::<Vec<Value>>(line.unwrap().strip_prefix("data:")?).ok()
         });
-        let replayed = batches
-            .flatten()
-            .take_while(|record| record["type"] != "clock");
+        let replayed = batches.flatten().take_while(|record| record["type"] != "clock");
         replayed.filter(|record| record["type"] == kind).collect()
     }
 }
@@ -145,10 +124,7 @@ pub fn routes() -> Vec<(&'static str, bool)> {
 pub fn request(url: &str, headers: &[(&str, &str)], body: Option<&str>) -> (u16, Value) {
     let mut response = send(url, headers, body);
     let text = response.body_mut().read_to_string().unwrap();
-    (
-        response.status().as_u16(),
-        serde_json::from_str(&text).unwrap_or_default(),
-    )
+    (response.status().as_u16(), serde_json::from_str(&text).unwrap_or_default())
 }
 
 /// Sends a request, which is a `POST` if it has a body.
@@ -157,9 +133,8 @@ pub fn send(
     headers: &[(&str, &str)],
     body: Option<&str>,
 ) -> ureq::http::Response<ureq::Body> {
-    let mut request = ureq::http::Request::builder()
-        .method(if body.is_some() { "POST" } else { "GET" })
-        .uri(url);
+    let mut request =
+        ureq::http::Request::builder().method(if body.is_some() { "POST" } else { "GET" }).uri(url);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -168,12 +143,7 @@ pub fn send(
 }
 
 fn agent() -> ureq::Agent {
-    let config = ureq::Agent::config_builder()
-        .proxy(None)
-        .max_redirects(0)
-        .http_status_as_error(false);
-    config
-        .timeout_global(Some(Duration::from_secs(60)))
-        .build()
-        .into()
+    let config =
+        ureq::Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+    config.timeout_global(Some(Duration::from_secs(60))).build().into()
 }

@@ -21,9 +21,7 @@ type Response = ureq::http::Response<ureq::Body>;
 
 fn get(url: &str, headers: &[(&str, &str)]) -> Response {
     let config = ureq::Agent::config_builder().proxy(None).max_redirects(0);
-    let config = config
-        .http_status_as_error(false)
-        .timeout_global(Some(TIMEOUT));
+    let config = config.http_status_as_error(false).timeout_global(Some(TIMEOUT));
     let mut request = ureq::Agent::from(config.build()).get(url);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -56,10 +54,7 @@ fn replay(lab: &Lab, query: &str, headers: &[(&str, &str)]) -> (Vec<String>, Opt
         match line.unwrap().split_once(": ") {
             Some(("data", data)) => messages.push(data.to_owned()),
             Some(("id", value)) => id = Some(value.to_owned()),
-            _ if messages
-                .last()
-                .is_some_and(|data| data.contains("\"clock\"")) =>
-            {
+            _ if messages.last().is_some_and(|data| data.contains("\"clock\"")) => {
                 break;
             }
             _ => {}
@@ -104,10 +99,7 @@ fn explorers_are_relayed_read_only() {
     let page = at("2/block/3");
     assert!(header(&page, "Content-Security-Policy").contains("form-action 'self'"));
     let page = text(page);
-    assert!(
-        page.contains(r#"src="../live.js""#) && !page.contains("=\"/"),
-        "{page}"
-    );
+    assert!(page.contains(r#"src="../live.js""#) && !page.contains("=\"/"), "{page}");
 
     for path in ["0/", "3/", "slate/", "127.0.0.1:1/", "2/ready"] {
         assert_eq!(at(path).status(), 404, "{path}");
@@ -126,20 +118,14 @@ fn other_machines_see_no_directories_process_ids_or_node_addresses() {
     // The lab warns about this setting, with the path of the file.
     let datadir = DataDir::new();
     fs::create_dir_all(datadir.file("network/node-1")).unwrap();
-    fs::write(
-        datadir.file("network/node-1/quarry.toml"),
-        "hash-rate = 5\n",
-    )
-    .unwrap();
+    fs::write(datadir.file("network/node-1/quarry.toml"), "hash-rate = 5\n").unwrap();
     let lab = Lab::start_in(datadir, "--nodes 1 --no-mine");
     let bearer = format!("Bearer {}", lab.token);
     let directory = lab.datadir.path().to_str().unwrap();
     let relay = json!(format!("{}explorer/1/", lab.url));
-    for (headers, is_owner) in [
-        (&[][..], true),
-        (&[PROXIED, ("Authorization", &bearer)], true),
-        (&[PROXIED], false),
-    ] {
+    for (headers, is_owner) in
+        [(&[][..], true), (&[PROXIED, ("Authorization", &bearer)], true), (&[PROXIED], false)]
+    {
         let (_, status) = lab.request("api/status", headers, None);
         let node = &status["nodes"][0];
         for key in ["datadir", "pid", "rpc"] {
@@ -159,9 +145,7 @@ fn event_stream_has_small_messages_and_resumes_within_one_lab() {
     let lab = Lab::start("--nodes 1 --no-mine --block-time 1s");
     let mine = |count: u32, height: u32| {
         lab.ok(&format!("mine 1 {count}"));
-        wait_until("the lab has the tip", || {
-            lab.column("height") == json!([height])
-        });
+        wait_until("the lab has the tip", || lab.column("height") == json!([height]));
     };
     mine(200, 200);
     let (messages, id) = replay(&lab, "", &[]);
@@ -219,10 +203,7 @@ fn action_whose_body_never_arrives_releases_its_connection() {
             "POST /api/action HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\nContent-Length: 10\r\n\r\n"
         );
         let response = std::io::read_to_string(connect(&lab, &request)).unwrap();
-        assert!(
-            response.starts_with(&format!("HTTP/1.1 {status}")),
-            "{response}"
-        );
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
 }
 
@@ -233,11 +214,7 @@ fn command_says_that_a_lab_without_a_free_connection_is_running() {
     let full = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let file = lab.datadir.file("network/lab.json");
     let url = format!("http://{}/", full.local_addr().unwrap());
-    fs::write(
-        &file,
-        fs::read_to_string(&file).unwrap().replace(&lab.url, &url),
-    )
-    .unwrap();
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(&lab.url, &url)).unwrap();
     let server = std::thread::spawn(move || {
         let (mut stream, _) = full.accept().unwrap();
         let mut lines = BufReader::new(&stream).lines();
@@ -245,9 +222,6 @@ fn command_says_that_a_lab_without_a_free_connection_is_running() {
         let response = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n";
         stream.write_all(response).unwrap();
     });
-    lab.run("status").fails(
-        1,
-        &["is running, but does not respond", "too many connections"],
-    );
+    lab.run("status").fails(1, &["is running, but does not respond", "too many connections"]);
     server.join().unwrap();
 }

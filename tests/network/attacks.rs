@@ -27,13 +27,8 @@ fn malformed_requests_are_penalized() {
         let mut streams = Vec::new();
         for request in [&[0, 0, 0, 2, 0xff, 0xff][..], &[0xff; 4], &[0, 0, 0, 1, 7]] {
             let mut stream = attacker.stream().await.expect("the connection is open");
-            negotiate(&mut stream, &protocol)
-                .await
-                .expect("the protocol is supported");
-            stream
-                .write_all(request)
-                .await
-                .expect("the node accepts the data");
+            negotiate(&mut stream, &protocol).await.expect("the protocol is supported");
+            stream.write_all(request).await.expect("the node accepts the data");
             stream.flush().await.expect("the node accepts the data");
             streams.push(stream);
         }
@@ -41,10 +36,7 @@ fn malformed_requests_are_penalized() {
             attacker.closed("three malformed requests").await;
         } else {
             let id = attacker.id;
-            until("the attacker is logged", || {
-                !fixture.test_env.lines_about(id).is_empty()
-            })
-            .await;
+            until("the attacker is logged", || !fixture.test_env.lines_about(id).is_empty()).await;
         }
         fixture.end(Some(&attacker)).await;
     });
@@ -65,24 +57,14 @@ fn invalid_block_is_not_relayed_and_its_sender_is_banned() {
             block.header.nonce += 1;
         }
         let blocks = fixture.topic("blocks");
-        assert!(
-            attacker
-                .gossip(&Rpc::block(&blocks, &BlockGossip::Whole(block)))
-                .await
-        );
+        assert!(attacker.gossip(&Rpc::block(&blocks, &BlockGossip::Whole(block))).await);
         if fixture.test_env.is_public() {
             attacker.closed("a block with invalid proof of work").await;
         } else {
             // Local peers are logged instead of banned, but their gossipsub score still drops.
             let id = attacker.id;
-            until("the attacker is logged", || {
-                !fixture.test_env.lines_about(id).is_empty()
-            })
-            .await;
-            let info = fixture
-                .info(&attacker)
-                .await
-                .expect("the peer stays connected");
+            until("the attacker is logged", || !fixture.test_env.lines_about(id).is_empty()).await;
+            let info = fixture.info(&attacker).await.expect("the peer stays connected");
             assert!(info.gossip_score <= -90.0, "{info:?}");
         }
         settle().await;
@@ -106,21 +88,13 @@ fn mutated_body_does_not_block_the_genuine_one() {
         let good = fixture.block(1, false);
         let mut altered = good.clone();
         altered.transactions[0].lock_time = 7;
-        attacker
-            .gossip(&Rpc::block(&blocks, &BlockGossip::Whole(altered)))
-            .await;
+        attacker.gossip(&Rpc::block(&blocks, &BlockGossip::Whole(altered))).await;
         let id = attacker.id;
-        until("the attacker is logged", || {
-            !fixture.test_env.lines_about(id).is_empty()
-        })
-        .await;
+        until("the attacker is logged", || !fixture.test_env.lines_about(id).is_empty()).await;
         // A well-behaved mock peer sends the genuine block.
         let announcement = Rpc::block(&blocks, &BlockGossip::Whole(good.clone()));
         assert!(observer.gossip(&announcement).await);
-        until("the genuine body is accepted", || {
-            fixture.victim.tip().1 == good.hash()
-        })
-        .await;
+        until("the genuine body is accepted", || fixture.victim.tip().1 == good.hash()).await;
         agree("the block is relayed", &[&fixture.victim, &fixture.witness]).await;
         fixture.end(Some(&attacker)).await;
     });
@@ -155,23 +129,11 @@ fn invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
             attacker.closed("three batches with bad signatures").await;
         } else {
             let id = attacker.id;
-            until("the attacker is logged", || {
-                !fixture.test_env.lines_about(id).is_empty()
-            })
-            .await;
+            until("the attacker is logged", || !fixture.test_env.lines_about(id).is_empty()).await;
         }
         settle().await;
-        assert_eq!(
-            observer.published(),
-            [],
-            "invalid transactions were relayed"
-        );
-        let waiting = fixture
-            .victim
-            .mempool
-            .info()
-            .await
-            .expect("the service is running");
+        assert_eq!(observer.published(), [], "invalid transactions were relayed");
+        let waiting = fixture.victim.mempool.info().await.expect("the service is running");
         assert_eq!(waiting.count, 0);
         fixture.end(Some(&attacker)).await;
     });
@@ -209,23 +171,13 @@ fn relaying_a_valid_header_with_an_invalid_body_is_not_penalized() {
             assert!(relay.gossip(&Rpc::block(&blocks, &gossip)).await);
             sent.push(gossip.encode());
         }
-        until("all messages are relayed", || {
-            observer.published().len() == 3
-        })
-        .await;
-        let mut relayed: Vec<_> = observer
-            .published()
-            .into_iter()
-            .filter_map(|m| m.data)
-            .collect();
+        until("all messages are relayed", || observer.published().len() == 3).await;
+        let mut relayed: Vec<_> = observer.published().into_iter().filter_map(|m| m.data).collect();
         relayed.sort();
         sent.sort();
         assert_eq!(relayed, sent);
         settle().await;
-        let info = fixture
-            .info(&relay)
-            .await
-            .expect("the peer stays connected");
+        let info = fixture.info(&relay).await.expect("the peer stays connected");
         assert!(info.score < 1.0 && info.gossip_score >= 0.0, "{info:?}");
         assert_eq!(fixture.victim.tip(), tip);
         assert!(!relay.is_closed());
@@ -254,45 +206,25 @@ fn overflowing_backoffs_and_topic_floods_are_harmless() {
         let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
         let blocks = fixture.topic("blocks");
         let uptime = 60;
-        let ends = [
-            u64::MAX,
-            u64::MAX - 1,
-            i64::MAX as u64,
-            i64::MAX as u64 - uptime,
-            1 << 62,
-        ];
+        let ends = [u64::MAX, u64::MAX - 1, i64::MAX as u64, i64::MAX as u64 - uptime, 1 << 62];
         for backoff in ends {
-            let prune = Prune {
-                topic: Some(blocks.clone()),
-                backoff: Some(backoff),
-            };
-            let control = Control {
-                prune: vec![prune],
-                ..Control::default()
-            };
+            let prune = Prune { topic: Some(blocks.clone()), backoff: Some(backoff) };
+            let control = Control { prune: vec![prune], ..Control::default() };
             send(&fixture, &mut attacker, &Rpc::control(control)).await;
         }
         let topics = |range: std::ops::Range<u32>| range.map(|number| Some(format!("t{number}")));
         // Batch sizes within gossipsub's per-RPC limits, and far beyond them.
         for (at_once, until) in [(16, 100_000), (2_000, 1_000_000), (40_000, 1_000_000)] {
             for first in (0..until).step_by(at_once as usize) {
-                let subscriptions = topics(first..first + at_once).map(|topic| Subscription {
-                    subscribe: Some(true),
-                    topic,
-                });
-                let rpc = Rpc {
-                    subscriptions: subscriptions.collect(),
-                    ..Rpc::default()
-                };
+                let subscriptions = topics(first..first + at_once)
+                    .map(|topic| Subscription { subscribe: Some(true), topic });
+                let rpc = Rpc { subscriptions: subscriptions.collect(), ..Rpc::default() };
                 send(&fixture, &mut attacker, &rpc).await;
             }
         }
         for first in (0..1_000_000).step_by(4_000) {
             let graft = topics(first..first + 4_000).map(|topic| Graft { topic });
-            let control = Control {
-                graft: graft.collect(),
-                ..Control::default()
-            };
+            let control = Control { graft: graft.collect(), ..Control::default() };
             send(&fixture, &mut attacker, &Rpc::control(control)).await;
         }
         settle().await;
@@ -310,11 +242,7 @@ fn has_protocol_error(mut frames: &[u8]) -> bool {
         if header[1] == GO_AWAY {
             return length == 1;
         }
-        let body = if header[1] == DATA {
-            length as usize
-        } else {
-            0
-        };
+        let body = if header[1] == DATA { length as usize } else { 0 };
         frames = rest.get(body..).unwrap_or_default();
     }
     false
@@ -323,9 +251,7 @@ fn has_protocol_error(mut frames: &[u8]) -> bool {
 /// Sends raw Yamux frames. Returns whether the node closes the connection with a protocol error.
 async fn is_penalized(fixture: &Fixture, frames: &[u8]) -> bool {
     let key = Keypair::generate_ed25519();
-    let mut io = secure(fixture.address(), &key)
-        .await
-        .expect("the node accepts the data");
+    let mut io = secure(fixture.address(), &key).await.expect("the node accepts the data");
     let chosen = negotiate(&mut io, "/yamux/1.0.0").await;
     chosen.expect("yamux is spoken");
     let (mut from, mut to) = io.split();
@@ -356,23 +282,12 @@ fn invalid_yamux_frames_close_the_connection() {
         const WINDOW: u8 = 1;
         const SYN: u16 = 1;
         let frame = |kind: u8, flags: u16, stream: u32, length: u32| {
-            [
-                &[0, kind][..],
-                &flags.to_be_bytes(),
-                &stream.to_be_bytes(),
-                &length.to_be_bytes(),
-            ]
-            .concat()
+            [&[0, kind][..], &flags.to_be_bytes(), &stream.to_be_bytes(), &length.to_be_bytes()]
+                .concat()
         };
         let oversize = [frame(DATA, SYN, 1, 262_145), vec![0; 262_145]].concat();
-        let overflow = [
-            frame(WINDOW, SYN, 1, u32::MAX),
-            frame(WINDOW, 0, 1, u32::MAX),
-        ]
-        .concat();
-        let streams: Vec<u8> = (0..10_000)
-            .flat_map(|n| frame(WINDOW, SYN, 2 * n + 1, 0))
-            .collect();
+        let overflow = [frame(WINDOW, SYN, 1, u32::MAX), frame(WINDOW, 0, 1, u32::MAX)].concat();
+        let streams: Vec<u8> = (0..10_000).flat_map(|n| frame(WINDOW, SYN, 2 * n + 1, 0)).collect();
         let fixture = Fixture::new(test_env).await;
         for (what, bytes) in [
             ("a first frame beyond the window", oversize),
@@ -414,22 +329,11 @@ fn a_block_in_many_messages_is_relayed_once() {
             let gossip = BlockGossip::announce(&large, Some(nonce));
             relay.gossip(&Rpc::block(&blocks, &gossip)).await;
         }
-        until("the large block is accepted", || {
-            fixture.victim.tip().1 == large.hash()
-        })
-        .await;
-        agree(
-            "both honest nodes have the block",
-            &[&fixture.victim, &fixture.witness],
-        )
-        .await;
+        until("the large block is accepted", || fixture.victim.tip().1 == large.hash()).await;
+        agree("both honest nodes have the block", &[&fixture.victim, &fixture.witness]).await;
         settle().await;
         let relayed = observer.published();
-        assert_eq!(
-            relayed.len(),
-            1,
-            "expected exactly one relayed announcement"
-        );
+        assert_eq!(relayed.len(), 1, "expected exactly one relayed announcement");
         fixture.end(None).await;
     });
 }
@@ -453,29 +357,20 @@ fn duplicate_transaction_flood_disconnects_without_penalty() {
                 seqno: None,
                 topic: fixture.topic("txs"),
             };
-            Rpc {
-                publish: (first..first + 64).map(message).collect(),
-                ..Rpc::default()
-            }
+            Rpc { publish: (first..first + 64).map(message).collect(), ..Rpc::default() }
         };
         // An honest peer could send this many within seconds. Its next block must still be
         // accepted.
         let mut sent = 0;
         while sent < 64 * 20 {
-            assert!(
-                attacker.gossip(&messages(sent)).await,
-                "the peer was disconnected too early"
-            );
+            assert!(attacker.gossip(&messages(sent)).await, "the peer was disconnected too early");
             sent += 64;
         }
         settle().await;
         let block = fixture.block(1, false);
         let announcement = Rpc::block(&fixture.topic("blocks"), &BlockGossip::Whole(block.clone()));
         assert!(attacker.gossip(&announcement).await);
-        until("the peer's block is accepted", || {
-            fixture.victim.tip().1 == block.hash()
-        })
-        .await;
+        until("the peer's block is accepted", || fixture.victim.tip().1 == block.hash()).await;
         while !attacker.is_closed() {
             assert!(sent < 200_000, "the peer was never disconnected");
             attacker.gossip(&messages(sent)).await;
@@ -486,16 +381,9 @@ fn duplicate_transaction_flood_disconnects_without_penalty() {
         let other = pay(fixture.coins[1], 1_000);
         let taken = fixture.witness.mempool.submit(other, TxSource::Local).await;
         taken.expect("the transaction is valid");
-        all_hold(
-            "the honest transaction propagates",
-            2,
-            &[&fixture.victim, &fixture.witness],
-        )
-        .await;
-        until("all messages are relayed", || {
-            observer.published().len() >= 3
-        })
-        .await;
+        all_hold("the honest transaction propagates", 2, &[&fixture.victim, &fixture.witness])
+            .await;
+        until("all messages are relayed", || observer.published().len() >= 3).await;
         for info in fixture.victim.network.peers().await {
             let is_witness = info.peer_id == fixture.witness.network.local_peer_id();
             assert!(info.score < 1.0, "{info:?}");
@@ -536,11 +424,7 @@ fn withheld_block_is_fetched_from_another_peer() {
         };
         until("the node requests the missing transactions", is_asked).await;
         fixture.witness.submit(&block).await;
-        agree(
-            "the block arrives from the honest peer",
-            &[&fixture.victim, &fixture.witness],
-        )
-        .await;
+        agree("the block arrives from the honest peer", &[&fixture.victim, &fixture.witness]).await;
         let id = attacker.id;
         assert!(fixture.test_env.lines_about(id).len() <= 1);
         fixture.end(None).await;
@@ -569,29 +453,13 @@ fn forged_compact_block_is_followed_by_the_correct_one() {
         copied.coinbase.lock_time += 1;
         let made_up = Rpc::block(&topic, &BlockGossip::Compact(copied));
         assert!(forger.gossip(&made_up).await);
-        until("the forged announcement is relayed", || {
-            observer.published().len() == 1
-        })
-        .await;
+        until("the forged announcement is relayed", || observer.published().len() == 1).await;
         assert!(relay.gossip(&Rpc::block(&topic, &right)).await);
-        until("the block arrives", || {
-            fixture.victim.tip().1 == block.hash()
-        })
-        .await;
-        agree(
-            "both honest nodes have the block",
-            &[&fixture.victim, &fixture.witness],
-        )
-        .await;
-        until("the correct announcement is relayed", || {
-            observer.published().len() == 2
-        })
-        .await;
+        until("the block arrives", || fixture.victim.tip().1 == block.hash()).await;
+        agree("both honest nodes have the block", &[&fixture.victim, &fixture.witness]).await;
+        until("the correct announcement is relayed", || observer.published().len() == 2).await;
         let relayed_message = observer.published();
-        let relayed_message = relayed_message[1]
-            .data
-            .as_deref()
-            .expect("a message has data");
+        let relayed_message = relayed_message[1].data.as_deref().expect("a message has data");
         match BlockGossip::decode(relayed_message) {
             Ok(BlockGossip::Compact(relayed_message)) => {
                 assert_eq!(relayed_message.coinbase, block.transactions[0])

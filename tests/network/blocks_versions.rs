@@ -30,10 +30,8 @@ async fn connect(node: &Node, source: &Node) -> MockPeer {
 /// Requests `blocks` in a protocol version, and returns the undecoded response.
 async fn request(peer: &MockPeer, node: &Node, version: u32, blocks: &[Block]) -> Vec<u8> {
     let protocol = format!("/quarry/{}/blocks/{version}", node.spec.chain_id().short());
-    let request = Request::Blocks {
-        hashes: blocks.iter().map(Block::hash).collect(),
-        compact: false,
-    };
+    let request =
+        Request::Blocks { hashes: blocks.iter().map(Block::hash).collect(), compact: false };
     let exchange = async {
         let mut stream = peer.stream().await.expect("the connection is open");
         negotiate(&mut stream, &protocol).await?;

@@ -43,10 +43,7 @@ async fn compact_blocks_relay_with_any_mempool_overlap() {
     for (round, known) in [TRANSACTIONS, TRANSACTIONS / 2, 0].into_iter().enumerate() {
         let salt = u32::try_from(round).expect("the value is small");
         let payments = payments(&coins[round * TRANSACTIONS..][..TRANSACTIONS]);
-        let results = a
-            .mempool
-            .submit_many(payments[..known].to_vec(), TxSource::Local)
-            .await;
+        let results = a.mempool.submit_many(payments[..known].to_vec(), TxSource::Local).await;
         assert!(results.iter().all(Result::is_ok), "{results:?}");
         all_hold("the transactions propagate", known, &nodes).await;
         a.mine_payments(salt, payments).await;
@@ -76,8 +73,7 @@ async fn block_transactions_are_served_within_the_quota() {
     let send_and_receive = async |hash: BlockHash, indexes: Vec<u32>| {
         let request =
             BlockTransactionsRequest::new(hash, indexes).expect("the indexes are ascending");
-        peer.send_and_receive(&network, &Request::BlockTransactions(request))
-            .await
+        peer.send_and_receive(&network, &Request::BlockTransactions(request)).await
     };
     let unknown = BlockHash::from_bytes([9; 32]);
     for (hash, indexes, expected) in [
@@ -88,9 +84,7 @@ async fn block_transactions_are_served_within_the_quota() {
     ] {
         match send_and_receive(hash, indexes).await {
             Some(Response::BlockTransactions(list)) => {
-                let expected = expected
-                    .into_iter()
-                    .map(|index: usize| &block.transactions[index]);
+                let expected = expected.into_iter().map(|index: usize| &block.transactions[index]);
                 assert!(list.iter().eq(expected), "{list:?}");
             }
             other => panic!("{other:?}"),
@@ -116,9 +110,7 @@ async fn short_id_collision_ends_in_the_right_block_and_balance() {
     let datadir = tempfile::tempdir().expect("a temporary directory can be created");
     let quarry = || {
         let mut command = harness::quarry();
-        command
-            .args(["--chain", "regtest", "--datadir"])
-            .arg(datadir.path());
+        command.args(["--chain", "regtest", "--datadir"]).arg(datadir.path());
         command
     };
     stdout_of(quarry().arg("create-wallet"));
@@ -131,23 +123,14 @@ async fn short_id_collision_ends_in_the_right_block_and_balance() {
     until("the node syncs", || call("getblockcount", json!([])) == 101).await;
 
     let address = call("getnewaddress", json!([]));
-    let address = Address::parse(
-        address.as_str().expect("text"),
-        witness.spec.address_version,
-    );
+    let address = Address::parse(address.as_str().expect("text"), witness.spec.address_version);
     let script = Script::p2pkh(&address.expect("an address").pubkey_hash());
     let [colliding, confirmed] = [10, 20].map(|coins| {
-        let mut outputs = vec![
-            to_us(coins * COIN),
-            to_us(coin.value - coins * COIN - 1_000),
-        ];
+        let mut outputs = vec![to_us(coins * COIN), to_us(coin.value - coins * COIN - 1_000)];
         outputs[0].script_pubkey = script.clone();
         signed(coin.outpoint, outputs)
     });
-    call(
-        "sendrawtransaction",
-        json!([hex::encode(colliding.to_bytes())]),
-    );
+    call("sendrawtransaction", json!([hex::encode(colliding.to_bytes())]));
     let block = witness.next_block(1, vec![to_us(witness.subsidy())], vec![confirmed]);
     let mut compact = CompactBlock {
         header: block.header,
@@ -165,10 +148,7 @@ async fn short_id_collision_ends_in_the_right_block_and_balance() {
     let socket = serde_json::from_value(call("getnodeinfo", json!([]))["p2p"].clone());
     let key = Keypair::generate_ed25519();
     let mut miner = MockPeer::connect(socket.expect("an address"), &key, serve).await;
-    until("the miner connects", || {
-        call("getconnectioncount", json!([])) == 2
-    })
-    .await;
+    until("the miner connects", || call("getconnectioncount", json!([])) == 2).await;
     let topic = format!("/quarry/{}/blocks/1", witness.spec.chain_id().short());
     let announcement = Rpc::block(&topic, &BlockGossip::Compact(compact));
     assert!(miner.gossip(&announcement).await);

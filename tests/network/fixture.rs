@@ -42,14 +42,7 @@ impl Fixture {
         let coins = victim.mine_coins(0, 50).await;
         agree("the initial state", &[&victim, &witness]).await;
         let link = link(&witness).await;
-        Self {
-            link,
-            test_env,
-            victim,
-            witness,
-            coins,
-            memory: resident(),
-        }
+        Self { link, test_env, victim, witness, coins, memory: resident() }
     }
 
     /// Returns the victim's address for attackers.
@@ -100,28 +93,15 @@ impl Fixture {
     /// their original connection, and relay blocks both ways within one block interval.
     pub async fn end(self, attacker: Option<&MockPeer>) {
         assert_eq!(self.victim.tip(), self.witness.tip());
-        assert_eq!(
-            link(&self.witness).await,
-            self.link,
-            "the honest peers were disconnected"
-        );
-        self.assert_propagates(&self.victim, &self.witness, 1_000)
-            .await;
-        self.assert_propagates(&self.witness, &self.victim, 2_000)
-            .await;
+        assert_eq!(link(&self.witness).await, self.link, "the honest peers were disconnected");
+        self.assert_propagates(&self.victim, &self.witness, 1_000).await;
+        self.assert_propagates(&self.witness, &self.victim, 2_000).await;
         if let (Some(before), Some(after)) = (self.memory, resident()) {
-            assert!(
-                after < before + MAX_GROWTH_MIB,
-                "memory grew from {before} to {after} MiB"
-            );
+            assert!(after < before + MAX_GROWTH_MIB, "memory grew from {before} to {after} MiB");
         }
         if let Some(attacker) = attacker {
             let lines = self.test_env.lines_about(attacker.id);
-            let expected = if self.test_env.is_public() {
-                1..=1
-            } else {
-                0..=1
-            };
+            let expected = if self.test_env.is_public() { 1..=1 } else { 0..=1 };
             assert!(expected.contains(&lines.len()), "{lines:#?}");
         }
         for (peer, lines) in self.test_env.banned() {

@@ -31,9 +31,7 @@ async fn send_request(
 ) -> Option<Stream> {
     let asked = async {
         let mut stream = peer.stream().await?;
-        negotiate(&mut stream, &protocol_id(network, protocol))
-            .await
-            .ok()?;
+        negotiate(&mut stream, &protocol_id(network, protocol)).await.ok()?;
         write_frame(&mut stream, frame).await.ok()?;
         Some(stream)
     };
@@ -71,11 +69,7 @@ fn oversized_request_gets_no_response() {
                 }
             };
             let answer = timeout(LIMIT, asked).await;
-            assert!(
-                matches!(answer, Ok(Err(_))),
-                "{}: {answer:?}",
-                protocol.name()
-            );
+            assert!(matches!(answer, Ok(Err(_))), "{}: {answer:?}", protocol.name());
         }
         fixture.end(None).await;
     });
@@ -143,11 +137,7 @@ fn unread_responses_do_not_starve_other_peers() {
             hashes.push(fixture.victim.mine(salt, 8_000).await.hash());
         }
         agree("the blocks are there", &[&fixture.victim, &fixture.witness]).await;
-        let request = Request::Blocks {
-            hashes: hashes[..16].to_vec(),
-            compact: false,
-        }
-        .encode();
+        let request = Request::Blocks { hashes: hashes[..16].to_vec(), compact: false }.encode();
         let link = fixture.witness.network.peers().await[0].number;
         let before = resident();
         let (large, most) = (Cell::new(0), Cell::new(0));
@@ -179,13 +169,8 @@ fn unread_responses_do_not_starve_other_peers() {
                 "memory grew from {before} to {under_flood} MiB"
             );
         }
-        let cut = fixture
-            .test_env
-            .lines_with("are blocking other peers' requests");
-        assert!(
-            cut.is_empty(),
-            "peers were disconnected despite free budget: {cut:#?}"
-        );
+        let cut = fixture.test_env.lines_with("are blocking other peers' requests");
+        assert!(cut.is_empty(), "peers were disconnected despite free budget: {cut:#?}");
         let links = new_peer.network.peers().await;
         assert_eq!(links.len(), 1);
         assert_eq!(links[0].number, 1, "an honest peer was disconnected");
@@ -208,21 +193,14 @@ fn unread_responses_do_not_starve_other_peers() {
 #[test]
 fn non_reading_peers_are_disconnected_when_the_budget_is_full() {
     isolated(|test_env| async move {
-        let large_blocks = ChainSpec {
-            max_block_size: 4_000_000,
-            max_block_sigops: 200_000,
-            ..spec()
-        };
+        let large_blocks =
+            ChainSpec { max_block_size: 4_000_000, max_block_sigops: 200_000, ..spec() };
         let victim = Node::start(large_blocks.clone(), None, &[]).await;
         let mut hashes = Vec::new();
         for salt in 0..16 {
             hashes.push(victim.mine(salt, 8_000).await.hash());
         }
-        let request = Request::Blocks {
-            hashes,
-            compact: false,
-        }
-        .encode();
+        let request = Request::Blocks { hashes, compact: false }.encode();
         let large = Cell::new(0);
         let flood = join_all((0..6).map(|_| request_without_reading(&victim, &request, &large)));
         let sync = async {
@@ -236,10 +214,7 @@ fn non_reading_peers_are_disconnected_when_the_budget_is_full() {
             served = sync => served,
         };
         let cut = test_env.lines_with("are blocking other peers' requests");
-        println!(
-            "{} peers were disconnected; the new peer synced in {time:?}",
-            cut.len()
-        );
+        println!("{} peers were disconnected; the new peer synced in {time:?}", cut.len());
         assert!(!cut.is_empty(), "no attacker was disconnected");
         let id = new_peer.network.local_peer_id();
         assert!(cut.iter().all(|line| !line.contains(id)), "{cut:#?}");
@@ -327,10 +302,7 @@ fn message_flood_produces_bounded_log_output() {
                 seqno: None,
                 topic: topics[usize::from(number % 2 == 1)].clone(),
             };
-            let rpc = Rpc {
-                publish: (sent..sent + 64).map(message).collect(),
-                ..Rpc::default()
-            };
+            let rpc = Rpc { publish: (sent..sent + 64).map(message).collect(), ..Rpc::default() };
             sent += 64;
             if attacker.is_closed() || !attacker.gossip(&rpc).await {
                 connections += 1;
@@ -349,17 +321,14 @@ fn message_flood_produces_bounded_log_output() {
             }
         }
         for _ in 0..1_000 {
-            let mut other = tokio::net::TcpStream::connect(socket)
-                .await
-                .expect("the socket is listening");
+            let mut other =
+                tokio::net::TcpStream::connect(socket).await.expect("the socket is listening");
             let _ =
                 tokio::io::AsyncWriteExt::write_all(&mut other, b"GET / HTTP/1.1\r\n\r\n").await;
         }
         for _ in 0..300 {
-            let other_chain = Status {
-                genesis: Default::default(),
-                ..status(fixture.victim.chain.reader())
-            };
+            let other_chain =
+                Status { genesis: Default::default(), ..status(fixture.victim.chain.reader()) };
             let responder = move |request: &Request| match request {
                 Request::Status(_) => Some(Response::Status(other_chain.clone())),
                 _ => None,

@@ -21,10 +21,7 @@ use crate::mock_peer::{MockPeer, Responder, Rpc, honest, status};
 const BEFORE_THE_POLL: Duration = Duration::from_secs(20);
 
 async fn start(peers: &[&Node]) -> Node {
-    let spec = ChainSpec {
-        target_spacing: 30,
-        ..spec()
-    };
+    let spec = ChainSpec { target_spacing: 30, ..spec() };
     Node::start(spec, None, peers).await
 }
 
@@ -38,10 +35,7 @@ async fn subscribe(node: &Node, responder: Responder) -> MockPeer {
     let before = mesh();
     let mut peer = MockPeer::connect(node.socket(), &Keypair::generate_ed25519(), responder).await;
     for name in ["txs", "blocks"] {
-        let subscription = Rpc {
-            control: None,
-            ..Rpc::join(&topic(node, name))
-        };
+        let subscription = Rpc { control: None, ..Rpc::join(&topic(node, name)) };
         assert!(peer.gossip(&subscription).await);
     }
     until("the node grafts the peer", || mesh() > before).await;
@@ -56,10 +50,9 @@ fn with_digest(node: &Node) -> Responder {
 fn with_this_digest(node: &Node, digest: u64) -> Responder {
     let (chain, serve) = (node.chain.reader().clone(), honest(node.chain.reader()));
     Arc::new(move |request| match request {
-        Request::Status(_) => Some(Response::Status(Status {
-            mempool_digest: Some(digest),
-            ..status(&chain)
-        })),
+        Request::Status(_) => {
+            Some(Response::Status(Status { mempool_digest: Some(digest), ..status(&chain) }))
+        }
         Request::Mempool(_) => Some(Response::Mempool(MempoolPage::default())),
         other => serve(other),
     })
@@ -121,10 +114,7 @@ async fn every_link_carries_gossip_however_late_it_opens() {
         assert!(peers[0].gossip(&rpc).await);
     }
     let has_both = |peer| [txid, None].iter().all(|it| received(peer).contains(it));
-    until("all other peers have both", || {
-        peers[1..].iter().all(has_both)
-    })
-    .await;
+    until("all other peers have both", || peers[1..].iter().all(has_both)).await;
     node.stop().await;
 }
 
@@ -177,10 +167,7 @@ async fn own_block_follows_the_payments_that_it_confirms() {
     }
     node.mine_payments(1, payments).await;
     expected.push(None);
-    until("the block comes last", || {
-        received(&observer).ends_with(&expected)
-    })
-    .await;
+    until("the block comes last", || received(&observer).ends_with(&expected)).await;
     node.stop().await;
 }
 
@@ -203,10 +190,7 @@ async fn no_transaction_returns_to_its_source() {
     for transactions in [&[pay(coins[2], 1_000), chain[1].clone()], &chain[..1]] {
         assert!(source.gossip(&batch(&node, transactions)).await);
     }
-    until("the observer has all", || {
-        received(&observer).iter().flatten().count() == 4
-    })
-    .await;
+    until("the observer has all", || received(&observer).iter().flatten().count() == 4).await;
     settle().await;
     assert_eq!(received(&source).iter().flatten().count(), 0);
     node.stop().await;
@@ -252,10 +236,7 @@ async fn tip_behind_many_transactions_is_also_reported_and_they_are_not_compared
         Request::Mempool(MempoolRequest::Ids(_, filter)) => filter.min_age > 0,
         _ => false,
     };
-    until("a comparison leaves them out", || {
-        requests(&peer, skips_recent) > 0
-    })
-    .await;
+    until("a comparison leaves them out", || requests(&peer, skips_recent) > 0).await;
     node.stop().await;
 }
 
@@ -343,10 +324,9 @@ async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_compared_la
     let payments = coins[..300].iter().map(|coin| pay(*coin, 1_000)).collect();
     node.mine_payments(1, payments).await;
     let lagging = Arc::new(move |request: &Request| match request {
-        Request::Status(_) => Some(Response::Status(Status {
-            mempool_digest: Some(1),
-            ..before.clone()
-        })),
+        Request::Status(_) => {
+            Some(Response::Status(Status { mempool_digest: Some(1), ..before.clone() }))
+        }
         other => serve(other),
     });
     let lagging = subscribe(&node, lagging).await;
@@ -356,10 +336,7 @@ async fn mempool_of_a_peer_that_lacks_many_confirmed_transactions_is_compared_la
     assert_eq!(comparisons(&lagging), 0);
 
     // When the peer has that block, the node already has another full one.
-    let reached = Status {
-        mempool_digest: Some(1),
-        ..status(node.chain.reader())
-    };
+    let reached = Status { mempool_digest: Some(1), ..status(node.chain.reader()) };
     let payments = coins[300..].iter().map(|coin| pay(*coin, 1_000)).collect();
     node.mine_payments(2, payments).await;
     settle().await;

@@ -36,10 +36,7 @@ struct Logs(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Logs {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0
-            .lock()
-            .expect("the mutex is not poisoned")
-            .extend_from_slice(bytes);
+        self.0.lock().expect("the mutex is not poisoned").extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -63,9 +60,7 @@ impl TestEnv {
     pub fn banned(&self) -> BTreeMap<String, usize> {
         let mut named = BTreeMap::new();
         for line in self.lines_with("peer banned") {
-            let id = line
-                .split_once("peer=")
-                .and_then(|(_, rest)| rest.split(' ').next());
+            let id = line.split_once("peer=").and_then(|(_, rest)| rest.split(' ').next());
             if let Some(id) = id {
                 *named.entry(id.to_owned()).or_default() += 1;
             }
@@ -75,12 +70,7 @@ impl TestEnv {
 
     /// Returns the log lines, at the default level, that contain `words`.
     pub fn lines_with(&self, words: &str) -> Vec<String> {
-        let bytes = self
-            .logs
-            .0
-            .lock()
-            .expect("the mutex is not poisoned")
-            .clone();
+        let bytes = self.logs.0.lock().expect("the mutex is not poisoned").clone();
         let text = String::from_utf8(bytes).expect("logs are text");
         let found = text.lines().filter(|line| line.contains(words));
         found.map(str::to_owned).collect()
@@ -112,10 +102,7 @@ fn inside<F: Future<Output = ()>>(index: &str, body: impl FnOnce(TestEnv) -> F) 
         _ => Ipv4Addr::LOCALHOST,
     };
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
-    runtime.block_on(body(TestEnv {
-        ip: ip.into(),
-        logs,
-    }));
+    runtime.block_on(body(TestEnv { ip: ip.into(), logs }));
     drop(runtime);
     // `_exit` skips RocksDB's static destructors, which would abort a thread that is still closing
     // its database.
@@ -142,11 +129,7 @@ fn outside(name: &str) {
     };
     let status =
         Process::spawn(command.args([name, "--exact", "--include-ignored", "--nocapture"])).wait();
-    assert_eq!(
-        status.code(),
-        Some(PASSED),
-        "{name} failed in its own process"
-    );
+    assert_eq!(status.code(), Some(PASSED), "{name} failed in its own process");
 }
 
 /// Returns this process's resident memory in MiB, or `None` if `/proc` does not report it.

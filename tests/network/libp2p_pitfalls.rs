@@ -26,10 +26,7 @@ fn topic(node: &Node, name: &str) -> String {
 
 /// Starts a node with a short gossip silence timeout, and an unconnected node on the same chain.
 async fn short_timeout_node_and_source() -> (Node, Node) {
-    let quick = ChainSpec {
-        target_spacing: 1,
-        ..spec()
-    };
+    let quick = ChainSpec { target_spacing: 1, ..spec() };
     let node = Node::start_with(quick.clone(), None, |config| {
         config.link_times.gossip_silence = Duration::from_secs(1);
     })
@@ -60,17 +57,11 @@ async fn connection_with_stalled_gossip_is_closed() {
     let mut salt = 0;
     let start = std::time::Instant::now();
     while !mute.is_closed() {
-        assert!(
-            start.elapsed() < 2 * LIMIT,
-            "the stalled connection was never closed"
-        );
+        assert!(start.elapsed() < 2 * LIMIT, "the stalled connection was never closed");
         // A status poll reveals the block, and sync downloads it.
         source.mine(salt, 0).await;
         salt += 1;
-        until("sync works", || {
-            node.tip() == source.tip() || mute.is_closed()
-        })
-        .await;
+        until("sync works", || node.tip() == source.tip() || mute.is_closed()).await;
     }
     assert!(salt >= 3, "disconnected too early, after {salt} blocks");
     assert!(!quiet.is_closed());
@@ -128,10 +119,8 @@ async fn peer_that_never_gossips_first_stays_connected() {
         }
         let announcement = BlockGossip::Header(block.header);
         assert!(first.gossip(&Rpc::block(&blocks, &announcement)).await);
-        until("the header is there", || {
-            node.chain.reader().best_header().hash == block.hash()
-        })
-        .await;
+        until("the header is there", || node.chain.reader().best_header().hash == block.hash())
+            .await;
         if !is_faster {
             assert!(second.send_and_receive(&network, &observed).await.is_some());
         }
@@ -184,21 +173,13 @@ async fn copy_until_gone(from: &mut TcpStream, to: &mut TcpStream) {
 /// Covers libp2p pitfall 4.
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
-    let short = LinkTimes {
-        restart_age: Duration::from_millis(500),
-        ..LinkTimes::default()
-    };
+    let short = LinkTimes { restart_age: Duration::from_millis(500), ..LinkTimes::default() };
     let node = Node::start_with(spec(), None, |config| config.link_times = short).await;
     let coins = node.mine_coins(0, 10).await;
     let proxy = half_open(node.socket()).await;
-    let peer = Node::start_with(spec(), None, |config| {
-        config.peers = vec![proxy.to_string()]
-    })
-    .await;
-    until("the nodes connect", || {
-        node.peers() == 1 && peer.peers() == 1
-    })
-    .await;
+    let peer =
+        Node::start_with(spec(), None, |config| config.peers = vec![proxy.to_string()]).await;
+    until("the nodes connect", || node.peers() == 1 && peer.peers() == 1).await;
     agree("the initial state", &[&node, &peer]).await;
     tokio::time::sleep(2 * short.restart_age).await;
     let datadir = peer.crash().await;
@@ -207,11 +188,7 @@ async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
     let peer = Node::start(spec(), Some(datadir), &[&node]).await;
     until("the nodes reconnect", || peer.peers() == 1).await;
     for (number, coin) in coins.iter().enumerate() {
-        let (from, to) = if number % 2 == 0 {
-            (&node, &peer)
-        } else {
-            (&peer, &node)
-        };
+        let (from, to) = if number % 2 == 0 { (&node, &peer) } else { (&peer, &node) };
         let tx = pay(*coin, 1_000);
         let txid = tx.txid();
         let taken = from.mempool.submit(tx, TxSource::Local).await;
@@ -229,20 +206,14 @@ async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
 /// Covers libp2p pitfall 4.
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_survives_a_duplicate_dial() {
-    let short = LinkTimes {
-        restart_age: Duration::from_millis(500),
-        ..LinkTimes::default()
-    };
+    let short = LinkTimes { restart_age: Duration::from_millis(500), ..LinkTimes::default() };
     let node = Node::start_with(spec(), None, |config| config.link_times = short).await;
     let peer = Node::start_with(spec(), None, |config| {
         config.link_times = short;
         config.peers = vec![node.address()];
     })
     .await;
-    until("the nodes connect", || {
-        node.peers() == 1 && peer.peers() == 1
-    })
-    .await;
+    until("the nodes connect", || node.peers() == 1 && peer.peers() == 1).await;
     tokio::time::sleep(2 * short.restart_age).await;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -257,9 +228,7 @@ async fn connection_survives_a_duplicate_dial() {
     let tried = peer.network.try_peer(&other_address.to_string()).await;
     tried.expect("an address");
     let ended = tokio::time::timeout(LIMIT, second).await;
-    ended
-        .expect("the second connection ends")
-        .expect("the proxy task does not panic");
+    ended.expect("the second connection ends").expect("the proxy task does not panic");
     settle().await;
     for side in [&node, &peer] {
         let links = side.network.peers().await;
@@ -282,10 +251,7 @@ async fn mesh_peers_receive_idontwant() {
     until("the nodes connect", || node.peers() == 1).await;
     let has_idontwant = || {
         peer.received(|received| {
-            let mut control = received
-                .gossip
-                .iter()
-                .filter_map(|rpc| rpc.control.as_ref());
+            let mut control = received.gossip.iter().filter_map(|rpc| rpc.control.as_ref());
             control.any(|control| !control.idontwant.is_empty())
         })
     };
@@ -333,10 +299,8 @@ async fn request_does_not_wait_for_protocol_negotiation() {
             });
         }
     });
-    until("the status request arrives", || {
-        *arrived.lock().expect("the mutex is not poisoned")
-    })
-    .await;
+    until("the status request arrives", || *arrived.lock().expect("the mutex is not poisoned"))
+        .await;
     drop(peer);
     node.stop().await;
 }
@@ -352,10 +316,7 @@ async fn quiet_peers_gain_gossip_score() {
     let trusted = async {
         loop {
             let peers = [a.network.peers().await, b.network.peers().await].concat();
-            assert!(
-                peers.iter().all(|peer| peer.gossip_score >= 0.0),
-                "{peers:?}"
-            );
+            assert!(peers.iter().all(|peer| peer.gossip_score >= 0.0), "{peers:?}");
             // A score of 2 takes twelve seconds in the mesh of both topics.
             if peers.len() == 2 && peers.iter().all(|peer| peer.gossip_score >= 2.0) {
                 return;
@@ -445,11 +406,7 @@ fn duplicate_peer_id_is_logged_once() {
         let observed = || test_env.lines_with("has our own peer ID").len();
         until("the duplicate peer ID is logged", || observed() > 0).await;
         tokio::time::sleep(Duration::from_secs(3)).await;
-        assert_eq!(
-            observed(),
-            1,
-            "the warning must not repeat with every redial"
-        );
+        assert_eq!(observed(), 1, "the warning must not repeat with every redial");
         a.stop().await;
         b.stop().await;
     });

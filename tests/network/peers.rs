@@ -125,24 +125,16 @@ fn manual_name_leads_to_all_of_its_changing_addresses() {
         }
         let hosts = tempfile::NamedTempFile::new().expect("a file can be created");
         let resolve_to = |numbers: &[u8]| {
-            let lines = numbers
-                .iter()
-                .map(|n| format!("127.0.1.{n} service.test\n"));
+            let lines = numbers.iter().map(|n| format!("127.0.1.{n} service.test\n"));
             std::fs::write(hosts.path(), lines.collect::<String>()).expect("the file is writable");
         };
         resolve_to(&[1]);
         let mut mount = std::process::Command::new("mount");
-        let mounted = mount
-            .arg("--bind")
-            .arg(hosts.path())
-            .arg("/etc/hosts")
-            .status();
+        let mounted = mount.arg("--bind").arg(hosts.path()).arg("/etc/hosts").status();
         assert!(mounted.is_ok_and(|status| status.success()));
         let start = |number: u8, peers: &'static [&str]| {
             Node::start_with(spec(), None, move |config| {
-                config
-                    .listen
-                    .push(SocketAddr::from(([127, 0, 1, number], 7667)));
+                config.listen.push(SocketAddr::from(([127, 0, 1, number], 7667)));
                 config.peers = peers.iter().map(|&peer| peer.into()).collect();
             })
         };
@@ -171,10 +163,7 @@ async fn traffic_is_counted_on_both_sides() {
     agree("b has the block", &[&a, &b]).await;
     let block = 3_000 * 34;
     let (at_a, at_b) = (a.network.traffic(), b.network.traffic());
-    assert!(
-        at_a.sent > block && at_b.received > block,
-        "{at_a:?} {at_b:?}"
-    );
+    assert!(at_a.sent > block && at_b.received > block, "{at_a:?} {at_b:?}");
     assert!(at_b.sent < block);
     let info = &b.network.peers().await[0];
     assert!(info.bytes.received > block && info.bytes.received <= b.network.traffic().received);
@@ -191,10 +180,7 @@ async fn manual_ban_persists_until_it_is_lifted() {
     let id = b.network.local_peer_id().to_owned();
     let target: BanTarget = id.parse().expect("an id");
     assert!(a.network.ban(target, unix_now() + 3_600).await);
-    until("the banned peer is disconnected", || {
-        a.peers() == 0 && b.peers() == 0
-    })
-    .await;
+    until("the banned peer is disconnected", || a.peers() == 0 && b.peers() == 0).await;
     assert_eq!(a.network.bans().await[0].target, id);
     // Bans persist across restarts.
     let datadir = a.stop().await;
@@ -284,14 +270,9 @@ fn silent_connection_flood_does_not_block_other_peers() {
         let most = if test_env.is_public() { 4 } else { 32 };
         let mut open = Vec::new();
         for number in 0..count {
-            open.push(
-                TcpStream::connect(address)
-                    .await
-                    .expect("the socket is listening"),
-            );
+            open.push(TcpStream::connect(address).await.expect("the socket is listening"));
             if number % 100 == 99 {
-                node.mine(u32::try_from(number).expect("the value is small"), 0)
-                    .await;
+                node.mine(u32::try_from(number).expect("the value is small"), 0).await;
                 agree("a peer is served meanwhile", &[&node, &witness]).await;
                 open = still_open(open).await;
                 assert!(open.len() <= most, "{} are open", open.len());
@@ -303,10 +284,7 @@ fn silent_connection_flood_does_not_block_other_peers() {
                 open = still_open(std::mem::take(&mut open)).await;
             }
         };
-        assert!(
-            timeout(LIMIT, silent).await.is_ok(),
-            "silent connections were not closed"
-        );
+        assert!(timeout(LIMIT, silent).await.is_ok(), "silent connections were not closed");
         let key = Keypair::generate_ed25519();
         let _friend = MockPeer::connect(address, &key, honest(node.chain.reader())).await;
         until("a new peer can connect", || node.peers() == 2).await;

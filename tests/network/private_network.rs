@@ -35,19 +35,12 @@ fn only_nodes_with_the_psk_connect_and_a_mismatch_is_logged_once() {
         let keyless = node(None, &[&a]).await;
         let other = node(Some(&another), &[&a]).await;
         // Manual peers are redialled about once per second, but the hint must be logged only once.
-        let hints = || {
-            test_env
-                .lines_with("give it the same --network-key-file")
-                .len()
-        };
+        let hints = || test_env.lines_with("give it the same --network-key-file").len();
         until("the hint is logged", || hints() > 0).await;
         tokio::time::sleep(Duration::from_secs(7)).await;
         assert_eq!(hints(), 1);
         let b = node(Some(&key), &[&a]).await;
-        until("nodes with the key connect", || {
-            (a.peers(), b.peers()) == (1, 1)
-        })
-        .await;
+        until("nodes with the key connect", || (a.peers(), b.peers()) == (1, 1)).await;
         a.mine(0, 0).await;
         agree("the block propagates", &[&a, &b]).await;
         assert_eq!((a.peers(), keyless.peers(), other.peers()), (1, 0, 0));

@@ -14,10 +14,7 @@ const SOON: Duration = Duration::from_secs(10);
 /// Returns a chain spec for tests that must distinguish gossip from status polling. Polls follow
 /// the target spacing, so a long spacing keeps them from masking lost gossip.
 fn rarely_polled() -> ChainSpec {
-    ChainSpec {
-        target_spacing: 30,
-        ..spec()
-    }
+    ChainSpec { target_spacing: 30, ..spec() }
 }
 
 async fn rarely_polling(peers: &[&Node]) -> Node {
@@ -51,10 +48,7 @@ async fn late_joiners_sync_and_gossip_reaches_all_nodes() {
     c.mine(0, 0).await;
     agree("the coins arrive", &[&a, &b, &c]).await;
     let payments: Vec<_> = coins.iter().map(|block| spend(block, 1_000)).collect();
-    let results = c
-        .mempool
-        .submit_many(payments.clone(), TxSource::Local)
-        .await;
+    let results = c.mempool.submit_many(payments.clone(), TxSource::Local).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
     let have_arrived = holds_within(SOON, async || {
         let there = a.mempool.ids().await;
@@ -93,11 +87,7 @@ async fn healed_partitions_converge_on_the_most_work() {
     assert!(time < 2 * SOON, "healed after {time:?}");
     assert_eq!(a.tip(), best);
     a.mine(9, 0).await;
-    agree(
-        "a new block crosses the healed partition",
-        &[&a, &b, &c, &d],
-    )
-    .await;
+    agree("a new block crosses the healed partition", &[&a, &b, &c, &d]).await;
     for node in [a, b, c, d] {
         node.stop().await;
     }
@@ -147,17 +137,10 @@ async fn known_peers_are_dialled_after_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_of_different_chains_do_not_connect() {
     let a = Node::new(&[]).await;
-    let other = ChainSpec {
-        name: "another".into(),
-        halving_interval: 151,
-        ..spec()
-    };
+    let other = ChainSpec { name: "another".into(), halving_interval: 151, ..spec() };
     let b = Node::start(other, None, &[&a]).await;
     let c = Node::new(&[&a]).await;
-    until("nodes of the same chain connect", || {
-        a.peers() == 1 && c.peers() == 1
-    })
-    .await;
+    until("nodes of the same chain connect", || a.peers() == 1 && c.peers() == 1).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!((a.peers(), b.peers(), c.peers()), (1, 0, 1));
     for node in [a, b, c] {
@@ -172,10 +155,7 @@ async fn transaction_submitted_without_peers_is_relayed_later() {
     let coin = a.mine(0, 0).await;
     a.mine(0, 0).await;
     let tx = spend(&coin, 1_000);
-    a.mempool
-        .submit(tx.clone(), TxSource::Local)
-        .await
-        .expect("the transaction is valid");
+    a.mempool.submit(tx.clone(), TxSource::Local).await.expect("the transaction is valid");
     tokio::time::sleep(Duration::from_millis(500)).await;
     let b = Node::new(&[&a]).await;
     agree("blocks", &[&a, &b]).await;
@@ -205,12 +185,7 @@ async fn new_peer_syncs_the_mempool_without_the_origin() {
     all_hold("the keeper has the transactions", count, &[&keeper]).await;
     origin.stop().await;
     let new_peer = Node::new(&[&keeper]).await;
-    all_hold(
-        "the new peer receives all transactions",
-        count,
-        &[&new_peer],
-    )
-    .await;
+    all_hold("the new peer receives all transactions", count, &[&new_peer]).await;
     keeper.stop().await;
     new_peer.stop().await;
 }
@@ -228,10 +203,7 @@ async fn mempools_sync_across_a_healed_partition() {
     let left_id = left.network.local_peer_id().parse().expect("an id");
     let cut = BanTarget::Peer(left_id);
     assert!(right.network.ban(cut, u64::MAX).await);
-    until("the nodes are partitioned", || {
-        left.peers() == 0 && right.peers() == 1
-    })
-    .await;
+    until("the nodes are partitioned", || left.peers() == 0 && right.peers() == 1).await;
     let origin = Node::new(&[&left]).await;
     agree("the left half", &[&left, &origin]).await;
     let tx = pay(coins[0], 1_000);
@@ -331,10 +303,7 @@ async fn withheld_bodies_do_not_stop_block_relay() {
 
     let gone = rarely_polling(&[]).await;
     gone.mine_many(2, 12).await;
-    let headers = gone
-        .chain
-        .reader()
-        .headers_after(&[], &BlockHash::ZERO, 100);
+    let headers = gone.chain.reader().headers_after(&[], &BlockHash::ZERO, 100);
     gone.stop().await;
     a.chain.submit_headers(headers).await.expect("good headers");
     assert_eq!(a.chain.reader().best_header().height, 12);

@@ -17,9 +17,7 @@ async fn penalized(node: &Node, peer: &MockPeer, least: f64) {
     let id = peer.id.to_string();
     let is_penalized = holds_within(LIMIT, async || {
         let peers = node.network.peers().await;
-        peers
-            .iter()
-            .any(|info| info.peer_id == id && info.score > least)
+        peers.iter().any(|info| info.peer_id == id && info.score > least)
     });
     assert!(is_penalized.await, "the peer was not penalized");
 }
@@ -54,13 +52,9 @@ fn mismatched_responses_are_penalized() {
         let other = fixture.join(&Keypair::generate_ed25519()).await;
         let mut stream = other.stream().await.expect("the connection is open");
         let protocol = protocol_id(&fixture.network(), Protocol::Headers);
-        negotiate(&mut stream, &protocol)
-            .await
-            .expect("the protocol is supported");
+        negotiate(&mut stream, &protocol).await.expect("the protocol is supported");
         let answer = Response::Headers(vec![block.header]).encode(Protocol::Headers);
-        write_frame(&mut stream, &answer)
-            .await
-            .expect("the frame is sent");
+        write_frame(&mut stream, &answer).await.expect("the frame is sent");
         penalized(&fixture.victim, &other, 30.0).await;
         fixture.end(None).await;
     });
@@ -165,10 +159,7 @@ fn claimed_work_without_headers_is_penalized() {
         until("both peers connect", || fixture.victim.peers() == 3).await;
         penalized(&fixture.victim, &liar, 5.0).await;
         let info = fixture.info(&late).await.expect("the peer is connected");
-        assert!(
-            info.score < 1.0,
-            "a peer that is behind must not be penalized: {info:?}"
-        );
+        assert!(info.score < 1.0, "a peer that is behind must not be penalized: {info:?}");
         assert_eq!(fixture.victim.tip(), tip);
         behind.stop().await;
         fixture.end(None).await;

@@ -43,29 +43,17 @@ fn one_address_may_fill_the_slots_but_keeps_nobody_else_out() {
         let homes = homes.iter().filter(|_| test_env.is_public());
         for home in homes.clone() {
             let mut add = Command::new("ip");
-            add.args([
-                "address",
-                "add",
-                home.trim_end_matches(":7667"),
-                "dev",
-                "lo",
-            ]);
+            add.args(["address", "add", home.trim_end_matches(":7667"), "dev", "lo"]);
             assert!(add.status().is_ok_and(|status| status.success()));
         }
         let public = SocketAddr::new(test_env.ip, 7667);
         let hub = Node::start_with(spec(), None, |config| {
-            let sockets = homes
-                .clone()
-                .map(|it| it.parse::<SocketAddr>().expect("an address"));
+            let sockets = homes.clone().map(|it| it.parse::<SocketAddr>().expect("an address"));
             config.listen.extend(sockets);
             config.listen.extend(test_env.is_public().then_some(public));
         })
         .await;
-        let address = if test_env.is_public() {
-            public
-        } else {
-            hub.socket()
-        };
+        let address = if test_env.is_public() { public } else { hub.socket() };
         let mut class = Vec::new();
         for _ in 0..SLOTS {
             class.push(connect(&hub, address).await);
@@ -76,10 +64,7 @@ fn one_address_may_fill_the_slots_but_keeps_nobody_else_out() {
         }
         until("the others are rejected", || closed(&class) == 30).await;
         assert_eq!((hub.peers(), closed(&class[..SLOTS])), (SLOTS, 0));
-        until("the log says so", || {
-            test_env.lines_with("this node is full").len() == 1
-        })
-        .await;
+        until("the log says so", || test_env.lines_with("this node is full").len() == 1).await;
         let mut admitted = Vec::new();
         for home in homes {
             let (peers, before) = (vec![home.clone()], closed(&class));
@@ -88,10 +73,7 @@ fn one_address_may_fill_the_slots_but_keeps_nobody_else_out() {
             agree("the home has a slot", &[&hub, &home]).await;
             until("the class has lost one", || closed(&class) == before + 1).await;
             class.push(connect(&hub, address).await);
-            until("it cannot take the slot back", || {
-                closed(&class) == before + 2
-            })
-            .await;
+            until("it cannot take the slot back", || closed(&class) == before + 2).await;
             admitted.push(home);
         }
         for home in admitted {
@@ -144,10 +126,7 @@ fn large_transactions_reach_a_hundred_peers_but_do_not_pile_up_for_one_that_read
             let submitted = fixture.witness.mempool.submit(large, TxSource::Local);
             submitted.await.expect("it is valid");
             let arrived = |it: &Received| it.gossip.iter().any(|rpc| has(rpc, &last));
-            until("the class has it", || {
-                class.iter().all(|peer| peer.received(arrived))
-            })
-            .await;
+            until("the class has it", || class.iter().all(|peer| peer.received(arrived))).await;
         }
 
         let mut stream = unread.recv().await.expect("the node gossips");
@@ -184,10 +163,9 @@ async fn abuse_stream(mut stream: Stream, status: Arc<Vec<u8>>, has_tiny_frames:
 /// Leaves the largest requests unfinished, and then floods gossip with IDs and large frames.
 async fn abuse(fixture: &Fixture, peer: &mut MockPeer, seed: usize) -> Option<()> {
     let mut unfinished = Vec::new();
-    for (protocol, bytes) in [
-        (Protocol::Mempool, 160 << 10),
-        (Protocol::BlockTransactions, 64 << 10),
-    ] {
+    for (protocol, bytes) in
+        [(Protocol::Mempool, 160 << 10), (Protocol::BlockTransactions, 64 << 10)]
+    {
         for _ in 0..4 {
             let mut stream = peer.stream().await?;
             let id = protocol_id(&fixture.network(), protocol);
@@ -201,10 +179,7 @@ async fn abuse(fixture: &Fixture, peer: &mut MockPeer, seed: usize) -> Option<()
     for round in 0..1_000_usize {
         let unique = |item: usize| [seed, round, item].map(usize::to_be_bytes).concat();
         let mut rpc = Rpc::control(Control {
-            ihave: vec![IHave {
-                topic: Some(topic.clone()),
-                ids: (0..600).map(unique).collect(),
-            }],
+            ihave: vec![IHave { topic: Some(topic.clone()), ids: (0..600).map(unique).collect() }],
             ..Control::default()
         });
         for item in 0..8 {
@@ -249,10 +224,6 @@ fn hostile_peers_in_all_slots_occupy_less_than_a_gibibyte_long_variant() {
         println!("MiB before and at most: {before}, {most}");
         assert!(most < before + 1_024);
         fixture.victim.mine(1, 0).await;
-        agree(
-            "an honest peer is served",
-            &[&fixture.victim, &fixture.witness],
-        )
-        .await;
+        agree("an honest peer is served", &[&fixture.victim, &fixture.witness]).await;
     });
 }

@@ -72,10 +72,7 @@ async fn repair_fetches_a_missed_chain_but_not_the_shared_transactions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn conflicting_transaction_is_fetched_once() {
     let (first, second, coins) = pair(3).await;
-    let large = signed(
-        coins[0].outpoint,
-        vec![to_us(coins[0].value / 2_500 - 10); 2_500],
-    );
+    let large = signed(coins[0].outpoint, vec![to_us(coins[0].value / 2_500 - 10); 2_500]);
     // Neither can replace the other: this one has the higher fee rate, but the lower fee.
     hide(&second, &[pay(coins[0], 1_000)]).await;
     hide(&first, &[large.clone(), pay(coins[1], 1_000)]).await;
@@ -100,9 +97,7 @@ async fn transactions_beyond_a_chain_limit_are_fetched_after_a_block() {
     let parent = signed(coins[0].outpoint, vec![to_us(value); 48]);
     let txid = parent.txid();
     let outputs = (0..48).map(|vout| OutPoint { txid, vout });
-    let outputs: Vec<_> = outputs
-        .map(|outpoint| OwnCoin { outpoint, value })
-        .collect();
+    let outputs: Vec<_> = outputs.map(|outpoint| OwnCoin { outpoint, value }).collect();
     for (node, outputs) in [(&first, &outputs[..24]), (&second, &outputs[24..])] {
         hide(node, &[vec![parent.clone()], payments(outputs)].concat()).await;
     }
@@ -131,11 +126,8 @@ async fn downloaded_transaction_keeps_its_age_and_one_about_to_expire_stays_behi
     let path = first.datadir.dir.path().join("old.dat");
     let mut file = File::create(&path).expect("the directory is writable");
     write_saved(&mut file, saved.iter()).expect("the file is writable");
-    let options = ImportOptions {
-        use_current_time: false,
-        apply_fee_deltas: false,
-        keep_local: true,
-    };
+    let options =
+        ImportOptions { use_current_time: false, apply_fee_deltas: false, keep_local: true };
     let import = || first.mempool.import_blocking(&path, options);
     tokio::task::block_in_place(import).expect("the file is valid");
     all_hold("the import", 2, &[&first]).await;
@@ -222,10 +214,7 @@ async fn hub_sends_every_grafted_peer_a_compact_block() {
         let block = hub.next_block(2, vec![to_us(hub.subsidy())], transactions);
         let whole = BlockGossip::Whole(block.clone());
         assert!(peers[0].gossip(&Rpc::block(&topic, &whole)).await);
-        until("all peers hear of it", || {
-            all_have(&peers[1..], block.header)
-        })
-        .await;
+        until("all peers hear of it", || all_have(&peers[1..], block.header)).await;
         for message in peers.iter().flat_map(|it| announced(it, block.header)) {
             assert_eq!(matches!(message, BlockGossip::Whole(_)), is_empty);
         }

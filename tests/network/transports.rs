@@ -43,14 +43,9 @@ async fn quic_nodes_use_quic_and_others_use_tcp() {
     let block = 3_000 * 34;
     assert!(a.network.traffic().sent > block && b.network.traffic().received > block);
 
-    let c = Node::start_with(spec(), None, |config| {
-        config.peers = vec![by_quic, a.address()]
-    })
-    .await;
-    until("the third is connected", || {
-        a.peers() == 2 && c.peers() == 1
-    })
-    .await;
+    let c =
+        Node::start_with(spec(), None, |config| config.peers = vec![by_quic, a.address()]).await;
+    until("the third is connected", || a.peers() == 2 && c.peers() == 1).await;
     assert_eq!(transport(&c).await, "tcp");
     agree("the new node syncs", &[&a, &c]).await;
     for node in [a, b, c] {
@@ -104,10 +99,7 @@ async fn quic_is_preferred_with_tcp_fallback() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_connect_over_ipv6_with_tcp_and_quic() {
     let Ok(probe) = TcpListener::bind("[::1]:0") else {
-        return skipped(
-            "QUIC and TCP by IPv6",
-            "this machine has no IPv6, not even ::1",
-        );
+        return skipped("QUIC and TCP by IPv6", "this machine has no IPv6, not even ::1");
     };
     drop(probe);
     let sixth: SocketAddr = "[::1]:0".parse().expect("an address");
@@ -138,10 +130,7 @@ async fn configured_external_address_is_advertised() {
         config.external = vec!["203.0.113.5:7667".into()];
     })
     .await;
-    let advertised = format!(
-        "/ip4/203.0.113.5/tcp/7667/p2p/{}",
-        node.network.local_peer_id()
-    );
+    let advertised = format!("/ip4/203.0.113.5/tcp/7667/p2p/{}", node.network.local_peer_id());
     until("the external address appears in the status", || {
         node.network.status().borrow().external == [advertised.clone()]
     })
@@ -149,9 +138,8 @@ async fn configured_external_address_is_advertised() {
     let key = Keypair::generate_ed25519();
     let peer = MockPeer::connect(node.socket(), &key, honest(node.chain.reader())).await;
     until("the nodes connect", || node.peers() == 1).await;
-    let answer = peer
-        .send_and_receive(&node.spec.chain_id().short(), &Request::Addresses(64))
-        .await;
+    let answer =
+        peer.send_and_receive(&node.spec.chain_id().short(), &Request::Addresses(64)).await;
     let Some(Response::Addresses(list)) = answer else {
         panic!("{answer:?}");
     };
@@ -180,10 +168,7 @@ async fn peers_are_found_by_kademlia() {
     let c = node(vec![a.address()], true).await;
     // A node with Kademlia off is neither discovered nor queried.
     let silent = node(vec![a.address()], false).await;
-    until("b and c find each other", || {
-        b.peers() == 2 && c.peers() == 2 && a.peers() == 3
-    })
-    .await;
+    until("b and c find each other", || b.peers() == 2 && c.peers() == 2 && a.peers() == 3).await;
     // If c has dialled b, b learns its address only after the connection is made.
     let knows_both = async || {
         let known = b.network.known_peers().await;

@@ -36,11 +36,7 @@ impl LinkConditions {
         if self.cut || rng.per_mille(self.lost) {
             return Vec::new();
         }
-        let time = if rng.per_mille(self.late) {
-            self.delay * 3 / 2
-        } else {
-            self.delay
-        };
+        let time = if rng.per_mille(self.late) { self.delay * 3 / 2 } else { self.delay };
         vec![time; 1 + usize::from(rng.per_mille(self.duplicated))]
     }
 }
@@ -105,12 +101,7 @@ impl Cable {
         });
         let ready = ready_rx.recv().map_err(|error| error.to_string());
         ready.and_then(|ready| ready)?;
-        Ok(Self {
-            conditions,
-            carried,
-            end: Some(end),
-            forwarder: Some(forwarder),
-        })
+        Ok(Self { conditions, carried, end: Some(end), forwarder: Some(forwarder) })
     }
 
     pub fn set(&self, conditions: LinkConditions) {

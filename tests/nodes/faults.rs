@@ -26,21 +26,11 @@ struct Times {
     freeze: u64,
 }
 
-const SHORT: Times = Times {
-    spacing: 2,
-    late: 8,
-    cuts: &[15],
-    freeze: 12,
-};
+const SHORT: Times = Times { spacing: 2, late: 8, cuts: &[15], freeze: 12 };
 
 /// Timing of long runs. The freeze and some partitions outlast the connections, which time out
 /// after 20 to 40 s of silence.
-const LONG: Times = Times {
-    spacing: 5,
-    late: 40,
-    cuts: &[20, 60, 120],
-    freeze: 75,
-};
+const LONG: Times = Times { spacing: 5, late: 40, cuts: &[20, 60, 120], freeze: 75 };
 
 /// ```text
 /// 0 … n/2 ══ cable ══ n/2+1 … n      every node mines; the last one joins late
@@ -49,10 +39,8 @@ const LONG: Times = Times {
 /// Covers scenario P17.
 #[test]
 fn network_converges_after_joins_restarts_partitions_and_freezes() {
-    let (count, rounds) = (
-        number("QUARRY_TEST_NODES", NODES),
-        number("QUARRY_TEST_ROUNDS", ROUNDS),
-    );
+    let (count, rounds) =
+        (number("QUARRY_TEST_NODES", NODES), number("QUARRY_TEST_ROUNDS", ROUNDS));
     let times = if rounds > ROUNDS { LONG } else { SHORT };
     let Some(lan) = Lan::in_halves(count) else {
         return;
@@ -75,9 +63,7 @@ fn network_converges_after_joins_restarts_partitions_and_freezes() {
     connected(120, "they find each other", &nodes, least.min(least - 1));
     let elapsed_seconds = start.elapsed().as_secs_f64();
     report(format!("connected {elapsed_seconds:.1} s after the start"));
-    eventually(300, "blocks for the late joiner", || {
-        nodes[0].height() >= times.late
-    });
+    eventually(300, "blocks for the late joiner", || nodes[0].height() >= times.late);
     agree(60, "one tip at first", &nodes);
 
     // --- A late joiner.
@@ -85,13 +71,9 @@ fn network_converges_after_joins_restarts_partitions_and_freezes() {
     let height = highest(&nodes);
     let start = Instant::now();
     late.up(&[]);
-    eventually(60, "the late joiner has the chain", || {
-        late.height() >= height
-    });
+    eventually(60, "the late joiner has the chain", || late.height() >= height);
     let elapsed_seconds = start.elapsed().as_secs_f64();
-    report(format!(
-        "a late joiner had {height} blocks {elapsed_seconds:.1} s after its start"
-    ));
+    report(format!("a late joiner had {height} blocks {elapsed_seconds:.1} s after its start"));
     nodes.push(late);
     agree(60, "one tip with the late joiner", &nodes);
 
@@ -149,10 +131,7 @@ fn cut(lan: &Lan, nodes: &[Node], lasts: u64, report: &impl Fn(String)) {
     let (near, far) = (&nodes[0], &nodes[nodes.len() - 1]);
     agree(60, "one tip before a cut", nodes);
     let start = Instant::now();
-    lan.cable().set(LinkConditions {
-        cut: true,
-        ..LinkConditions::default()
-    });
+    lan.cable().set(LinkConditions { cut: true, ..LinkConditions::default() });
     let before = near.height().max(far.height());
     eventually(180, "both halves mine on", || {
         near.height() >= before + 2 && far.height() >= before + 2
@@ -160,17 +139,12 @@ fn cut(lan: &Lan, nodes: &[Node], lasts: u64, report: &impl Fn(String)) {
     sleep(Duration::from_secs(lasts).saturating_sub(start.elapsed()));
     let (near_tip, far_tip) = (near.tip(), far.tip());
     for (node, tip) in [(near, &far_tip), (far, &near_tip)] {
-        assert!(
-            node.rpc("getblockheader", &[tip]).is_err(),
-            "a block crossed the partition"
-        );
+        assert!(node.rpc("getblockheader", &[tip]).is_err(), "a block crossed the partition");
     }
     let lasted = start.elapsed().as_secs_f64();
     lan.cable().set(LinkConditions::default());
     let took = agree(120, "one tip after a cut", nodes);
-    report(format!(
-        "partitioned for {lasted:.0} s; converged {took:.1} s after the heal"
-    ));
+    report(format!("partitioned for {lasted:.0} s; converged {took:.1} s after the heal"));
 }
 
 /// Suspends one node with SIGSTOP for `lasts` seconds, leaving its connections open.
@@ -180,20 +154,14 @@ fn freeze(nodes: &[Node], lasts: u64, least: u64, report: &impl Fn(String)) {
     let start = Instant::now();
     frozen.process().signal("-STOP");
     sleep(Duration::from_secs(lasts));
-    eventually(120, "the others mine on", || {
-        nodes[0].height() >= before + 2
-    });
+    eventually(120, "the others mine on", || nodes[0].height() >= before + 2);
     let (lasted, height) = (start.elapsed().as_secs_f64(), nodes[0].height());
     frozen.process().signal("-CONT");
     let thawed = Instant::now();
     eventually(60, "the thawed node has the chain", || {
-        frozen
-            .rpc("getblockcount", &[])
-            .is_ok_and(|own| own.as_u64() >= Some(height))
+        frozen.rpc("getblockcount", &[]).is_ok_and(|own| own.as_u64() >= Some(height))
     });
     let took = thawed.elapsed().as_secs_f64();
     connected(60, "all are connected after the freeze", nodes, least);
-    report(format!(
-        "frozen for {lasted:.0} s; had the chain {took:.1} s after it was thawed"
-    ));
+    report(format!("frozen for {lasted:.0} s; had the chain {took:.1} s after it was thawed"));
 }

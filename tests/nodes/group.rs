@@ -80,10 +80,7 @@ pub fn connected(seconds: u64, what: &str, nodes: &[Node], least: u64) {
 
 /// Returns the greatest height of any node.
 pub fn highest(nodes: &[Node]) -> u64 {
-    request(nodes, Node::height)
-        .into_iter()
-        .max()
-        .expect("nodes")
+    request(nodes, Node::height).into_iter().max().expect("nodes")
 }
 
 /// Messages received per connection, keyed by `(local peer ID, remote peer ID)`.
@@ -147,9 +144,7 @@ pub fn assert_transaction_propagates(nodes: &[Node]) {
     let txid = txid.expect("some node has funds");
     let txid = txid.as_str().expect("a txid");
     eventually(60, "all nodes have the transaction", || {
-        let known = request(nodes, |node| {
-            node.rpc("getrawtransaction", &[txid, "1"]).is_ok()
-        });
+        let known = request(nodes, |node| node.rpc("getrawtransaction", &[txid, "1"]).is_ok());
         known.iter().all(|known| *known)
     });
 }

@@ -118,18 +118,14 @@ fn peer_with_wrong_hints_loses_its_hints_and_nothing_else() {
     let hints = rewrite_hints(&liar, falsify);
     liar.up(&[]);
     let mut node = synced_from(&liar);
-    eventually(60, "the wrong hints are logged", || {
-        node.log().contains(WARNING)
-    });
+    eventually(60, "the wrong hints are logged", || node.log().contains(WARNING));
     assert_eq!(node.call("getconnectioncount", &[]), 1);
     let peers = node.call("getpeerinfo", &[]);
     assert_eq!(peers[0]["score"].as_f64(), Some(0.0), "{peers}");
 
     // After a reconnect, the node still downloads from the peer, but does not ask for hints.
     node.call("setnetworkactive", &["false"]);
-    eventually(60, "the nodes disconnect", || {
-        liar.call("getconnectioncount", &[]) == 0
-    });
+    eventually(60, "the nodes disconnect", || liar.call("getconnectioncount", &[]) == 0);
     let hint_bytes = received(&node, "hint_bytes");
     mine_payments(&liar);
     // Gossip could still deliver the latest blocks, but not this many.

@@ -27,10 +27,7 @@ pub fn ip(words: &str) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    Err(format!(
-        "ip {words}: {}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    ))
+    Err(format!("ip {words}: {}", String::from_utf8_lossy(&output.stderr).trim()))
 }
 
 impl Lan {
@@ -47,11 +44,8 @@ impl Lan {
 
     fn build_or_skip(hosts: usize, in_halves: bool) -> Option<Self> {
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let mut lan = Self {
-            prefix: format!("q{}n{number}", std::process::id()),
-            hosts,
-            cable: None,
-        };
+        let mut lan =
+            Self { prefix: format!("q{}n{number}", std::process::id()), hosts, cable: None };
         match lan.build(in_halves) {
             Ok(()) => Some(lan),
             Err(reason) => {
@@ -82,15 +76,10 @@ impl Lan {
             let (name, link) = (self.host(host), self.link(host));
             let half = usize::from(in_halves && self.is_far(host));
             ip(&format!("netns add {name}"))?;
-            ip(&format!(
-                "-n {name} link add eth0 type veth peer name {link} netns {switches}"
-            ))?;
+            ip(&format!("-n {name} link add eth0 type veth peer name {link} netns {switches}"))?;
             ip(&format!("-n {switches} link set {link} master br{half}"))?;
             ip(&format!("-n {switches} link set {link} up"))?;
-            ip(&format!(
-                "-n {name} addr add 10.77.0.{}/24 brd + dev eth0",
-                host + 1
-            ))?;
+            ip(&format!("-n {name} addr add 10.77.0.{}/24 brd + dev eth0", host + 1))?;
             ip(&format!("-n {name} link set lo up"))?;
             ip(&format!("-n {name} link set eth0 up"))?;
             ip(&format!("-n {name} route add 224.0.0.0/4 dev eth0"))?;
@@ -103,11 +92,7 @@ impl Lan {
         for host in 0..self.hosts {
             let name = self.host(host);
             ip(&format!("-n {name} -4 addr flush dev eth0")).unwrap();
-            ip(&format!(
-                "-n {name} addr add fd77::{}/64 dev eth0 nodad",
-                host + 1
-            ))
-            .unwrap();
+            ip(&format!("-n {name} addr add fd77::{}/64 dev eth0 nodad", host + 1)).unwrap();
         }
         self
     }
@@ -138,20 +123,13 @@ impl Lan {
     /// Sets a host's network link up or down.
     pub fn set_link(&self, host: usize, up: bool) {
         let state = if up { "up" } else { "down" };
-        ip(&format!(
-            "-n {} link set {} {state}",
-            self.switches(),
-            self.link(host)
-        ))
-        .expect("the link exists");
+        ip(&format!("-n {} link set {} {state}", self.switches(), self.link(host)))
+            .expect("the link exists");
     }
 
     /// Gives a host the address 10.77.0.`last` instead of its present one.
     pub fn renumber(&self, host: usize, last: u8) {
-        for command in [
-            "-4 addr flush",
-            &format!("addr add 10.77.0.{last}/24 brd +"),
-        ] {
+        for command in ["-4 addr flush", &format!("addr add 10.77.0.{last}/24 brd +")] {
             ip(&format!("-n {} {command} dev eth0", self.host(host))).unwrap();
         }
     }

@@ -22,17 +22,11 @@ fn late_joiner_syncs_and_then_relays() {
     first.generate(150, EXTERNAL_ADDRESS);
     let mut late = node();
     late.up(&["--peer", &first.peer_address()]);
-    eventually(60, "the late joiner has the tip", || {
-        late.tip() == first.tip()
-    });
+    eventually(60, "the late joiner has the tip", || late.tip() == first.tip());
     first.generate(1, EXTERNAL_ADDRESS);
-    eventually(60, "the late joiner receives the next block", || {
-        late.tip() == first.tip()
-    });
+    eventually(60, "the late joiner receives the next block", || late.tip() == first.tip());
     late.generate(1, EXTERNAL_ADDRESS);
-    eventually(60, "a block propagates in the other direction", || {
-        late.tip() == first.tip()
-    });
+    eventually(60, "a block propagates in the other direction", || late.tip() == first.tip());
 }
 
 /// ```text
@@ -72,17 +66,11 @@ fn restarted_node_rejoins_gossip() {
     // The node restarts with the same peer ID before its peer notices the disconnect.
     second.kill();
     second.up(&["--peer", &first.peer_address()]);
-    eventually(60, "it is connected again", || {
-        second.call("getconnectioncount", &[]) != 0
-    });
+    eventually(60, "it is connected again", || second.call("getconnectioncount", &[]) != 0);
     first.generate(1, EXTERNAL_ADDRESS);
-    eventually(60, "the restarted node receives the next block", || {
-        second.tip() == first.tip()
-    });
+    eventually(60, "the restarted node receives the next block", || second.tip() == first.tip());
     second.generate(1, EXTERNAL_ADDRESS);
-    eventually(60, "the restarted node's block propagates", || {
-        second.tip() == first.tip()
-    });
+    eventually(60, "the restarted node's block propagates", || second.tip() == first.tip());
 }
 
 #[test]
@@ -115,9 +103,7 @@ fn nodes_of_different_chains_do_not_connect() {
     first.generate(2, EXTERNAL_ADDRESS);
     eventually(60, "the outsider has reached the node and left it", || {
         outsider.log().contains("is on another network")
-            && [&first, &outsider]
-                .iter()
-                .all(|node| node.call("getconnectioncount", &[]) == 0)
+            && [&first, &outsider].iter().all(|node| node.call("getconnectioncount", &[]) == 0)
     });
     assert_eq!(outsider.height(), 0);
 }
@@ -126,33 +112,18 @@ fn nodes_of_different_chains_do_not_connect() {
 fn known_peers_are_listed_and_bans_accept_a_netmask() {
     let first = started();
     let mut second = node();
-    second.up(&[
-        "--bootnode",
-        &first.peer_address(),
-        "--external-address",
-        "203.0.113.9:7667",
-    ]);
+    second.up(&["--bootnode", &first.peer_address(), "--external-address", "203.0.113.9:7667"]);
     let port = first.peer_address();
-    let port = port
-        .split('/')
-        .nth(4)
-        .and_then(|port| port.parse::<u64>().ok());
+    let port = port.split('/').nth(4).and_then(|port| port.parse::<u64>().ok());
     eventually(60, "the peer is in the address book", || {
         let known = second.call("getnodeaddresses", &["0"]);
         let mut known = known.as_array().into_iter().flatten();
         known.any(|peer| peer["port"].as_u64() == port && peer["network"] == "ipv4")
     });
-    assert_eq!(
-        second.call("getnodeaddresses", &["0", "ipv6"]),
-        serde_json::json!([])
-    );
-    for (params, message) in [
-        (["-1", "ipv4"], "out of range"),
-        (["1", "onion"], "not recognized"),
-    ] {
-        let error = second
-            .rpc("getnodeaddresses", &params)
-            .expect_err("refused");
+    assert_eq!(second.call("getnodeaddresses", &["0", "ipv6"]), serde_json::json!([]));
+    for (params, message) in [(["-1", "ipv4"], "out of range"), (["1", "onion"], "not recognized")]
+    {
+        let error = second.rpc("getnodeaddresses", &params).expect_err("refused");
         assert!(error.contains(message), "{error}");
     }
     let info = second.call("getnetworkinfo", &[]);
@@ -170,10 +141,7 @@ fn quic_is_rejected_in_a_private_network() {
     let refused = node.run_up(&["--no-mine", "--quic", "--network-key-file", made.trim()]);
     assert!(!refused.status.success());
     let message = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(
-        message.contains("cannot be combined with --network-key-file"),
-        "{message}"
-    );
+    assert!(message.contains("cannot be combined with --network-key-file"), "{message}");
 }
 
 #[test]

@@ -81,10 +81,7 @@ fn sync_and_relay_work_over_a_slow_lossy_link() {
     half_open(&lan, &mut nodes, payee);
 
     let carried = lan.cable().carried();
-    println!(
-        "lossy link: {} of {} frames were lost",
-        carried.lost, carried.frames
-    );
+    println!("lossy link: {} of {} frames were lost", carried.lost, carried.frames);
     assert!(carried.lost > 0, "the link dropped no frames");
     let links = assert_links_live(&nodes, Duration::from_secs(15));
     assert_eq!(links, 6, "the network is fully connected");
@@ -104,9 +101,7 @@ fn half_open(lan: &Lan, nodes: &mut [Node], payee: &str) {
     agree(60, "the restarted node has what it missed", nodes);
     let took = start.elapsed().as_secs_f64();
     let restarted = &nodes[2];
-    eventually(60, "it is connected to all again", || {
-        connections(restarted) == 3
-    });
+    eventually(60, "it is connected to all again", || connections(restarted) == 3);
     println!("lossy link: a node killed during a partition synced {took:.1} s after its restart");
     restarted.generate(1, payee);
     agree(60, "the restarted node's block propagates", nodes);

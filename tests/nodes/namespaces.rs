@@ -20,20 +20,13 @@ fn unconfigured_nodes_discover_each_other_mine_and_transact() {
     eventually(60, "they are connected", || {
         one.call("getconnectioncount", &[]) == 1 && other.call("getconnectioncount", &[]) == 1
     });
-    println!(
-        "connected {:.1} s after the start of the first",
-        start.elapsed().as_secs_f64()
-    );
+    println!("connected {:.1} s after the start of the first", start.elapsed().as_secs_f64());
 
     // Blocks propagate promptly in both directions.
     eventually(60, "they have one tip", || one.tip() == other.tip());
     let mut delays = Vec::new();
     for round in 0..6 {
-        let (from, to) = if round % 2 == 0 {
-            (&one, &other)
-        } else {
-            (&other, &one)
-        };
+        let (from, to) = if round % 2 == 0 { (&one, &other) } else { (&other, &one) };
         let height = from.height();
         eventually(120, "a new block", || from.height() > height);
         let seen = Instant::now();
@@ -46,12 +39,7 @@ fn unconfigured_nodes_discover_each_other_mine_and_transact() {
     }
     println!("blocks reached the other node after {delays:.2?} s");
 
-    let payee = other
-        .ok(&["list-addresses"])
-        .lines()
-        .next()
-        .expect("an address")
-        .to_owned();
+    let payee = other.ok(&["list-addresses"]).lines().next().expect("an address").to_owned();
     let txid = one.call("sendtoaddress", &[&payee, "0.25"]);
     let txid = txid.as_str().expect("a txid").to_owned();
     eventually(120, "the transaction confirms on the other node", || {
@@ -109,18 +97,13 @@ fn join_the_first_host(lan: &Lan, its_address: &str) {
     let info = |node: &Node| node.call("getnetworkinfo", &[]);
     let invitation = info(&first)["invitation"].as_str().unwrap().to_owned();
     assert!(invitation.ends_with(its_address), "{invitation}");
-    eventually(
-        60,
-        "each side names the other, and nobody has switched",
-        || {
-            let has_command =
-                |node: &Node| node.log().contains(&format!(" up --join {invitation}\n"));
-            first.log().contains("another network, 'dev'")
-                && has_command(&second)
-                && has_command(&third)
-                && info(&second)["connections"] == 1
-        },
-    );
+    eventually(60, "each side names the other, and nobody has switched", || {
+        let has_command = |node: &Node| node.log().contains(&format!(" up --join {invitation}\n"));
+        first.log().contains("another network, 'dev'")
+            && has_command(&second)
+            && has_command(&third)
+            && info(&second)["connections"] == 1
+    });
     for node in [&mut second, &mut third] {
         node.stop();
         node.up(&["--join", &invitation]);
@@ -132,13 +115,9 @@ fn join_the_first_host(lan: &Lan, its_address: &str) {
     });
     third.ok(&["c"]);
     let txid = first.ok(&["rpc", "sendtoaddress", &third.ok(&["l"]), "1.5"]);
-    eventually(60, "the payment is relayed", || {
-        second.rpc("getmempoolentry", &[&txid]).is_ok()
-    });
+    eventually(60, "the payment is relayed", || second.rpc("getmempoolentry", &[&txid]).is_ok());
     second.ok(&["mine", "1"]);
-    eventually(60, "all have one tip", || {
-        nodes.iter().all(|node| node.tip() == second.tip())
-    });
+    eventually(60, "all have one tip", || nodes.iter().all(|node| node.tip() == second.tip()));
     assert_eq!(third.call("getbalance", &[]).as_f64(), Some(1.5));
 }
 
@@ -167,9 +146,7 @@ fn duplicate_peer_id_on_the_lan_is_logged() {
     sleep(Duration::from_secs(8));
     assert_eq!(warnings(&one), 0, "a lone node must not warn");
     copy.up(&[]);
-    eventually(30, "the copy logs the duplicate peer ID", || {
-        warnings(&copy) > 0
-    });
+    eventually(30, "the copy logs the duplicate peer ID", || warnings(&copy) > 0);
     sleep(Duration::from_secs(8));
     assert_eq!(warnings(&copy), 1);
     assert!(warnings(&one) <= 1);
@@ -189,9 +166,7 @@ fn node_joins_after_its_inviter_has_moved_and_reconnects_when_it_moves_itself() 
     let outdated = invitation.as_str().unwrap().replace(":7667", ":9");
     guest.up(&["--join", &outdated]);
     assert!(guest.log().contains("joining through a node on the LAN"));
-    eventually(60, "they are connected", || {
-        guest.call("getconnectioncount", &[]) == 1
-    });
+    eventually(60, "they are connected", || guest.call("getconnectioncount", &[]) == 1);
 
     guest.call("logging", &[r#"["all"]"#]);
     lan.renumber(1, 99);
@@ -212,8 +187,7 @@ fn status_names_a_busy_mdns_port() {
     let mut node = lan.node(0, "dev", &["--no-mine"]);
     node.up(&[]);
     eventually(60, "the cause is shown", || {
-        node.ok(&["status"])
-            .contains("mDNS cannot use UDP port 5353")
+        node.ok(&["status"]).contains("mDNS cannot use UDP port 5353")
     });
 }
 
@@ -231,14 +205,7 @@ fn new_node_mines_beside_a_closed_one_unless_it_is_a_replica() {
         mines(&node) && node.ok(&["status"]).contains("closes the connection")
     });
     node.stop();
-    let prefix = [
-        "ip",
-        "netns",
-        "exec",
-        &lan.host(1),
-        "env",
-        "QUARRY_REPLICA=2",
-    ];
+    let prefix = ["ip", "netns", "exec", &lan.host(1), "env", "QUARRY_REPLICA=2"];
     let mut replica = Node::new(&prefix, "dev", &["--hash-rate", "1"]);
     replica.up(&[]);
     eventually(60, "the replica says what it waits for", || {
@@ -257,11 +224,7 @@ fn status_names_a_lan_node_behind_a_firewall() {
         return;
     };
     let nodes = [0, 1].map(|at| {
-        ip(&format!(
-            "-n {} rule add ipproto tcp sport 7667 blackhole",
-            lan.host(at)
-        ))
-        .unwrap();
+        ip(&format!("-n {} rule add ipproto tcp sport 7667 blackhole", lan.host(at))).unwrap();
         let mut node = lan.node(at, "dev", &["--no-mine"]);
         node.up(&[]);
         node
@@ -293,9 +256,7 @@ fn host_of_a_compose_network_joins_it_only_on_request() {
     host.stop();
     let invitation = first.call("getnetworkinfo", &[])["invitation"].take();
     host.up(&["--join", invitation.as_str().unwrap()]);
-    eventually(60, "the host joins", || {
-        host.call("getconnectioncount", &[]) != 0
-    });
+    eventually(60, "the host joins", || host.call("getconnectioncount", &[]) != 0);
     let joined = std::fs::read_to_string(host.database().with_file_name("joined.toml")).unwrap();
     assert!(joined.contains("no-mdns = true"), "{joined}");
 }

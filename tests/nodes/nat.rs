@@ -33,9 +33,7 @@ uuid=00000000-0000-4000-8000-000000000001
 
 fn inside(lan: &Lan, host: usize, words: &str) -> Command {
     let mut command = harness::command("ip");
-    command
-        .args(["netns", "exec", &lan.host(host)])
-        .args(words.split(' '));
+    command.args(["netns", "exec", &lan.host(host)]).args(words.split(' '));
     command
 }
 
@@ -82,23 +80,16 @@ fn nodes_behind_two_nats_connect_only_with_upnp() {
     });
 
     let (mut host, mut guest) = (lan.node(2, "regtest", &[]), lan.node(3, "", &[]));
-    let invitation = format!(
-        "{}@11.0.0.1:7667",
-        quarry_core::consensus::ChainSpec::regtest().chain_id()
-    );
+    let invitation =
+        format!("{}@11.0.0.1:7667", quarry_core::consensus::ChainSpec::regtest().chain_id());
     host.up(&[]);
     host.ok(&["mine", "3"]);
     let refused = harness::text_of(&guest.run_up(&["--join", &invitation]));
-    assert!(
-        refused.contains("cannot be reached (timed out"),
-        "{refused}"
-    );
+    assert!(refused.contains("cannot be reached (timed out"), "{refused}");
     host.stop();
 
     host.up(&["--upnp"]);
-    eventually(60, "the summary has the router's address", || {
-        host.log().contains(&invitation)
-    });
+    eventually(60, "the summary has the router's address", || host.log().contains(&invitation));
     guest.up(&["--join", &invitation]);
     eventually(60, "the guest has synced", || guest.tip() == host.tip());
     guest.ok(&["mine", "1"]);
@@ -106,15 +97,9 @@ fn nodes_behind_two_nats_connect_only_with_upnp() {
 
     // The default route moves to a second address, as from a cable to Wi-Fi.
     let change = |words: &str| ip(&format!("-n {} addr {words} dev eth0", lan.host(2))).unwrap();
-    stdout_of(&mut inside(
-        &lan,
-        2,
-        "sysctl net.ipv4.conf.eth0.promote_secondaries=1",
-    ));
+    stdout_of(&mut inside(&lan, 2, "sysctl net.ipv4.conf.eth0.promote_secondaries=1"));
     change("add 192.168.0.3/24");
-    eventually(60, "the node listens there", || {
-        host.log().contains("192.168.0.3")
-    });
+    eventually(60, "the node listens there", || host.log().contains("192.168.0.3"));
     change("del 192.168.0.2/24");
     eventually(60, "the router forwards to that address", || {
         stdout_of(&mut inside(&lan, 0, "nft list ruleset")).contains("192.168.0.3")

@@ -62,15 +62,11 @@ impl WalletNode {
     }
 
     fn height(&self) -> u64 {
-        self.call("getblockcount", json!([]))
-            .as_u64()
-            .expect("a height")
+        self.call("getblockcount", json!([])).as_u64().expect("a height")
     }
 
     fn mempool(&self) -> BTreeSet<String> {
-        texts(&self.call("getrawmempool", json!([])))
-            .into_iter()
-            .collect()
+        texts(&self.call("getrawmempool", json!([]))).into_iter().collect()
     }
 
     /// Spends the coinbase at `height`: one coin to an external address, and the change to the
@@ -95,26 +91,18 @@ impl WalletNode {
     fn state(&self) -> State {
         let look = || {
             let unspent = self.call("listunspent", json!([0]));
-            let unspent = unspent.as_array().expect("a list").iter().map(|coin| {
-                format!(
-                    "{}:{} {}",
-                    coin["txid"], coin["vout"], coin["confirmations"]
-                )
-            });
-            (
-                self.call("getbalances", json!([])),
-                unspent.collect::<BTreeSet<_>>(),
-            )
+            let unspent =
+                unspent.as_array().expect("a list").iter().map(|coin| {
+                    format!("{}:{} {}", coin["txid"], coin["vout"], coin["confirmations"])
+                });
+            (self.call("getbalances", json!([])), unspent.collect::<BTreeSet<_>>())
         };
         let followed = look();
         self.call("rescanblockchain", json!([]));
         assert_eq!(followed, look(), "the wallet state differs from a rescan");
         let (balances, unspent) = followed;
         let mut coins = self.call("gettxoutsetinfo", json!([]));
-        coins
-            .as_object_mut()
-            .expect("an object")
-            .remove("disk_size");
+        coins.as_object_mut().expect("an object").remove("disk_size");
         State {
             tip: self.call("getbestblockhash", json!([])),
             coins,
@@ -146,10 +134,7 @@ fn mempool_and_wallet_follow_deep_reorgs() {
         let said = node.ok(&["create-wallet"]);
         let address = said.strip_prefix("New address: ").expect("an address");
         node.up(&[]);
-        let wallet_node = WalletNode {
-            client: node.client(),
-            address: address.to_owned(),
-        };
+        let wallet_node = WalletNode { client: node.client(), address: address.to_owned() };
         wallet_node.mine(MATURITY + TRANSACTIONS, &wallet_node.address);
         let fork = wallet_node.height();
 
@@ -216,9 +201,7 @@ fn large_blocks(count: u32, outputs: usize, salt: u8) -> Vec<Block> {
             let mut owner = [salt; 20];
             owner[..8].copy_from_slice(&number.to_le_bytes());
             TxOut {
-                value: Amount::from_units(1_000)
-                    .expect("a thousand is little")
-                    .into(),
+                value: Amount::from_units(1_000).expect("a thousand is little").into(),
                 script_pubkey: Script::p2pkh(&PubkeyHash::from_bytes(owner)),
             }
         };

@@ -15,10 +15,7 @@ const STATUS_ALLOWANCE: u64 = 4_000;
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn link(kbit_per_second: u64) -> Link {
-    Link {
-        bandwidth: Some(kbit_per_second * 1_000),
-        latency: Duration::from_millis(50),
-    }
+    Link { bandwidth: Some(kbit_per_second * 1_000), latency: Duration::from_millis(50) }
 }
 
 /// Starts `count` isolated nodes, which run until the returned processes are dropped.
@@ -111,13 +108,7 @@ fn sync_downloads_a_block_once_from_two_slow_peers() {
 #[test]
 fn block_that_two_new_peers_announce_is_downloaded_once() {
     let latency = Duration::ZERO;
-    let (_nodes, network) = start(
-        3,
-        Link {
-            latency,
-            ..link(2_000)
-        },
-    );
+    let (_nodes, network) = start(3, Link { latency, ..link(2_000) });
     let block = network.mine(LARGE_BLOCK);
     network.copy_block(&block.hash, [1]);
     network.allow(&[(0, 2), (1, 2)]);

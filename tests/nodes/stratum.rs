@@ -48,9 +48,7 @@ fn stratum_blocks_are_accepted_by_another_node() {
         assert!(miner.job_after(&job).clean, "a new tip");
     }
     assert_eq!(coinbase_address(&node), payee);
-    eventually(60, "the other node has the blocks", || {
-        other.tip() == node.tip()
-    });
+    eventually(60, "the other node has the blocks", || other.tip() == node.tip());
     // A worker whose name is not an address mines to the node's mining address.
     let mut nameless = Miner::start(address, "bitaxe", "x");
     let job = nameless.job.clone().expect("a job");
@@ -59,21 +57,12 @@ fn stratum_blocks_are_accepted_by_another_node() {
     assert_eq!(coinbase_address(&node), ON_REGTEST);
     miner.job_after(&miner.job.clone().expect("a job"));
     let info = node.call("getstratuminfo", &[]);
-    assert_eq!(
-        (&info["blocks_found"], &info["accepted"]),
-        (&json!(21), &json!(21))
-    );
-    assert_eq!(
-        (&info["connections"], &info["active_workers"]),
-        (&json!(2), &json!(2))
-    );
+    assert_eq!((&info["blocks_found"], &info["accepted"]), (&json!(21), &json!(21)));
+    assert_eq!((&info["connections"], &info["active_workers"]), (&json!(2), &json!(2)));
     let workers = info["workers"].as_array().expect("a list");
     let own = workers.iter().find(|worker| worker["name"] == json!(name));
     let own = own.expect("the worker is listed");
-    assert_eq!(
-        (&own["address"], &own["blocks_found"]),
-        (&json!(payee), &json!(20))
-    );
+    assert_eq!((&own["address"], &own["blocks_found"]), (&json!(payee), &json!(20)));
     assert_eq!(own["agent"], "test miner/1");
     assert!(own["hashrate"].as_f64() > Some(0.0) && own["last_share"].is_u64());
     drop(miner);
@@ -97,9 +86,7 @@ fn mines_on_a_chain_that_retargets_every_block() {
         assert_eq!(node.height(), height);
         miner.job_after(&job);
     }
-    eventually(60, "the other node has the blocks", || {
-        other.tip() == node.tip()
-    });
+    eventually(60, "the other node has the blocks", || other.tip() == node.tip());
     // A block from another node also triggers a new job.
     let job = miner.job.clone().expect("a job");
     other.generate(1, ON_DEV);
@@ -142,11 +129,7 @@ fn rejected_shares_get_standard_error_codes() {
     assert_eq!(code(&foreign), Some(24));
     assert!(foreign["error"][1].to_string().contains("another network"));
     let nobody = outsider.authorize("bitaxe", "x");
-    assert!(
-        nobody["error"][1]
-            .to_string()
-            .contains("use your payout address as the worker name")
-    );
+    assert!(nobody["error"][1].to_string().contains("use your payout address as the worker name"));
 }
 
 #[test]
@@ -171,10 +154,7 @@ fn hundreds_of_miners_get_distinct_extranonces() {
     let mut miners: Vec<Miner> = (0..300)
         .map(|number| Miner::start(address, &format!("{ON_REGTEST}.{number}"), "x"))
         .collect();
-    let mut nonces: Vec<_> = miners
-        .iter()
-        .map(|miner| miner.extra_nonce1().to_owned())
-        .collect();
+    let mut nonces: Vec<_> = miners.iter().map(|miner| miner.extra_nonce1().to_owned()).collect();
     nonces.sort();
     nonces.dedup();
     assert_eq!(nonces.len(), 300);
@@ -191,9 +171,7 @@ fn hundreds_of_miners_get_distinct_extranonces() {
     }
     assert_eq!(node.height(), 3);
     drop(miners);
-    eventually(60, "all have gone", || {
-        node.call("getstratuminfo", &[])["connections"] == 0
-    });
+    eventually(60, "all have gone", || node.call("getstratuminfo", &[])["connections"] == 0);
 }
 
 #[test]
@@ -218,9 +196,7 @@ fn floods_and_malformed_input_do_not_block_other_miners() {
     let mut flood = Miner::connect(address);
     flood.set_nonblocking();
     let pings = "{\"id\":1,\"method\":\"mining.ping\",\"params\":[]}\n".repeat(50_000);
-    eventually(30, "the server applies backpressure", || {
-        !flood.send_raw(pings.as_bytes())
-    });
+    eventually(30, "the server applies backpressure", || !flood.send_raw(pings.as_bytes()));
     let job = honest.job.clone().expect("a job");
     let share = honest.solve_block(&job, 0);
     assert_eq!(honest.submit(&job, share)["result"], true);

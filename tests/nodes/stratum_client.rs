@@ -43,9 +43,7 @@ impl Miner {
     /// Connects without sending anything.
     pub fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the server listens");
-        stream
-            .set_read_timeout(Some(TIMEOUT))
-            .expect("a timeout above 0");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout above 0");
         Self {
             stream: BufReader::new(stream),
             next_id: 0,
@@ -82,10 +80,7 @@ impl Miner {
 
     /// Makes the socket non-blocking, so that a write fails if the send buffer is full.
     pub fn set_nonblocking(&self) {
-        self.stream
-            .get_ref()
-            .set_nonblocking(true)
-            .expect("a socket");
+        self.stream.get_ref().set_nonblocking(true).expect("a socket");
     }
 
     /// Sends raw bytes. Returns false if the write fails, for example on a closed connection.
@@ -192,12 +187,7 @@ impl Miner {
             header.truncate(76);
             header.extend(nonce.to_le_bytes());
             if fits(hash(&header)) {
-                return Share {
-                    extra_nonce2,
-                    time,
-                    nonce,
-                    version_bits,
-                };
+                return Share { extra_nonce2, time, nonce, version_bits };
             }
         }
         panic!("no nonce fits");

@@ -28,11 +28,7 @@ pub struct Node {
 impl Node {
     /// Creates a stopped node with an empty data directory, ephemeral loopback ports and no mDNS.
     pub fn on_loopback(chain: &str, flags: &[&str]) -> Self {
-        Self::new(
-            &[],
-            chain,
-            &[&["--no-mdns"], &FREE_PORTS[..], flags].concat(),
-        )
+        Self::new(&[], chain, &[&["--no-mdns"], &FREE_PORTS[..], flags].concat())
     }
 
     /// Creates a stopped node with an empty data directory. Its commands run under `prefix`. An empty
@@ -98,14 +94,8 @@ impl Node {
 
     /// Waits until a spawned node's RPC server responds.
     pub fn await_ready(&self) {
-        let ready = poll(TIMEOUT, POLL_INTERVAL, || {
-            self.rpc("getblockcount", &[]).ok()
-        });
-        assert!(
-            ready.is_some(),
-            "the node's RPC server did not start:\n{}",
-            self.log()
-        );
+        let ready = poll(TIMEOUT, POLL_INTERVAL, || self.rpc("getblockcount", &[]).ok());
+        assert!(ready.is_some(), "the node's RPC server did not start:\n{}", self.log());
     }
 
     /// Returns the node's output so far.
@@ -226,11 +216,6 @@ fn text(value: &Value) -> String {
 
 /// Waits until `condition` holds. Panics with `what` after `seconds`.
 pub fn eventually(seconds: u64, what: &str, mut condition: impl FnMut() -> bool) {
-    let met = poll(Duration::from_secs(seconds), POLL_INTERVAL, || {
-        condition().then_some(())
-    });
-    assert!(
-        met.is_some(),
-        "timed out after {seconds} s waiting for: {what}"
-    );
+    let met = poll(Duration::from_secs(seconds), POLL_INTERVAL, || condition().then_some(()));
+    assert!(met.is_some(), "timed out after {seconds} s waiting for: {what}");
 }

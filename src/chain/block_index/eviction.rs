@@ -66,14 +66,12 @@ impl BlockIndex {
     fn archived_entry(&self, hash: &BlockHash, record: HeaderRecord) -> Option<Cow<'_, Entry>> {
         let (archive, height) = (self.archive.as_ref()?, record.height);
         let may_be_side = self.sides.count > 0 && height < self.sides.below;
-        Some(Cow::Owned(
-            if may_be_side && archive.hash_at(height)? != *hash {
-                let side = archive.checked(archive.0.side_summary(hash, height))?;
-                Entry::archived(record, side.block, Some(side.branch))
-            } else {
-                Entry::archived(record, archive.checked(archive.0.summary(height))?, None)
-            },
-        ))
+        Some(Cow::Owned(if may_be_side && archive.hash_at(height)? != *hash {
+            let side = archive.checked(archive.0.side_summary(hash, height))?;
+            Entry::archived(record, side.block, Some(side.branch))
+        } else {
+            Entry::archived(record, archive.checked(archive.0.summary(height))?, None)
+        }))
     }
 
     /// Like [`Self::entry`], for a block that is known to exist.
@@ -88,10 +86,7 @@ impl BlockIndex {
     pub(super) fn load_entry(&mut self, hash: &BlockHash) {
         if let Some(Cow::Owned(mut entry)) = self.entry(hash) {
             if entry.branch.is_none() {
-                entry.children = self
-                    .active_at(entry.record.height + 1)
-                    .into_iter()
-                    .collect();
+                entry.children = self.active_at(entry.record.height + 1).into_iter().collect();
             }
             self.entries.insert(*hash, Box::new(entry));
         }

@@ -82,9 +82,7 @@ impl BlockIndex {
         let marked = self.entries.iter().filter(|(marked, entry)| {
             entry.record.state == BodyState::Invalid && self.ancestor(marked, height) == Some(*hash)
         });
-        let sorted = marked
-            .map(|(hash, entry)| (entry.record.height, *hash))
-            .sorted();
+        let sorted = marked.map(|(hash, entry)| (entry.record.height, *hash)).sorted();
         sorted.map(|(_, hash)| hash).collect()
     }
 
@@ -195,10 +193,7 @@ mod tests {
                 ..parent.header
             },
             height: parent.height + 1,
-            chainwork: parent
-                .chainwork
-                .checked_add(UNIT)
-                .expect("test chains are short"),
+            chainwork: parent.chainwork.checked_add(UNIT).expect("test chains are short"),
             state: BodyState::HeaderOnly,
             received: None,
             tx_count: None,
@@ -215,11 +210,7 @@ mod tests {
             let work = entry.record.chainwork;
             let received = entry.record.received.filter(|_| entry.has_body());
             best = best.max(received.map(|received| (work, Reverse(received), *hash)));
-            if entry
-                .children
-                .iter()
-                .all(|child| block_index.is_invalid(child))
-            {
+            if entry.children.iter().all(|child| block_index.is_invalid(child)) {
                 ends.insert((work, *hash));
             }
         }
@@ -232,9 +223,7 @@ mod tests {
 
     /// Activates the best chain, as the engine does after each change.
     fn activate_best(block_index: &mut BlockIndex) {
-        let best = block_index
-            .best_candidate()
-            .expect("the genesis block is a candidate");
+        let best = block_index.best_candidate().expect("the genesis block is a candidate");
         let (_, connect, fork_height) = block_index.route(&best);
         block_index.set_active(fork_height, &connect);
     }

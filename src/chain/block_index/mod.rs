@@ -325,9 +325,7 @@ impl BlockIndex {
     }
 
     fn end_of(&self, chain: &[BlockHash]) -> (BlockHash, &HeaderRecord) {
-        let hash = *chain
-            .last()
-            .expect("every chain contains the block at its base");
+        let hash = *chain.last().expect("every chain contains the block at its base");
         (hash, &self.entries[&hash].record)
     }
 
@@ -484,11 +482,7 @@ impl BlockIndex {
         }
         // On equal work, prefer the active chain, so that no blocks are downloaded for a tie.
         let (tip, active) = self.tip();
-        let best = if active.chainwork >= work && !self.is_invalid(&tip) {
-            tip
-        } else {
-            highest
-        };
+        let best = if active.chainwork >= work && !self.is_invalid(&tip) { tip } else { highest };
         let (shared, path) = self.path_to(&self.best_headers, &best);
         if shared <= self.base && !self.load_fork(&best) {
             return;
@@ -509,10 +503,8 @@ impl BlockIndex {
         let shared = &self.best_headers[..self.in_memory(shared)];
         // Blocks with a complete chain of bodies form a prefix, so binary search finds the first
         // gap.
-        let linked = shared.partition_point(|hash| {
-            self.get(hash)
-                .is_some_and(|record| record.received.is_some())
-        });
+        let linked = shared
+            .partition_point(|hash| self.get(hash).is_some_and(|record| record.received.is_some()));
         let first = start + u32::try_from(linked).expect("heights are 32-bit");
         (first..)
             .zip(shared[linked..].iter().chain(&branch))

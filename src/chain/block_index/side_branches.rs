@@ -58,9 +58,7 @@ impl BlockIndex {
 
     /// Summarizes an entry whose parent is active or summarized.
     fn summarize(&mut self, hash: &BlockHash) -> SideSummary {
-        let parent = self
-            .entries
-            .get(&self.entries[hash].record.header.prev_block);
+        let parent = self.entries.get(&self.entries[hash].record.header.prev_block);
         let before = parent.and_then(|parent| parent.branch);
         let entry = self.entries.get_mut(hash).expect("it was just read");
         let branch = BranchState {
@@ -87,8 +85,7 @@ impl BlockIndex {
         self.leaves.remove(&(Reverse(record.height), *hash));
         self.header_tips.remove(&(record.chainwork, *hash));
         if let Some(received) = record.received {
-            self.candidates
-                .remove(&(record.chainwork, Reverse(received), *hash));
+            self.candidates.remove(&(record.chainwork, Reverse(received), *hash));
         }
         Some(entry)
     }
@@ -103,11 +100,7 @@ impl BlockIndex {
     /// Brings the headers of all side branches into memory, from height `lowest`. Returns `false`
     /// if the archive fails.
     pub(super) fn load_sides(&mut self, lowest: u32) -> bool {
-        let archive = self
-            .archive
-            .as_ref()
-            .filter(|_| lowest < self.sides.below)
-            .cloned();
+        let archive = self.archive.as_ref().filter(|_| lowest < self.sides.below).cloned();
         archive.is_none_or(|it| it.checked(self.unarchive(&it.0, lowest)).is_some())
     }
 

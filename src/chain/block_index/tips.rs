@@ -47,12 +47,7 @@ impl ChainTip {
         } else {
             TipStatus::ValidHeaders
         };
-        Self {
-            hash,
-            height,
-            branch_len: (height + 1).saturating_sub(branch.shared_len),
-            status,
-        }
+        Self { hash, height, branch_len: (height + 1).saturating_sub(branch.shared_len), status }
     }
 }
 
@@ -68,10 +63,7 @@ impl BlockIndex {
             status: TipStatus::Active,
         }];
         let (mut shared, mut connected) = (HashMap::new(), HashMap::new());
-        let high = self
-            .leaves
-            .iter()
-            .take_while(|(height, _)| height.0 >= lowest);
+        let high = self.leaves.iter().take_while(|(height, _)| height.0 >= lowest);
         for (height, hash) in high.filter(|(_, leaf)| *leaf != active_tip) {
             let entry = &self.entries[hash];
             let branch = BranchState {

@@ -371,10 +371,7 @@ mod tests {
         assert!(matches!(other.try_next(), Some(Err(Lagged { missed: 1 }))));
         log.publish(event(1));
         log.publish_all([event(2)], &mut own);
-        assert!(
-            own.try_next().is_some(),
-            "an earlier unread event must not be skipped"
-        );
+        assert!(own.try_next().is_some(), "an earlier unread event must not be skipped");
     }
 
     #[test]
@@ -414,10 +411,7 @@ mod tests {
         let Event::Released(summary) = *resumed.event else {
             panic!("{resumed:?}");
         };
-        assert_eq!(
-            (resumed.number, summary.height, summary.transactions),
-            (1, 1, 1)
-        );
+        assert_eq!((resumed.number, summary.height, summary.transactions), (1, 1, 1));
     }
 
     #[test]
@@ -431,10 +425,7 @@ mod tests {
                 reason: RemovalReason::Confirmed,
             }));
         }
-        assert!(matches!(
-            reader.try_next(),
-            Some(Ok(Published { number: 0, .. }))
-        ));
+        assert!(matches!(reader.try_next(), Some(Ok(Published { number: 0, .. }))));
     }
 
     #[test]
@@ -446,10 +437,7 @@ mod tests {
             log.publish(event(height));
         }
         assert!(matches!(slow.try_next(), Some(Err(Lagged { missed: 10 }))));
-        assert!(matches!(
-            slow.try_next(),
-            Some(Ok(Published { number: 10, .. }))
-        ));
+        assert!(matches!(slow.try_next(), Some(Ok(Published { number: 10, .. }))));
         let mut resumed = log.subscribe_from(u64::from(total) - 1);
         assert!(
             matches!(resumed.try_next(), Some(Ok(Published { number, .. })) if number == u64::from(total) - 1)

@@ -68,11 +68,7 @@ impl Ring {
         }
         let retained = self.retained.get(usize::try_from(number - first).ok()?)?;
         cursor.store(number + 1, Ordering::Relaxed);
-        Some(Ok(Published {
-            number,
-            time: retained.time,
-            event: Arc::clone(&retained.event),
-        }))
+        Some(Ok(Published { number, time: retained.time, event: Arc::clone(&retained.event) }))
     }
 
     pub(super) fn push(&mut self, event: Event) {
@@ -109,10 +105,7 @@ impl Ring {
     /// The sequence number that the slowest subscriber reads next.
     fn unread(&self) -> u64 {
         let cursors = self.cursors.iter().filter_map(Weak::upgrade);
-        cursors
-            .map(|cursor| cursor.load(Ordering::Relaxed))
-            .min()
-            .unwrap_or(self.next)
+        cursors.map(|cursor| cursor.load(Ordering::Relaxed)).min().unwrap_or(self.next)
     }
 
     /// Releases the oldest connected blocks that no subscriber still has to read.

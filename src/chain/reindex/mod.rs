@@ -117,11 +117,7 @@ pub fn reindex(
     spec: &ChainSpec,
     progress: &mut Progress<'_>,
 ) -> Result<Outcome, ReindexError> {
-    let opened = if repair {
-        Store::open_repaired(source)
-    } else {
-        Store::open_read_only(source)
-    };
+    let opened = if repair { Store::open_repaired(source) } else { Store::open_read_only(source) };
     let source = opened.map_err(|error| ReindexError::Source(error.into()))?;
     check_source(&source, spec).map_err(ReindexError::Source)?;
     let target_error = |error: StorageError| ReindexError::Target(error.into());
@@ -172,10 +168,7 @@ pub(super) fn rebuild(
     let now = unix_now().max(u64::from(known.latest_time));
     let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false)?;
     for headers in known.parents_first.chunks(HEADERS_PER_BATCH) {
-        let headers: Vec<_> = headers
-            .iter()
-            .map(|hash| known.headers[hash].header)
-            .collect();
+        let headers: Vec<_> = headers.iter().map(|hash| known.headers[hash].header).collect();
         import_headers(&mut engine, &headers, now)?;
     }
     let total = known.bodies.len() as u64;
@@ -206,16 +199,10 @@ pub(super) fn rebuild(
         }
     }
     importer.commit_all()?;
-    let Importer {
-        engine, mut done, ..
-    } = importer;
+    let Importer { engine, mut done, .. } = importer;
     engine.flush()?;
     done.stats = engine.stats;
-    let outcome = if should_continue {
-        Outcome::Done(done)
-    } else {
-        Outcome::Stopped
-    };
+    let outcome = if should_continue { Outcome::Done(done) } else { Outcome::Stopped };
     Ok((outcome, engine))
 }
 

@@ -82,12 +82,7 @@ impl SourceIndex {
                 lost.insert(hash);
                 continue;
             };
-            let known = SourceHeader {
-                header,
-                height,
-                received: None,
-                state: BodyState::Stored,
-            };
+            let known = SourceHeader { header, height, received: None, state: BodyState::Stored };
             wanted.extend(below(&known));
             headers.insert(hash, known);
         }

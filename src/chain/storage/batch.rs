@@ -38,13 +38,7 @@ pub struct Batch<'s> {
 
 impl<'s> Batch<'s> {
     pub(super) fn new(db: &'s DB, inner: WriteBatch) -> Self {
-        Self {
-            db,
-            inner,
-            history: Vec::new(),
-            transactions: Vec::new(),
-            value: Vec::new(),
-        }
+        Self { db, inner, history: Vec::new(), transactions: Vec::new(), value: Vec::new() }
     }
 
     /// Approximate size of the batch in bytes.
@@ -238,9 +232,8 @@ impl<'s> Batch<'s> {
     pub fn apply(&mut self, diff: &UtxoDiff, stats: &CoinStats) {
         let by_outpoint = coin_changes(diff, |outpoint, _| keys::outpoint(outpoint));
         self.write_sorted(column::COINS, by_outpoint, encode_coin);
-        let by_address = coin_changes(diff, |outpoint, coin| {
-            keys::address_coin(&coin.pubkey_hash, outpoint)
-        });
+        let by_address =
+            coin_changes(diff, |outpoint, coin| keys::address_coin(&coin.pubkey_hash, outpoint));
         self.write_sorted(column::ADDRESS_COINS, by_address, encode_coin);
         self.put(column::META, meta::COIN_STATS, &encode_stats(stats));
     }
@@ -253,8 +246,6 @@ fn coin_changes<const KEY_LEN: usize>(
     key: impl Fn(&OutPoint, &Coin) -> [u8; KEY_LEN],
 ) -> Changes<KEY_LEN, Coin> {
     let spent = diff.spent().map(|(at, coin)| (key(at, coin), None));
-    let created = diff
-        .created()
-        .map(|(at, coin)| (key(at, coin), Some(*coin)));
+    let created = diff.created().map(|(at, coin)| (key(at, coin), Some(*coin)));
     spent.chain(created).collect()
 }

@@ -41,10 +41,7 @@ pub(super) fn verify<'v>(
         return Ok(entry);
     }
     let Some((value, found)) = entry.split_last_chunk::<LEN>() else {
-        let reason = format!(
-            "the value is too short for a checksum ({} bytes)",
-            entry.len()
-        );
+        let reason = format!("the value is too short for a checksum ({} bytes)", entry.len());
         return Err(StorageError::corrupt(column, key, reason));
     };
     let expected = checksum(column, key, value);

@@ -33,14 +33,8 @@ impl DerivedDb {
         let mut options = options.clone();
         options.set_max_open_files(descriptors.max_open_files());
         let db = DB::open(&options, path).map_err(|error| StorageError::from_open(error, path))?;
-        let store = Self {
-            db,
-            is_corrupt: AtomicBool::new(false),
-            _descriptors: descriptors,
-        };
-        match store.get(IDENTITY, |reader| {
-            Ok(reader.take(reader.remaining())? == identity)
-        })? {
+        let store = Self { db, is_corrupt: AtomicBool::new(false), _descriptors: descriptors };
+        match store.get(IDENTITY, |reader| Ok(reader.take(reader.remaining())? == identity))? {
             Some(true) => {}
             Some(false) => {
                 let reason = "another format or network".to_owned();
@@ -88,9 +82,7 @@ impl DerivedDb {
         parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, StorageError> {
         let entry = self.watched(self.db.get_pinned(key).map_err(StorageError::from))?;
-        entry
-            .map(|entry| self.decode(key, &entry, parse))
-            .transpose()
+        entry.map(|entry| self.decode(key, &entry, parse)).transpose()
     }
 
     fn decode<T>(

@@ -65,15 +65,8 @@ pub fn raise_fd_limit(wanted: u64) -> u64 {
         return wanted;
     };
     let wanted = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-    let raised = Rlimit {
-        current: Some(wanted),
-        maximum,
-    };
-    if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
-        wanted
-    } else {
-        current
-    }
+    let raised = Rlimit { current: Some(wanted), maximum };
+    if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() { wanted } else { current }
 }
 
 #[cfg(test)]

@@ -92,11 +92,7 @@ impl StorageError {
 
     /// A corruption error for a record of `column`.
     pub(super) fn corrupt(column: &'static str, key: &[u8], reason: String) -> Self {
-        Self::Damaged {
-            column,
-            key: hex::encode(key),
-            reason,
-        }
+        Self::Damaged { column, key: hex::encode(key), reason }
     }
 }
 
@@ -116,10 +112,7 @@ const DISK_FAILURES: [(&str, &str); 5] = [
         "Input/output error",
         "; the disk cannot be read or written: check the system log before restarting",
     ),
-    (
-        "Read-only file system",
-        "; the data directory must be on a writable file system",
-    ),
+    ("Read-only file system", "; the data directory must be on a writable file system"),
 ];
 
 /// Whether an error message contains an OS disk error (full, over quota, read-only, I/O error or no

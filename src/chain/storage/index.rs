@@ -178,15 +178,14 @@ impl IndexStore {
 
     /// Reads a transaction of any indexed block.
     pub fn transaction(&self, txid: &Txid) -> Result<Option<IndexedTx>, StorageError> {
-        self.db
-            .get(&[TRANSACTION, txid.as_bytes()].concat(), |reader| {
-                let tx = Transaction::decode(reader)?;
-                let mut spent = Vec::new();
-                while reader.remaining() > 0 {
-                    spent.push(TxOut::decode(reader)?);
-                }
-                Ok(IndexedTx { tx, spent })
-            })
+        self.db.get(&[TRANSACTION, txid.as_bytes()].concat(), |reader| {
+            let tx = Transaction::decode(reader)?;
+            let mut spent = Vec::new();
+            while reader.remaining() > 0 {
+                spent.push(TxOut::decode(reader)?);
+            }
+            Ok(IndexedTx { tx, spent })
+        })
     }
 
     /// Returns a transaction's position in each block that contains it.
@@ -239,11 +238,7 @@ impl IndexStore {
                 spent_txo_sum: u128::from_le_bytes(value.array()?),
                 tx_count: u64::decode(value)?,
             };
-            Ok(AddressEntry {
-                txid,
-                position,
-                totals,
-            })
+            Ok(AddressEntry { txid, position, totals })
         })
     }
 
@@ -277,11 +272,7 @@ impl IndexStore {
     pub fn txids_with(&self, part: &HashPart, count: usize) -> Result<Vec<Txid>, StorageError> {
         let prefix = match part {
             HashPart::Head(head) => [POSITION, head].concat(),
-            HashPart::Tail(tail) => TRANSACTION
-                .iter()
-                .chain(tail.iter().rev())
-                .copied()
-                .collect(),
+            HashPart::Tail(tail) => TRANSACTION.iter().chain(tail.iter().rev()).copied().collect(),
         };
         let txids = self.with_prefix(prefix, |key, _| {
             let bytes = key.array()?;
@@ -323,8 +314,7 @@ pub struct IndexBatch(DerivedBatch);
 impl IndexBatch {
     /// Records that the transactions of a block are indexed.
     pub fn put_block(&mut self, hash: &BlockHash) {
-        self.0
-            .put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
+        self.0.put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
     }
 
     /// Records that a block and all its ancestors are fully indexed.
@@ -376,10 +366,8 @@ impl IndexBatch {
     /// Makes an address findable by its script hash and by the start of its text.
     pub fn put_address(&mut self, owner: &PubkeyHash, text: &str) {
         let script_hash = sha256(Script::p2pkh(owner).as_bytes());
-        self.0
-            .put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
-        self.0
-            .put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
+        self.0.put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
+        self.0.put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
     }
 }
 

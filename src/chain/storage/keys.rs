@@ -17,21 +17,11 @@ pub(super) mod column {
     pub(crate) const TRANSACTIONS: &str = "transactions";
 
     /// All column families. They are created before any data is written.
-    pub(crate) const ALL: [&str; 9] = [
-        META,
-        HEADERS,
-        BODIES,
-        UNDO,
-        HEIGHTS,
-        COINS,
-        ADDRESS_COINS,
-        ADDRESS_HISTORY,
-        TRANSACTIONS,
-    ];
+    pub(crate) const ALL: [&str; 9] =
+        [META, HEADERS, BODIES, UNDO, HEIGHTS, COINS, ADDRESS_COINS, ADDRESS_HISTORY, TRANSACTIONS];
 
     pub(crate) fn handle<'db>(db: &'db DB, name: &'static str) -> &'db ColumnFamily {
-        db.cf_handle(name)
-            .expect("every column family is opened with the database")
+        db.cf_handle(name).expect("every column family is opened with the database")
     }
 }
 
@@ -141,8 +131,5 @@ pub(super) fn address_history(
 /// Extracts the height and the transaction index from an address history key.
 pub(super) fn parse_address_history(key: &[u8]) -> Option<(u32, u32)> {
     let (height, index) = key.get(20..28)?.split_at(4);
-    Some((
-        u32::from_be_bytes(height.try_into().ok()?),
-        u32::from_be_bytes(index.try_into().ok()?),
-    ))
+    Some((u32::from_be_bytes(height.try_into().ok()?), u32::from_be_bytes(index.try_into().ok()?)))
 }

@@ -12,9 +12,5 @@ pub fn path_by_id(datadir: &Path, spec: &ChainSpec) -> PathBuf {
 /// Returns [`path_by_id`] if that exists, and otherwise the directory with the network's name.
 pub fn network_path(datadir: &Path, spec: &ChainSpec) -> PathBuf {
     let by_id = path_by_id(datadir, spec);
-    if by_id.is_dir() {
-        by_id
-    } else {
-        datadir.join(&spec.name)
-    }
+    if by_id.is_dir() { by_id } else { datadir.join(&spec.name) }
 }

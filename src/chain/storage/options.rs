@@ -120,11 +120,7 @@ impl WriteBuffers {
         ));
         // The databases of a process share the cache, so the largest one decides.
         static LARGEST: AtomicUsize = AtomicUsize::new(0);
-        let bytes = limit(
-            BLOCK_CACHE_BYTES_PER_ENTRY,
-            MIN_BLOCK_CACHE_BYTES,
-            BLOCK_CACHE_BYTES,
-        );
+        let bytes = limit(BLOCK_CACHE_BYTES_PER_ENTRY, MIN_BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES);
         if LARGEST.fetch_max(bytes, Ordering::Relaxed) < bytes {
             shared_cache().set_capacity(bytes);
         }
@@ -175,10 +171,7 @@ pub(super) fn column_descriptors() -> Vec<ColumnFamilyDescriptor> {
     // RocksDB demands this one, which stays empty. Its options are stored too.
     let mut unused = Options::default();
     unused.set_compression_type(COMPRESSION);
-    descriptors.push(ColumnFamilyDescriptor::new(
-        DEFAULT_COLUMN_FAMILY_NAME,
-        unused,
-    ));
+    descriptors.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, unused));
     descriptors
 }
 
@@ -196,9 +189,8 @@ pub(super) fn index_options() -> Options {
 
 /// Options for a wallet's index.
 pub(super) fn table_options() -> Options {
-    let mut options = index_options()
-        .get_options_from_string(INSERT_HINT)
-        .expect("RocksDB knows this option");
+    let mut options =
+        index_options().get_options_from_string(INSERT_HINT).expect("RocksDB knows this option");
     options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
     options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
     // Keys by txid make each new file overlap all others, so leveled compaction would rewrite the
@@ -247,10 +239,8 @@ mod tests {
             .filter(|name| name.starts_with("OPTIONS-"))
             .max();
         let stored = std::fs::read_to_string(dir.path().join(newest.unwrap())).unwrap();
-        let settings: Vec<_> = stored
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("compression="))
-            .collect();
+        let settings: Vec<_> =
+            stored.lines().filter_map(|line| line.trim().strip_prefix("compression=")).collect();
         // The other two are the default column family and the index.
         assert_eq!(settings, ["kNoCompression"; column::ALL.len() + 2]);
     }

@@ -187,11 +187,5 @@ pub(super) fn encode_stats(stats: &CoinStats) -> Vec<u8> {
 pub(super) fn decode_stats(bytes: &[u8]) -> Result<CoinStats, StorageError> {
     let (tip, height, coins, total, accumulator) =
         codec::decode::<([u8; 32], _, _, _, _)>(column::META, meta::COIN_STATS, bytes)?;
-    Ok(CoinStats {
-        tip: BlockHash::from_bytes(tip),
-        height,
-        coins,
-        total,
-        accumulator,
-    })
+    Ok(CoinStats { tip: BlockHash::from_bytes(tip), height, coins, total, accumulator })
 }

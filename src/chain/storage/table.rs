@@ -87,9 +87,7 @@ impl Order {
         one: impl Iterator<Item = (K, V)>,
         other: impl Iterator<Item = (K, V)>,
     ) -> impl Iterator<Item = (K, V)> {
-        one.merge_by(other, move |one, other| {
-            (one.0 < other.0) == (self == Self::Ascending)
-        })
+        one.merge_by(other, move |one, other| (one.0 < other.0) == (self == Self::Ascending))
     }
 }
 
@@ -104,10 +102,7 @@ pub struct Table<const TAG: u8, const N: usize, V> {
 
 impl<const TAG: u8, const N: usize, V> Default for Table<TAG, N, V> {
     fn default() -> Self {
-        Self {
-            changes: BTreeMap::new(),
-            db: None,
-        }
+        Self { changes: BTreeMap::new(), db: None }
     }
 }
 
@@ -118,9 +113,7 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
             return change.as_ref().map(Cow::Borrowed);
         }
         let db = self.db.as_ref()?;
-        let row =
-            db.0.db
-                .get(&tagged(TAG, key), |value| Ok(decode(key, value)));
+        let row = db.0.db.get(&tagged(TAG, key), |value| Ok(decode(key, value)));
         db.checked(db.checked(row)??).map(Cow::Owned)
     }
 
@@ -237,11 +230,7 @@ mod tests {
             }
             assert_eq!(table.get(&low).as_deref(), map.get(&low));
             let keys = low.min(key)..=low.max(key);
-            let found = |order| {
-                table
-                    .range(keys.clone(), order)
-                    .map(|(key, value)| (key, *value))
-            };
+            let found = |order| table.range(keys.clone(), order).map(|(key, value)| (key, *value));
             let expected = map.range(keys.clone()).map(|(key, value)| (*key, *value));
             itertools::assert_equal(found(Order::Ascending), expected.clone());
             itertools::assert_equal(found(Order::Descending), expected.rev());

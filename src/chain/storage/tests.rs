@@ -78,10 +78,7 @@ fn only_a_held_lock_is_reported_as_in_use() {
         error.unwrap().to_string()
     };
     for held in ["Resource temporarily unavailable", "Permission denied"] {
-        assert_eq!(
-            report(held),
-            "data directory /data/db is in use by another process"
-        );
+        assert_eq!(report(held), "data directory /data/db is in use by another process");
     }
     for other in ["No locks available", "Function not implemented"] {
         let start = format!("/data/db: cannot lock the database: {other}; use a --datadir");
@@ -172,14 +169,8 @@ fn flipped_bit_in_value_is_detected() {
 fn value_moved_to_another_key_is_detected() {
     let (_dir, store) = filled();
     let entries = store.dump();
-    let (_, _, coin) = entries
-        .iter()
-        .find(|(name, ..)| *name == column::COINS)
-        .unwrap();
-    let elsewhere = OutPoint {
-        txid: Txid::from_bytes([8; 32]),
-        vout: 0,
-    };
+    let (_, _, coin) = entries.iter().find(|(name, ..)| *name == column::COINS).unwrap();
+    let elsewhere = OutPoint { txid: Txid::from_bytes([8; 32]), vout: 0 };
     store.put_raw(column::COINS, &super::keys::outpoint(&elsewhere), coin);
     let error = store.coins(&[elsewhere]).unwrap_err();
     assert_eq!(corrupt_column(&error), column::COINS);
@@ -201,10 +192,7 @@ fn hints_are_optional_and_are_not_bodies() {
     assert_eq!(store.body(&hash).unwrap(), Some(genesis));
     let scans = store.scan_all(&mut |_| {});
     let corrupt = scans.iter().filter(|(_, scan)| scan.unreadable > 0);
-    assert_eq!(
-        corrupt.map(|(name, _)| *name).collect::<Vec<_>>(),
-        [column::BODIES]
-    );
+    assert_eq!(corrupt.map(|(name, _)| *name).collect::<Vec<_>>(), [column::BODIES]);
 
     store.delete_raw(column::BODIES, &key);
     let mut batch = store.batch();
@@ -236,10 +224,7 @@ fn coins_are_encoded_as_serde_encodes_them() {
     });
     let spent = spent.collect();
     for undo in [BlockUndo::default(), BlockUndo { spent }] {
-        assert_eq!(
-            super::records::encode_undo(&undo),
-            super::codec::encode(&undo)
-        );
+        assert_eq!(super::records::encode_undo(&undo), super::codec::encode(&undo));
     }
 }
 
@@ -263,10 +248,7 @@ fn last_change_to_a_key_in_a_batch_takes_effect() {
     for first in 0..3 {
         let kept = (first..200).step_by(3).filter(|number| number % 2 == 0);
         let expected: Vec<_> = kept.map(|number| (1, u32::from(number), txid(8))).collect();
-        assert_eq!(
-            store.history_since(&owner(first), 0, 200).unwrap(),
-            expected
-        );
+        assert_eq!(store.history_since(&owner(first), 0, 200).unwrap(), expected);
     }
 }
 
@@ -311,9 +293,7 @@ fn schema_that_no_release_wrote_is_corruption() {
     let older = super::UPGRADABLE_SCHEMA - 1;
     store.put_raw(column::META, meta::SCHEMA, &older.to_be_bytes());
     drop(store);
-    let error = Store::open(dir.path(), &ChainId::ZERO, "spec")
-        .err()
-        .unwrap();
+    let error = Store::open(dir.path(), &ChainId::ZERO, "spec").err().unwrap();
     assert_eq!(corrupt_column(&error), column::META);
 }
 
@@ -357,10 +337,7 @@ fn history_page_does_not_scan_whole_history() {
     let begin = std::time::Instant::now();
     assert_eq!(store.history_len(&owner).unwrap(), ENTRIES as usize);
     let all = begin.elapsed();
-    assert!(
-        by_page < all / 10,
-        "{by_page:?} for a page, {all:?} for all"
-    );
+    assert!(by_page < all / 10, "{by_page:?} for a page, {all:?} for all");
 }
 
 #[test]

@@ -18,14 +18,8 @@ fn assert_equals_full_index(chain: &TestChain) {
     let mut full = BlockIndex::new(records[0].0, records.clone());
     assert!(full.restore_active(&tip(chain)));
     let index = reader.shared().block_index();
-    let of_tree = |it: &BlockIndex| {
-        (
-            it.len(),
-            it.tips(0),
-            it.best_candidate(),
-            it.best_header().1.chainwork,
-        )
-    };
+    let of_tree =
+        |it: &BlockIndex| (it.len(), it.tips(0), it.best_candidate(), it.best_header().1.chainwork);
     assert_eq!(of_tree(&index), of_tree(&full));
     for (hash, record) in &records {
         let of_block = |it: &BlockIndex| {
@@ -36,8 +30,7 @@ fn assert_equals_full_index(chain: &TestChain) {
                 it.parent_context(hash),
                 it.ancestor(hash, record.height / 2),
                 it.missing_bodies_towards(hash, 99),
-                it.active_at(record.height)
-                    .map(|at| it.transactions_up_to(&at)),
+                it.active_at(record.height).map(|at| it.transactions_up_to(&at)),
             )
         };
         assert_eq!(of_block(&index), of_block(&full));
@@ -46,11 +39,7 @@ fn assert_equals_full_index(chain: &TestChain) {
     let (active, side): (Vec<_>, Vec<_>) =
         records.into_iter().partition(|it| full.is_active(&it.0));
     let listed = reader.side_headers(0..u32::MAX).unwrap();
-    assert!(
-        listed
-            .map(|it| it.unwrap().1)
-            .eq(side.iter().map(|it| it.0))
-    );
+    assert!(listed.map(|it| it.unwrap().1).eq(side.iter().map(|it| it.0)));
     let headers = active[1..].iter().map(|it| it.1.header);
     assert!(headers.eq(reader.headers_after(&[], &BlockHash::ZERO, usize::MAX)));
     let bodies = active.iter().map(|it| reader.raw_block(&it.0).unwrap());
@@ -178,10 +167,7 @@ fn earlier_schemas_are_upgraded_with_their_side_branches() {
     let blocks = chain.extend(80);
     let side = branch(&chain, blocks[4].hash(), 3, 1);
     chain.submit(&side[0]).unwrap();
-    chain
-        .handle()
-        .invalidate_block_blocking(blocks[78].hash())
-        .unwrap();
+    chain.handle().invalidate_block_blocking(blocks[78].hash()).unwrap();
     let tips = chain.reader().tips();
     // Schema 4 keeps the block that was archived before the tip fell.
     for (schema, recent) in [(4, 6), (3, 7)] {
@@ -189,14 +175,8 @@ fn earlier_schemas_are_upgraded_with_their_side_branches() {
         let found = inspect(chain.dir.path(), chain.reader().spec(), true, &mut |_| {});
         assert_eq!(found.unwrap().unwrap().contradiction, None);
         chain.restart();
-        assert_eq!(
-            chain.reader().store().identity().unwrap().schema,
-            Some(SCHEMA_VERSION)
-        );
-        assert_eq!(
-            (chain.reader().tips(), loaded(&chain)),
-            (tips.clone(), recent)
-        );
+        assert_eq!(chain.reader().store().identity().unwrap().schema, Some(SCHEMA_VERSION));
+        assert_eq!((chain.reader().tips(), loaded(&chain)), (tips.clone(), recent));
         assert_equals_full_index(&chain);
     }
 }
@@ -206,10 +186,7 @@ fn unreadable_archived_header_stops_the_chain_without_a_verdict() {
     for is_deleted in [false, true] {
         let chain = TestChain::new();
         let blocks = chain.extend(40);
-        let (store, next) = (
-            chain.reader().store(),
-            chain.block_on(tip(&chain), Vec::new(), 0),
-        );
+        let (store, next) = (chain.reader().store(), chain.block_on(tip(&chain), Vec::new(), 0));
         if is_deleted {
             store.delete_raw("headers", blocks[4].hash().as_bytes());
         } else {

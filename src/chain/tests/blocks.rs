@@ -9,10 +9,7 @@ use super::*;
 
 /// The first output of a transaction.
 pub(super) fn first_output(tx: &Transaction) -> OutPoint {
-    OutPoint {
-        txid: tx.txid(),
-        vout: 0,
-    }
+    OutPoint { txid: tx.txid(), vout: 0 }
 }
 
 /// Submits an invalid block, both as a proposal and normally, and returns the reject reason.
@@ -48,10 +45,7 @@ pub(super) fn is_new_tip(result: Result<BlockAccepted, SubmitError>) -> bool {
 }
 
 pub(super) fn output(units: u64) -> TxOut {
-    TxOut {
-        value: UncheckedAmount(units),
-        script_pubkey: Script::p2pkh(&key_hash(1)),
-    }
+    TxOut { value: UncheckedAmount(units), script_pubkey: Script::p2pkh(&key_hash(1)) }
 }
 
 /// B1: duplicating a whole subtree, not just one transaction, also leaves the merkle root
@@ -62,14 +56,10 @@ pub(super) fn output(units: u64) -> TxOut {
 fn duplicated_subtree_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(6);
-    let spends = base[..5]
-        .iter()
-        .map(|block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]));
+    let spends = base[..5].iter().map(|block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]));
     let valid = chain.block_on(tip(&chain), spends.collect(), 0);
     let mut repeated = valid.clone();
-    repeated
-        .transactions
-        .extend_from_within(valid.transactions.len() - 2..);
+    repeated.transactions.extend_from_within(valid.transactions.len() - 2..);
     assert_eq!(repeated.compute_merkle_root().0, valid.header.merkle_root);
     for _ in 0..2 {
         assert_eq!(reject_reason(&chain, &repeated), "bad-txns-duplicate");
@@ -163,10 +153,7 @@ fn subsidy_is_halved_at_the_halving_height() {
         })
     };
     assert_eq!(reject_reason(&chain, &takes(50 * COIN)), "bad-cb-amount");
-    assert_eq!(
-        reject_reason(&chain, &takes(25 * COIN + 1)),
-        "bad-cb-amount"
-    );
+    assert_eq!(reject_reason(&chain, &takes(25 * COIN + 1)), "bad-cb-amount");
     assert!(is_new_tip(chain.submit(&takes(25 * COIN))));
 }
 
@@ -231,15 +218,7 @@ fn the_coinbase_begins_with_its_height() {
     };
     // The block has height 17. Try 16, 18, a padded number, `OP_PUSHDATA1`, and scripts without a
     // height push.
-    for wrong in [
-        &[0x60][..],
-        &[1, 18],
-        &[2, 17, 0],
-        &[76, 1, 17],
-        &[0x61],
-        &[17],
-        &[],
-    ] {
+    for wrong in [&[0x60][..], &[1, 18], &[2, 17, 0], &[76, 1, 17], &[0x61], &[17], &[]] {
         let block = begins(wrong);
         assert_eq!(reject_reason(&chain, &block), "bad-cb-height", "{wrong:?}");
     }
@@ -264,10 +243,8 @@ fn block_size_limit_is_exact() {
     chain.submit(&mint).unwrap();
     let txid = mint.transactions[0].txid();
     let coins: Vec<OutPoint> = (0..2_400).map(|vout| OutPoint { txid, vout }).collect();
-    let spends: Vec<Transaction> = coins
-        .chunks(100)
-        .map(|coins| pay(1, coins, &[(2, COIN)]))
-        .collect();
+    let spends: Vec<Transaction> =
+        coins.chunks(100).map(|coins| pay(1, coins, &[(2, COIN)])).collect();
     let sized = |target: usize| {
         chain.block_with(tip(&chain), spends.clone(), 0, |block| {
             block.transactions[0].inputs[0].script_sig = vec![0x52, 0].into();
@@ -300,11 +277,8 @@ fn sigop_limit_is_exact() {
             coinbase.inputs[0].script_sig = [&height_push(height)[..], script].concat().into();
         })
     };
-    let rejected = [
-        counted(20_001, &[0; 4]),
-        counted(20_000, &[0, 0xac]),
-        counted(19_981, &[0, 0xae]),
-    ];
+    let rejected =
+        [counted(20_001, &[0; 4]), counted(20_000, &[0, 0xac]), counted(19_981, &[0, 0xae])];
     for block in &rejected {
         assert_eq!(reject_reason(&chain, block), "bad-blk-sigops");
     }
@@ -371,14 +345,8 @@ fn malformed_transactions_in_blocks_are_rejected() {
     for (tx, reason) in [
         (with(&|tx| tx.inputs.clear()), "bad-txns-vin-empty"),
         (with(&|tx| tx.outputs.clear()), "bad-txns-vout-empty"),
-        (
-            with(&|tx| tx.inputs.push(null.clone())),
-            "bad-txns-prevout-null",
-        ),
-        (
-            with(&|tx| tx.outputs[1].value = UncheckedAmount(1 << 63)),
-            "bad-txns-vout-negative",
-        ),
+        (with(&|tx| tx.inputs.push(null.clone())), "bad-txns-prevout-null"),
+        (with(&|tx| tx.outputs[1].value = UncheckedAmount(1 << 63)), "bad-txns-vout-negative"),
         (with(&|tx| tx.version = 0), "bad-txns-version"),
         (with(&|tx| tx.version = 3), "bad-txns-version"),
         (with(&|tx| tx.version = i32::MIN), "bad-txns-version"),

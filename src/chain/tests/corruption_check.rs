@@ -20,10 +20,7 @@ fn lost_utxo_does_not_invalidate_valid_block() {
         chain.submit(&double),
         Err(SubmitError::Invalid(RuleError::MissingCoin { .. }))
     ));
-    assert_eq!(
-        chain.submit(&double),
-        Err(SubmitError::KnownInvalid(double.hash()))
-    );
+    assert_eq!(chain.submit(&double), Err(SubmitError::KnownInvalid(double.hash())));
 
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
     // Restart to empty the coin cache, so that the lookup reaches the database.
@@ -32,10 +29,7 @@ fn lost_utxo_does_not_invalidate_valid_block() {
     match chain.submit(&valid) {
         Err(SubmitError::Storage(error)) => {
             let text = error.to_string();
-            assert!(
-                text.contains("coins/") && text.contains("never spent it"),
-                "{text}"
-            );
+            assert!(text.contains("coins/") && text.contains("never spent it"), "{text}");
         }
         other => panic!("{other:?}"),
     }
@@ -76,10 +70,7 @@ fn lost_utxo_of_busy_address_does_not_invalidate_valid_block() {
     chain.restart();
     chain.reader().store().delete_raw("coins", &key);
     let rejected = chain.submit(&valid);
-    assert!(
-        matches!(rejected, Err(SubmitError::Storage(_))),
-        "{rejected:?}"
-    );
+    assert!(matches!(rejected, Err(SubmitError::Storage(_))), "{rejected:?}");
     let known = chain.reader().header_info(&valid.hash());
     assert!(known.is_none_or(|known| !known.is_invalid));
     assert!(chain.failure().contains("never spent it"));
@@ -104,10 +95,7 @@ fn corrupt_undo_data_does_not_invalidate_valid_block() {
     let valid = chain.block_on(blocks[8].hash(), vec![spend], 1);
     chain.submit(&valid).unwrap();
     let heavier = chain.block_on(valid.hash(), Vec::new(), 1);
-    assert!(matches!(
-        chain.submit(&heavier),
-        Err(SubmitError::Storage(_))
-    ));
+    assert!(matches!(chain.submit(&heavier), Err(SubmitError::Storage(_))));
     assert!(chain.failure().contains("restores a different coin"));
 }
 
@@ -123,9 +111,7 @@ fn corrupt_body_does_not_invalidate_its_header() {
     corrupted.transactions[1].outputs[0].value = Amount::from_units(1).unwrap().into();
     let mut batch = store.batch();
     batch.put_body(&hash, 10, &corrupted.to_bytes());
-    store
-        .commit(batch, crate::storage::Durability::Buffered)
-        .unwrap();
+    store.commit(batch, crate::storage::Durability::Buffered).unwrap();
     let genesis = chain.reader().spec().genesis_block().hash();
     assert!(verify::startup::check_tip(store, &genesis).is_err());
     assert!(!chain.reader().audit(&mut |_| {}).unwrap().is_consistent());
@@ -156,10 +142,7 @@ fn corrupt_body_failing_to_connect_is_not_marked_invalid() {
     written.unwrap();
     let heavier = chain.block_on(valid.hash(), Vec::new(), 1);
     let rejected = chain.submit(&heavier);
-    assert!(
-        matches!(rejected, Err(SubmitError::Storage(_))),
-        "{rejected:?}"
-    );
+    assert!(matches!(rejected, Err(SubmitError::Storage(_))), "{rejected:?}");
     let known = chain.reader().header_info(&valid.hash()).unwrap();
     assert!(!known.is_invalid);
     assert!(chain.failure().contains("its header commits to"));

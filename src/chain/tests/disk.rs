@@ -21,10 +21,7 @@ fn locked_or_other_network_database_is_rejected() {
         ChainOptions::default(),
     );
     // The running chain holds the lock, which is checked before the network.
-    assert!(matches!(
-        rejected,
-        Err(ChainError::Storage(crate::storage::StorageError::InUse(_)))
-    ));
+    assert!(matches!(rejected, Err(ChainError::Storage(crate::storage::StorageError::InUse(_)))));
     let dir = {
         let mut chain = chain;
         chain.extend(1);

@@ -35,22 +35,14 @@ fn each_valid_block_is_seen_once_before_it_becomes_the_tip() {
         chain.submit(&rival).unwrap();
         chain.submit(&rival).unwrap();
         assert_eq!(unread(&mut events), ["seen 1"]);
-        assert_eq!(
-            chain.reader().block(&rival.hash()).unwrap(),
-            Some(rival.clone())
-        );
+        assert_eq!(chain.reader().block(&rival.hash()).unwrap(), Some(rival.clone()));
 
-        let missing = OutPoint {
-            txid: Txid::from_bytes([7; 32]),
-            vout: 0,
-        };
+        let missing = OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 };
         let invalid = chain.block_on(rival.hash(), vec![pay(1, &[missing], &[(2, COIN)])], 0);
         chain.submit(&invalid).unwrap_err();
         assert_eq!(unread(&mut events), [""; 0]);
 
-        chain
-            .submit(&chain.block_on(rival.hash(), Vec::new(), 0))
-            .unwrap();
+        chain.submit(&chain.block_on(rival.hash(), Vec::new(), 0)).unwrap();
         assert_eq!(unread(&mut events), ["seen 2", "tip 2"]);
     }
 }
@@ -58,30 +50,18 @@ fn each_valid_block_is_seen_once_before_it_becomes_the_tip() {
 #[test]
 fn only_the_first_plausible_child_of_the_tip_is_offered_for_announcement() {
     let chain = TestChain::new();
-    let offered = || {
-        chain
-            .handle()
-            .new_block()
-            .borrow()
-            .as_ref()
-            .map(|it| it.hash())
-    };
+    let offered = || chain.handle().new_block().borrow().as_ref().map(|it| it.hash());
     let genesis = chain.reader().tip().hash;
     let first = chain.extend(1).remove(0).hash();
     assert_eq!(offered(), Some(first));
 
-    chain
-        .submit(&chain.block_on(genesis, Vec::new(), 1))
-        .unwrap();
+    chain.submit(&chain.block_on(genesis, Vec::new(), 1)).unwrap();
     let mut mutated = chain.block_on(first, Vec::new(), 0);
     mutated.transactions[0].lock_time += 1;
     chain.submit(&mutated).unwrap_err();
     assert_eq!(offered(), Some(first));
 
-    let missing = OutPoint {
-        txid: Txid::from_bytes([7; 32]),
-        vout: 0,
-    };
+    let missing = OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 };
     let invalid = chain.block_on(first, vec![pay(1, &[missing], &[(2, COIN)])], 0);
     chain.submit(&invalid).unwrap_err();
     let second = chain.extend(1).remove(0).hash();

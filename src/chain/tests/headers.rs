@@ -163,30 +163,16 @@ fn chain_survives_clock_jumps() {
     let mut chain = TestChain::new();
     chain.extend(3);
     let right = chain.clock.load(Ordering::Relaxed);
-    for clock in [
-        right + DAY,
-        right - DAY,
-        right + 365 * DAY,
-        right - 365 * DAY,
-        1,
-        0,
-        u64::MAX,
-    ] {
+    for clock in [right + DAY, right - DAY, right + 365 * DAY, right - 365 * DAY, 1, 0, u64::MAX] {
         chain.clock.store(clock, Ordering::Relaxed);
         // The block's timestamp follows its parent's, not the faulty clock.
         let block = chain.block_on(tip(&chain), Vec::new(), 0);
         let limit = clock.saturating_add(7200);
         if u64::from(block.header.time) > limit {
             let time = block.header.time;
-            assert_eq!(
-                chain.submit(&block),
-                Err(SubmitError::Future { time, limit })
-            );
+            assert_eq!(chain.submit(&block), Err(SubmitError::Future { time, limit }));
         } else {
-            assert!(matches!(
-                chain.submit(&block),
-                Ok(BlockAccepted::NewTip { .. })
-            ));
+            assert!(matches!(chain.submit(&block), Ok(BlockAccepted::NewTip { .. })));
         }
         chain.restart();
         assert_consistent(&chain);
@@ -204,9 +190,7 @@ fn chain_survives_clock_jumps() {
 #[test]
 fn timestamp_limit_in_2106_rejects_blocks_without_overflow() {
     let last = |chain: &TestChain| {
-        chain.block_with(tip(chain), Vec::new(), 0, |block| {
-            block.header.time = u32::MAX
-        })
+        chain.block_with(tip(chain), Vec::new(), 0, |block| block.header.time = u32::MAX)
     };
     let chain = TestChain::new();
     chain.clock.store(u64::from(u32::MAX), Ordering::Relaxed);
@@ -251,10 +235,7 @@ fn unknown_locators_and_stop_hashes_get_bounded_response() {
     let heights = |locator: &[BlockHash], stop: BlockHash, max| {
         let headers = chain.reader().headers_after(locator, &stop, max);
         let height = |header: &BlockHeader| chain.reader().header_info(&header.hash()).unwrap();
-        headers
-            .iter()
-            .map(|header| height(header).height)
-            .collect::<Vec<_>>()
+        headers.iter().map(|header| height(header).height).collect::<Vec<_>>()
     };
     let up_to = |from: u32, to: u32| (from..=to).collect::<Vec<_>>();
     assert_eq!(heights(&[unknown; 102], unknown, 2_000), up_to(1, 40));

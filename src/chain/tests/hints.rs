@@ -37,11 +37,7 @@ impl Source {
             blocks.push(block);
         }
         let hints = stored_hints(&chain, &blocks);
-        Self {
-            chain,
-            blocks,
-            hints,
-        }
+        Self { chain, blocks, hints }
     }
 
     /// A new chain with the first `count` blocks.
@@ -86,11 +82,7 @@ fn send(
 /// The hints that `chain` serves for each block, empty if there are none.
 fn stored_hints(chain: &TestChain, blocks: &[Block]) -> Vec<Vec<u8>> {
     let hints = |block: &Block| chain.reader().hints(&block.hash()).unwrap();
-    blocks
-        .iter()
-        .map(hints)
-        .map(Option::unwrap_or_default)
-        .collect()
+    blocks.iter().map(hints).map(Option::unwrap_or_default).collect()
 }
 
 /// Flips a bit in the last hint.
@@ -122,10 +114,7 @@ fn right_and_missing_hints_leave_their_source_in_good_standing() {
         |_| Vec::new(),
         |hints| vec![0; hints.len()],
         |mut hints| {
-            hints
-                .chunks_mut(Hint::LEN)
-                .step_by(2)
-                .for_each(|hint| hint.fill(0));
+            hints.chunks_mut(Hint::LEN).step_by(2).for_each(|hint| hint.fill(0));
             hints
         },
     ];
@@ -155,11 +144,7 @@ fn wrong_hints_mark_only_their_source_and_are_not_stored() {
         for is_ibd in [true, false] {
             let (honest, liar) = (HintSource::default(), HintSource::default());
             source.assert_syncs(is_ibd, |at, hints| {
-                if at % 2 == 1 {
-                    (change(hints), liar.clone())
-                } else {
-                    (hints, honest.clone())
-                }
+                if at % 2 == 1 { (change(hints), liar.clone()) } else { (hints, honest.clone()) }
             });
             let has_failed = (honest.has_failed(), liar.has_failed());
             assert_eq!(has_failed, (false, true), "case {number}, IBD {is_ibd}");
@@ -210,18 +195,13 @@ fn blocks_connected_by_a_reorg_get_their_hints() {
     let unverified = chain.reader().hints(&rest[0].hash()).unwrap();
     assert_eq!(unverified, None, "only verified hints are stored");
     for (block, hints) in rest.iter().zip(offered).skip(1) {
-        send(&chain, false, block, hints, &peer)
-            .wait_blocking()
-            .unwrap();
+        send(&chain, false, block, hints, &peer).wait_blocking().unwrap();
     }
     assert_eq!(tip(&chain), tip(&source.chain));
     assert!(!peer.has_failed());
     assert_eq!(stored_hints(&chain, &source.blocks), source.hints);
 
-    chain
-        .handle()
-        .invalidate_block_blocking(rest[0].hash())
-        .unwrap();
+    chain.handle().invalidate_block_blocking(rest[0].hash()).unwrap();
     assert_eq!(tip(&chain), stale.hash());
     assert_eq!(stored_hints(&chain, &[stale]), offered[..1]);
     assert_consistent(&chain);

@@ -17,12 +17,7 @@ enum Mode {
     HeadersFirst,
 }
 
-const MODES: [Mode; 4] = [
-    Mode::Single,
-    Mode::OneByOne,
-    Mode::Pipelined,
-    Mode::HeadersFirst,
-];
+const MODES: [Mode; 4] = [Mode::Single, Mode::OneByOne, Mode::Pipelined, Mode::HeadersFirst];
 
 /// Submits the blocks and returns the result for each.
 fn feed(
@@ -40,16 +35,10 @@ fn feed(
     };
     match mode {
         Mode::Single => blocks.iter().map(|block| chain.submit(block)).collect(),
-        Mode::OneByOne => blocks
-            .iter()
-            .map(|block| send(block).wait_blocking())
-            .collect(),
+        Mode::OneByOne => blocks.iter().map(|block| send(block).wait_blocking()).collect(),
         Mode::Pipelined | Mode::HeadersFirst => {
             let results: Vec<_> = blocks.iter().map(send).collect();
-            results
-                .into_iter()
-                .map(PendingBlockResult::wait_blocking)
-                .collect()
+            results.into_iter().map(PendingBlockResult::wait_blocking).collect()
         }
     }
 }
@@ -63,15 +52,9 @@ fn spending_blocks() -> Vec<Block> {
     let mut units = 50 * COIN;
     for _ in 0..10 {
         let first = pay(1, &[coin], &[(2, 10), (1, units - 10)]);
-        let change = OutPoint {
-            txid: first.txid(),
-            vout: 1,
-        };
+        let change = OutPoint { txid: first.txid(), vout: 1 };
         let second = pay(1, &[change], &[(1, units - 20), (3, 10)]);
-        coin = OutPoint {
-            txid: second.txid(),
-            vout: 0,
-        };
+        coin = OutPoint { txid: second.txid(), vout: 0 };
         units -= 20;
         let block = source.block_on(tip(&source), vec![first, second], 0);
         source.submit(&block).unwrap();
@@ -120,29 +103,19 @@ fn invalid_block_in_batch_is_rejected_as_if_submitted_alone() {
         for block in &blocks[..6] {
             source.submit(block).unwrap();
         }
-        let bad = source.block_with(
-            tip(&source),
-            blocks[6].transactions[1..].to_vec(),
-            0,
-            |block| {
+        let bad =
+            source.block_with(tip(&source), blocks[6].transactions[1..].to_vec(), 0, |block| {
                 // The amounts stay valid, but the signature does not.
                 block.transactions[1].outputs[0].value = UncheckedAmount(9);
-            },
-        );
+            });
         let bad = rebuilt(&source, bad);
         blocks[6] = bad.clone();
-        source
-            .handle()
-            .submit_headers_blocking(vec![bad.header])
-            .unwrap();
+        source.handle().submit_headers_blocking(vec![bad.header]).unwrap();
         let mut parent = bad.hash();
         for block in &mut blocks[7..] {
             *block = source.block_on(parent, Vec::new(), 0);
             let header = block.header;
-            source
-                .handle()
-                .submit_headers_blocking(vec![header])
-                .unwrap();
+            source.handle().submit_headers_blocking(vec![header]).unwrap();
             parent = block.hash();
         }
     }
@@ -152,10 +125,7 @@ fn invalid_block_in_batch_is_rejected_as_if_submitted_alone() {
         let results = feed(&chain, &blocks, mode);
         assert!(results[..6].iter().all(Result::is_ok));
         assert!(
-            matches!(
-                results[6],
-                Err(SubmitError::Invalid(RuleError::BadSignature { .. }))
-            ),
+            matches!(results[6], Err(SubmitError::Invalid(RuleError::BadSignature { .. }))),
             "{:?}",
             results[6]
         );
@@ -208,11 +178,7 @@ fn crash_leaves_prefix_with_all_acknowledged_blocks() {
         }
         let (handle, writer) = open(copy.path(), (*spec).clone(), ChainOptions::default()).unwrap();
         let tip = handle.reader().tip();
-        assert!(
-            tip.height >= acknowledged,
-            "{} of {acknowledged}",
-            tip.height
-        );
+        assert!(tip.height >= acknowledged, "{} of {acknowledged}", tip.height);
         assert_eq!(tip.hash, blocks[tip.height as usize - 1].hash());
         assert!(handle.reader().audit(&mut |_| {}).unwrap().is_consistent());
         handle.stop_blocking();
@@ -242,10 +208,7 @@ fn reorg_gives_same_state_with_and_without_batching() {
         assert!(results.iter().all(Result::is_ok), "{results:?}");
         assert_eq!(tip(&chain), all.last().unwrap().hash());
         assert_consistent(&chain);
-        chain
-            .handle()
-            .invalidate_block_blocking(all[12].hash())
-            .unwrap();
+        chain.handle().invalidate_block_blocking(all[12].hash()).unwrap();
         assert_eq!(tip(&chain), blocks[11].hash());
         assert_consistent(&chain);
         states.push(everything(&chain));

@@ -27,21 +27,12 @@ fn invalidate_and_reconsider_restore_every_entry() {
         chain.submit(&first).unwrap();
         chain.extend(depth - 1);
         let after = active_state(&chain);
-        chain
-            .handle()
-            .invalidate_block_blocking(first.hash())
-            .unwrap();
+        chain.handle().invalidate_block_blocking(first.hash()).unwrap();
         assert_eq!(active_state(&chain), before, "depth {depth}");
-        assert_eq!(
-            chain.submit(&first),
-            Err(SubmitError::KnownInvalid(first.hash()))
-        );
+        assert_eq!(chain.submit(&first), Err(SubmitError::KnownInvalid(first.hash())));
         chain.restart();
         assert_eq!(active_state(&chain), before);
-        chain
-            .handle()
-            .reconsider_block_blocking(first.hash())
-            .unwrap();
+        chain.handle().reconsider_block_blocking(first.hash()).unwrap();
         assert_eq!(active_state(&chain), after);
         assert_consistent(&chain);
     }
@@ -153,15 +144,9 @@ fn block_invalidated_before_parent_body_arrives_can_be_reconsidered() {
         .collect();
     chain.submit(&b[1]).unwrap();
     chain.submit(&b[2]).unwrap();
-    chain
-        .handle()
-        .invalidate_block_blocking(b[1].hash())
-        .unwrap();
+    chain.handle().invalidate_block_blocking(b[1].hash()).unwrap();
     chain.submit(&b[0]).unwrap();
-    chain
-        .handle()
-        .reconsider_block_blocking(b[1].hash())
-        .unwrap();
+    chain.handle().reconsider_block_blocking(b[1].hash()).unwrap();
     assert_eq!(tip(&chain), b[2].hash());
     chain.restart();
     assert_eq!(tip(&chain), b[2].hash());
@@ -196,10 +181,7 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let checked = CheckedBlock::trusted(Arc::new(b1.clone()), b1.hash());
     let pending = PendingWrite {
         seen: None,
-        block: Some(NewBlock {
-            block: checked,
-            hints: None,
-        }),
+        block: Some(NewBlock { block: checked, hints: None }),
         raw: b1.to_bytes(),
         changed,
         expects_more: false,

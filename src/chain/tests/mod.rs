@@ -67,10 +67,7 @@ fn assert_pages_are_the_history(chain: &TestChain) {
         let mut history = chain.reader().address_history(&owner, 0).unwrap();
         history.reverse();
         assert_eq!(chain.reader().history_len(&owner).unwrap(), history.len());
-        assert_eq!(
-            chain.reader().has_history(&owner).unwrap(),
-            !history.is_empty()
-        );
+        assert_eq!(chain.reader().has_history(&owner).unwrap(), !history.is_empty());
         let (mut found, mut before) = (Vec::new(), None);
         loop {
             let page = chain.reader().history_before(&owner, before, 2).unwrap();
@@ -82,14 +79,8 @@ fn assert_pages_are_the_history(chain: &TestChain) {
         }
         assert_eq!(found, history);
         let coins = chain.reader().address_coins(&owner).unwrap();
-        let sum = coins
-            .iter()
-            .map(|(_, coin)| u128::from(coin.value.units()))
-            .sum();
-        assert_eq!(
-            chain.reader().address_sum(&owner).unwrap(),
-            (coins.len(), sum)
-        );
+        let sum = coins.iter().map(|(_, coin)| u128::from(coin.value.units())).sum();
+        assert_eq!(chain.reader().address_sum(&owner).unwrap(), (coins.len(), sum));
     }
 }
 
@@ -98,10 +89,7 @@ fn branch(chain: &TestChain, mut parent: BlockHash, len: u32, salt: u32) -> Vec<
     (0..len)
         .map(|_| {
             let block = chain.block_on(parent, Vec::new(), salt);
-            chain
-                .handle()
-                .submit_headers_blocking(vec![block.header])
-                .unwrap();
+            chain.handle().submit_headers_blocking(vec![block.header]).unwrap();
             parent = block.hash();
             block
         })
@@ -118,19 +106,9 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
     let genesis = tip(&chain);
     let a = chain.extend(2);
     let b = branch(&chain, genesis, 3, 1);
-    assert_eq!(
-        chain.submit(&b[0]),
-        Ok(BlockAccepted::SideBranch { height: 1 })
-    );
-    assert_eq!(
-        chain.submit(&b[1]),
-        Ok(BlockAccepted::SideBranch { height: 2 })
-    );
-    assert_eq!(
-        tip(&chain),
-        a[1].hash(),
-        "on equal work, the first received chain stays active"
-    );
+    assert_eq!(chain.submit(&b[0]), Ok(BlockAccepted::SideBranch { height: 1 }));
+    assert_eq!(chain.submit(&b[1]), Ok(BlockAccepted::SideBranch { height: 2 }));
+    assert_eq!(tip(&chain), a[1].hash(), "on equal work, the first received chain stays active");
     let mut events = chain.handle().subscribe();
     assert_eq!(chain.submit(&b[2]), Ok(BlockAccepted::NewTip { height: 3 }));
     assert_eq!(tip(&chain), b[2].hash());
@@ -140,12 +118,7 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
         names.push(match &*event {
             Event::Chain(ChainEvent::Disconnected { height, .. }) => format!("-{height}"),
             Event::Chain(ChainEvent::Connected { height, .. }) => format!("+{height}"),
-            Event::Chain(ChainEvent::Reorg {
-                fork,
-                disconnected,
-                connected,
-                ..
-            }) => {
+            Event::Chain(ChainEvent::Reorg { fork, disconnected, connected, .. }) => {
                 assert_eq!(*fork, genesis);
                 format!("reorg {disconnected}/{connected}")
             }
@@ -154,10 +127,7 @@ fn a_heavier_branch_wins_and_equal_work_does_not() {
             other => format!("{other:?}"),
         });
     }
-    assert_eq!(
-        names,
-        ["seen 3", "-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]
-    );
+    assert_eq!(names, ["seen 3", "-2", "-1", "+1", "+2", "+3", "reorg 2/3", "tip 3"]);
 }
 
 /// The state after a reorg equals that of a node that only ever saw the winning branch.
@@ -173,10 +143,7 @@ fn state_depends_on_the_active_chain_alone() {
     chain.submit(&a1).unwrap();
     let spent_again = pay(
         2,
-        &[quarry_core::primitives::OutPoint {
-            txid: spend.txid(),
-            vout: 0,
-        }],
+        &[quarry_core::primitives::OutPoint { txid: spend.txid(), vout: 0 }],
         &[(3, 10 * COIN)],
     );
     let a2 = chain.block_on(a1.hash(), vec![spent_again.clone()], 1);
@@ -184,26 +151,17 @@ fn state_depends_on_the_active_chain_alone() {
 
     let b = branch(&chain, fork, 1, 2);
     let b2 = chain.block_on(b[0].hash(), vec![spend.clone(), spent_again.clone()], 2);
-    chain
-        .handle()
-        .submit_headers_blocking(vec![b2.header])
-        .unwrap();
+    chain.handle().submit_headers_blocking(vec![b2.header]).unwrap();
     let b3 = chain.block_on(b2.hash(), Vec::new(), 2);
     // The bodies arrive in reverse order. The branch is not connected until it is complete.
-    chain
-        .handle()
-        .submit_headers_blocking(vec![b3.header])
-        .unwrap();
+    chain.handle().submit_headers_blocking(vec![b3.header]).unwrap();
     let towards = |hash| chain.reader().missing_blocks_towards(&hash, 9);
     assert_eq!(
         towards(chain.reader().best_header().hash),
         [(4, b[0].hash()), (5, b2.hash()), (6, b3.hash())]
     );
     assert_eq!(towards(b2.hash()), [(4, b[0].hash()), (5, b2.hash())]);
-    assert!(
-        towards(a2.hash()).is_empty(),
-        "all bodies of this branch are stored"
-    );
+    assert!(towards(a2.hash()).is_empty(), "all bodies of this branch are stored");
     // `check_header` does not store the header.
     let next = chain.block_on(b3.hash(), Vec::new(), 3).header;
     assert_eq!(chain.handle().check_header(&next), Ok(()));
@@ -252,10 +210,7 @@ fn a_heavier_invalid_branch_changes_nothing() {
     let before = active_state(&chain);
     let rejected = chain.submit(&b4).unwrap_err();
     assert!(
-        matches!(
-            rejected,
-            SubmitError::Invalid(RuleError::CoinbaseAmount { .. })
-        ),
+        matches!(rejected, SubmitError::Invalid(RuleError::CoinbaseAmount { .. })),
         "{rejected}"
     );
     assert_eq!(tip(&chain), a[2].hash());
@@ -264,10 +219,7 @@ fn a_heavier_invalid_branch_changes_nothing() {
     assert_eq!(chain.submit(&b4), Err(SubmitError::KnownInvalid(b4.hash())));
     let mut child = chain.block_on(b4.hash(), Vec::new(), 1);
     solve(&mut child.header);
-    assert_eq!(
-        chain.submit(&child),
-        Err(SubmitError::InvalidParent(b4.hash()))
-    );
+    assert_eq!(chain.submit(&child), Err(SubmitError::InvalidParent(b4.hash())));
     assert_consistent(&chain);
 }
 
@@ -280,27 +232,18 @@ fn mutated_body_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(4);
     let coin = |index: usize| coinbase_coin(&base[index]);
-    let spends = vec![
-        pay(1, &[coin(0)], &[(2, 50 * COIN)]),
-        pay(1, &[coin(1)], &[(2, 50 * COIN)]),
-    ];
+    let spends = vec![pay(1, &[coin(0)], &[(2, 50 * COIN)]), pay(1, &[coin(1)], &[(2, 50 * COIN)])];
     let valid = chain.block_on(tip(&chain), spends, 0);
     let mut repeated = valid.clone();
     repeated.transactions.push(valid.transactions[2].clone());
-    assert_eq!(
-        chain.submit(&repeated),
-        Err(SubmitError::Mutated(RuleError::MerkleTreeMutated))
-    );
+    assert_eq!(chain.submit(&repeated), Err(SubmitError::Mutated(RuleError::MerkleTreeMutated)));
     let mut other = valid.clone();
     other.transactions.truncate(1);
     assert!(matches!(
         chain.submit(&other),
         Err(SubmitError::Mutated(RuleError::MerkleRootMismatch { .. }))
     ));
-    assert_eq!(
-        chain.submit(&valid),
-        Ok(BlockAccepted::NewTip { height: 5 })
-    );
+    assert_eq!(chain.submit(&valid), Ok(BlockAccepted::NewTip { height: 5 }));
 }
 
 /// H3: a block with a future timestamp is rejected, then accepted once the clock catches up.
@@ -313,18 +256,9 @@ fn future_block_is_accepted_later() {
     let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.header.time = u32::try_from(limit + 1).unwrap();
     });
-    assert_eq!(
-        chain.submit(&block),
-        Err(SubmitError::Future {
-            time: block.header.time,
-            limit
-        })
-    );
+    assert_eq!(chain.submit(&block), Err(SubmitError::Future { time: block.header.time, limit }));
     chain.clock.fetch_add(1, Ordering::Relaxed);
-    assert_eq!(
-        chain.submit(&block),
-        Ok(BlockAccepted::NewTip { height: 1 })
-    );
+    assert_eq!(chain.submit(&block), Ok(BlockAccepted::NewTip { height: 1 }));
 }
 
 #[test]
@@ -333,10 +267,7 @@ fn block_with_unknown_parent_is_rejected_and_not_stored() {
     let other = TestChain::new();
     let blocks = other.extend(2);
     let parent = blocks[0].hash();
-    assert_eq!(
-        chain.submit(&blocks[1]),
-        Err(SubmitError::UnknownParent(parent))
-    );
+    assert_eq!(chain.submit(&blocks[1]), Err(SubmitError::UnknownParent(parent)));
     assert_eq!(chain.reader().header_count(), 1);
 }
 
@@ -349,10 +280,7 @@ fn rule_violations_report_their_reason_and_change_nothing() {
     let fork = tip(&chain);
     let coin = coinbase_coin(&base[0]);
     let before = active_state(&chain);
-    let unknown = quarry_core::primitives::OutPoint {
-        txid: Txid::from_bytes([9; 32]),
-        vout: 0,
-    };
+    let unknown = quarry_core::primitives::OutPoint { txid: Txid::from_bytes([9; 32]), vout: 0 };
     let mut overspend = pay(1, &[coin], &[(2, 50 * COIN), (2, 1)]);
     quarry_core::keys::sign_input(&mut overspend, 0, &testing::key(1));
     let mut unsigned = pay(1, &[coin], &[(2, 50 * COIN)]);
@@ -365,23 +293,14 @@ fn rule_violations_report_their_reason_and_change_nothing() {
         let parent = pay(1, &[coin], &[(2, 50 * COIN)]);
         let child = pay(
             2,
-            &[quarry_core::primitives::OutPoint {
-                txid: parent.txid(),
-                vout: 0,
-            }],
+            &[quarry_core::primitives::OutPoint { txid: parent.txid(), vout: 0 }],
             &[(3, 50 * COIN)],
         );
         (parent, child)
     };
     let cases: Vec<(&str, Vec<quarry_core::primitives::Transaction>)> = vec![
-        (
-            "bad-txns-inputs-duplicate",
-            vec![pay(1, &[coin, coin], &[(2, 100 * COIN)])],
-        ),
-        (
-            "bad-txns-inputs-missingorspent",
-            vec![pay(1, &[unknown], &[(2, COIN)])],
-        ),
+        ("bad-txns-inputs-duplicate", vec![pay(1, &[coin, coin], &[(2, 100 * COIN)])]),
+        ("bad-txns-inputs-missingorspent", vec![pay(1, &[unknown], &[(2, COIN)])]),
         (
             "bad-txns-inputs-missingorspent",
             vec![pay(1, &[coin], &[(2, COIN)]), pay(1, &[coin], &[(3, COIN)])],
@@ -394,10 +313,7 @@ fn rule_violations_report_their_reason_and_change_nothing() {
         ("bad-txns-vout-negative", vec![too_much]),
         ("bad-txns-nonfinal", vec![locked]),
         ("mandatory-script-verify-flag-failed", vec![unsigned]),
-        (
-            "mandatory-script-verify-flag-failed",
-            vec![pay(2, &[coin], &[(2, COIN)])],
-        ),
+        ("mandatory-script-verify-flag-failed", vec![pay(2, &[coin], &[(2, COIN)])]),
     ];
     for (salt, (reason, transactions)) in (100..).zip(cases) {
         let block = chain.block_on(fork, transactions, salt);
@@ -408,21 +324,14 @@ fn rule_violations_report_their_reason_and_change_nothing() {
     // B11: a transaction may spend an earlier one in the same block.
     let (parent, child) = parent_and_child;
     let block = chain.block_on(fork, vec![parent, child], 200);
-    assert_eq!(
-        chain.submit(&block),
-        Ok(BlockAccepted::NewTip { height: 4 })
-    );
+    assert_eq!(chain.submit(&block), Ok(BlockAccepted::NewTip { height: 4 }));
     assert_consistent(&chain);
 }
 
 /// Covers scenario B9.
 #[test]
 fn immature_coinbase_spend_is_rejected() {
-    let spec = ChainSpec {
-        name: "mature".into(),
-        coinbase_maturity: 3,
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { name: "mature".into(), coinbase_maturity: 3, ..ChainSpec::regtest() };
     let chain = TestChain::with_spec(spec);
     let base = chain.extend(2);
     let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -430,11 +339,7 @@ fn immature_coinbase_spend_is_rejected() {
     let rejected = chain.submit(&early).unwrap_err();
     assert!(matches!(
         rejected,
-        SubmitError::Invalid(RuleError::ImmatureCoinbase {
-            depth: 2,
-            maturity: 3,
-            ..
-        })
+        SubmitError::Invalid(RuleError::ImmatureCoinbase { depth: 2, maturity: 3, .. })
     ));
     chain.extend(1);
     let ripe = chain.block_on(tip(&chain), vec![spend], 0);
@@ -476,17 +381,12 @@ fn chain_tips_report_branch_length_and_status() {
     let beside = branch(&chain, ahead[1].hash(), 1, 4);
     let tips = chain.reader().tips();
     let status = |hash: BlockHash| {
-        tips.iter()
-            .find(|tip| tip.hash == hash)
-            .map(|tip| (tip.branch_len, tip.status))
+        tips.iter().find(|tip| tip.hash == hash).map(|tip| (tip.branch_len, tip.status))
     };
     assert_eq!(tips.len(), 5);
     assert_eq!(status(ahead[4].hash()), Some((5, TipStatus::HeadersOnly)));
     assert_eq!(status(beside[0].hash()), Some((3, TipStatus::HeadersOnly)));
     assert_eq!(status(a[2].hash()), Some((0, TipStatus::Active)));
     assert_eq!(status(b[0].hash()), Some((1, TipStatus::ValidHeaders)));
-    assert_eq!(
-        status(headers_only[0].hash()),
-        Some((1, TipStatus::HeadersOnly))
-    );
+    assert_eq!(status(headers_only[0].hash()), Some((1, TipStatus::HeadersOnly)));
 }

@@ -38,9 +38,6 @@ fn proposal_needs_no_proof_of_work_and_changes_nothing() {
     assert_eq!(chain.reader().header_count(), known);
     assert!(events.try_next().is_none());
 
-    assert_eq!(
-        chain.submit(&block),
-        Ok(BlockAccepted::NewTip { height: 3 })
-    );
+    assert_eq!(chain.submit(&block), Ok(BlockAccepted::NewTip { height: 3 }));
     assert_eq!(propose(&block), Err("duplicate"));
 }

@@ -4,14 +4,8 @@ use super::*;
 use crate::storage::{BodyState, StorageError, Store};
 
 /// The column families derived from the active chain.
-const DERIVED: [&str; 6] = [
-    "heights",
-    "undo",
-    "coins",
-    "address_coins",
-    "address_history",
-    "transactions",
-];
+const DERIVED: [&str; 6] =
+    ["heights", "undo", "coins", "address_coins", "address_history", "transactions"];
 
 /// ```text
 /// 0 ── a1 ── … ── a9 ── a10 (two spends)   active
@@ -21,16 +15,8 @@ pub(super) fn busy_chain() -> (TestChain, Vec<Block>) {
     let chain = TestChain::new();
     let mut blocks = chain.extend(9);
     let spends = vec![
-        pay(
-            1,
-            &[coinbase_coin(&blocks[0])],
-            &[(2, 20 * COIN), (3, 29 * COIN)],
-        ),
-        pay(
-            1,
-            &[coinbase_coin(&blocks[1]), coinbase_coin(&blocks[2])],
-            &[(2, 99 * COIN)],
-        ),
+        pay(1, &[coinbase_coin(&blocks[0])], &[(2, 20 * COIN), (3, 29 * COIN)]),
+        pay(1, &[coinbase_coin(&blocks[1]), coinbase_coin(&blocks[2])], &[(2, 99 * COIN)]),
     ];
     let block = chain.block_on(tip(&chain), spends, 0);
     chain.submit(&block).unwrap();
@@ -204,9 +190,7 @@ fn audit_detects_resurrected_entry() {
     let after = active_state(&chain);
     let store = chain.reader().store();
     let mut gone = before.iter().filter(|(column, key, _)| {
-        !after
-            .iter()
-            .any(|(other, name, _)| other == column && name == key)
+        !after.iter().any(|(other, name, _)| other == column && name == key)
     });
     let (column, key, entry) = gone.next().expect("a spent coin");
     store.put_raw(column, key, entry);
@@ -235,9 +219,7 @@ fn startup_check_rejects_inconsistent_tip() {
         ("transactions", txid.as_bytes().to_vec()),
     ] {
         let entries = store.dump();
-        let entry = entries
-            .iter()
-            .find(|(name, found, _)| *name == column && *found == key);
+        let entry = entries.iter().find(|(name, found, _)| *name == column && *found == key);
         let (_, _, entry) = entry.expect("the entry exists");
         store.delete_raw(column, &key);
         let error = check().map(|_| ()).expect_err(column);
@@ -256,10 +238,7 @@ fn corrupt_block_loses_only_its_descendants() {
     store.put_raw("headers", blocks[3].hash().as_bytes(), b"nonsense");
     store.delete_raw("headers", blocks[5].hash().as_bytes());
     let (_dir, done) = rebuilt(&chain, 1);
-    assert_eq!(
-        (done.stats.height, done.damaged, done.above_gap),
-        (10, 0, 0)
-    );
+    assert_eq!((done.stats.height, done.damaged, done.above_gap), (10, 0, 0));
     // A corrupt body cannot be recovered.
     store.put_raw("bodies", &key_of(7, &blocks[6]), b"nonsense");
     let (_dir, done) = rebuilt(&chain, 1);
@@ -299,10 +278,7 @@ fn reindex_finds_unindexed_blocks_from_utxo_set_tip() {
 #[test]
 fn reindex_clears_wrong_invalid_flag() {
     let (chain, blocks) = busy_chain();
-    chain
-        .handle()
-        .invalidate_block_blocking(blocks[4].hash())
-        .unwrap();
+    chain.handle().invalidate_block_blocking(blocks[4].hash()).unwrap();
     assert_eq!(chain.reader().tip().height, 4);
     let (_dir, done) = rebuilt(&chain, 1);
     assert_eq!(done.stats.tip, blocks[9].hash());
@@ -337,10 +313,7 @@ fn reindex_rejects_other_network() {
     // Otherwise an empty import would count as complete, and the old database would be deleted.
     let (from, to) = (chain.dir.path(), target.path());
     let result = reindex(from, false, to, &other, &mut |_, _| true);
-    assert!(matches!(
-        result,
-        Err(ReindexError::Source(ChainError::OtherNetwork { .. }))
-    ));
+    assert!(matches!(result, Err(ReindexError::Source(ChainError::OtherNetwork { .. }))));
 }
 
 /// A database that lost its chain ID may belong to another network. No block is imported then, and
@@ -372,28 +345,14 @@ fn corrupt_utxo_is_a_storage_error() {
     let coin = coinbase_coin(&blocks[4]);
     let key = [&coin.txid.as_bytes()[..], &coin.vout.to_be_bytes()].concat();
     let entries = store.dump();
-    let entry = entries
-        .iter()
-        .find(|(column, found, _)| *column == "coins" && *found == key);
+    let entry = entries.iter().find(|(column, found, _)| *column == "coins" && *found == key);
     let mut entry = entry.expect("the coin is unspent").2.clone();
     entry[0] ^= 1;
     store.put_raw("coins", &key, &entry);
     let error = chain.reader().coins(&[coin]).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            StorageError::Damaged {
-                column: "coins",
-                ..
-            }
-        ),
-        "{error}"
-    );
+    assert!(matches!(error, StorageError::Damaged { column: "coins", .. }), "{error}");
     let spends = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
-    assert!(matches!(
-        chain.submit(&spends),
-        Err(SubmitError::Storage(_))
-    ));
+    assert!(matches!(chain.submit(&spends), Err(SubmitError::Storage(_))));
     assert!(chain.failure().contains("checksum"));
 }
 
@@ -409,17 +368,12 @@ fn reconsider_does_not_treat_unreadable_body_as_missing() {
     let store = chain.reader().store();
     let key = key_of(10, &blocks[9]);
     let entries = store.dump();
-    let entry = entries
-        .iter()
-        .find(|(column, found, _)| *column == "bodies" && *found == key);
+    let entry = entries.iter().find(|(column, found, _)| *column == "bodies" && *found == key);
     let mut entry = entry.expect("the body is still stored").2.clone();
     entry[100] ^= 1;
     store.put_raw("bodies", &key, &entry);
     let rejected = chain.handle().reconsider_block_blocking(last);
-    assert!(
-        matches!(rejected, Err(SubmitError::Storage(_))),
-        "{rejected:?}"
-    );
+    assert!(matches!(rejected, Err(SubmitError::Storage(_))), "{rejected:?}");
     let record = chain.reader().store().header(&last).unwrap();
     assert_eq!(record.map(|record| record.state), Some(BodyState::Invalid));
     assert!(chain.failure().contains("checksum"));

@@ -24,10 +24,7 @@ fn paying_branch(
         let on = blocks.last().map_or(parent, Block::hash);
         let spends = blocks.last().and_then(&spend).into_iter().collect();
         let block = chain.block_on(on, spends, salt);
-        chain
-            .handle()
-            .submit_headers_blocking(vec![block.header])
-            .unwrap();
+        chain.handle().submit_headers_blocking(vec![block.header]).unwrap();
         blocks.push(block);
     }
     blocks
@@ -49,10 +46,7 @@ fn invalid_block_inside_heavier_branch_changes_nothing() {
     let b2 = chain.block_with(b1.hash(), Vec::new(), 1, |block| {
         block.transactions[0].outputs[0].value = UncheckedAmount(51 * COIN);
     });
-    chain
-        .handle()
-        .submit_headers_blocking(vec![b2.header])
-        .unwrap();
+    chain.handle().submit_headers_blocking(vec![b2.header]).unwrap();
     let rest = branch(&chain, b2.hash(), 2, 1);
     let (before, stats) = (active_state(&chain), chain.reader().coin_stats().unwrap());
     // Submit in reverse order, so that the whole branch is validated at once.
@@ -132,25 +126,15 @@ fn reorg_of_any_depth_yields_state_of_winning_branch() {
             chain.submit(block).unwrap();
         }
         assert_eq!(active_state(&chain), old, "equal work changes nothing");
-        assert_eq!(
-            chain.submit(last),
-            Ok(BlockAccepted::NewTip { height: depth + 2 })
-        );
+        assert_eq!(chain.submit(last), Ok(BlockAccepted::NewTip { height: depth + 2 }));
         let straight = TestChain::new();
         for block in base.iter().chain(&b) {
             straight.submit(block).unwrap();
         }
         let new = active_state(&chain);
         assert_eq!(new, active_state(&straight), "depth {depth}");
-        chain
-            .handle()
-            .invalidate_block_blocking(b[0].hash())
-            .unwrap();
-        assert_eq!(
-            active_state(&chain),
-            old,
-            "the reverse reorg restores the state"
-        );
+        chain.handle().invalidate_block_blocking(b[0].hash()).unwrap();
+        assert_eq!(active_state(&chain), old, "the reverse reorg restores the state");
         chain.restart();
         assert_eq!(active_state(&chain), old);
         assert_consistent(&chain);
@@ -164,11 +148,9 @@ fn published_events(events: &mut EventReader) -> Vec<String> {
     let names = events.filter_map(|event| match &*event.unwrap().event {
         Event::Chain(ChainEvent::Disconnected { height, .. }) => Some(format!("-{height}")),
         Event::Chain(ChainEvent::Connected { height, .. }) => Some(format!("+{height}")),
-        Event::Chain(ChainEvent::Reorg {
-            disconnected,
-            connected,
-            ..
-        }) => Some(format!("reorg {disconnected}/{connected}")),
+        Event::Chain(ChainEvent::Reorg { disconnected, connected, .. }) => {
+            Some(format!("reorg {disconnected}/{connected}"))
+        }
         Event::Chain(ChainEvent::TipChanged { height, .. }) => Some(format!("tip {height}")),
         _ => None,
     });
@@ -202,10 +184,7 @@ fn multi_batch_reorg_is_published_as_one() {
     let mut events = chain.handle().subscribe();
     let changes_before = chain.reader().tip_change_count();
     chain.submit(&b[100]).unwrap();
-    assert!(
-        chain.reader().tip_change_count() > changes_before + 2,
-        "expected several batches"
-    );
+    assert!(chain.reader().tip_change_count() > changes_before + 2, "expected several batches");
     let mut expected = reorg_events(1..=100, 1..=101);
     expected.extend(["reorg 100/101".to_owned(), "tip 101".to_owned()]);
     assert_eq!(published_events(&mut events), expected);
@@ -224,13 +203,8 @@ fn view_keeps_its_answers_through_blocks_and_a_reorg_of_archived_blocks() {
             let found = reader.transaction(&block.transactions[0].txid()).unwrap();
             (is_active, found, reader.undo(&block.hash()).unwrap())
         };
-        let of_height = |at| {
-            (
-                reader.hash_at(at),
-                reader.median_time_at(at),
-                reader.transactions_up_to(at),
-            )
-        };
+        let of_height =
+            |at| (reader.hash_at(at), reader.median_time_at(at), reader.transactions_up_to(at));
         let (stats, coins) = reader.all_coins().unwrap();
         (
             (reader.tip(), stats, coins.count()),
@@ -273,10 +247,7 @@ fn shutdown_defers_reorg_to_next_startup() {
     assert_eq!(tip(&chain), a3[0].hash());
     for block in &b[2..] {
         let height = chain.reader().header_info(&block.hash()).unwrap().height;
-        assert_eq!(
-            chain.submit(block),
-            Ok(BlockAccepted::SideBranch { height })
-        );
+        assert_eq!(chain.submit(block), Ok(BlockAccepted::SideBranch { height }));
     }
     assert_eq!(tip(&chain), a3[0].hash());
     chain.restart();
@@ -303,25 +274,15 @@ fn partly_committed_reorg_to_invalid_branch_is_reverted() {
         chain.submit(block).unwrap();
     }
     let before = active_state(&chain);
-    assert_eq!(
-        chain.reader().rollback_count(),
-        0,
-        "the chain has only grown"
-    );
+    assert_eq!(chain.reader().rollback_count(), 0, "the chain has only grown");
     let bad = chain.block_with(b[99].hash(), Vec::new(), 1, |block| {
         block.transactions[0].outputs[0].value = UncheckedAmount(51 * COIN);
     });
     let mut events = chain.handle().subscribe();
     let rejected = chain.submit(&bad);
-    assert!(matches!(
-        rejected,
-        Err(SubmitError::Invalid(RuleError::CoinbaseAmount { .. }))
-    ));
+    assert!(matches!(rejected, Err(SubmitError::Invalid(RuleError::CoinbaseAmount { .. }))));
     assert_eq!(tip(&chain), a[99].hash());
-    assert!(
-        chain.reader().rollback_count() > 1,
-        "blocks were disconnected in between"
-    );
+    assert!(chain.reader().rollback_count() > 1, "blocks were disconnected in between");
     let published = published_events(&mut events);
     let turned_at = published.iter().find_map(|name| name.strip_prefix("tip "));
     let turned_at: u32 = turned_at.unwrap().parse().unwrap();
@@ -509,11 +470,7 @@ fn full_blocks_of_inputs_or_chained_transactions_connect_long_variant() {
 
 /// The timings are only printed; `consensus` tests that the cost is linear.
 fn connect_large_blocks(inputs: u32, chained: u32) {
-    let spec = ChainSpec {
-        name: "unit".into(),
-        coinbase_maturity: 1,
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { name: "unit".into(), coinbase_maturity: 1, ..ChainSpec::regtest() };
     let timed = |name: &str, chain: &TestChain, block: &Block| {
         let begin = std::time::Instant::now();
         let result = chain.submit(block);
@@ -548,10 +505,7 @@ fn connect_large_blocks(inputs: u32, chained: u32) {
     let family: Vec<Transaction> = (0..chained)
         .map(|_| {
             let tx = pay(1, &[coin], &[(1, COIN)]);
-            coin = OutPoint {
-                txid: tx.txid(),
-                vout: 0,
-            };
+            coin = OutPoint { txid: tx.txid(), vout: 0 };
             tx
         })
         .collect();

@@ -25,16 +25,10 @@ fn regtest_coinbase_matures_at_depth_100() {
     let spend = pay(1, &[coinbase_coin(&first)], &[(2, 50 * COIN)]);
     chain.extend(98);
     let early = chain.block_on(tip(&chain), vec![spend.clone()], 0);
-    assert_eq!(
-        reject_reason(&chain, &early),
-        "bad-txns-premature-spend-of-coinbase"
-    );
+    assert_eq!(reject_reason(&chain, &early), "bad-txns-premature-spend-of-coinbase");
     chain.extend(1);
     let ripe = chain.block_on(tip(&chain), vec![spend], 0);
-    assert_eq!(
-        chain.submit(&ripe),
-        Ok(BlockAccepted::NewTip { height: 101 })
-    );
+    assert_eq!(chain.submit(&ripe), Ok(BlockAccepted::NewTip { height: 101 }));
 }
 
 /// B10, B11: an input must be unspent at its position in the block.
@@ -50,10 +44,7 @@ fn missing_or_spent_inputs_are_rejected() {
     chain.submit(&block).unwrap();
     let parent = pay(1, &[coin], &[(2, 50 * COIN)]);
     let child = pay(2, &[first_output(&parent)], &[(3, 50 * COIN)]);
-    let missing = OutPoint {
-        txid: Txid::from_bytes([9; 32]),
-        vout: 0,
-    };
+    let missing = OutPoint { txid: Txid::from_bytes([9; 32]), vout: 0 };
     let out_of_range = OutPoint { vout: 1, ..coin };
     let cases = [
         vec![pay(1, &[missing], &[(2, 1)])],
@@ -61,11 +52,7 @@ fn missing_or_spent_inputs_are_rejected() {
         vec![pay(1, &[coinbase_coin(&base[1])], &[(3, 1)])],
         vec![child.clone(), parent.clone()],
         vec![pay(1, &[coin], &[(2, 1)]), pay(1, &[coin], &[(3, 1)])],
-        vec![
-            parent.clone(),
-            child.clone(),
-            pay(2, &[first_output(&parent)], &[(1, 1)]),
-        ],
+        vec![parent.clone(), child.clone(), pay(2, &[first_output(&parent)], &[(1, 1)])],
     ];
     for (case, transactions) in cases.into_iter().enumerate() {
         let block = chain.block_on(tip(&chain), transactions, 0);
@@ -142,9 +129,8 @@ fn absolute_lock_times_use_median_time_past() {
         block.transactions[0].inputs[0].sequence = 0;
     });
     assert_eq!(reject_reason(&chain, &own), "bad-txns-nonfinal");
-    for (index, (sequence, lock)) in [(0, height - 1), (0, median - 1), (SEQUENCE_FINAL, u32::MAX)]
-        .into_iter()
-        .enumerate()
+    for (index, (sequence, lock)) in
+        [(0, height - 1), (0, median - 1), (SEQUENCE_FINAL, u32::MAX)].into_iter().enumerate()
     {
         let tx = locked(coinbase_coin(&base[index]), 1, sequence, lock);
         let block = chain.block_on(tip(&chain), vec![tx], 0);
@@ -166,19 +152,11 @@ fn relative_lock_times_are_enforced_for_version_2() {
     let young = coinbase_coin(&base[11]);
     let old = coinbase_coin(&base[0]);
     let block = |tx: Transaction| chain.block_on(tip(&chain), vec![tx], 0);
-    for (coin, sequence) in [
-        (young, 2),
-        (old, 13),
-        (old, 0xffff),
-        (young, TIME | 1),
-        (old, TIME | 1),
-    ] {
+    for (coin, sequence) in
+        [(young, 2), (old, 13), (old, 0xffff), (young, TIME | 1), (old, TIME | 1)]
+    {
         let unmet = block(locked(coin, 2, sequence, 0));
-        assert_eq!(
-            reject_reason(&chain, &unmet),
-            "non-BIP68-final",
-            "{sequence:#x}"
-        );
+        assert_eq!(reject_reason(&chain, &unmet), "non-BIP68-final", "{sequence:#x}");
         let unknown = block(locked(coin, -1, sequence, 0));
         assert_eq!(reject_reason(&chain, &unknown), "bad-txns-version");
     }

@@ -111,11 +111,7 @@ impl ChainReader {
 
 /// Statistics of an empty UTXO set at the tip and height of `stats`.
 fn empty_stats_at(stats: &CoinStats) -> CoinStats {
-    CoinStats {
-        tip: stats.tip,
-        height: stats.height,
-        ..CoinStats::EMPTY
-    }
+    CoinStats { tip: stats.tip, height: stats.height, ..CoinStats::EMPTY }
 }
 
 /// Digests of the derived column families, except the UTXO set.
@@ -194,9 +190,7 @@ impl<'s> Replay<'s> {
             return Ok(());
         };
         if !body_matches_header(&block, &hash) {
-            self.report(format!(
-                "height {height}: the body of {hash} does not match its header"
-            ));
+            self.report(format!("height {height}: the body of {hash} does not match its header"));
         }
         if let Some(what) = mismatched_field(&record, before.as_ref(), &parent, height, &block) {
             self.report(format!(
@@ -204,9 +198,7 @@ impl<'s> Replay<'s> {
             ));
         }
         match self.store.undo(&hash)? {
-            None => self.report(format!(
-                "height {height}: the undo data of {hash} is missing"
-            )),
+            None => self.report(format!("height {height}: the undo data of {hash} is missing")),
             Some(undo) => self.effects(&hash, height, &block, &undo),
         }
         Ok(())
@@ -224,9 +216,8 @@ impl<'s> Replay<'s> {
             }
         }
         let spenders = block.transactions.iter().skip(1);
-        let spent: Vec<OutPoint> = spenders
-            .flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
-            .collect();
+        let spent: Vec<OutPoint> =
+            spenders.flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output)).collect();
         if spent.len() != undo.spent.len() {
             self.report(format!(
                 "height {height}: the block spends {} coins, but its undo data has {}",
@@ -257,9 +248,7 @@ impl<'s> Replay<'s> {
             let entry: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
             digests.heights.add(&entry);
         });
-        self.read(store.all_undo(), |hash| {
-            digests.undo.add(&[hash.as_bytes()])
-        });
+        self.read(store.all_undo(), |hash| digests.undo.add(&[hash.as_bytes()]));
         self.read(store.all_coins(), |(outpoint, coin)| {
             coins.add(&outpoint, &coin);
         });
@@ -268,9 +257,7 @@ impl<'s> Replay<'s> {
             digests.address_coins.add(&[&entry]);
         });
         self.read(store.all_history(), |(owner, entry)| {
-            digests
-                .address_history
-                .add(&[&history_entry(&owner, &entry)]);
+            digests.address_history.add(&[&history_entry(&owner, &entry)]);
         });
         self.read(store.all_transactions(), |(txid, location)| {
             let index = location.index.to_be_bytes();

@@ -52,11 +52,5 @@ pub(super) fn address_coin_entry(owner: &PubkeyHash, outpoint: &OutPoint, coin: 
 /// Serializes an `address_history` entry for hashing.
 pub(super) fn history_entry(owner: &PubkeyHash, entry: &HistoryEntry) -> Vec<u8> {
     let (height, index, txid) = entry;
-    [
-        &owner.as_bytes()[..],
-        &height.to_be_bytes(),
-        &index.to_be_bytes(),
-        txid.as_bytes(),
-    ]
-    .concat()
+    [&owner.as_bytes()[..], &height.to_be_bytes(), &index.to_be_bytes(), txid.as_bytes()].concat()
 }

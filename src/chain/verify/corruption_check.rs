@@ -141,11 +141,7 @@ impl CrossCheck<'_> {
         let Some(location) = self.store.transaction(&outpoint.txid)? else {
             return Ok(None);
         };
-        let Some(height) = self
-            .block_index
-            .get(&location.block)
-            .map(|record| record.height)
-        else {
+        let Some(height) = self.block_index.get(&location.block).map(|record| record.height) else {
             return Err(corrupt("headers", location.block, "the header is missing"));
         };
         let block = match self.source.take() {
@@ -153,13 +149,10 @@ impl CrossCheck<'_> {
             _ => matching_header(Some(self.body(&location.block)?), &location.block)?,
         };
         let (_, block) = self.source.insert((location.block, block));
-        let created = block
-            .transactions
-            .get(location.index as usize)
-            .and_then(|tx| {
-                let mut coins = coins_of(tx, outpoint.txid, height, location.index == 0);
-                coins.find(|(created, _)| created == outpoint)
-            });
+        let created = block.transactions.get(location.index as usize).and_then(|tx| {
+            let mut coins = coins_of(tx, outpoint.txid, height, location.index == 0);
+            coins.find(|(created, _)| created == outpoint)
+        });
         Ok(created.map(|(_, coin)| (coin, location.block)))
     }
 
@@ -168,16 +161,10 @@ impl CrossCheck<'_> {
     fn may_be_spent(&mut self, outpoint: &OutPoint, coin: &Coin) -> Result<bool, StorageError> {
         // A spend removes the coin from the UTXO set and the address index atomically. This lookup
         // therefore works even if the history is too long to scan, as a miner's may be.
-        if self
-            .store
-            .address_coin(&coin.pubkey_hash, outpoint)?
-            .is_some()
-        {
+        if self.store.address_coin(&coin.pubkey_hash, outpoint)?.is_some() {
             return Ok(false);
         }
-        let entries = self
-            .store
-            .history_since(&coin.pubkey_hash, coin.height, self.entries)?;
+        let entries = self.store.history_since(&coin.pubkey_hash, coin.height, self.entries)?;
         self.entries -= entries.len();
         for (height, index, _) in entries {
             let Some(hash) = self.store.hash_at(height)? else {
@@ -231,9 +218,5 @@ fn matching_header(body: Option<Block>, hash: &BlockHash) -> Result<Block, Stora
 }
 
 fn corrupt(column: &'static str, key: impl ToString, reason: &str) -> StorageError {
-    StorageError::Damaged {
-        column,
-        key: key.to_string(),
-        reason: reason.to_owned(),
-    }
+    StorageError::Damaged { column, key: key.to_string(), reason: reason.to_owned() }
 }

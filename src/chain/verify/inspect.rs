@@ -75,20 +75,12 @@ pub fn inspect(
         ) => Err(error),
         Err(error) => return Err(error),
     };
-    let columns = if read_all {
-        store.scan_all(progress)
-    } else {
-        Vec::new()
-    };
+    let columns = if read_all { store.scan_all(progress) } else { Vec::new() };
     let (stats, contradiction) = match contradiction {
         Ok(stats) => (Some(stats), None),
         Err(error) => (None, Some(error.to_string())),
     };
-    Ok(Some(Inspection {
-        stats,
-        contradiction,
-        columns,
-    }))
+    Ok(Some(Inspection { stats, contradiction, columns }))
 }
 
 /// Returns the chain spec (TOML) stored in the database in `path`.
@@ -97,9 +89,7 @@ pub fn inspect(
 /// Fails if the database cannot be opened or has no chain spec.
 pub fn stored_spec(path: &Path) -> Result<String, ChainError> {
     let identity = Store::open_read_only(path)?.identity()?;
-    identity
-        .spec
-        .ok_or_else(|| ChainError::Damaged("the chain spec is missing".into()))
+    identity.spec.ok_or_else(|| ChainError::Damaged("the chain spec is missing".into()))
 }
 
 fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), ChainError> {
@@ -108,14 +98,12 @@ fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), Ch
     match identity.schema {
         None if store.is_blank()? => Ok(()),
         None => Err(ChainError::Damaged("the schema version is missing".into())),
-        Some(found) if found > known => Err(ChainError::Storage(StorageError::NewerSchema {
-            path: path_buf,
-            found,
-            known,
-        })),
-        Some(found) if found < UPGRADABLE_SCHEMA => Err(ChainError::Damaged(format!(
-            "no release has written schema version {found}"
-        ))),
+        Some(found) if found > known => {
+            Err(ChainError::Storage(StorageError::NewerSchema { path: path_buf, found, known }))
+        }
+        Some(found) if found < UPGRADABLE_SCHEMA => {
+            Err(ChainError::Damaged(format!("no release has written schema version {found}")))
+        }
         Some(_) if identity.chain_id != Some(spec.chain_id()) => {
             let error = StorageError::OtherNetwork {
                 path: path_buf,

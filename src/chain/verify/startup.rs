@@ -43,12 +43,10 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
     for entry in store.headers() {
         let (hash, record) = entry?;
         count += 1;
-        let fits = store
-            .header(&record.header.prev_block)?
-            .is_some_and(|parent| {
-                parent.height.checked_add(1) == Some(record.height)
-                    && parent.chainwork < record.chainwork
-            });
+        let fits = store.header(&record.header.prev_block)?.is_some_and(|parent| {
+            parent.height.checked_add(1) == Some(record.height)
+                && parent.chainwork < record.chainwork
+        });
         if hash != *genesis && !fits {
             return Err(corrupt(format!(
                 "header {hash} at height {} does not connect to its parent {}",
@@ -63,9 +61,7 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
         let sides = sides.try_fold(0, |count, side| side.map(|_| count + 1))?;
         let found = archived as usize + sides + store.unarchived_headers()?.len();
         if found != count {
-            return Err(corrupt(format!(
-                "{count} headers are stored, but {found} are listed"
-            )));
+            return Err(corrupt(format!("{count} headers are stored, but {found} are listed")));
         }
     }
     Ok(())
@@ -74,9 +70,7 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
 fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Check {
     let at = |height: u32| -> Result<Option<BlockHash>, StorageError> { store.hash_at(height) };
     if at(0)? != Some(*genesis) {
-        return Err(corrupt(
-            "the height index does not start with the genesis block",
-        ));
+        return Err(corrupt("the height index does not start with the genesis block"));
     }
     if at(stats.height)? != Some(stats.tip) {
         return Err(corrupt(format!(
@@ -110,20 +104,14 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
     if body_matches_header(&block, &tip) {
         Ok(block)
     } else {
-        Err(corrupt(format!(
-            "the body of the tip {tip} does not match its header"
-        )))
+        Err(corrupt(format!("the body of the tip {tip} does not match its header")))
     }
 }
 
 /// Checks that every column family reflects the tip block.
 fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
     let (tip, height) = (stats.tip, stats.height);
-    let lacks = |what: &str| {
-        Err(corrupt(format!(
-            "{what} of the tip {tip} is missing or wrong"
-        )))
-    };
+    let lacks = |what: &str| Err(corrupt(format!("{what} of the tip {tip} is missing or wrong")));
     let Some(undo) = store.undo(&tip)? else {
         return lacks("the undo data");
     };
@@ -146,9 +134,8 @@ fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
     }
     // The tip's coinbase outputs cannot have been spent yet.
     let coinbase = block.transactions.first().zip(txids.first());
-    for (outpoint, coin) in coinbase
-        .iter()
-        .flat_map(|(tx, txid)| coins_of(tx, **txid, height, true))
+    for (outpoint, coin) in
+        coinbase.iter().flat_map(|(tx, txid)| coins_of(tx, **txid, height, true))
     {
         if store.coins(&[outpoint])? != [Some(coin)] {
             return lacks("a coinbase UTXO");

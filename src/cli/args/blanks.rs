@@ -79,13 +79,7 @@ mod tests {
 
     #[test]
     fn commands_names_numbers_and_new_paths_lose_their_stray_characters() {
-        let stray = read(&[
-            "--datadir=\u{feff}new\r",
-            "logs\r",
-            "--tail",
-            " 5\r\n",
-            "-f\r",
-        ]);
+        let stray = read(&["--datadir=\u{feff}new\r", "logs\r", "--tail", " 5\r\n", "-f\r"]);
         let plain = read(&["--datadir=new", "logs", "--tail", "5", "-f"]);
         assert_eq!(format!("{stray:?}"), format!("{plain:?}"));
     }
@@ -104,15 +98,9 @@ mod tests {
         for (line, expected) in [
             ("send --to A --id 7\r --amount 7", &["7\r"][..]),
             ("send --to A --id 7 --amount 7\r", &["7"]),
-            (
-                "send --to A --id=\u{feff}1 --amount 1\r --wait 1",
-                &["\u{feff}1"],
-            ),
+            ("send --to A --id=\u{feff}1 --amount 1\r --wait 1", &["\u{feff}1"]),
             ("--wallet 7 send --to A --amount 7 --id 7\r", &["7", "7\r"]),
-            (
-                "rpc echo\r 7\r 7 --wallet 7\t --wait=7",
-                &["7\t", "7\r", "7"],
-            ),
+            ("rpc echo\r 7\r 7 --wallet 7\t --wait=7", &["7\t", "7\r", "7"]),
             ("--chain rpc rpc\r --wait echo\r a\t -1\r", &["a\t", "-1"]),
             ("rpc --named\r echo -- --a\t", &["--a\t"]),
             ("up --rpc-password\r -p\t", &["-p\t"]),
@@ -126,21 +114,15 @@ mod tests {
     #[test]
     fn exec_passes_its_words_on_as_typed() {
         let args = read(&["network", "exec\r", "1\r", "rpc", "echo", "p "]);
-        let Command::Network(network) = args.command else {
-            panic!("network")
-        };
-        let Some(NetworkCommand::Exec { words, .. }) = network.command else {
-            panic!("exec")
-        };
+        let Command::Network(network) = args.command else { panic!("network") };
+        let Some(NetworkCommand::Exec { words, .. }) = network.command else { panic!("exec") };
         assert_eq!(words, ["rpc", "echo", "p "]);
     }
 
     #[test]
     fn rpc_parameters_reach_the_node_as_typed() {
         let args = read(&["rpc", "walletpassphrasechange\r", "p ", " -p", "--wait\r"]);
-        let Command::Rpc(rpc) = args.command else {
-            panic!("rpc")
-        };
+        let Command::Rpc(rpc) = args.command else { panic!("rpc") };
         assert_eq!(rpc.method, "walletpassphrasechange");
         assert_eq!(rpc.params, ["p ", " -p"]);
     }

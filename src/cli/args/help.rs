@@ -9,15 +9,7 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Getting started",
-        &[
-            "up",
-            "stop",
-            "status",
-            "create-wallet",
-            "get-balance",
-            "send",
-            "network",
-        ],
+        &["up", "stop", "status", "create-wallet", "get-balance", "send", "network"],
     ),
     (
         "Node",
@@ -67,15 +59,12 @@ pub(super) fn grouped(command: Command) -> Command {
     let entries = entries(&list);
     let names: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();
     let groups = GROUPS.map(|(heading, members)| {
-        let indexes = members
-            .iter()
-            .filter_map(|member| names.iter().position(|name| name == member));
+        let indexes =
+            members.iter().filter_map(|member| names.iter().position(|name| name == member));
         let lines = indexes.filter_map(|index| entries.get(index).cloned());
         format!("{heading}:\n{}", lines.collect::<Vec<_>>().join("\n"))
     });
-    command
-        .before_help(groups.join("\n\n"))
-        .help_template(TEMPLATE)
+    command.before_help(groups.join("\n\n")).help_template(TEMPLATE)
 }
 
 /// Splits clap's rendered list into entries. Continuation lines are indented more than the first
@@ -135,10 +124,8 @@ mod tests {
             let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
             let shown = words(&help);
             for listed in Args::command().get_subcommands() {
-                let about = listed
-                    .get_about()
-                    .expect("every command has a description")
-                    .to_string();
+                let about =
+                    listed.get_about().expect("every command has a description").to_string();
                 let entry = words(&format!("{} {about}", listed.get_name()));
                 assert_eq!(shown.matches(&entry).count(), 1, "{entry}\n{help}");
             }

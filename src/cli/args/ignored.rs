@@ -16,10 +16,7 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
             if !is_given || arg.is_global_set() || is_read_by(name, flag) {
                 continue;
             }
-            let remedy = if subcommand
-                .get_arguments()
-                .any(|arg| arg.get_long() == Some(flag))
-            {
+            let remedy = if subcommand.get_arguments().any(|arg| arg.get_long() == Some(flag)) {
                 format!("write it after the word '{name}'")
             } else if name == "run" {
                 "change a scenario with --set KEY=VALUE".to_owned()
@@ -67,10 +64,8 @@ mod tests {
                     Some(_) => arg.value_parser(clap::value_parser!(String)),
                     None => arg,
                 };
-                let mut lenient = command
-                    .clone()
-                    .ignore_errors(true)
-                    .mut_arg(arg.get_id(), any_value);
+                let mut lenient =
+                    command.clone().ignore_errors(true).mut_arg(arg.get_id(), any_value);
                 let words = ["quarry", &flag].into_iter().chain(value).chain([name]);
                 let matches = lenient.try_get_matches_from_mut(words).unwrap();
                 let is_rejected =
@@ -90,10 +85,9 @@ mod tests {
 
     #[test]
     fn global_flags_and_those_of_the_last_command_are_accepted() {
-        for line in [
-            "quarry --json network --datadir x link 1 2 --latency 1s",
-            "quarry network --seed 7",
-        ] {
+        for line in
+            ["quarry --json network --datadir x link 1 2 --latency 1s", "quarry network --seed 7"]
+        {
             Args::read(line.split(' ').map(Into::into)).unwrap();
         }
     }

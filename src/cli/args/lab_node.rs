@@ -44,31 +44,20 @@ mod tests {
     fn result_equals_that_of_the_full_parser() {
         let line = words("quarry network node --allow-peer none --datadir ~/n --hash-rate=0");
         let short = LabNodeArgs::read(&line).unwrap();
-        let Args {
-            global, command, ..
-        } = Args::read(line).unwrap();
+        let Args { global, command, .. } = Args::read(line).unwrap();
         let Command::Network(network) = command else {
             panic!("{command:?}");
         };
         let Some(NetworkCommand::Node(up)) = network.command else {
             panic!("{network:?}");
         };
-        let full = LabNodeArgs {
-            global,
-            up: *up,
-            small_caches: false,
-        };
+        let full = LabNodeArgs { global, up: *up, small_caches: false };
         assert_eq!(format!("{short:?}"), format!("{full:?}"));
     }
 
     #[test]
     fn everything_else_is_left_to_the_full_parser() {
-        for rest in [
-            "up",
-            "network status",
-            "network node --help",
-            "network node --bogus",
-        ] {
+        for rest in ["up", "network status", "network node --help", "network node --bogus"] {
             assert!(LabNodeArgs::read(&words(&format!("quarry {rest}"))).is_none());
         }
     }

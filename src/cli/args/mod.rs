@@ -134,24 +134,13 @@ pub(crate) struct GlobalArgs {
     #[arg(long, global = true, env = "QUARRY_LOG_LEVEL", value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
     /// Format of the log on standard error [default: text]
-    #[arg(
-        long,
-        global = true,
-        env = "QUARRY_LOG_FORMAT",
-        value_enum,
-        value_name = "FORMAT"
-    )]
+    #[arg(long, global = true, env = "QUARRY_LOG_FORMAT", value_enum, value_name = "FORMAT")]
     pub(crate) log_format: Option<LogFormat>,
     /// Configuration file [default: quarry.toml in the data directory]
     #[arg(long, global = true, env = "QUARRY_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Read the wallet passphrase from the first line of this file (or set QUARRY_PASSPHRASE)
-    #[arg(
-        long,
-        global = true,
-        env = "QUARRY_PASSPHRASE_FILE",
-        value_name = "FILE"
-    )]
+    #[arg(long, global = true, env = "QUARRY_PASSPHRASE_FILE", value_name = "FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
 }
 
@@ -381,9 +370,7 @@ fn amount(text: &str) -> Result<Amount, String> {
 
 fn whole_seconds(text: &str) -> Result<u32, String> {
     let time = seconds(text)?;
-    let whole = u32::try_from(time.as_secs())
-        .ok()
-        .filter(|_| time.subsec_nanos() == 0);
+    let whole = u32::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
     whole.ok_or_else(|| "expected whole seconds, as in block timestamps, up to a day".to_owned())
 }
 

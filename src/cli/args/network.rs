@@ -94,12 +94,7 @@ pub(crate) struct LabArgs {
     #[arg(long, env = "QUARRY_DASHBOARD_LISTEN", value_name = "IP:PORT")]
     pub(crate) dashboard_listen: Option<ListenAt>,
     /// Host name that the dashboard accepts besides localhost and IP addresses; may be repeated
-    #[arg(
-        long,
-        env = "QUARRY_ALLOW_HOST",
-        value_name = "NAME",
-        value_delimiter = ','
-    )]
+    #[arg(long, env = "QUARRY_ALLOW_HOST", value_name = "NAME", value_delimiter = ',')]
     pub(crate) allow_host: Vec<String>,
 }
 
@@ -114,11 +109,7 @@ pub(crate) struct LabArgs {
 )]
 pub(crate) struct AttachArgs {
     /// Where the nodes serve RPC, by default on port 7668. Each address of a name is one node
-    #[arg(
-        env = "QUARRY_ATTACH",
-        value_name = "HOST[:PORT]",
-        value_delimiter = ','
-    )]
+    #[arg(env = "QUARRY_ATTACH", value_name = "HOST[:PORT]", value_delimiter = ',')]
     pub(crate) targets: Vec<Target>,
     #[command(flatten)]
     pub(crate) credentials: Credentials,
@@ -249,12 +240,7 @@ pub(crate) enum NetworkCommand {
     /// Show how students join and who has joined, or control the class
     Class {
         /// The stored class that is meant [default: the one that is running, or else the default one]
-        #[arg(
-            long = "class-name",
-            id = "stored_class",
-            global = true,
-            value_name = "NAME"
-        )]
+        #[arg(long = "class-name", id = "stored_class", global = true, value_name = "NAME")]
         name: Option<ClassName>,
         #[command(subcommand)]
         command: Option<ClassCommand>,
@@ -360,10 +346,7 @@ fn group(text: &str) -> Result<Group, String> {
             let number = text.trim().parse::<usize>().ok();
             number.filter(|number| *number <= MAX_SIMULATED_NODES)
         };
-        match part
-            .split_once('-')
-            .and_then(|(first, last)| number(first).zip(number(last)))
-        {
+        match part.split_once('-').and_then(|(first, last)| number(first).zip(number(last))) {
             Some((first, last)) if first <= last => nodes.extend((first..=last).map(NodeRef::from)),
             _ => nodes.push(part.parse()?),
         }

@@ -48,12 +48,7 @@ pub(crate) struct RunArgs {
         value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS))]
     pub(crate) jobs: Option<usize>,
     /// Simulate only part I of N of a sweep, counted from 1; run without it afterwards for the report
-    #[arg(
-        long,
-        value_name = "I/N",
-        requires = "simulate",
-        conflicts_with = "overwrite"
-    )]
+    #[arg(long, value_name = "I/N", requires = "simulate", conflicts_with = "overwrite")]
     pub(crate) shard: Option<Shard>,
     /// Simulate the arrival of every block at every node; the results are the same
     #[arg(long, requires = "simulate")]
@@ -68,12 +63,7 @@ pub(crate) struct RunArgs {
     #[arg(long, requires = "simulate")]
     pub(crate) reuse: bool,
     /// Use the running nodes at these addresses, as `network attach` does, instead of new ones
-    #[arg(
-        long,
-        env = "QUARRY_ATTACH",
-        value_name = "HOST[:PORT]",
-        value_delimiter = ','
-    )]
+    #[arg(long, env = "QUARRY_ATTACH", value_name = "HOST[:PORT]", value_delimiter = ',')]
     pub(crate) attach: Vec<Target>,
     #[command(flatten)]
     pub(crate) credentials: Credentials,

@@ -145,11 +145,7 @@ pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
         error.insert(kind, ContextValue::String(text));
     }
     // The user's escape codes cannot be told from clap's colours, so the text is printed plain.
-    let _ = write!(
-        io::stderr(),
-        "{}",
-        escape_controls(&error.render().to_string())
-    );
+    let _ = write!(io::stderr(), "{}", escape_controls(&error.render().to_string()));
 }
 
 /// Fails with the remedy if `path` is not UTF-8.

@@ -7,20 +7,10 @@ use super::whole_seconds;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ReplicaArgs {
     /// Directory that all replicas share [default: /data]
-    #[arg(
-        long,
-        value_name = "DIR",
-        default_value = "/data",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "DIR", default_value = "/data", hide_default_value = true)]
     pub(crate) volume: PathBuf,
     /// Name of this container, which ends in its number, or else its IP address [default: localhost]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "localhost",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "NAME", default_value = "localhost", hide_default_value = true)]
     pub(crate) host: String,
     /// Target time between blocks of the network that a new volume gets, in whole seconds [default: 10s]
     #[arg(long, env = "QUARRY_REPLICA_BLOCK_TIME", value_name = "TIME", value_parser = whole_seconds)]

@@ -58,9 +58,7 @@ fn fee_rate(text: &str) -> Result<FeeRate, String> {
     let units = text.parse().ok().map(Amount::units);
     let units = units.filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB));
     let expected = "expected satoshis per byte with at most 3 decimals, such as 0, 2 or 1.5";
-    Ok(FeeRate::per_kilobyte(
-        units.ok_or(expected)? / PARSED_PER_SAT_KVB,
-    ))
+    Ok(FeeRate::per_kilobyte(units.ok_or(expected)? / PARSED_PER_SAT_KVB))
 }
 
 fn positive_amount(text: &str) -> Result<Amount, String> {

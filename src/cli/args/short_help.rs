@@ -29,15 +29,12 @@ pub(super) fn apply(command: Command) -> Command {
     let command = command.mut_subcommands(|below| {
         let (page, usage) = match below.get_name() {
             "up" => (UP, "quarry up [OPTIONS]"),
-            "network" => (
-                NETWORK,
-                "quarry network [up] [OPTIONS]\n       quarry network <COMMAND>",
-            ),
+            "network" => {
+                (NETWORK, "quarry network [up] [OPTIONS]\n       quarry network <COMMAND>")
+            }
             _ => return below,
         };
-        let whole = built
-            .find_subcommand(below.get_name())
-            .expect("it is a clone");
+        let whole = built.find_subcommand(below.get_name()).expect("it is a clone");
         below.override_help(page.of(whole, usage).render_help())
     });
     command.override_help(TOP.of(&built, "quarry [OPTIONS] <COMMAND>").render_help())
@@ -48,9 +45,7 @@ impl Page {
     fn of(&self, whole: &Command, usage: &'static str) -> Command {
         let about = |command: &Command| command.get_about().cloned().unwrap_or_default();
         let commands = self.commands.split_whitespace().map(|name| {
-            let found = whole
-                .find_subcommand(name)
-                .expect("a test renders each page");
+            let found = whole.find_subcommand(name).expect("a test renders each page");
             Command::new(name).about(about(found))
         });
         let flags = self.flags.split_whitespace().map(|name| {
@@ -66,10 +61,7 @@ impl Page {
             }
         });
         let more = Arg::new("help").long("help").action(ArgAction::SetTrue);
-        let after = whole
-            .get_after_help()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let after = whole.get_after_help().map(ToString::to_string).unwrap_or_default();
         Command::new("quarry")
             .about(about(whole))
             .override_usage(usage)

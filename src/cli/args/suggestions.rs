@@ -60,10 +60,7 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
     if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
         names.retain(|name| is_name(command, name));
         if !names.is_empty() {
-            error.insert(
-                ContextKind::SuggestedSubcommand,
-                ContextValue::Strings(names),
-            );
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
         }
     }
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
@@ -86,9 +83,7 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
 
 /// Returns true if `name` is the full name of a visible subcommand at any depth.
 fn is_name(command: &Command, name: &str) -> bool {
-    let mut shown = command
-        .get_subcommands()
-        .filter(|below| !below.is_hide_set());
+    let mut shown = command.get_subcommands().filter(|below| !below.is_hide_set());
     shown.any(|below| below.get_name() == name || is_name(below, name))
 }
 

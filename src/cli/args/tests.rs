@@ -8,10 +8,9 @@ use super::*;
 fn name(words: &[&str]) -> String {
     let parsed = Args::try_parse_from(["quarry"].iter().chain(words));
     match parsed {
-        Ok(args) => format!("{:?}", args.command)
-            .chars()
-            .take_while(|c| c.is_alphabetic())
-            .collect(),
+        Ok(args) => {
+            format!("{:?}", args.command).chars().take_while(|c| c.is_alphabetic()).collect()
+        }
         Err(error) => error.kind().to_string(),
     }
 }
@@ -31,10 +30,7 @@ fn commands_match_by_name_prefix_or_letter() {
         (vec!["i", "--address", "1"], "InitBlockchain"),
         (vec!["p"], "PrintBlockchain"),
         (vec!["g", "--address", "1"], "GetBalance"),
-        (
-            vec!["s", "--from", "1", "--to", "2", "--amount", "3"],
-            "Send",
-        ),
+        (vec!["s", "--from", "1", "--to", "2", "--amount", "3"], "Send"),
         (vec!["u"], "Up"),
         (vec!["mi", "5"], "Mine"),
         (vec!["st"], "Status"),
@@ -60,9 +56,7 @@ fn commands_match_by_name_prefix_or_letter() {
 #[test]
 fn hidden_command_does_not_take_the_prefix_of_a_visible_one() {
     let args = Args::read(["quarry", "network", "n"].map(OsString::from)).unwrap();
-    let Command::Network(network) = args.command else {
-        panic!("network")
-    };
+    let Command::Network(network) = args.command else { panic!("network") };
     assert!(matches!(network.command, Some(NetworkCommand::Next)));
 }
 
@@ -90,15 +84,9 @@ fn mistyped_command_gets_a_suggestion() {
     let mistyped = error_text(&["netwrok"]);
     assert!(mistyped.contains("'network'"), "{mistyped}");
     let mistyped = error_text(&["stp"]);
-    assert!(
-        mistyped.contains("'stop'") && !mistyped.contains("'st'"),
-        "{mistyped}"
-    );
+    assert!(mistyped.contains("'stop'") && !mistyped.contains("'st'"), "{mistyped}");
     let missing = error_text(&["--json"]);
-    assert!(
-        missing.contains("'--help'") && !missing.contains(" st,"),
-        "{missing}"
-    );
+    assert!(missing.contains("'--help'") && !missing.contains(" st,"), "{missing}");
     for (word, line) in [
         ("getblockcount", "'rpc getblockcount'"),
         // A whole command would lack the user's --datadir, and stop another node.
@@ -118,28 +106,12 @@ fn mistyped_command_gets_a_suggestion() {
 #[test]
 fn global_flags_work_before_and_after_the_command() {
     for words in [
-        [
-            "quarry",
-            "--json",
-            "rpc",
-            "getblockhash",
-            "-1",
-            "--datadir=x",
-        ],
-        [
-            "quarry",
-            "rpc",
-            "--datadir=x",
-            "getblockhash",
-            "-1",
-            "--json",
-        ],
+        ["quarry", "--json", "rpc", "getblockhash", "-1", "--datadir=x"],
+        ["quarry", "rpc", "--datadir=x", "getblockhash", "-1", "--json"],
     ] {
         let args = Args::try_parse_from(words).expect("valid arguments");
         assert!(args.global.json && args.global.datadir == Some("x".into()));
-        let Command::Rpc(rpc) = args.command else {
-            panic!("rpc")
-        };
+        let Command::Rpc(rpc) = args.command else { panic!("rpc") };
         assert_eq!(rpc.params, ["-1"]);
     }
 }
@@ -147,43 +119,16 @@ fn global_flags_work_before_and_after_the_command() {
 #[test]
 fn invalid_values_are_rejected_with_the_expected_format() {
     for (words, expected) in [
-        (
-            vec!["quarry", "up", "--threads", "0"],
-            "from 1 to 1024; --no-mine",
-        ),
-        (
-            vec!["quarry", "bench-miner", "--threads", "100000"],
-            "from 1 to 1024",
-        ),
-        (
-            vec!["quarry", "up", "--cpu-share", "25"],
-            "such as 0.25 for a quarter",
-        ),
-        (
-            vec!["quarry", "up", "--miner-nice", "20"],
-            "0 (normal priority) to 19",
-        ),
+        (vec!["quarry", "up", "--threads", "0"], "from 1 to 1024; --no-mine"),
+        (vec!["quarry", "bench-miner", "--threads", "100000"], "from 1 to 1024"),
+        (vec!["quarry", "up", "--cpu-share", "25"], "such as 0.25 for a quarter"),
+        (vec!["quarry", "up", "--miner-nice", "20"], "0 (normal priority) to 19"),
         (vec!["quarry", "mine", "0"], "positive whole number"),
-        (
-            vec!["quarry", "peers", "ban", "1", "--hours", "0"],
-            "positive whole number",
-        ),
-        (
-            vec!["quarry", "bench-miner", "--rounds", "0"],
-            "positive whole number",
-        ),
-        (
-            vec!["quarry", "up", "--bootnode", "a:1,b:0"],
-            "expected 1 to 65535",
-        ),
-        (
-            vec!["quarry", "up", "--external-address", "a.example"],
-            "the port is missing",
-        ),
-        (
-            vec!["quarry", "up", "--allow-host", "a b"],
-            "plain host name",
-        ),
+        (vec!["quarry", "peers", "ban", "1", "--hours", "0"], "positive whole number"),
+        (vec!["quarry", "bench-miner", "--rounds", "0"], "positive whole number"),
+        (vec!["quarry", "up", "--bootnode", "a:1,b:0"], "expected 1 to 65535"),
+        (vec!["quarry", "up", "--external-address", "a.example"], "the port is missing"),
+        (vec!["quarry", "up", "--allow-host", "a b"], "plain host name"),
     ] {
         let error = Args::try_parse_from(words).unwrap_err();
         assert_eq!(error.exit_code(), 2);
@@ -201,9 +146,7 @@ fn invalid_amounts_are_rejected_with_the_reason() {
         ("21000001", "maximum supply of 21000000"),
         ("five", "decimal number"),
     ] {
-        let words = [
-            "quarry", "send", "--from", "a", "--to", "b", "--amount", amount,
-        ];
+        let words = ["quarry", "send", "--from", "a", "--to", "b", "--amount", amount];
         let error = Args::try_parse_from(words).unwrap_err();
         assert_eq!(error.exit_code(), 2);
         assert!(error.to_string().contains(expected), "{amount}: {error}");
@@ -282,10 +225,7 @@ fn examples_in_the_help_use_existing_commands_and_flags() {
 fn commands_quoted_in_the_docs_exist() {
     let mut command = Args::command();
     command.build();
-    assert_eq!(
-        unknown_word(&command, "network heal --nodes 3"),
-        Some("--nodes")
-    );
+    assert_eq!(unknown_word(&command, "network heal --nodes 3"), Some("--nodes"));
     assert_eq!(unknown_word(&command, "--chain dev heal"), Some("heal"));
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for path in markdown_files(&root.join("docs"))

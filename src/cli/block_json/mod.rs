@@ -68,11 +68,7 @@ impl Transaction {
         let coinbase = tx.is_coinbase();
         Self {
             id: tx.txid(),
-            vin: tx
-                .inputs
-                .iter()
-                .map(|input| Input::new(input, coinbase))
-                .collect(),
+            vin: tx.inputs.iter().map(|input| Input::new(input, coinbase)).collect(),
             vout: tx.outputs.iter().map(Output::new).collect(),
         }
     }

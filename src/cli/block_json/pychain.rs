@@ -68,10 +68,6 @@ impl From<super::Transaction> for Transaction {
             value: output.value,
             pub_key_hash: output.pub_key_hash,
         });
-        Self {
-            id: tx.id,
-            inputs: inputs.collect(),
-            outputs: outputs.collect(),
-        }
+        Self { id: tx.id, inputs: inputs.collect(), outputs: outputs.collect() }
     }
 }

@@ -19,9 +19,7 @@ use crate::cli::wallet_client::WalletClient;
 /// some coins cannot be spent, or are involved in unconfirmed transactions.
 pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     let address = args.address.as_ref();
-    let address = address
-        .map(|text| context.address("--address", text))
-        .transpose()?;
+    let address = address.map(|text| context.address("--address", text)).transpose()?;
     let is_foreign = |address: &Address| {
         let is_own = |it: Wallet| it.watches(context.spec.coin_type, &address.pubkey_hash());
         !Wallet::open(&context.wallet_file).is_ok_and(is_own)
@@ -36,9 +34,7 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     let funds = match foreign {
         Some(address) => {
             let params = json!([address.to_string()]);
-            wallet
-                .query::<GetAddressBalance>("getaddressbalance", params)?
-                .into()
+            wallet.query::<GetAddressBalance>("getaddressbalance", params)?.into()
         }
         None => wallet.balance(address)?,
     };
@@ -103,14 +99,8 @@ pub(super) fn parts(funds: &GetWalletBalance, spec: &ChainSpec) -> Option<String
     let others = [
         (funds.immature.0, immature.as_str()),
         (funds.pending.0, incoming),
-        (
-            funds.being_spent.0,
-            "being spent by unconfirmed transactions",
-        ),
-        (
-            funds.reserved.0,
-            "reserved by transactions outside the mempool",
-        ),
+        (funds.being_spent.0, "being spent by unconfirmed transactions"),
+        (funds.reserved.0, "reserved by transactions outside the mempool"),
         (funds.locked.0, "locked by lockunspent"),
     ];
     let others: Vec<_> = others
@@ -118,11 +108,8 @@ pub(super) fn parts(funds: &GetWalletBalance, spec: &ChainSpec) -> Option<String
         .filter(|(amount, _)| *amount > Amount::ZERO)
         .map(|(amount, what)| format!("{amount} {what}"))
         .collect();
-    let state = if funds.pending.0 > Amount::ZERO {
-        "confirmed and spendable"
-    } else {
-        "can be spent now"
-    };
+    let state =
+        if funds.pending.0 > Amount::ZERO { "confirmed and spendable" } else { "can be spent now" };
     (!others.is_empty()).then(|| format!("{} {state}, {}", funds.spendable.0, others.join(", ")))
 }
 
@@ -150,10 +137,7 @@ mod tests {
             for (key, amount) in more {
                 funds[key] = json!(amount);
             }
-            parts(
-                &serde_json::from_value(funds).unwrap(),
-                &ChainSpec::regtest(),
-            )
+            parts(&serde_json::from_value(funds).unwrap(), &ChainSpec::regtest())
         };
         assert_eq!(parts(&[]), None);
         assert_eq!(

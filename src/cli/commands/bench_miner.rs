@@ -16,11 +16,7 @@ const SAMPLE: Duration = Duration::from_millis(100);
 /// Prints one row per kernel, with its speedup over the first kernel (the `sha2` crate).
 pub(super) fn run(context: &Context, args: &BenchMinerArgs) -> CliResult {
     let threads = args.threads.unwrap_or_else(ThreadCount::all_cores);
-    let base = if args.cpu_time {
-        TimeBase::Processor
-    } else {
-        TimeBase::Day
-    };
+    let base = if args.cpu_time { TimeBase::Processor } else { TimeBase::Day };
     let speeds = measure_kernels(threads, SAMPLE, args.rounds, base);
     let threads = threads.get().get();
     let chosen = Kernel::fastest();
@@ -52,9 +48,7 @@ fn scaling(speed: &KernelSpeed, threads: usize) -> f64 {
 fn table(speeds: &[KernelSpeed], threads: usize, chosen: Kernel) -> String {
     let baseline = speeds.first().map_or(f64::NAN, |sha2| sha2.one_thread);
     let all = format::count(threads, "thread");
-    let mut lines = vec![format!(
-        "kernel      1 thread       × sha2   {all:<13}  scaling"
-    )];
+    let mut lines = vec![format!("kernel      1 thread       × sha2   {all:<13}  scaling")];
     lines.extend(speeds.iter().map(|speed| {
         format!(
             "{:<10}  {:<13}  {:<7.2}  {:<13}  {:>5.1} %{}",
@@ -63,11 +57,7 @@ fn table(speeds: &[KernelSpeed], threads: usize, chosen: Kernel) -> String {
             speed.one_thread / baseline,
             format::hash_rate(speed.all_threads),
             100.0 * scaling(speed, threads),
-            if speed.kernel == chosen {
-                "   <- chosen"
-            } else {
-                ""
-            },
+            if speed.kernel == chosen { "   <- chosen" } else { "" },
         )
     }));
     lines.join("\n")

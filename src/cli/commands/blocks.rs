@@ -46,9 +46,7 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     // Read the first record before opening the chain, so that an invalid file does not create a
     // database.
     let mut offset = reader.offset();
-    let mut next = reader
-        .next_prepared(spec)
-        .or_fail_to(format!("import {shown}"))?;
+    let mut next = reader.next_prepared(spec).or_fail_to(format!("import {shown}"))?;
     // An empty file is a valid list of no blocks.
     if next.is_none() && reader.offset() > 0 {
         return Err(CliError::Failure(format!(
@@ -68,15 +66,12 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     };
     let bar = progress::bytes("Importing", length);
     while let Some(block) = next {
-        import
-            .import_block(block, offset)
-            .map_err(|error| import.explain(error))?;
+        import.import_block(block, offset).map_err(|error| import.explain(error))?;
         bar.set_position(reader.offset());
         bar.set_message(format!("{} blocks", import.count.new + import.count.known));
         offset = reader.offset();
-        next = reader
-            .next_prepared(spec)
-            .map_err(|error| import.explain(CliError::failure(error)))?;
+        next =
+            reader.next_prepared(spec).map_err(|error| import.explain(CliError::failure(error)))?;
     }
     import.await_all().map_err(|error| import.explain(error))?;
     bar.finish_and_clear();
@@ -224,11 +219,7 @@ impl Import<'_> {
         };
         self.bytes_in_flight += bytes;
         self.sent.insert(hash);
-        self.in_flight.push_back(InFlight {
-            hash,
-            bytes,
-            response,
-        });
+        self.in_flight.push_back(InFlight { hash, bytes, response });
         while self.in_flight.len() > MAX_IN_FLIGHT || self.bytes_in_flight > MAX_BYTES_IN_FLIGHT {
             self.await_oldest()?;
         }
@@ -281,20 +272,15 @@ impl Import<'_> {
 
 /// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
-    let response: Option<String> = client
-        .get(
-            "submitblock",
-            json!([hex::encode(block.to_bytes()), "batch"]),
-        )
-        .or_fail()?;
+    let response: Option<String> =
+        client.get("submitblock", json!([hex::encode(block.to_bytes()), "batch"])).or_fail()?;
     match response.as_deref() {
         None | Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
-        Some(reason) => Err(CliError::Failure(format!(
-            "block {} was rejected: {reason:?}",
-            block.hash()
-        ))),
+        Some(reason) => {
+            Err(CliError::Failure(format!("block {} was rejected: {reason:?}", block.hash())))
+        }
     }
 }
 
@@ -361,9 +347,7 @@ fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult<BlockHash> {
     if header.prev_block == *parent {
         Ok(header.hash())
     } else {
-        Err(CliError::failure(
-            "the chain was reorganised during the export; try again",
-        ))
+        Err(CliError::failure("the chain was reorganised during the export; try again"))
     }
 }
 

@@ -26,15 +26,8 @@ fn make_default(context: &Context, name: &str) -> CliResult {
     }
     let known: Vec<_> = default_network::known(context).collect();
     let Some(spec) = known.iter().find(|spec| local_name(context, spec) == name) else {
-        let names = known
-            .iter()
-            .map(|spec| local_name(context, spec))
-            .sorted()
-            .dedup()
-            .join(", ");
-        return Err(CliError::Usage(format!(
-            "unknown network '{name}': expected one of {names}"
-        )));
+        let names = known.iter().map(|spec| local_name(context, spec)).sorted().dedup().join(", ");
+        return Err(CliError::Usage(format!("unknown network '{name}': expected one of {names}")));
     };
     if *spec != context.spec {
         context.require_stopped()?;
@@ -49,11 +42,8 @@ fn make_default(context: &Context, name: &str) -> CliResult {
 /// Prints the chain spec as TOML that `--chain` accepts. Derived values are printed as comments.
 fn show(context: &Context) -> CliResult {
     let spec = &context.spec;
-    let (id, genesis, magic) = (
-        spec.chain_id(),
-        spec.genesis_block().hash(),
-        hex::encode(spec.magic()),
-    );
+    let (id, genesis, magic) =
+        (spec.chain_id(), spec.genesis_block().hash(), hex::encode(spec.magic()));
     // At this rate, the difficulty stays that of the genesis block.
     let rate = spec.initial_work() / f64::from(spec.target_spacing);
     context.out.show(
@@ -82,6 +72,5 @@ fn show(context: &Context) -> CliResult {
 fn printable_toml(mut spec: ChainSpec) -> String {
     let message = json!(std::mem::take(&mut spec.genesis.message));
     let line = format!("message = {message}");
-    spec.to_toml()
-        .replace(r#"message = """#, &escape_json(&line))
+    spec.to_toml().replace(r#"message = """#, &escape_json(&line))
 }

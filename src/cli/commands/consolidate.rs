@@ -27,9 +27,7 @@ struct Merged {
 pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     let keys = wallet_access::open(context)?;
     let address = args.address.as_ref();
-    let address = address
-        .map(|it| context.address("--address", it))
-        .transpose()?;
+    let address = address.map(|it| context.address("--address", it)).transpose()?;
     wallet_access::check_owned(context, &keys, "--address", address)?;
     keys.check_private_keys().or_fail()?;
     let mut wallet = WalletClient::connect(context)?;
@@ -43,12 +41,7 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     let params = json!([scope, scope, coins(up_to), per_byte(args.fee_rate)]);
     let (interrupts, mut merged) = (Interrupts::install()?, Merged::default());
     let result = merge(&mut wallet, &interrupts, &params, args, &mut merged);
-    let Merged {
-        inputs,
-        txids,
-        fee,
-        is_complete,
-    } = merged;
+    let Merged { inputs, txids, fee, is_complete } = merged;
     let payout = || match address {
         Some(address) => Ok(address.pubkey_hash()),
         None => wallet_access::payout(context),
@@ -58,15 +51,10 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     for text in &warnings {
         context.out.note(format_args!("warning: {text}"));
     }
-    let summary = format!(
-        "Merged {} into {} for a fee of {fee}",
-        count(inputs, "output"),
-        txids.len()
-    );
+    let summary =
+        format!("Merged {} into {} for a fee of {fee}", count(inputs, "output"), txids.len());
     if result.is_err() && inputs > 0 {
-        context
-            .out
-            .note(format_args!("{summary} before this error."));
+        context.out.note(format_args!("{summary} before this error."));
     }
     let json = || {
         json!({

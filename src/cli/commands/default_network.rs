@@ -20,41 +20,26 @@ fn built_in() -> [ChainSpec; 2] {
 /// Returns the selected, the built-in and the stored networks, possibly more than once.
 pub(super) fn known(context: &Context) -> impl Iterator<Item = ChainSpec> {
     let datadir = &context.selected;
-    let stored = datadir
-        .networks()
-        .filter_map(|it| spec_in(datadir, it.path()));
-    [context.spec.clone()]
-        .into_iter()
-        .chain(built_in())
-        .chain(stored)
+    let stored = datadir.networks().filter_map(|it| spec_in(datadir, it.path()));
+    [context.spec.clone()].into_iter().chain(built_in()).chain(stored)
 }
 
 /// The name of a network's directory, which is unique within the data directory.
 pub(super) fn local_name(context: &Context, spec: &ChainSpec) -> String {
     let network = context.selected.network(spec);
-    network
-        .path()
-        .file_name()
-        .unwrap_or_default()
-        .display()
-        .to_string()
+    network.path().file_name().unwrap_or_default().display().to_string()
 }
 
 /// The chain spec to which a network's directory belongs, if it can be read.
 fn spec_in(datadir: &DataDir, network: &Path) -> Option<ChainSpec> {
     let sources = ["db", SPEC_FILE].map(|name| network.join(name));
-    sources
-        .iter()
-        .find_map(|source| datadir.chain(Some(source.to_str()?)).ok())
+    sources.iter().find_map(|source| datadir.chain(Some(source.to_str()?)).ok())
 }
 
 /// Makes `spec` the default instead of the selected network, and says how to return.
 pub(super) fn replace(context: &Context, spec: &ChainSpec) -> CliResult {
     let (datadir, name) = (&context.selected, &spec.name);
-    if built_in()
-        .iter()
-        .any(|other| other.name == *name && other != spec)
-    {
+    if built_in().iter().any(|other| other.name == *name && other != spec) {
         return Err(CliError::Failure(format!(
             "the network is named '{name}', but differs from that built-in network; to use it anyway, copy its chain spec, and pass it with --chain FILE and another --datadir"
         )));
@@ -93,11 +78,7 @@ fn write(context: &Context, spec: &ChainSpec) -> io::Result<()> {
     let is_taken = !built_in().contains(spec)
         && named.path().exists()
         && spec_in(datadir, named.path()).as_ref() != Some(spec);
-    let network = if is_taken {
-        datadir.network_by_id(spec)
-    } else {
-        named
-    };
+    let network = if is_taken { datadir.network_by_id(spec) } else { named };
     network.create()?;
     datadir.write_spec(spec)
 }

@@ -28,10 +28,7 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
     let settings = merge_settings(global, args.settings.clone(), file);
     let choice = selected_chain(global).or(settings.chain.clone());
     let chosen = selection_flags(global);
-    let wallet = global
-        .wallet
-        .as_deref()
-        .map(|name| meant_name(datadir.path(), name));
+    let wallet = global.wallet.as_deref().map(|name| meant_name(datadir.path(), name));
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");
@@ -61,15 +58,8 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         }
     }
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
-    out.show(
-        || as_json(&report, &verify),
-        || format_text(&report, &verify),
-    )?;
-    if report.is_healthy() {
-        Ok(())
-    } else {
-        Err(CliError::Reported)
-    }
+    out.show(|| as_json(&report, &verify), || format_text(&report, &verify))?;
+    if report.is_healthy() { Ok(()) } else { Err(CliError::Reported) }
 }
 
 /// Returns the valid lines of an invalid configuration file, which may select the network.
@@ -131,21 +121,13 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
         .facts
         .iter()
         .map(|(name, value)| {
-            let label = if *name == quarry_node::DATADIR_FACT {
-                "Data dir"
-            } else {
-                *name
-            };
+            let label = if *name == quarry_node::DATADIR_FACT { "Data dir" } else { *name };
             format!("{label:<12} {value}")
         })
         .collect();
     for finding in &report.findings {
         lines.push(String::new());
-        lines.push(format!(
-            "{}: {}",
-            word(finding.level).to_uppercase(),
-            finding.what
-        ));
+        lines.push(format!("{}: {}", word(finding.level).to_uppercase(), finding.what));
         lines.push(format!("  why   {}", finding.why));
         if let Some(fix) = &finding.mend {
             lines.push(format!("  fix   {fix}"));
@@ -154,11 +136,7 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
     let next = match (report.is_healthy(), report.has_chain) {
         (true, true) => Some(format!(
             "No problems found. To revalidate every block, {}run:\n  {verify}",
-            if report.is_used {
-                "stop the node and "
-            } else {
-                ""
-            }
+            if report.is_used { "stop the node and " } else { "" }
         )),
         // There is no chain to verify.
         (true, false) => None,

@@ -30,9 +30,7 @@ pub(super) fn note_conditions(
 ) {
     let before = std::mem::replace(shown, chain.conditions.clone());
     for condition in shown.iter().filter(|it| !it.is_in(&before)) {
-        context
-            .out
-            .note(format_args!("note: {}", condition.lines()));
+        context.out.note(format_args!("note: {}", condition.lines()));
     }
 }
 
@@ -75,9 +73,8 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Ve
             format!("{lag}, and a later block may spend your coins")
         } else if sync.connecting {
             "the node is waiting for a peer's chain".to_owned()
-        } else if let Some(cause) = undelivered
-            .clone()
-            .filter(|_| was_syncing && !(is_late && wallet.has_peer()))
+        } else if let Some(cause) =
+            undelivered.clone().filter(|_| was_syncing && !(is_late && wallet.has_peer()))
         {
             // The peer may only be restarting.
             cause
@@ -92,10 +89,7 @@ pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Ve
         };
         if is_late {
             let resume = match wallet.has_node() {
-                true => format!(
-                    "the sync has stalled, so check `{}`",
-                    context.command("status")
-                ),
+                true => format!("the sync has stalled, so check `{}`", context.command("status")),
                 false => format!("finish the download with `{}`", context.command("up")),
             };
             let skip = match sync.state {

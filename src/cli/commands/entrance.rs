@@ -12,11 +12,8 @@ use crate::cli::error::{CliResult, Context as _};
 use crate::cli::foreground::run_with_workers;
 
 /// P2P, RPC and the explorer.
-const PORTS: [(u16, Traffic); 3] = [
-    (7667, Traffic::Bytes),
-    (7668, Traffic::Http),
-    (7669, Traffic::Http),
-];
+const PORTS: [(u16, Traffic); 3] =
+    [(7667, Traffic::Bytes), (7668, Traffic::Http), (7669, Traffic::Http)];
 
 /// Forwards the ports to the replica that `host_file` names, until a signal arrives.
 pub(super) fn run(host_file: &Path) -> CliResult {

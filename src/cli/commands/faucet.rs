@@ -90,13 +90,7 @@ mod tests {
 
     #[test]
     fn every_url_of_an_explorer_leads_to_its_faucet() {
-        for url in [
-            "a:7",
-            "http://a:7/",
-            " a:7/api",
-            "http://a:7/faucet",
-            "a:7/api/faucet/",
-        ] {
+        for url in ["a:7", "http://a:7/", " a:7/api", "http://a:7/faucet", "a:7/api/faucet/"] {
             assert_eq!(endpoint(url), "http://a:7/api/faucet");
         }
     }

@@ -159,16 +159,10 @@ fn print(context: &Context, payments: &[PaymentEntry], previous: &str, next: &st
     for (number, payment) in (1..).zip(payments) {
         let line = || {
             let mut line = json!(payment);
-            line["cursor"] = json!(if number == payments.len() {
-                next
-            } else {
-                previous
-            });
+            line["cursor"] = json!(if number == payments.len() { next } else { previous });
             line
         };
-        context
-            .out
-            .show_line(line, || history::describe(payment, unix_now(), false))?;
+        context.out.show_line(line, || history::describe(payment, unix_now(), false))?;
     }
     Ok(())
 }

@@ -26,9 +26,7 @@ pub(super) fn run(context: &Context) -> CliResult {
         .build()
         .into();
     match agent.get(format!("http://{explorer}/healthy")).call() {
-        Ok(_) => context
-            .out
-            .show(|| json!({ "healthy": true }), || "healthy".to_owned()),
+        Ok(_) => context.out.show(|| json!({ "healthy": true }), || "healthy".to_owned()),
         Err(error) => Err(unhealthy(format!("{explorer}/healthy: {error}"))),
     }
 }
@@ -37,10 +35,7 @@ pub(super) fn run(context: &Context) -> CliResult {
 /// data directory. An image's health check does not see the container's arguments, such as `--chain
 /// regtest up`.
 fn find(context: &Context) -> Option<NodeFile> {
-    let others = context
-        .datadir
-        .networks()
-        .filter(|_| context.settings.chain.is_none());
+    let others = context.datadir.networks().filter(|_| context.settings.chain.is_none());
     let mut networks = [context.network()].into_iter().chain(others);
     let network = networks.find(|it| matches!(it.occupant(), Some(Occupant::Node(_))))?;
     NodeFile::read(network.path()).ok()?

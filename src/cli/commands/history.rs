@@ -30,11 +30,7 @@ pub(super) fn print(
         result["partial"] = json!(is_partial);
         return context.out.json(&result);
     }
-    let ListPayments {
-        payments,
-        omitted,
-        rewards,
-    } = serde_json::from_value(result).or_fail()?;
+    let ListPayments { payments, omitted, rewards } = serde_json::from_value(result).or_fail()?;
     let mut lines = Vec::new();
     if omitted > 0 {
         let all = omitted + payments.len();
@@ -45,11 +41,7 @@ pub(super) fn print(
     } else if payments.is_empty() {
         lines.push("No payments yet.".to_owned());
     }
-    lines.extend(
-        payments
-            .iter()
-            .map(|it| describe(it, unix_now(), is_partial)),
-    );
+    lines.extend(payments.iter().map(|it| describe(it, unix_now(), is_partial)));
     lines.push(describe_rewards(&rewards));
     context.out.line(lines.join("\n"))?;
     if !is_partial
@@ -81,13 +73,8 @@ pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> St
         Direction::Received => format!("Received {amount} at {addresses}"),
         Direction::Internal => format!("Moved {amount} within the wallet, to {addresses}"),
     };
-    let fee = payment
-        .fee
-        .map(|fee| fee.0)
-        .filter(|fee| *fee > Amount::ZERO);
-    let fee = fee
-        .map(|fee| format!(", with a fee of {fee}"))
-        .unwrap_or_default();
+    let fee = payment.fee.map(|fee| fee.0).filter(|fee| *fee > Amount::ZERO);
+    let fee = fee.map(|fee| format!(", with a fee of {fee}")).unwrap_or_default();
     let state = match payment.state {
         PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
         PaymentState::Pending => payment.describe_state(),
@@ -96,11 +83,7 @@ pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> St
         _ => payment.describe_state(),
     };
     let age = duration(now.saturating_sub(payment.time));
-    let id = payment
-        .id
-        .as_ref()
-        .map(|id| format!("  ID {}", quoted(trim(id))))
-        .unwrap_or_default();
+    let id = payment.id.as_ref().map(|id| format!("  ID {}", quoted(trim(id)))).unwrap_or_default();
     format!("{what}{fee}, {age} ago: {state}\n  {txid}{id}")
 }
 

@@ -32,11 +32,7 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let address = Address::parse(&input::address(&args.address), version).or_bad("--address")?;
     check_network_name(&args.name).or_bad("--name")?;
     let time = u32::try_from(unix_now()).or_fail_to("use the system time as a block timestamp")?;
-    let draft = with_options(
-        ChainSpec::draft(&args.name, address.pubkey_hash(), time),
-        args,
-        out,
-    )?;
+    let draft = with_options(ChainSpec::draft(&args.name, address.pubkey_hash(), time), args, out)?;
     check_vacant(&datadir, &args.name)?;
 
     let spinner = progress::spinner("Mining the genesis block");
@@ -101,11 +97,7 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
         (None, _) => {}
     }
     match spec.check_parameters() {
-        Err(SpecError::Value {
-            field,
-            found,
-            expected,
-        }) => {
+        Err(SpecError::Value { field, found, expected }) => {
             let flag = match field {
                 "target_spacing" => "--block-time (in seconds)",
                 "coinbase_maturity" => "--maturity",
@@ -113,9 +105,7 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
                 "subsidy" => "--subsidy",
                 other => other,
             };
-            Err(CliError::Usage(format!(
-                "{flag} is {found}: expected {expected}"
-            )))
+            Err(CliError::Usage(format!("{flag} is {found}: expected {expected}")))
         }
         checked => checked.map(|()| spec).map_err(CliError::usage),
     }
@@ -124,9 +114,7 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
 /// Writes the chain spec, and creates the database with the genesis block.
 fn write(datadir: &DataDir, spec: &ChainSpec) -> CliResult {
     let (network, file) = (datadir.network(spec), datadir.spec_file());
-    datadir
-        .write_spec(spec)
-        .or_fail_to(format!("write {}", file.display()))?;
+    datadir.write_spec(spec).or_fail_to(format!("write {}", file.display()))?;
     let chain = OfflineChain::open(&network, spec).or_fail()?;
     chain.close().or_fail()
 }

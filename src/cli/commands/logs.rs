@@ -39,9 +39,7 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     loop {
         let is_last = !follow || !is_running();
         let text = log.follow(path).or_fail_to(&what)?;
-        let skipped = tail
-            .take()
-            .map_or(0, |tail| text.lines().count().saturating_sub(tail));
+        let skipped = tail.take().map_or(0, |tail| text.lines().count().saturating_sub(tail));
         let text = text.lines().skip(skipped).join("\n");
         if !text.is_empty() {
             Output::new(false).line(text)?;
@@ -66,11 +64,7 @@ struct Log {
 
 impl Log {
     const fn new(file: File) -> Self {
-        Self {
-            file,
-            last: String::new(),
-            offset: 0,
-        }
+        Self { file, last: String::new(), offset: 0 }
     }
 
     /// Returns the new lines. After a rotation, they are the old file's last and the new file's first.
@@ -129,12 +123,9 @@ mod tests {
     fn each_whole_line_is_read_once_although_the_log_is_shortened() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut log = Log::new(file.reopen().unwrap());
-        for (content, new) in [
-            ("one\ntw", "one\n"),
-            ("one\ntwo\n", "two\n"),
-            ("", ""),
-            ("two\n3\n", "3\n"),
-        ] {
+        for (content, new) in
+            [("one\ntw", "one\n"), ("one\ntwo\n", "two\n"), ("", ""), ("two\n3\n", "3\n")]
+        {
             std::fs::write(&file, content).unwrap();
             assert_eq!(log.new_lines().unwrap(), new);
         }

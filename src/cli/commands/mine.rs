@@ -26,10 +26,7 @@ const MAX_BATCH: u32 = 10_000;
 
 /// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
-    let given = args
-        .address
-        .as_ref()
-        .map(|it| context.address("--address", it));
+    let given = args.address.as_ref().map(|it| context.address("--address", it));
     let given = given.transpose()?;
     if given.is_none() && context.named_wallet().is_some() {
         // A mistyped name must not create a chain.
@@ -63,9 +60,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         }
     };
     if context.out.is_json() && (ended.is_ok() || !hashes.is_empty()) {
-        context
-            .out
-            .json(&json!({ "address": address, "blocks": hashes }))?;
+        context.out.json(&json!({ "address": address, "blocks": hashes }))?;
     }
     ended.map_err(|error| {
         error.map_message(|why| explain(context, args, &address, hashes.len(), &why))

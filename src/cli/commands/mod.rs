@@ -45,15 +45,10 @@ use crate::cli::error::CliResult;
 use crate::cli::ownership;
 
 pub(super) fn run(args: Args) -> CliResult {
-    let Args {
-        mut global,
-        command,
-    } = args;
+    let Args { mut global, command } = args;
     // An edit of the file must not put a running node out of reach.
-    global.skips_invalid_settings = matches!(
-        command,
-        Command::Stop | Command::Down | Command::Health | Command::Logs { .. }
-    );
+    global.skips_invalid_settings =
+        matches!(command, Command::Stop | Command::Down | Command::Health | Command::Logs { .. });
     let caller = match detached_process(&command) {
         Some(what) => match Caller::find() {
             None => {
@@ -67,10 +62,9 @@ pub(super) fn run(args: Args) -> CliResult {
     };
     let own = match &command {
         Command::Up(args)
-        | Command::Network(NetworkArgs {
-            command: Some(NetworkCommand::Node(args)),
-            ..
-        }) => UpArgs::clone(args),
+        | Command::Network(NetworkArgs { command: Some(NetworkCommand::Node(args)), .. }) => {
+            UpArgs::clone(args)
+        }
         _ => UpArgs::default(),
     };
     match &command {
@@ -115,10 +109,7 @@ const fn always_writes(command: &Command) -> bool {
     matches!(
         command,
         Command::Up(_)
-            | Command::Network(NetworkArgs {
-                command: None | Some(NetworkCommand::Attach(_)),
-                ..
-            })
+            | Command::Network(NetworkArgs { command: None | Some(NetworkCommand::Attach(_)), .. })
             | Command::RestoreWallet(_)
             | Command::CreateWallet(_)
             | Command::Wallet(WalletCommand::Passphrase { .. })

@@ -21,8 +21,5 @@ pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
         }
     };
     create_network_key(&path).or_fail()?;
-    context.out.show(
-        || json!({ "network-key-file": path }),
-        || path.display().to_string(),
-    )
+    context.out.show(|| json!({ "network-key-file": path }), || path.display().to_string())
 }

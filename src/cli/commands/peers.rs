@@ -60,9 +60,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         PeersCommand::ListAdded => return list_added(context, &client),
         PeersCommand::ListBanned => return list_banned(context, &client),
     };
-    context
-        .out
-        .show(|| json!({ "done": done }), || done.clone())
+    context.out.show(|| json!({ "done": done }), || done.clone())
 }
 
 /// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
@@ -124,10 +122,9 @@ fn row(peer: &PeerEntry, now: u64) -> String {
         ConnectionType::Manual => "manual",
         ConnectionType::OutboundFullRelay => "out",
     };
-    let ping = peer.pingtime.map_or_else(
-        || "-".to_owned(),
-        |seconds| format!("{:.0} ms", seconds * 1000.0),
-    );
+    let ping = peer
+        .pingtime
+        .map_or_else(|| "-".to_owned(), |seconds| format!("{:.0} ms", seconds * 1000.0));
     format!(
         "{:>3}  {}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {:>5.0} {:>9} {:>9}  {}",
         peer.id,
@@ -154,11 +151,7 @@ fn list_added(context: &Context, client: &Client) -> CliResult {
     }
     for peer in added {
         let address = peer.addednode;
-        let state = if peer.connected {
-            "connected"
-        } else {
-            "not connected"
-        };
+        let state = if peer.connected { "connected" } else { "not connected" };
         context.out.line(format_args!("{address:<44} {state}"))?;
     }
     Ok(())

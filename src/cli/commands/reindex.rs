@@ -99,16 +99,11 @@ fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
 
 fn explain(context: &Context, error: RebuildError, salvage: bool) -> CliError {
     let datadir = context.network();
-    let again = context.command(if salvage {
-        "reindex --salvage"
-    } else {
-        "reindex"
-    });
+    let again = context.command(if salvage { "reindex --salvage" } else { "reindex" });
     let then = match &error {
-        RebuildError::Unopenable(_) => format!(
-            "to recover the readable data, run\n  {}",
-            context.command("reindex --salvage")
-        ),
+        RebuildError::Unopenable(_) => {
+            format!("to recover the readable data, run\n  {}", context.command("reindex --salvage"))
+        }
         RebuildError::NothingLeft(_) => format!(
             "move the database aside and download the blocks from peers:\n  mv {} {} && {}",
             shell_word(&datadir.database()),

@@ -35,10 +35,7 @@ pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
 
 fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {
     let mut lines = Vec::new();
-    for (label, blocks) in [
-        ("Disconnected", done.disconnected),
-        ("Connected", done.connected),
-    ] {
+    for (label, blocks) in [("Disconnected", done.disconnected), ("Connected", done.connected)] {
         for block in blocks {
             lines.push(format!("{label:<12} {} {}", block.height, block.hash));
         }
@@ -47,10 +44,7 @@ fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {
         lines.push(format!("Dropped      {txid}"));
     }
     for spend in done.double_spends {
-        lines.push(format!(
-            "Double-spent {} by {}",
-            spend.txid, spend.replacement
-        ));
+        lines.push(format!("Double-spent {} by {}", spend.txid, spend.replacement));
     }
     for txid in done.unconfirmed {
         lines.push(format!("Unconfirmed  {txid}"));

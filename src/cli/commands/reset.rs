@@ -19,10 +19,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> Cl
     context.require_stopped()?;
     note_hint(context);
     let name = local_name(context, &context.spec);
-    let chain = format!(
-        "chain of network '{name}' in {}",
-        context.datadir.path().display()
-    );
+    let chain = format!("chain of network '{name}' in {}", context.datadir.path().display());
     context.network().check_links().or_fail()?;
     let has_chain = context.network().has_chain();
     let consequences = if forget_ids { IDS_FORGOTTEN } else { IDS_KEPT };
@@ -32,10 +29,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> Cl
         if !is_confirmed {
             confirm(&chain, consequences)?;
         }
-        context
-            .datadir
-            .reset_chain(&context.spec, forget_ids)
-            .or_fail_to("reset the chain")?;
+        context.datadir.reset_chain(&context.spec, forget_ids).or_fail_to("reset the chain")?;
     }
     context.out.show(
         || json!({ "network": context.spec.name, "deleted": has_chain, "ids_kept": !forget_ids }),

@@ -31,11 +31,7 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     if args.stdin {
         params.extend(lines_of(io::stdin().lock())?);
     }
-    let convert = if args.named {
-        named_params
-    } else {
-        positional_params
-    };
+    let convert = if args.named { named_params } else { positional_params };
     let params = convert(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
     let remote = remote_client(context, args)?;
     let is_local = remote.is_none();
@@ -51,13 +47,11 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
         None => client,
     };
     let holder = context.network().lock_holder_pid();
-    let result = progress::during("Waiting for the response", || {
-        client.call(&args.method, params)
-    })
-    .map_err(|error| match error {
-        ClientError::Rpc(error) => CliError::Node(like_core(&error)),
-        other => CliError::failure(other),
-    })?;
+    let result = progress::during("Waiting for the response", || client.call(&args.method, params))
+        .map_err(|error| match error {
+            ClientError::Rpc(error) => CliError::Node(like_core(&error)),
+            other => CliError::failure(other),
+        })?;
     if args.method == "stop" && is_local {
         stop::wait_for_exit(context, client.node().pid, holder)?;
     }
@@ -139,10 +133,7 @@ fn like_core(error: &RpcError) -> String {
         }
         _ => "",
     };
-    format!(
-        "error code: {}\nerror message:\n{}{hint}",
-        error.code, error.message
-    )
+    format!("error code: {}\nerror message:\n{}{hint}", error.code, error.message)
 }
 
 #[cfg(test)]
@@ -153,15 +144,9 @@ mod tests {
     fn oversized_or_non_utf8_stdin_is_rejected() {
         let read = |bytes: &[u8]| lines_of(bytes).map_err(|error| error.to_string());
         assert_eq!(read(b""), Ok(Vec::new()));
-        assert_eq!(
-            read(b"one\r\n\ntwo"),
-            Ok(vec!["one".into(), "".into(), "two".into()])
-        );
+        assert_eq!(read(b"one\r\n\ntwo"), Ok(vec!["one".into(), "".into(), "two".into()]));
         let longest = vec![b'0'; usize::try_from(MAX_STDIN).expect("within the size limit")];
-        assert_eq!(
-            read(&longest).map(|lines| lines[0].len()),
-            Ok(longest.len())
-        );
+        assert_eq!(read(&longest).map(|lines| lines[0].len()), Ok(longest.len()));
         let longer = [&longest[..], b"0"].concat();
         assert!(read(&longer).is_err_and(|error| error.contains("more than")));
         assert!(read(&[0xff]).is_err_and(|error| error.contains("standard input")));

@@ -60,10 +60,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     })?;
     // The same order may have taken the funds, which only the node knows.
     if args.id.is_none() && funds.reserved.0 == Amount::ZERO && funds.available.0 < args.amount {
-        return not_enough_funds(
-            context,
-            &shortfall(context, &wallet, args.amount, from, &funds)?,
-        );
+        return not_enough_funds(context, &shortfall(context, &wallet, args.amount, from, &funds)?);
     }
     let interrupts = Interrupts::install()?;
     let paid = pay(context, &mut wallet, &interrupts, args, (from, to));
@@ -203,13 +200,9 @@ fn pay(
     let name = abbreviated_on_terminal(txid);
     if is_repeated {
         let text = format!("Sent {name} before, with the same ID; nothing more is paid.");
-        context
-            .out
-            .report(json!({ "txid": txid, "repeated": true }), &text);
+        context.out.report(json!({ "txid": txid, "repeated": true }), &text);
     } else if args.wait.is_some() || !wallet.has_node() {
-        context
-            .out
-            .report(json!({ "txid": txid }), &format!("Sent {name}."));
+        context.out.report(json!({ "txid": txid }), &format!("Sent {name}."));
     }
     let earlier = sent.earlier;
     let mut warnings = Vec::from_iter(match &earlier[..] {
@@ -235,11 +228,7 @@ fn pay(
         )
     }));
     let payout = || from.map_or_else(|| wallet_access::payout(context), |it| Ok(it.pubkey_hash()));
-    let current = if is_repeated {
-        keyed_payment(wallet, args)?
-    } else {
-        None
-    };
+    let current = if is_repeated { keyed_payment(wallet, args)? } else { None };
     let block = match &current {
         Some(payment) if payment.state == PaymentState::Confirmed => {
             let found = wallet.query::<Value>("gettransaction", json!([payment.txid]))?;
@@ -250,20 +239,13 @@ fn pay(
             warnings.extend(args.wait.is_none().then(|| sentence(payment)));
             None
         }
-        _ => wallet.deliver(
-            &[current.map_or(txid, |it| it.txid)],
-            payout,
-            interrupts,
-            &mut warnings,
-        ),
+        _ => {
+            wallet.deliver(&[current.map_or(txid, |it| it.txid)], payout, interrupts, &mut warnings)
+        }
     };
     Ok(Receipt {
         txid,
-        fee: if wallet.has_node() {
-            json!(sent.fee)
-        } else {
-            coins(sent.fee.0)
-        },
+        fee: if wallet.has_node() { json!(sent.fee) } else { coins(sent.fee.0) },
         block,
         earlier,
         warnings,
@@ -283,11 +265,7 @@ fn abbreviated_on_terminal(txid: Txid) -> String {
 }
 
 fn sentence(payment: &PaymentEntry) -> String {
-    format!(
-        "the payment {} is {}",
-        payment.txid,
-        payment.describe_state()
-    )
+    format!("the payment {} is {}", payment.txid, payment.describe_state())
 }
 
 /// What the wallet knows about a payment.
@@ -325,9 +303,7 @@ fn wait<'a>(
     let out = context.out;
     if wallet.has_node() {
         let wanted = count(wanted, "confirmation");
-        out.note(format_args!(
-            "Waiting for {wanted}; Ctrl-C ends the wait, but not the payment."
-        ));
+        out.note(format_args!("Waiting for {wanted}; Ctrl-C ends the wait, but not the payment."));
     }
     let (bar, mut is_reachable) = (progress::count("confirmation(s)"), true);
     let (mut was_unknown, mut was_forgotten, mut conditions) = (false, false, Vec::new());
@@ -413,14 +389,7 @@ fn wait<'a>(
 
 /// Prints the receipt, or the failure of the wait for its confirmations.
 fn show(context: &Context, receipt: &Receipt, waited: CliResult) -> CliResult {
-    let Receipt {
-        txid,
-        fee,
-        block,
-        earlier,
-        warnings,
-        ..
-    } = receipt;
+    let Receipt { txid, fee, block, earlier, warnings, .. } = receipt;
     let mut result = json!({
         "success": waited.is_ok(),
         "txid": txid,
@@ -470,9 +439,7 @@ fn shortfall(
     funds: &GetWalletBalance,
 ) -> CliResult<String> {
     let (owner, available) = (balance::owner(from), funds.available.0);
-    let mut lines = vec![format!(
-        "The payment needs {amount}, but {owner} can send {available}."
-    )];
+    let mut lines = vec![format!("The payment needs {amount}, but {owner} can send {available}.")];
     let parts = balance::parts(funds, &context.spec);
     lines.extend(parts.map(|parts| format!("Balance of {owner}: {parts}.")));
     if funds.spendable.0.checked_add(funds.pending.0) > Some(available) {

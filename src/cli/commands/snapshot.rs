@@ -20,21 +20,12 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
         }
         context.out.show(
             || json!(done),
-            || {
-                format!(
-                    "{verb} '{}': height {}, tip {}",
-                    done.name, done.height, done.hash
-                )
-            },
+            || format!("{verb} '{}': height {}, tip {}", done.name, done.height, done.hash),
         )
     };
     match command {
         SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
-        SnapshotCommand::Restore {
-            name,
-            clock,
-            forget_ids,
-        } => {
+        SnapshotCommand::Restore { name, clock, forget_ids } => {
             let restore = || restore(context, name, *clock, *forget_ids);
             show("Restored", progress::during("Restoring", restore)?)
         }
@@ -44,10 +35,7 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
         }
         SnapshotCommand::Delete { name } => {
             snapshots.delete(name).or_fail()?;
-            context.out.show(
-                || json!({ "deleted": name }),
-                || format!("Deleted '{name}'"),
-            )
+            context.out.show(|| json!({ "deleted": name }), || format!("Deleted '{name}'"))
         }
     }
 }
@@ -55,14 +43,10 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
 fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let saved = progress::during("Saving", || match &backend {
-        Backend::Online(client) => client
-            .get("savesnapshot", json!([name]))
-            .map_err(rpc_failure),
-        Backend::Offline(chain) => context
-            .network()
-            .snapshots()
-            .save(name, chain.reader(), chain.mock_time())
-            .or_fail(),
+        Backend::Online(client) => client.get("savesnapshot", json!([name])).map_err(rpc_failure),
+        Backend::Offline(chain) => {
+            context.network().snapshots().save(name, chain.reader(), chain.mock_time()).or_fail()
+        }
     })?;
     backend.close().map(|()| saved)
 }
@@ -98,9 +82,7 @@ fn restore_offline(
             context.command("up --detach")
         )));
     }
-    let mut restored = network
-        .restore_snapshot(name, &context.spec, forget_ids)
-        .or_fail()?;
+    let mut restored = network.restore_snapshot(name, &context.spec, forget_ids).or_fail()?;
     restored.compare_clock(0);
     Ok(restored)
 }
@@ -109,10 +91,7 @@ fn table(context: &Context, list: &[Snapshot]) -> String {
     let Some(width) = list.iter().map(|snapshot| snapshot.name.len().max(4)).max() else {
         return format!("Network '{}' has no snapshots.", context.spec.name);
     };
-    let mut lines = vec![format!(
-        "{:<width$}  {:>8}  {:<64}  saved",
-        "name", "height", "tip"
-    )];
+    let mut lines = vec![format!("{:<width$}  {:>8}  {:<64}  saved", "name", "height", "tip")];
     for snapshot in list {
         let (name, height, hash) = (&snapshot.name, snapshot.height, snapshot.hash);
         let age = format::duration(unix_now().saturating_sub(snapshot.time));

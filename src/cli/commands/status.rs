@@ -97,12 +97,7 @@ pub(super) fn run(context: &Context) -> CliResult {
 
 fn offline_status(chain: &OfflineChain) -> Status {
     let tip = chain.tip();
-    Status {
-        node: None,
-        height: tip.height,
-        tip: tip.hash,
-        tip_time: tip.header.time,
-    }
+    Status { node: None, height: tip.height, tip: tip.hash, tip_time: tip.header.time }
 }
 
 /// The balance of the mining address, if that is cheap. `ask` calls a method with that address.
@@ -117,9 +112,7 @@ fn mining_balance(height: u32, ask: impl Fn(&str) -> Option<Value>) -> Option<Am
 fn online_status(client: &Client) -> CliResult<Status> {
     let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([])).or_fail()?;
     let (height, tip) = (chain.blocks, chain.bestblockhash);
-    let header: String = client
-        .get("getblockheader", json!([tip, false]))
-        .or_fail()?;
+    let header: String = client.get("getblockheader", json!([tip, false])).or_fail()?;
     let header = hex::decode(header).or_fail_to("decode the getblockheader response")?;
     let header =
         BlockHeader::from_bytes(&header).or_fail_to("decode the getblockheader response")?;
@@ -129,10 +122,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
     let GetMiningInfo { miner, .. } = client.parse("getmininginfo", &mining).or_fail()?;
     let info: GetNodeInfo = client.get("getnodeinfo", json!([])).or_fail()?;
     let ask = |method: &str| {
-        let (wallet, params) = (
-            client.clone().for_wallet(""),
-            json!([miner.address.as_ref()?]),
-        );
+        let (wallet, params) = (client.clone().for_wallet(""), json!([miner.address.as_ref()?]));
         wallet.call_within(method, params, BALANCE_TIMEOUT).ok()
     };
     let mining_balance = mining_balance(height, ask);
@@ -191,16 +181,9 @@ fn format_text(context: &Context, status: &Status) -> String {
                 |at| published::url(&format!("http://{}/", Endpoints::local(at))),
             );
             rows.push(("Explorer", explorer));
-            let limit = if node.is_restricted {
-                " (only for the node's allowed peers)"
-            } else {
-                ""
-            };
-            rows.extend(
-                node.invitation
-                    .clone()
-                    .map(|text| ("Invitation", text + limit)),
-            );
+            let limit =
+                if node.is_restricted { " (only for the node's allowed peers)" } else { "" };
+            rows.extend(node.invitation.clone().map(|text| ("Invitation", text + limit)));
             if node.network_key {
                 rows.push(("Network key", "in use; the network is private".to_owned()));
             }
@@ -236,9 +219,7 @@ fn format_text(context: &Context, status: &Status) -> String {
     if let Some(node) = &status.node {
         rows.extend(node.conditions.iter().map(condition_row));
     }
-    rows.iter()
-        .map(|(name, value)| format!("{name:<12} {value}"))
-        .join("\n")
+    rows.iter().map(|(name, value)| format!("{name:<12} {value}")).join("\n")
 }
 
 fn condition_row(condition: &Condition) -> (&'static str, String) {
@@ -249,9 +230,7 @@ fn condition_row(condition: &Condition) -> (&'static str, String) {
 /// Describes the CPU miner and the automatic blocks.
 fn mining(node: &NodeStatus) -> String {
     let auto = AutoMining {
-        block_time: node
-            .blocktime
-            .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
+        block_time: node.blocktime.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
         automine: node.automine,
         payout: None,
     };
@@ -305,11 +284,9 @@ mod tests {
 
     #[test]
     fn rewards_outside_the_wallet_are_read_only_on_a_short_chain() {
-        for (height, is_mine, expected) in [
-            (9, false, true),
-            (300_000, true, true),
-            (300_000, false, false),
-        ] {
+        for (height, is_mine, expected) in
+            [(9, false, true), (300_000, true, true), (300_000, false, false)]
+        {
             let is_read = std::cell::Cell::new(false);
             mining_balance(height, |method| {
                 is_read.set(method == "getaddressbalance");

@@ -29,9 +29,7 @@ pub(super) fn run(context: &Context) -> CliResult {
         )));
     }
     let pid = stopped?;
-    context
-        .out
-        .show(|| json!({ "stopped": pid }), || "Stopped.".to_owned())
+    context.out.show(|| json!({ "stopped": pid }), || "Stopped.".to_owned())
 }
 
 /// Like [`run`], but succeeds if no node is running, as `docker compose down` does.

@@ -32,9 +32,7 @@ pub(super) fn run(context: &Context, full: bool) -> CliResult {
 fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<bool> {
     let blocks = u64::from(chain.tip().height) + 1;
     let bar = progress::blocks("Comparing", blocks);
-    let audit = chain
-        .audit(&mut |height| bar.set_position(u64::from(height) + 1))
-        .or_fail();
+    let audit = chain.audit(&mut |height| bar.set_position(u64::from(height) + 1)).or_fail();
     bar.finish_and_clear();
     let audit = audit?;
     let revalidation = if full {
@@ -101,16 +99,10 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
                 it.accumulator.to_hex()
             )
         };
-        let summary = if consistent {
-            "The database is consistent"
-        } else {
-            "THE DATABASE IS CORRUPT"
-        };
+        let summary =
+            if consistent { "The database is consistent" } else { "THE DATABASE IS CORRUPT" };
         let mut lines = vec![
-            format!(
-                "{summary} at height {}, block {}",
-                audit.recorded.height, audit.recorded.tip
-            ),
+            format!("{summary} at height {}, block {}", audit.recorded.height, audit.recorded.tip),
             account("recorded", &audit.recorded),
             account("stored", &audit.stored),
             account("recomputed", &audit.recomputed),
@@ -130,10 +122,7 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
         lines.extend(format_list(&audit.faults, audit.fault_count));
         if let Some(full) = &revalidation {
             lines.push(if full.is_consistent() {
-                format!(
-                    "All blocks up to height {} are valid",
-                    full.validated.height
-                )
+                format!("All blocks up to height {} are valid", full.validated.height)
             } else {
                 format!(
                     "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or \

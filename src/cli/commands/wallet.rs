@@ -37,9 +37,7 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     }
     context.out.line(format_args!("New address: {address}"))?;
     if let Some(phrase) = phrase {
-        context
-            .out
-            .line(format_args!("Recovery phrase: {}", phrase.as_str()))?;
+        context.out.line(format_args!("Recovery phrase: {}", phrase.as_str()))?;
     } else if is_new {
         wallet_access::note_recovery_phrase(context);
     }
@@ -108,17 +106,10 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     };
     let passphrase = passphrase.as_deref().map(String::as_str);
     let file = &context.wallet_file;
-    let mut wallet = Wallet::restore(
-        file,
-        context.datadir.path(),
-        &phrase,
-        passphrase,
-        KdfParams::DEFAULT,
-    )
-    .or_fail()?;
-    wallet
-        .schedule_wide_search(context.spec.chain_id(), 0)
-        .or_fail()?;
+    let mut wallet =
+        Wallet::restore(file, context.datadir.path(), &phrase, passphrase, KdfParams::DEFAULT)
+            .or_fail()?;
+    wallet.schedule_wide_search(context.spec.chain_id(), 0).or_fail()?;
     let found = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)
     } else {
@@ -135,9 +126,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
 ))
     })?;
     let addresses = wallet.addresses(context.spec.coin_type);
-    let first = addresses
-        .first()
-        .map(|owned| context.address_of(owned.hash).to_string());
+    let first = addresses.first().map(|owned| context.address_of(owned.hash).to_string());
     context.out.note(
         "note: a recovery phrase holds no payment IDs; the wallet knows only those in this data directory",
     );
@@ -165,9 +154,7 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     let lag = super::download::lag(&client.chain()?);
     client.balance(None)?;
     if let Some(lag) = lag {
-        context.out.note(format_args!(
-            "note: the node may find more addresses, because {lag}"
-        ));
+        context.out.note(format_args!("note: the node may find more addresses, because {lag}"));
     }
     wallet.refresh().or_fail()?;
     Ok(wallet.addresses(coin_type).len())
@@ -182,10 +169,9 @@ pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
             let mut wallet = wallet_access::open(context)?;
             wallet_access::unlock(context, &mut wallet)?;
             let phrase = wallet.recovery_phrase().or_fail()?;
-            context.out.show(
-                || json!({ "recovery_phrase": phrase.as_str() }),
-                || phrase.to_string(),
-            )
+            context
+                .out
+                .show(|| json!({ "recovery_phrase": phrase.as_str() }), || phrase.to_string())
         }
         WalletCommand::Passphrase { remove } => {
             let mut wallet = wallet_access::open(context)?;

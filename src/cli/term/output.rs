@@ -45,11 +45,7 @@ impl Output {
         json: impl FnOnce() -> Value,
         text: impl FnOnce() -> String,
     ) -> String {
-        if self.json {
-            format!("{:#}", json())
-        } else {
-            text()
-        }
+        if self.json { format!("{:#}", json()) } else { text() }
     }
 
     /// Like [`Self::show`], but prints the JSON on a single line, for streams of results.
@@ -58,11 +54,7 @@ impl Output {
         json: impl FnOnce() -> Value,
         text: impl FnOnce() -> String,
     ) -> CliResult {
-        if self.json {
-            self.line(json())
-        } else {
-            self.line(text())
-        }
+        if self.json { self.line(json()) } else { self.line(text()) }
     }
 
     /// Prints a line to standard output and flushes it.
@@ -95,10 +87,7 @@ impl Output {
 
     /// Prints a warning to standard error, also with `--json`, whose results it may concern.
     pub(crate) fn warn(self, text: &str) {
-        self.report(
-            serde_json::json!({ "warning": text }),
-            &format!("warning: {text}"),
-        );
+        self.report(serde_json::json!({ "warning": text }), &format!("warning: {text}"));
     }
 
     /// Prints one line to standard error: `json` in JSON mode, otherwise `text`.
@@ -175,8 +164,7 @@ impl<W: Write> JsonArray<W> {
 
     /// Writes the next element.
     pub(crate) fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
-        self.out
-            .write_all(if self.empty { b"\n" } else { b",\n" })?;
+        self.out.write_all(if self.empty { b"\n" } else { b",\n" })?;
         self.empty = false;
         let json = serde_json::to_string_pretty(value)?;
         self.out.write_all(escape_json(&json).as_bytes())

@@ -52,18 +52,13 @@ impl PassphraseSource {
             fs::metadata(path)
                 .or_fail_to(format!("find the passphrase file {}", path.display()))?;
         }
-        Ok(Self {
-            file,
-            line: OnceLock::new(),
-        })
+        Ok(Self { file, line: OnceLock::new() })
     }
 
     /// Returns true if the passphrase file is standard input.
     pub(crate) fn is_stdin(&self) -> bool {
         let names = ["/dev/stdin", "/dev/fd/0"].map(Path::new);
-        self.file
-            .as_deref()
-            .is_some_and(|file| names.contains(&file))
+        self.file.as_deref().is_some_and(|file| names.contains(&file))
     }
 
     /// Returns the passphrase for a new wallet from the file or the environment, without prompting.
@@ -102,9 +97,7 @@ impl PassphraseSource {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
-        self.prompt_new(&format!(
-            "provide it with --passphrase-file FILE or {VARIABLE}"
-        ))
+        self.prompt_new(&format!("provide it with --passphrase-file FILE or {VARIABLE}"))
     }
 
     /// Prompts twice for a new passphrase, ignoring the file and the environment. `otherwise` is
@@ -118,9 +111,7 @@ impl PassphraseSource {
         let first = prompt_secret("New passphrase: ")?;
         let again = prompt_secret("Repeat passphrase: ")?;
         if first != again {
-            return Err(CliError::failure(
-                "the passphrases do not match; nothing was changed",
-            ));
+            return Err(CliError::failure("the passphrases do not match; nothing was changed"));
         }
         Ok(first)
     }
@@ -188,9 +179,7 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
     expect_secret();
     match read_hidden(prompt) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
-        text => text
-            .map(Zeroizing::new)
-            .or_fail_to("prompt for a passphrase"),
+        text => text.map(Zeroizing::new).or_fail_to("prompt for a passphrase"),
     }
 }
 
@@ -222,10 +211,7 @@ fn read_hidden(prompt: &str) -> io::Result<String> {
     let text = rpassword::prompt_password_with_config(prompt, config.build());
     disable_raw_mode()?;
     // The newline was not echoed either.
-    fs::File::options()
-        .write(true)
-        .open(TERMINAL)?
-        .write_all(b"\n")?;
+    fs::File::options().write(true).open(TERMINAL)?.write_all(b"\n")?;
     text
 }
 

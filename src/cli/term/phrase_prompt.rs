@@ -111,17 +111,12 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
 
 /// Erases bytes from the end of the current line.
 fn erase_while(typed: &mut Vec<u8>, matches: impl Fn(u8) -> bool) {
-    while typed
-        .pop_if(|byte| *byte != b'\n' && matches(*byte))
-        .is_some()
-    {}
+    while typed.pop_if(|byte| *byte != b'\n' && matches(*byte)).is_some() {}
 }
 
 fn count_words(text: &str) -> usize {
     let tokens = text.split(|c: char| !c.is_alphanumeric());
-    tokens
-        .filter(|token| token.contains(char::is_alphabetic))
-        .count()
+    tokens.filter(|token| token.contains(char::is_alphabetic)).count()
 }
 
 /// Decides at a pause after a line whether the phrase has ended. A phrase that is entered in parts

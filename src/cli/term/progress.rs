@@ -14,11 +14,7 @@ const SPINNER_DELAY: Duration = Duration::from_secs(2);
 
 /// Creates a progress bar that counts blocks.
 pub(crate) fn blocks(what: &'static str, total: u64) -> ProgressBar {
-    bar(
-        what,
-        total,
-        "{prefix} {wide_bar:.cyan/blue} {pos}/{len} blocks  {per_sec:0}  {eta} left",
-    )
+    bar(what, total, "{prefix} {wide_bar:.cyan/blue} {pos}/{len} blocks  {per_sec:0}  {eta} left")
 }
 
 /// Creates a progress bar that counts bytes and can show an additional message.

@@ -103,12 +103,8 @@ pub(crate) fn width() -> usize {
 /// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
     // Some pseudo-terminals, such as those of scripts, report a size of 0.
-    let reported = terminal::size()
-        .ok()
-        .filter(|(columns, lines)| *columns > 0 && *lines > 0);
-    reported.map_or(DEFAULT_SIZE, |(columns, lines)| {
-        (columns.into(), lines.into())
-    })
+    let reported = terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
+    reported.map_or(DEFAULT_SIZE, |(columns, lines)| (columns.into(), lines.into()))
 }
 
 /// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be

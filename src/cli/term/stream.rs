@@ -80,9 +80,7 @@ impl Stream {
     pub(crate) fn has_reader(&self) -> bool {
         let mut polled = [PollFd::new(&self.fd, PollFlags::OUT)];
         let _ = poll(&mut polled, Some(&Timespec::default()));
-        !polled[0]
-            .revents()
-            .intersects(PollFlags::ERR | PollFlags::HUP)
+        !polled[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
     }
 
     /// Writes a message without splitting it. The error may be that of an earlier message.
@@ -126,17 +124,13 @@ impl Stream {
         backlog: MutexGuard<'a, Backlog>,
         timeout: Duration,
     ) -> MutexGuard<'a, Backlog> {
-        let waited = self
-            .changed
-            .wait_timeout_while(backlog, timeout, |it| it.bytes > 0);
+        let waited = self.changed.wait_timeout_while(backlog, timeout, |it| it.bytes > 0);
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
     fn run(&self) {
         loop {
-            let waited = self
-                .changed
-                .wait_while(lock(&self.backlog), |it| it.messages.is_empty());
+            let waited = self.changed.wait_while(lock(&self.backlog), |it| it.messages.is_empty());
             let mut backlog = waited.unwrap_or_else(PoisonError::into_inner);
             let message = backlog.messages.pop_front().unwrap_or_default();
             let dropped = (backlog.bytes < MAX_BACKLOG / 2).then(|| take(&mut backlog.dropped));
@@ -185,9 +179,7 @@ mod tests {
         let writer: &io::PipeWriter = Box::leak(Box::new(writer));
         let stream: &Stream = Box::leak(Box::new(Stream::new(writer.as_fd(), Duration::ZERO)));
         for number in 0..3_000 {
-            stream
-                .enqueue(format!("{number:01023}\n").as_bytes())
-                .unwrap();
+            stream.enqueue(format!("{number:01023}\n").as_bytes()).unwrap();
         }
         assert_eq!(lock(&stream.backlog).bytes, MAX_BACKLOG);
         // The pipe holds some too.

@@ -74,12 +74,7 @@ impl CheckedBlock {
         txids: Vec<Txid>,
         encoded_len: usize,
     ) -> Self {
-        Self {
-            block,
-            hash,
-            txids,
-            encoded_len,
-        }
+        Self { block, hash, txids, encoded_len }
     }
 }
 
@@ -163,10 +158,7 @@ fn check_sigops(spec: &ChainSpec, block: &Block) -> Result<(), RuleError> {
     if u32::try_from(found).is_ok_and(|found| found <= spec.max_block_sigops) {
         return Ok(());
     }
-    violation(RuleError::TooManySigops {
-        found,
-        limit: spec.max_block_sigops,
-    })
+    violation(RuleError::TooManySigops { found, limit: spec.max_block_sigops })
 }
 
 /// Counts the sigops in a coinbase script like `CScript::GetSigOpCount(false)`: 1 for
@@ -188,10 +180,7 @@ fn coinbase_sigops(coinbase: &Transaction) -> usize {
         let Some((length, tail)) = tail.split_at_checked(length_bytes) else {
             return count;
         };
-        let pushed = length
-            .iter()
-            .rev()
-            .fold(direct, |len, byte| len << 8 | usize::from(*byte));
+        let pushed = length.iter().rev().fold(direct, |len, byte| len << 8 | usize::from(*byte));
         let Some(tail) = tail.get(pushed..) else {
             return count;
         };
@@ -217,9 +206,7 @@ pub fn check_block_contextual(
 ) -> Result<(), RuleError> {
     for tx in &block.block.transactions {
         if !is_final(tx, height, median_time_past) {
-            violation(RuleError::NotFinal {
-                lock_time: tx.lock_time,
-            })?;
+            violation(RuleError::NotFinal { lock_time: tx.lock_time })?;
         }
     }
     let Some(coinbase) = block.coinbase() else {
@@ -317,17 +304,12 @@ pub fn connect_block<'a>(
     let inputs = block.spent_outpoints().count();
     let outputs = transactions.iter().map(|tx| tx.outputs.len()).sum();
     let mut diff = UtxoDiff::with_capacity(inputs, outputs);
-    let mut undo = BlockUndo {
-        spent: Vec::with_capacity(inputs),
-    };
+    let mut undo = BlockUndo { spent: Vec::with_capacity(inputs) };
     let mut fees = Amount::ZERO;
     let mut script_checks = Vec::new();
     for (index, (tx, txid)) in transactions.iter().zip(&block.txids).enumerate() {
         if !tx.is_coinbase() {
-            let overlay = Overlay {
-                diff: &diff,
-                below: view,
-            };
+            let overlay = Overlay { diff: &diff, below: view };
             let (fee, spent) = check_transaction_inputs(spec, tx, &spend_context, &overlay)?;
             fees = add_fee(fees, fee)?;
             if !is_verified(txid) {
@@ -343,12 +325,7 @@ pub fn connect_block<'a>(
         }
     }
     check_coinbase_amount(spec, block, context.height, fees)?;
-    Ok(BlockEffect {
-        diff,
-        undo,
-        fees,
-        script_checks,
-    })
+    Ok(BlockEffect { diff, undo, fees, script_checks })
 }
 
 /// Adds a fee to a total, which must not exceed `MAX_MONEY`.
@@ -411,11 +388,7 @@ mod tests {
         };
         assert_eq!(count(&[0xac, 0xad, 0xae, 0xaf]), 42);
         assert_eq!(count(&[1, 0xac, 0xac]), 1);
-        assert_eq!(
-            count(&[0xac, 5, 0xac]),
-            1,
-            "counting stops at a truncated push"
-        );
+        assert_eq!(count(&[0xac, 5, 0xac]), 1, "counting stops at a truncated push");
         assert_eq!(count(&[76, 1, 0xac, 0xac]), 1);
         assert_eq!(count(&[77, 1, 0, 0xac, 0xac]), 1);
         assert_eq!(count(&[78, 0xff, 0xff, 0xff, 0xff, 0xac]), 0);

@@ -15,10 +15,7 @@ pub fn coinbase(height: u32, extra_nonce: u64, reward: Amount, payout: &PubkeyHa
             script_sig: Script::from(script),
             sequence: SEQUENCE_FINAL,
         }],
-        outputs: vec![TxOut {
-            value: reward.into(),
-            script_pubkey: Script::p2pkh(payout),
-        }],
+        outputs: vec![TxOut { value: reward.into(), script_pubkey: Script::p2pkh(payout) }],
         lock_time: 0,
     }
 }

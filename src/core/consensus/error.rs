@@ -336,10 +336,11 @@ impl RuleError {
             Self::NoOutputs => "bad-txns-vout-empty",
             Self::TransactionTooLarge { .. } => "bad-txns-oversize",
             // Bitcoin Core reads the value as a signed number.
-            Self::OutputValue {
-                reason: AmountError::TooLarge { units },
-                ..
-            } if units.cast_signed() < 0 => "bad-txns-vout-negative",
+            Self::OutputValue { reason: AmountError::TooLarge { units }, .. }
+                if units.cast_signed() < 0 =>
+            {
+                "bad-txns-vout-negative"
+            }
             Self::OutputValue { .. } => "bad-txns-vout-toolarge",
             Self::OutputSum => "bad-txns-txouttotal-toolarge",
             Self::OutputScript { .. } => "bad-txns-vout-not-p2pkh",

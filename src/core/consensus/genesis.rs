@@ -36,10 +36,7 @@ impl ChainSpec {
     /// A new network with the rules of `dev`. Its genesis block is not mined yet, so that parameters
     /// can still be changed.
     pub fn draft(name: &str, payout: PubkeyHash, time: u32) -> Self {
-        let mut spec = Self {
-            name: name.into(),
-            ..Self::dev()
-        };
+        let mut spec = Self { name: name.into(), ..Self::dev() };
         spec.genesis.time = time;
         spec.genesis.message = format!("Quarry network {name}");
         spec.genesis.payout = GenesisPayout::KeyHash(payout);
@@ -53,12 +50,7 @@ impl ChainSpec {
         let dev = Self::dev();
         let scale = |time: u32| time.max(seconds.saturating_mul(time / dev.target_spacing));
         self.target_spacing = seconds;
-        if let Retarget::Exponential {
-            half_life,
-            stall_after,
-            stall_doubling,
-        } = dev.retarget
-        {
+        if let Retarget::Exponential { half_life, stall_after, stall_doubling } = dev.retarget {
             self.retarget = Retarget::Exponential {
                 half_life: scale(half_life),
                 stall_after: scale(stall_after),
@@ -88,10 +80,7 @@ fn coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
             script_sig: Script::from([&SCRIPT_PREFIX[..], &[push], message].concat()),
             sequence: SEQUENCE_FINAL,
         }],
-        outputs: vec![TxOut {
-            value: value.into(),
-            script_pubkey,
-        }],
+        outputs: vec![TxOut { value: value.into(), script_pubkey }],
         lock_time: 0,
     }
 }

@@ -26,10 +26,7 @@ pub fn check_header_context_free(
         Err(reason) => return violation(RuleError::TargetInvalid { bits, reason }),
     };
     if target > spec.pow_limit_target() {
-        violation(RuleError::TargetAboveLimit {
-            found: bits,
-            limit: spec.pow_limit,
-        })?;
+        violation(RuleError::TargetAboveLimit { found: bits, limit: spec.pow_limit })?;
     }
     if !target.is_met_by(hash) {
         violation(RuleError::HighHash { bits })?;
@@ -51,10 +48,7 @@ pub fn check_header_contextual(
     check_median_time_past(header.time, parent)?;
     let expected = required_bits(spec, parent, header.time).bits;
     if header.bits != expected {
-        violation(RuleError::WrongBits {
-            expected,
-            found: header.bits,
-        })?;
+        violation(RuleError::WrongBits { expected, found: header.bits })?;
     }
     // BIP34, BIP65 and BIP66 make lower versions invalid. Versions signal nothing on this chain,
     // but the rule still applies.
@@ -68,10 +62,7 @@ pub fn check_header_contextual(
 /// The timestamp must be after the median time past of the previous 11 blocks.
 fn check_median_time_past(time: u32, parent: &ParentContext) -> Result<(), RuleError> {
     if time <= parent.median_time_past {
-        violation(RuleError::TimeTooOld {
-            time,
-            median: parent.median_time_past,
-        })?;
+        violation(RuleError::TimeTooOld { time, median: parent.median_time_past })?;
     }
     Ok(())
 }

@@ -23,11 +23,7 @@ impl HeaderChain {
     /// Creates a chain whose tip is `end`. `times` are the timestamps of the tip and its ten
     /// predecessors, newest first, and `work` is the chainwork.
     pub fn new(end: ParentContext, times: impl IntoIterator<Item = u32>, work: Work) -> Self {
-        Self {
-            end,
-            times: times.into_iter().take(MEDIAN_TIME_SPAN).collect(),
-            work,
-        }
+        Self { end, times: times.into_iter().take(MEDIAN_TIME_SPAN).collect(), work }
     }
 
     /// A chain that contains only the genesis block.
@@ -81,10 +77,8 @@ impl HeaderChain {
         self.times.push_front(header.time);
         self.times.truncate(MEDIAN_TIME_SPAN);
         let mut times: Vec<u32> = self.times.iter().copied().collect();
-        self.work = self
-            .work
-            .checked_add(work_of(header))
-            .expect("no chain can hold 2^256 hashes of work");
+        self.work =
+            self.work.checked_add(work_of(header)).expect("no chain can hold 2^256 hashes of work");
         self.end = ParentContext {
             hash: *hash,
             height: self.end.height + 1,

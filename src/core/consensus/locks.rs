@@ -20,17 +20,10 @@ const SEQUENCE_GRANULARITY: u32 = 9;
 /// Under BIP113, time locks are compared with the parent's `median_time_past`, not with the block's
 /// timestamp.
 pub fn is_final(tx: &Transaction, height: u32, median_time_past: u32) -> bool {
-    let reached = if tx.lock_time < LOCK_TIME_THRESHOLD {
-        height
-    } else {
-        median_time_past
-    };
+    let reached = if tx.lock_time < LOCK_TIME_THRESHOLD { height } else { median_time_past };
     tx.lock_time == 0
         || tx.lock_time < reached
-        || tx
-            .inputs
-            .iter()
-            .all(|input| input.sequence == SEQUENCE_FINAL)
+        || tx.inputs.iter().all(|input| input.sequence == SEQUENCE_FINAL)
 }
 
 /// Whether an input with this sequence number and transaction version has a BIP68 relative lock
@@ -70,21 +63,14 @@ mod tests {
     use crate::primitives::{Amount, PubkeyHash};
 
     fn coin(height: u32) -> Coin {
-        Coin {
-            value: Amount::ZERO,
-            pubkey_hash: PubkeyHash::ZERO,
-            height,
-            is_coinbase: false,
-        }
+        Coin { value: Amount::ZERO, pubkey_hash: PubkeyHash::ZERO, height, is_coinbase: false }
     }
 
     /// Covers scenario B16.
     #[test]
     fn relative_locks_count_from_the_coin() {
         let passed = |version, sequence, height, median| {
-            sequence_lock_passed(version, sequence, &coin(10), height, median, &|at| {
-                1000 * at
-            })
+            sequence_lock_passed(version, sequence, &coin(10), height, median, &|at| 1000 * at)
         };
         assert!(!passed(2, 5, 14, 0));
         assert!(passed(2, 5, 15, 0));

@@ -21,11 +21,7 @@ pub struct NetworkNameError(String);
 pub fn check_network_name(name: &str) -> Result<(), NetworkNameError> {
     let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let fits = (1..=32).contains(&name.len()) && name.bytes().all(is_allowed);
-    if fits && !RESERVED.contains(&name) {
-        Ok(())
-    } else {
-        Err(NetworkNameError(excerpt(name)))
-    }
+    if fits && !RESERVED.contains(&name) { Ok(()) } else { Err(NetworkNameError(excerpt(name))) }
 }
 
 /// Checks the name in a chain spec, where built-in names are allowed.

@@ -32,16 +32,8 @@ pub struct RequiredBits {
 
 /// The required target for a child of `parent` with timestamp `time`.
 pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> RequiredBits {
-    let Retarget::Exponential {
-        half_life,
-        stall_after,
-        stall_doubling,
-    } = spec.retarget
-    else {
-        return RequiredBits {
-            bits: spec.pow_limit,
-            base: spec.pow_limit,
-        };
+    let Retarget::Exponential { half_life, stall_after, stall_doubling } = spec.retarget else {
+        return RequiredBits { bits: spec.pow_limit, base: spec.pow_limit };
     };
     let limit = spec.pow_limit_target();
     let parent_base = parent.base.to_target().unwrap_or(limit);
@@ -60,10 +52,7 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     // Start from the rounded base, so that a block that is not late gets exactly the base target.
     let base = base.to_compact();
     let adjusted = base.to_target().unwrap_or(limit).double(doublings, limit);
-    RequiredBits {
-        bits: adjusted.to_compact(),
-        base,
-    }
+    RequiredBits { bits: adjusted.to_compact(), base }
 }
 
 /// A range of timestamps around `time` for which a child of `parent` is guaranteed the same target.
@@ -75,12 +64,7 @@ pub fn times_with_equal_bits(
     time: u32,
 ) -> RangeInclusive<u32> {
     let earliest = parent.median_time_past.saturating_add(1);
-    let Retarget::Exponential {
-        stall_after,
-        stall_doubling,
-        ..
-    } = spec.retarget
-    else {
+    let Retarget::Exponential { stall_after, stall_doubling, .. } = spec.retarget else {
         return earliest..=u32::MAX;
     };
     let overdue_from = parent.latest_time.saturating_add(stall_after);
@@ -151,33 +135,18 @@ mod tests {
 
     #[test]
     fn on_schedule_changes_nothing() {
-        let required = required_bits(
-            &ChainSpec::dev(),
-            &parent(NORMAL, 1_800_000_000, 10),
-            1_800_000_010,
-        );
-        assert_eq!(
-            required,
-            RequiredBits {
-                bits: NORMAL,
-                base: NORMAL
-            }
-        );
+        let required =
+            required_bits(&ChainSpec::dev(), &parent(NORMAL, 1_800_000_000, 10), 1_800_000_010);
+        assert_eq!(required, RequiredBits { bits: NORMAL, base: NORMAL });
     }
 
     #[test]
     fn a_half_life_late_halves_the_difficulty_and_early_doubles_it() {
         let limit = Target::from_be_bytes([0xff; 32]);
         let one = NORMAL.to_target().unwrap();
-        assert_eq!(
-            exponential_target(one, 120, 120, limit),
-            one.double(1, limit)
-        );
+        assert_eq!(exponential_target(one, 120, 120, limit), one.double(1, limit));
         assert_eq!(exponential_target(one, 0, 120, limit), one);
-        assert_eq!(
-            exponential_target(one.double(1, limit), -120, 120, limit),
-            one
-        );
+        assert_eq!(exponential_target(one.double(1, limit), -120, 120, limit), one);
     }
 
     #[test]
@@ -223,9 +192,7 @@ mod tests {
                 runs += 1;
                 continue;
             }
-            let [height, time, expected] = fields[..] else {
-                panic!("{line}")
-            };
+            let [height, time, expected] = fields[..] else { panic!("{line}") };
             let after = i64::try_from(height.parse::<u64>().unwrap() - anchor_height).unwrap();
             let late = time.parse::<i64>().unwrap() - anchor_time - 600 * (after + 1);
             let found = exponential_target(anchor, late, 172_800, limit).to_compact();

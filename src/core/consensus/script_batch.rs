@@ -18,11 +18,7 @@ const MIN_BATCH: usize = 16;
 
 /// Number of inputs from which a larger batch gains little.
 pub const fn full_batch_size(is_hinted: bool) -> usize {
-    if is_hinted {
-        HINTED_BATCH
-    } else {
-        UNHINTED_BATCH
-    }
+    if is_hinted { HINTED_BATCH } else { UNHINTED_BATCH }
 }
 
 /// The batch size that gives each of `threads` threads an equal share of `inputs` inputs.
@@ -79,20 +75,18 @@ impl InputRange<'_> {
 impl Collected {
     /// Adds the signatures of the range `number`, up to its first input that fails without one.
     fn add(&mut self, number: usize, inputs: &InputRange<'_>) -> Result<(), RuleError> {
-        inputs
-            .checks
-            .with_digests(inputs.tx, &inputs.range, |digests| {
-                for input in inputs.range.clone() {
-                    match inputs.signature_check(input, digests) {
-                        Some(signature) => {
-                            self.signatures.push(signature);
-                            self.origins.push((number, input));
-                        }
-                        None => inputs.verify_alone(input..input + 1)?,
+        inputs.checks.with_digests(inputs.tx, &inputs.range, |digests| {
+            for input in inputs.range.clone() {
+                match inputs.signature_check(input, digests) {
+                    Some(signature) => {
+                        self.signatures.push(signature);
+                        self.origins.push((number, input));
                     }
+                    None => inputs.verify_alone(input..input + 1)?,
                 }
-                Ok(())
-            })
+            }
+            Ok(())
+        })
     }
 }
 
@@ -110,10 +104,8 @@ pub fn verify_range_groups(
     end_of_group: impl Fn(usize) -> usize,
 ) -> BatchOutcome {
     let count = ranges.iter().map(|inputs| inputs.range.len()).sum();
-    let mut collected = Collected {
-        signatures: Vec::with_capacity(count),
-        origins: Vec::with_capacity(count),
-    };
+    let mut collected =
+        Collected { signatures: Vec::with_capacity(count), origins: Vec::with_capacity(count) };
     let mut results = Vec::with_capacity(ranges.len());
     while let Some(inputs) = ranges.get(results.len()) {
         let number = results.len();
@@ -122,10 +114,7 @@ pub fn verify_range_groups(
             Err(error) => results.resize(end_of_group(number), Err(error)),
         }
     }
-    let Collected {
-        mut signatures,
-        origins,
-    } = collected;
+    let Collected { mut signatures, origins } = collected;
     let verdicts = verify_groups(&mut signatures, |position| {
         let end = end_of_group(origins[position].0);
         origins.partition_point(|(number, _)| *number < end)
@@ -149,10 +138,7 @@ pub fn verify_range_groups(
             results[number..end].fill(Err(error));
         }
     }
-    BatchOutcome {
-        results,
-        has_wrong_hints: verdicts.has_wrong_hints,
-    }
+    BatchOutcome { results, has_wrong_hints: verdicts.has_wrong_hints }
 }
 
 #[cfg(test)]

@@ -167,10 +167,8 @@ impl ChainSpec {
         let Retarget::Exponential { half_life, .. } = self.retarget else {
             return None;
         };
-        let (spacing, limit) = (
-            self.target_spacing,
-            self.target_spacing.saturating_mul(MAX_SPACINGS),
-        );
+        let (spacing, limit) =
+            (self.target_spacing, self.target_spacing.saturating_mul(MAX_SPACINGS));
         (half_life > limit).then(|| {
             format!(
                 "with a half_life of {half_life} s, rounding errors of the target add up, \
@@ -224,9 +222,7 @@ impl ChainSpec {
     /// Panics if `pow_limit` is invalid, which cannot happen for built-in specs or those from
     /// [`ChainSpec::from_toml`].
     pub fn pow_limit_target(&self) -> Target {
-        self.pow_limit
-            .to_target()
-            .expect("a spec's limit is checked when it is read")
+        self.pow_limit.to_target().expect("a spec's limit is checked when it is read")
     }
 
     /// Lists the fields in which two specs differ, each as `field: this / other`.
@@ -255,11 +251,9 @@ impl ChainSpec {
         };
         let (rule, half_life, stall_after, stall_doubling) = match self.retarget {
             Retarget::Fixed => ("fixed", 0, 0, 0),
-            Retarget::Exponential {
-                half_life,
-                stall_after,
-                stall_doubling,
-            } => ("exponential", half_life, stall_after, stall_doubling),
+            Retarget::Exponential { half_life, stall_after, stall_doubling } => {
+                ("exponential", half_life, stall_after, stall_doubling)
+            }
         };
         [
             ("name", self.name.clone()),
@@ -305,10 +299,7 @@ mod tests {
             genesis.header.merkle_root.to_string(),
             "4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"
         );
-        assert_eq!(
-            genesis.compute_merkle_root(),
-            (genesis.header.merkle_root, false)
-        );
+        assert_eq!(genesis.compute_merkle_root(), (genesis.header.merkle_root, false));
         assert_eq!(ChainSpec::regtest().magic(), [0xfa, 0xbf, 0xb5, 0xda]);
     }
 
@@ -352,10 +343,7 @@ mod tests {
         other.genesis.time += 1;
         assert_eq!(
             ChainSpec::dev().differences(&other),
-            [
-                "genesis.time: 1767225600 / 1767225601",
-                "target_spacing: 10 / 60"
-            ]
+            ["genesis.time: 1767225600 / 1767225601", "target_spacing: 10 / 60"]
         );
         assert_ne!(ChainSpec::dev().chain_id(), other.chain_id());
     }

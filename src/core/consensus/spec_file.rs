@@ -63,11 +63,7 @@ struct SpecFile {
 #[serde(rename_all = "lowercase", tag = "rule", deny_unknown_fields)]
 enum RetargetTable {
     Fixed,
-    Exponential {
-        half_life: u32,
-        stall_after: u32,
-        stall_doubling: u32,
-    },
+    Exponential { half_life: u32, stall_after: u32, stall_doubling: u32 },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -133,15 +129,9 @@ impl ChainSpec {
                 .map_err(|error| value("subsidy", &file.subsidy, &error.to_string()))?,
             retarget: match file.retarget {
                 RetargetTable::Fixed => Retarget::Fixed,
-                RetargetTable::Exponential {
-                    half_life,
-                    stall_after,
-                    stall_doubling,
-                } => Retarget::Exponential {
-                    half_life,
-                    stall_after,
-                    stall_doubling,
-                },
+                RetargetTable::Exponential { half_life, stall_after, stall_doubling } => {
+                    Retarget::Exponential { half_life, stall_after, stall_doubling }
+                }
             },
             name: file.name,
             target_spacing: file.target_spacing,
@@ -186,15 +176,9 @@ impl ChainSpec {
             coin_type: self.coin_type,
             retarget: match self.retarget {
                 Retarget::Fixed => RetargetTable::Fixed,
-                Retarget::Exponential {
-                    half_life,
-                    stall_after,
-                    stall_doubling,
-                } => RetargetTable::Exponential {
-                    half_life,
-                    stall_after,
-                    stall_doubling,
-                },
+                Retarget::Exponential { half_life, stall_after, stall_doubling } => {
+                    RetargetTable::Exponential { half_life, stall_after, stall_doubling }
+                }
             },
             genesis: GenesisTable {
                 time: self.genesis.time,
@@ -226,18 +210,8 @@ impl ChainSpec {
         range("max_block_sigops", self.max_block_sigops, 1, 200_000)?;
         range("max_future_drift", self.max_future_drift, 1, 86_400)?;
         range("coin_type", self.coin_type, 0, 0x7fff_ffff)?;
-        if let Retarget::Exponential {
-            half_life,
-            stall_after,
-            stall_doubling,
-        } = self.retarget
-        {
-            range(
-                "retarget.half_life",
-                half_life,
-                self.target_spacing,
-                31_536_000,
-            )?;
+        if let Retarget::Exponential { half_life, stall_after, stall_doubling } = self.retarget {
+            range("retarget.half_life", half_life, self.target_spacing, 31_536_000)?;
             range("retarget.stall_doubling", stall_doubling, 1, 86_400)?;
             // `stall_after` must exceed the allowed drift, or a miner could trigger the emergency
             // adjustment at will by postdating a block. With too small a margin, postdating still
@@ -260,11 +234,7 @@ impl ChainSpec {
         let genesis = target("genesis.bits", self.genesis.bits)?;
         if genesis > limit {
             let expected = format!("not easier than pow_limit ({})", self.pow_limit);
-            return Err(value(
-                "genesis.bits",
-                &self.genesis.bits.to_string(),
-                &expected,
-            ));
+            return Err(value("genesis.bits", &self.genesis.bits.to_string(), &expected));
         }
         Ok(())
     }
@@ -287,30 +257,17 @@ fn range(field: &'static str, found: u32, min: u32, max: u32) -> Result<(), Spec
 
 fn compact(field: &'static str, text: &str) -> Result<CompactTarget, SpecError> {
     let digits = text.len() == 8 && text.bytes().all(|b| b.is_ascii_hexdigit());
-    u32::from_str_radix(text, 16)
-        .ok()
-        .filter(|_| digits)
-        .map(CompactTarget)
-        .ok_or_else(|| {
-            value(
-                field,
-                text,
-                "a compact target of 8 hexadecimal digits such as 1e07ffff",
-            )
-        })
+    u32::from_str_radix(text, 16).ok().filter(|_| digits).map(CompactTarget).ok_or_else(|| {
+        value(field, text, "a compact target of 8 hexadecimal digits such as 1e07ffff")
+    })
 }
 
 fn target(
     field: &'static str,
     bits: CompactTarget,
 ) -> Result<crate::primitives::Target, SpecError> {
-    bits.to_target().map_err(|error| {
-        value(
-            field,
-            &bits.to_string(),
-            &format!("a valid target ({error})"),
-        )
-    })
+    bits.to_target()
+        .map_err(|error| value(field, &bits.to_string(), &format!("a valid target ({error})")))
 }
 
 fn payout(text: &str, version: u8) -> Result<GenesisPayout, SpecError> {
@@ -343,45 +300,19 @@ mod tests {
         for (from, to, field) in [
             ("name = \"dev\"", "name = \"De v\"", "'name'"),
             ("name = \"dev\"", "name = \"wallets\"", "'wallets'"),
-            (
-                "target_spacing = 10",
-                "target_spacing = 0",
-                "'target_spacing'",
-            ),
-            (
-                "target_spacing = 10",
-                "target_spacing = \"ten\"",
-                "target_spacing",
-            ),
-            (
-                "target_spacing = 10",
-                "target_spaceing = 10",
-                "target_spaceing",
-            ),
-            (
-                "pow_limit = \"1e07ffff\"",
-                "pow_limit = \"1e07fff\"",
-                "'pow_limit'",
-            ),
-            (
-                "pow_limit = \"1e07ffff\"",
-                "pow_limit = \"1d07ffff\"",
-                "'genesis.bits'",
-            ),
+            ("target_spacing = 10", "target_spacing = 0", "'target_spacing'"),
+            ("target_spacing = 10", "target_spacing = \"ten\"", "target_spacing"),
+            ("target_spacing = 10", "target_spaceing = 10", "target_spaceing"),
+            ("pow_limit = \"1e07ffff\"", "pow_limit = \"1e07fff\"", "'pow_limit'"),
+            ("pow_limit = \"1e07ffff\"", "pow_limit = \"1d07ffff\"", "'genesis.bits'"),
             ("subsidy = \"50\"", "subsidy = \"51\"", "'subsidy'"),
             ("subsidy = \"50\"", "subsidy = \"-1\"", "negative"),
-            (
-                "stall_after = 120",
-                "stall_after = 60",
-                "'retarget.stall_after'",
-            ),
+            ("stall_after = 120", "stall_after = 60", "'retarget.stall_after'"),
             ("time = 1767225600", "time = 1767225601", "genesis.nonce"),
             ("coin_type = 1", "", "coin_type"),
         ] {
             assert!(good.contains(from), "{from}");
-            let error = ChainSpec::from_toml(&good.replacen(from, to, 1))
-                .unwrap_err()
-                .to_string();
+            let error = ChainSpec::from_toml(&good.replacen(from, to, 1)).unwrap_err().to_string();
             assert!(error.contains(field), "{to}: {error}");
         }
         assert!(ChainSpec::from_toml("").is_err());
@@ -399,9 +330,7 @@ mod tests {
 
     #[test]
     fn only_an_own_spec_may_leave_out_the_nonce() {
-        let text = ChainSpec::regtest()
-            .to_toml()
-            .replace("207fffff", "1f00ffff");
+        let text = ChainSpec::regtest().to_toml().replace("207fffff", "1f00ffff");
         let text = text.replace("nonce = 2\n", "");
         let found = ChainSpec::from_own_toml(&text).unwrap();
         assert_eq!(ChainSpec::from_toml(&found.to_toml()).unwrap(), found);

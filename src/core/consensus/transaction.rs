@@ -95,9 +95,7 @@ fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
     let mut seen = HashSet::with_capacity(tx.inputs.len());
     for input in &tx.inputs {
         if !seen.insert(input.previous_output) {
-            violation(RuleError::DuplicateInput {
-                outpoint: input.previous_output,
-            })?;
+            violation(RuleError::DuplicateInput { outpoint: input.previous_output })?;
         }
     }
     Ok(())
@@ -112,11 +110,7 @@ fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
         }
         return Ok(());
     }
-    match tx
-        .inputs
-        .iter()
-        .position(|input| input.previous_output == OutPoint::NULL)
-    {
+    match tx.inputs.iter().position(|input| input.previous_output == OutPoint::NULL) {
         Some(index) => violation(RuleError::NullInput { index }),
         None => Ok(()),
     }
@@ -143,9 +137,7 @@ pub fn check_transaction_inputs(
         let outpoint = input.previous_output;
         let coin = view.coin(&outpoint);
         let coin = coin.ok_or(RuleError::MissingCoin { outpoint });
-        let coin = or_placeholder(coin, || {
-            placeholder_coin(input, outputs.checked_sub(inputs))
-        })?;
+        let coin = or_placeholder(coin, || placeholder_coin(input, outputs.checked_sub(inputs)))?;
         check_maturity(spec, outpoint, &coin, context.height)?;
         if !sequence_lock_passed(
             tx.version,
@@ -197,10 +189,7 @@ pub struct ScriptChecks<'a> {
 impl<'a> ScriptChecks<'a> {
     /// Creates the checks for `tx`. `spent` holds its spent coins in input order.
     pub fn new(tx: &'a Transaction, spent: &[Coin]) -> Self {
-        Self {
-            tx,
-            key_hashes: spent.iter().map(|coin| coin.pubkey_hash).collect(),
-        }
+        Self { tx, key_hashes: spent.iter().map(|coin| coin.pubkey_hash).collect() }
     }
 
     /// Verifies that every input script is exactly a signature and a public key, that the key
@@ -224,10 +213,7 @@ pub struct SharedScriptChecks {
 
 impl From<ScriptChecks<'_>> for SharedScriptChecks {
     fn from(checks: ScriptChecks<'_>) -> Self {
-        Self {
-            key_hashes: checks.key_hashes,
-            digests: OnceLock::new(),
-        }
+        Self { key_hashes: checks.key_hashes, digests: OnceLock::new() }
     }
 }
 
@@ -295,11 +281,7 @@ fn verify_scripts(
         };
         let found = key.pubkey_hash();
         if found != *expected {
-            violation(RuleError::WrongKey {
-                index,
-                expected: *expected,
-                found,
-            })?;
+            violation(RuleError::WrongKey { index, expected: *expected, found })?;
         }
         let digest = digests.signature_hash(index, &Script::p2pkh(expected));
         if !verify(&key, &digest, &signature) {

@@ -81,10 +81,7 @@ pub enum AddressError {
 impl Address {
     /// Creates an address from a key hash and the network's version byte.
     pub const fn new(pubkey_hash: PubkeyHash, version: u8) -> Self {
-        Self {
-            version,
-            pubkey_hash,
-        }
+        Self { version, pubkey_hash }
     }
 
     /// Returns the public key hash.
@@ -103,14 +100,9 @@ impl Address {
         }
         // Base58 decoding takes quadratic time, so reject overlong input first.
         if text.len() > 64 {
-            return Err(AddressError::Length {
-                text: shown,
-                found: text.len(),
-            });
+            return Err(AddressError::Length { text: shown, found: text.len() });
         }
-        let bytes = bs58::decode(text)
-            .into_vec()
-            .map_err(|error| not_base58(text, &error))?;
+        let bytes = bs58::decode(text).into_vec().map_err(|error| not_base58(text, &error))?;
         let found = bytes.len();
         let Ok(bytes) = <[u8; DECODED_LEN]>::try_from(bytes) else {
             return Err(AddressError::Length { text: shown, found });
@@ -139,10 +131,7 @@ impl Address {
 /// characters.
 fn is_bech32(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
-    text.len() > 35
-        && ["bc1", "tb1", "bcrt1"]
-            .iter()
-            .any(|start| text.starts_with(start))
+    text.len() > 35 && ["bc1", "tb1", "bcrt1"].iter().any(|start| text.starts_with(start))
 }
 
 /// Builds the error for the first character that is not Base58.
@@ -197,10 +186,7 @@ mod tests {
             let mut bytes = good.clone().into_bytes();
             bytes.swap(at - 1, at);
             let swapped = String::from_utf8(bytes).unwrap();
-            assert!(
-                swapped == good || Address::parse(&swapped, 0).is_err(),
-                "{swapped}"
-            );
+            assert!(swapped == good || Address::parse(&swapped, 0).is_err(), "{swapped}");
         }
     }
 
@@ -210,52 +196,28 @@ mod tests {
         let good = address();
         assert!(matches!(
             Address::parse(&good, 0x6f),
-            Err(AddressError::WrongNetwork {
-                expected: 0x6f,
-                found: 0,
-                ..
-            })
+            Err(AddressError::WrongNetwork { expected: 0x6f, found: 0, .. })
         ));
         assert!(matches!(
             Address::parse("1O", 0),
-            Err(AddressError::Character {
-                character: 'O',
-                position: 2,
-                ..
-            })
+            Err(AddressError::Character { character: 'O', position: 2, .. })
         ));
         // A P2SH version byte is rejected, unless the network uses it for P2PKH.
         let script = Address::new(PubkeyHash::ZERO, 5).to_string();
-        assert!(matches!(
-            Address::parse(&script, 0x6f),
-            Err(AddressError::Script { .. })
-        ));
+        assert!(matches!(Address::parse(&script, 0x6f), Err(AddressError::Script { .. })));
         assert!(Address::parse(&script, 5).is_ok());
         // The default address type of Bitcoin wallets. The second example is also valid Base58.
         for witness in [
             "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080",
             "tb1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq",
         ] {
-            assert!(matches!(
-                Address::parse(witness, 0),
-                Err(AddressError::Bech32 { .. })
-            ));
+            assert!(matches!(Address::parse(witness, 0), Err(AddressError::Bech32 { .. })));
         }
-        assert!(matches!(
-            Address::parse("", 0),
-            Err(AddressError::Length { found: 0, .. })
-        ));
+        assert!(matches!(Address::parse("", 0), Err(AddressError::Length { found: 0, .. })));
         assert!(matches!(
             Address::parse("1é", 0),
-            Err(AddressError::Character {
-                character: 'é',
-                position: 2,
-                ..
-            })
+            Err(AddressError::Character { character: 'é', position: 2, .. })
         ));
-        assert!(matches!(
-            Address::parse(&"1".repeat(10_000), 0),
-            Err(AddressError::Length { .. })
-        ));
+        assert!(matches!(Address::parse(&"1".repeat(10_000), 0), Err(AddressError::Length { .. })));
     }
 }

@@ -65,9 +65,7 @@ impl SecretKey {
     /// # Errors
     /// Returns [`KeyError::SecretOutOfRange`] if the scalar is zero or not below the curve order.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, KeyError> {
-        SigningKey::from_slice(bytes)
-            .map(Self)
-            .map_err(|_| KeyError::SecretOutOfRange)
+        SigningKey::from_slice(bytes).map(Self).map_err(|_| KeyError::SecretOutOfRange)
     }
 
     /// Returns the corresponding public key.
@@ -80,10 +78,8 @@ impl SecretKey {
     /// # Panics
     /// Only if signing fails, which has a probability of about 2^-256.
     pub fn sign(&self, digest: &[u8; 32]) -> Signature {
-        let signature: EcdsaSignature = self
-            .0
-            .sign_prehash(digest)
-            .expect("a 32-byte digest can be signed");
+        let signature: EcdsaSignature =
+            self.0.sign_prehash(digest).expect("a 32-byte digest can be signed");
         Signature(signature.normalize_s())
     }
 
@@ -131,14 +127,9 @@ impl PublicKey {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         let first = bytes.first().copied().unwrap_or_default();
         if bytes.len() != 33 || !matches!(first, 2 | 3) {
-            return Err(KeyError::NotCompressed {
-                len: bytes.len(),
-                first,
-            });
+            return Err(KeyError::NotCompressed { len: bytes.len(), first });
         }
-        VerifyingKey::from_sec1_bytes(bytes)
-            .map(Self::from_point)
-            .map_err(|_| KeyError::NotOnCurve)
+        VerifyingKey::from_sec1_bytes(bytes).map(Self::from_point).map_err(|_| KeyError::NotOnCurve)
     }
 
     /// Adds `tweak` times the generator, as BIP32 does. Returns `None` if the tweak is not a valid
@@ -257,10 +248,7 @@ mod tests {
         assert!(verify(&key(1).public_key(), &[9; 32], &signature));
         assert!(!verify(&key(2).public_key(), &[9; 32], &signature));
         assert!(!verify(&key(1).public_key(), &[8; 32], &signature));
-        assert_eq!(
-            Signature::from_der_strict(&signature.to_der()),
-            Ok(signature)
-        );
+        assert_eq!(Signature::from_der_strict(&signature.to_der()), Ok(signature));
     }
 
     // A widely used test vector for RFC 6979 nonces on secp256k1 with SHA-256: key 1 and the
@@ -289,15 +277,9 @@ mod tests {
         }
         let padded = [&der[..], &[0]].concat();
         assert_eq!(rejected(&padded), SignatureError::NotStrictDer);
-        assert_eq!(
-            rejected(&der[..der.len() - 1]),
-            SignatureError::NotStrictDer
-        );
+        assert_eq!(rejected(&der[..der.len() - 1]), SignatureError::NotStrictDer);
         assert_eq!(rejected(&[]), SignatureError::NotStrictDer);
-        assert_eq!(
-            rejected(&hex::decode("3006020100020101").unwrap()),
-            SignatureError::OutOfRange
-        );
+        assert_eq!(rejected(&hex::decode("3006020100020101").unwrap()), SignatureError::OutOfRange);
         // r = 1, s = order − 1: both in range, but S is high.
         let high =
             "3026020101022100fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364140";
@@ -308,24 +290,12 @@ mod tests {
     fn public_keys_are_compressed_points() {
         let bytes = key(4).public_key().to_bytes();
         assert_eq!(PublicKey::from_bytes(&bytes).unwrap().to_bytes(), bytes);
-        assert!(matches!(
-            PublicKey::from_bytes(&bytes[1..]),
-            Err(KeyError::NotCompressed { .. })
-        ));
-        assert!(matches!(
-            PublicKey::from_bytes(&[4; 33]),
-            Err(KeyError::NotCompressed { .. })
-        ));
-        assert!(matches!(
-            PublicKey::from_bytes(&[0; 33]),
-            Err(KeyError::NotCompressed { .. })
-        ));
+        assert!(matches!(PublicKey::from_bytes(&bytes[1..]), Err(KeyError::NotCompressed { .. })));
+        assert!(matches!(PublicKey::from_bytes(&[4; 33]), Err(KeyError::NotCompressed { .. })));
+        assert!(matches!(PublicKey::from_bytes(&[0; 33]), Err(KeyError::NotCompressed { .. })));
         // No curve point has x = 5.
         let mut off = [0; 33];
         (off[0], off[32]) = (2, 5);
-        assert!(matches!(
-            PublicKey::from_bytes(&off),
-            Err(KeyError::NotOnCurve)
-        ));
+        assert!(matches!(PublicKey::from_bytes(&off), Err(KeyError::NotOnCurve)));
     }
 }

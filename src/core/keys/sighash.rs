@@ -57,11 +57,7 @@ impl SighashCache {
             hashed = at;
             (at, prefix.clone())
         });
-        Self {
-            inputs: inputs.collect(),
-            hashed: hashed.into(),
-            blank,
-        }
+        Self { inputs: inputs.collect(), hashed: hashed.into(), blank }
     }
 
     /// Returns the digest to sign for one input.
@@ -100,17 +96,11 @@ mod tests {
     fn cached_midstates_match_the_naive_signature_hash() {
         for count in [1, 2, 252, 253, 300] {
             let input = |vout| TxIn {
-                previous_output: OutPoint {
-                    txid: Txid::from_bytes([3; 32]),
-                    vout,
-                },
+                previous_output: OutPoint { txid: Txid::from_bytes([3; 32]), vout },
                 script_sig: vec![7; 5].into(),
                 sequence: SEQUENCE_FINAL - vout,
             };
-            let output = TxOut {
-                value: UncheckedAmount(9),
-                script_pubkey: vec![1; 25].into(),
-            };
+            let output = TxOut { value: UncheckedAmount(9), script_pubkey: vec![1; 25].into() };
             let tx = Transaction {
                 version: 2,
                 inputs: (0..count).map(input).collect(),
@@ -122,11 +112,7 @@ mod tests {
             for index in 0..tx.inputs.len() {
                 let mut whole = tx.clone();
                 for (at, input) in whole.inputs.iter_mut().enumerate() {
-                    input.script_sig = if at == index {
-                        code.clone()
-                    } else {
-                        Script::default()
-                    };
+                    input.script_sig = if at == index { code.clone() } else { Script::default() };
                 }
                 let bytes = [whole.to_bytes(), vec![SIGHASH_ALL, 0, 0, 0]].concat();
                 assert_eq!(cache.signature_hash(index, &code), sha256d(&bytes));

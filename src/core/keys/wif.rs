@@ -44,10 +44,9 @@ impl SecretKey {
         let decoded = bs58::decode(text).with_check(None).into_vec();
         let bytes = Zeroizing::new(decoded.map_err(|_| WifError::Malformed)?);
         match (bytes.first(), bytes.len(), bytes.last()) {
-            (Some(found), 33 | 34, _) if *found != version => Err(WifError::WrongNetwork {
-                expected: version,
-                found: *found,
-            }),
+            (Some(found), 33 | 34, _) if *found != version => {
+                Err(WifError::WrongNetwork { expected: version, found: *found })
+            }
             (Some(_), PAYLOAD_LEN, Some(&COMPRESSED)) => {
                 let mut key = Zeroizing::new([0; 32]);
                 key.copy_from_slice(&bytes[1..33]);
@@ -97,14 +96,7 @@ mod tests {
     fn errors_identify_the_problem_without_leaking_the_key() {
         let uncompressed = "5HpHagT65TZzG1PH3CSu63k8DbpvD8s5ip4nEB3kEsreAnchuDf";
         for (text, version, error) in [
-            (
-                ONE,
-                0xef,
-                WifError::WrongNetwork {
-                    expected: 0xef,
-                    found: 0x80,
-                },
-            ),
+            (ONE, 0xef, WifError::WrongNetwork { expected: 0xef, found: 0x80 }),
             (uncompressed, 0x80, WifError::Uncompressed),
             ("", 0x80, WifError::Malformed),
             (&ONE[1..], 0x80, WifError::Malformed),
@@ -116,11 +108,7 @@ mod tests {
         }
         for at in 0..ONE.len() {
             let mut text = ONE.to_owned();
-            let other = if text[at..].starts_with('x') {
-                "y"
-            } else {
-                "x"
-            };
+            let other = if text[at..].starts_with('x') { "y" } else { "x" };
             text.replace_range(at..=at, other);
             assert!(SecretKey::from_wif(&text, 0x80).is_err(), "{at}");
         }

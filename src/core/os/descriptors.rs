@@ -16,9 +16,8 @@ impl Inherited {
     /// starts a thread, because it cannot determine who owns a descriptor.
     pub fn list() -> Self {
         let entries = fs::read_dir(LIST).into_iter().flatten().flatten();
-        let mut open: Vec<RawFd> = entries
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .collect();
+        let mut open: Vec<RawFd> =
+            entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
         // The listing had a descriptor of its own, which is closed by now.
         open.retain(|fd| *fd > 2 && Path::new(LIST).join(fd.to_string()).exists());
         Self(open)

@@ -59,9 +59,7 @@ pub fn temp_path(path: &Path) -> PathBuf {
 /// Returns whether `path` has the suffix of a temporary file.
 #[must_use]
 pub fn is_temp_path(path: &Path) -> bool {
-    path.as_os_str()
-        .as_encoded_bytes()
-        .ends_with(TEMP_SUFFIX.as_bytes())
+    path.as_os_str().as_encoded_bytes().ends_with(TEMP_SUFFIX.as_bytes())
 }
 
 /// Atomically replaces the file at `path` with `content`. A symlink is replaced, never followed.
@@ -107,11 +105,7 @@ pub fn check_links(path: &Path) -> io::Result<()> {
     let Some((link, target)) = missing.find_map(|it| Some((it, it.read_link().ok()?))) else {
         return Ok(());
     };
-    let text = format!(
-        "{} is a broken link to {}",
-        link.display(),
-        target.display()
-    );
+    let text = format!("{} is a broken link to {}", link.display(), target.display());
     Err(io::Error::other(text))
 }
 
@@ -153,10 +147,8 @@ impl AtomicFile {
         }
         match fs::remove_file(&temp) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let message = format!(
-                    "cannot remove the temporary file {}: {error}",
-                    temp.display()
-                );
+                let message =
+                    format!("cannot remove the temporary file {}: {error}", temp.display());
                 return Err(io::Error::new(error.kind(), message));
             }
             Ok(()) | Err(_) => {}
@@ -171,11 +163,7 @@ impl AtomicFile {
         let file = options.open(&temp)?;
         // Best effort: on a file system without locks, concurrent writers can corrupt the file.
         let _ = file.try_lock();
-        Ok(Self {
-            file,
-            path: path.to_owned(),
-            temp: Some(temp),
-        })
+        Ok(Self { file, path: path.to_owned(), temp: Some(temp) })
     }
 
     /// Fsyncs the file, renames it over the target and fsyncs the directory.
@@ -321,13 +309,8 @@ mod tests {
         let inner = dir.path().join("one/two");
         create_private_dir_all(&inner).expect("the directory is created");
         create_private_dir_all(&inner).expect("an existing directory is accepted");
-        let mode = |path: &Path| {
-            fs::metadata(path)
-                .expect("the file exists")
-                .permissions()
-                .mode()
-                & 0o777
-        };
+        let mode =
+            |path: &Path| fs::metadata(path).expect("the file exists").permissions().mode() & 0o777;
         assert_eq!(mode(&inner), 0o700);
         assert_eq!(mode(&dir.path().join("one")), 0o700);
         assert_eq!(mode(dir.path()), 0o755);
@@ -342,10 +325,7 @@ mod tests {
         fs::write(&victim, "mine").expect("written");
         symlink(&victim, temp_path(&path)).expect("a link");
         write_atomic(&path, b"secret", Readers::Owner).expect("written");
-        let mode = fs::metadata(&path)
-            .expect("the file exists")
-            .permissions()
-            .mode();
+        let mode = fs::metadata(&path).expect("the file exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read(&victim).expect("read"), b"mine");
     }

@@ -24,10 +24,7 @@ pub fn source_for(remote: IpAddr) -> Option<IpAddr> {
 /// Returns this machine's addresses on the default routes, with IPv4 first.
 pub fn on_default_routes() -> impl Iterator<Item = IpAddr> {
     // Both addresses are reserved for documentation, so only a default route leads to them.
-    let outside = [
-        [203, 0, 113, 1].into(),
-        [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into(),
-    ];
+    let outside = [[203, 0, 113, 1].into(), [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into()];
     outside.into_iter().filter_map(source_for)
 }
 
@@ -73,9 +70,7 @@ fn interface_for(
         (IpAddr::V6(ip), IpAddr::V6(own), IpAddr::V6(mask)) => own & mask == ip & mask,
         _ => false,
     });
-    matching
-        .max_by_key(|&(.., mask)| mask)
-        .map(|(name, ..)| name)
+    matching.max_by_key(|&(.., mask)| mask).map(|(name, ..)| name)
 }
 
 /// Returns this machine's addresses, best first: those on the default routes, then those of any
@@ -114,16 +109,8 @@ mod tests {
     fn lan_within_the_subnet_of_a_bridge_is_still_the_lan() {
         let find = |ip: [u8; 4]| {
             let subnets = [
-                (
-                    "eth0".to_owned(),
-                    [172, 18, 5, 2].into(),
-                    [255, 255, 255, 0].into(),
-                ),
-                (
-                    "bridge".to_owned(),
-                    [172, 18, 0, 1].into(),
-                    [255, 255, 0, 0].into(),
-                ),
+                ("eth0".to_owned(), [172, 18, 5, 2].into(), [255, 255, 255, 0].into()),
+                ("bridge".to_owned(), [172, 18, 0, 1].into(), [255, 255, 0, 0].into()),
             ];
             interface_for(ip.into(), subnets.into_iter())
         };

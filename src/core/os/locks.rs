@@ -56,12 +56,7 @@ mod tests {
         let (pid, inode) = (std::process::id(), file.as_file().metadata().unwrap().ino());
         let is_ours =
             |line: &str| line.contains(&format!(" {pid} ")) && line.contains(&format!(":{inode} "));
-        let is_listed = || {
-            fs::read_to_string("/proc/locks")
-                .unwrap()
-                .lines()
-                .any(is_ours)
-        };
+        let is_listed = || fs::read_to_string("/proc/locks").unwrap().lines().any(is_ours);
         // A long list can skip a line while other processes release their locks.
         assert!((0..10).any(|_| is_listed()));
     }

@@ -8,11 +8,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Resource, getrlimit, test_kill_process};
 
 /// The program that opens a URL in the user's browser.
-pub const URL_OPENER: &str = if cfg!(target_os = "macos") {
-    "open"
-} else {
-    "xdg-open"
-};
+pub const URL_OPENER: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
 fn has_procfs() -> bool {
     Path::new("/proc/self").exists()
@@ -39,9 +35,7 @@ pub fn is_running(pid: u32) -> bool {
         // A zombie has an empty command line.
         return fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());
     }
-    let listing = Command::new("/bin/ps")
-        .args(["-o", "state=", "-p", &pid.to_string()])
-        .output();
+    let listing = Command::new("/bin/ps").args(["-o", "state=", "-p", &pid.to_string()]).output();
     listing.is_ok_and(|listing| listing.status.success() && !listing.stdout.contains(&b'Z'))
 }
 

@@ -30,10 +30,7 @@ pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
 pub fn is_ignored(signal: c_int) -> bool {
     // SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.
     let mask = status_field("SigIgn").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
-    mask.map_or_else(
-        || is_ignored_by_shell(signal),
-        |mask| (mask >> (signal - 1)) & 1 == 1,
-    )
+    mask.map_or_else(|| is_ignored_by_shell(signal), |mask| (mask >> (signal - 1)) & 1 == 1)
 }
 
 /// A child inherits an ignored signal, and POSIX does not let a script trap such a signal. Asking

@@ -81,9 +81,7 @@ impl Amount {
 
     /// Returns the sum of `amounts`, or `None` if it exceeds [`MAX_MONEY`].
     pub fn checked_sum(amounts: impl IntoIterator<Item = Self>) -> Option<Self> {
-        amounts
-            .into_iter()
-            .try_fold(Self::ZERO, |sum, amount| sum.checked_add(amount))
+        amounts.into_iter().try_fold(Self::ZERO, |sum, amount| sum.checked_add(amount))
     }
 
     /// Formats the amount in coins with eight decimal places (`50.00000000`), as in JSON results.
@@ -164,10 +162,7 @@ mod tests {
     fn invalid_strings_return_specific_errors() {
         for (text, error) in [
             ("-1", AmountError::Negative("-1".into())),
-            (
-                "0.123456789",
-                AmountError::TooManyDecimals("0.123456789".into()),
-            ),
+            ("0.123456789", AmountError::TooManyDecimals("0.123456789".into())),
             ("21000001", AmountError::TextTooLarge("21000001".into())),
             (
                 "99999999999999999999999",

@@ -102,10 +102,7 @@ impl Block {
         let starts = offsets.iter().copied();
         let ends = starts.clone().skip(1).chain(std::iter::once(bytes.len()));
         let txids = txids_of(starts.zip(ends).map(|(start, end)| &bytes[start..end]));
-        let block = Self {
-            header,
-            transactions,
-        };
+        let block = Self { header, transactions };
         Ok((block, txids))
     }
 
@@ -158,11 +155,7 @@ impl RawBlock {
         reader.take(HEADER_LEN)?;
         let count = reader.count::<Transaction>()?;
         let starts = vec![bytes.len() - reader.remaining()];
-        Ok(Self {
-            bytes,
-            count,
-            starts,
-        })
+        Ok(Self { bytes, count, starts })
     }
 
     /// Deserializes the transaction at `index`, or returns `None` if `index` is out of range.
@@ -200,10 +193,7 @@ impl Decode for Block {
     const MIN_LEN: usize = HEADER_LEN + 1;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            header: BlockHeader::decode(reader)?,
-            transactions: reader.list()?,
-        })
+        Ok(Self { header: BlockHeader::decode(reader)?, transactions: reader.list()? })
     }
 }
 
@@ -219,10 +209,8 @@ mod tests {
             script_sig: Script::from(vec![7; script]),
             sequence: 1,
         };
-        let output = TxOut {
-            value: UncheckedAmount(5),
-            script_pubkey: Script::from(vec![8; script / 2]),
-        };
+        let output =
+            TxOut { value: UncheckedAmount(5), script_pubkey: Script::from(vec![8; script / 2]) };
         Transaction {
             version: 2,
             inputs: vec![input; inputs],

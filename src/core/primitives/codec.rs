@@ -102,9 +102,7 @@ impl<'a> Reader<'a> {
     /// Returns [`DecodeError::UnexpectedEnd`] if fewer remain.
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
         let Some((head, rest)) = self.rest.split_at_checked(count) else {
-            return Err(DecodeError::UnexpectedEnd {
-                missing: count - self.rest.len(),
-            });
+            return Err(DecodeError::UnexpectedEnd { missing: count - self.rest.len() });
         };
         self.rest = rest;
         Ok(head)
@@ -205,11 +203,7 @@ pub const fn compact_size_len(value: usize) -> usize {
 /// Appends `value` as a CompactSize.
 pub fn write_compact_size(value: usize, out: &mut Vec<u8>) {
     // A usize fits in 64 bits on every supported target, so the last arm covers all larger values.
-    match (
-        u8::try_from(value),
-        u16::try_from(value),
-        u32::try_from(value),
-    ) {
+    match (u8::try_from(value), u16::try_from(value), u32::try_from(value)) {
         (Ok(small), ..) if small < 0xfd => out.push(small),
         (_, Ok(medium), _) => {
             out.push(0xfd);
@@ -286,11 +280,9 @@ mod tests {
 
     #[test]
     fn non_canonical_compact_size_is_rejected() {
-        for bytes in [
-            &[0xfd, 0xfc, 0x00][..],
-            &[0xfe, 0xff, 0xff, 0, 0],
-            &[0xff, 1, 0, 0, 0, 0, 0, 0, 0],
-        ] {
+        for bytes in
+            [&[0xfd, 0xfc, 0x00][..], &[0xfe, 0xff, 0xff, 0, 0], &[0xff, 1, 0, 0, 0, 0, 0, 0, 0]]
+        {
             assert!(matches!(
                 Reader::new(bytes).compact_size(),
                 Err(DecodeError::NonCanonicalSize(_))
@@ -305,10 +297,7 @@ mod tests {
                 Reader::new(claim).list::<u32>(),
                 Err(DecodeError::ListTooLong { .. })
             ));
-            assert!(matches!(
-                Reader::new(claim).var_bytes(),
-                Err(DecodeError::ListTooLong { .. })
-            ));
+            assert!(matches!(Reader::new(claim).var_bytes(), Err(DecodeError::ListTooLong { .. })));
         }
     }
 

@@ -90,10 +90,7 @@ pub struct UtxoDiff {
 impl UtxoDiff {
     /// An empty diff with room for the given numbers of spent and created coins.
     pub(crate) fn with_capacity(spent: usize, created: usize) -> Self {
-        Self {
-            spent: coin_map(spent),
-            created: coin_map(created),
-        }
+        Self { spent: coin_map(spent), created: coin_map(created) }
     }
 
     /// Empties the diff, and keeps its memory.

@@ -40,10 +40,7 @@ fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HashParseError> {
     let mut bytes = [0; N];
     match hex::decode_to_slice(text, &mut bytes) {
         Ok(()) => Ok(bytes),
-        Err(_) => Err(HashParseError {
-            text: excerpt(text),
-            expected: 2 * N,
-        }),
+        Err(_) => Err(HashParseError { text: excerpt(text), expected: 2 * N }),
     }
 }
 
@@ -165,9 +162,6 @@ mod tests {
     #[test]
     fn parse_error_quotes_the_input() {
         let error = "xyz".parse::<Txid>().unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "'xyz' is not a hash: expected 64 hexadecimal digits"
-        );
+        assert_eq!(error.to_string(), "'xyz' is not a hash: expected 64 hexadecimal digits");
     }
 }

@@ -29,10 +29,8 @@ impl MerkleProof {
     /// # Panics
     /// Panics if there are more than `u32::MAX` txids, which no block can hold.
     pub fn new(header: BlockHeader, txids: &[Txid], wanted: impl Fn(&Txid) -> bool) -> Self {
-        let mut level: Vec<([u8; 32], bool)> = txids
-            .iter()
-            .map(|txid| (*txid.as_bytes(), wanted(txid)))
-            .collect();
+        let mut level: Vec<([u8; 32], bool)> =
+            txids.iter().map(|txid| (*txid.as_bytes(), wanted(txid))).collect();
         let mut levels = Vec::new();
         while level.len() > 1 {
             let above = level
@@ -266,10 +264,8 @@ mod tests {
 
         // In a block of four transactions, an inner node poses as a txid.
         let all = txids(4);
-        let level: Vec<[u8; 32]> = all
-            .chunks(2)
-            .map(|pair| parent(pair[0].as_bytes(), pair[1].as_bytes()))
-            .collect();
+        let level: Vec<[u8; 32]> =
+            all.chunks(2).map(|pair| parent(pair[0].as_bytes(), pair[1].as_bytes())).collect();
         let shallower = MerkleProof {
             header: header(&all),
             count: 2,
@@ -277,10 +273,7 @@ mod tests {
             bits: vec![true, true, false],
         };
         assert_eq!(shallower.txids(), Some(vec![Txid::from_bytes(level[0])]));
-        let honest = MerkleProof {
-            count: 4,
-            ..shallower
-        };
+        let honest = MerkleProof { count: 4, ..shallower };
         assert_eq!(honest.txids(), None);
     }
 }

@@ -22,10 +22,7 @@ impl Script {
 
     /// Returns the key hash if the script exactly matches the [`Script::p2pkh`] template.
     pub fn as_p2pkh(&self) -> Option<PubkeyHash> {
-        let hash = self
-            .0
-            .strip_prefix(&P2PKH_PREFIX)?
-            .strip_suffix(&P2PKH_SUFFIX)?;
+        let hash = self.0.strip_prefix(&P2PKH_PREFIX)?.strip_suffix(&P2PKH_SUFFIX)?;
         Some(PubkeyHash::from_bytes(hash.try_into().ok()?))
     }
 

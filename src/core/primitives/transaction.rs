@@ -22,10 +22,7 @@ pub struct OutPoint {
 
 impl OutPoint {
     /// The null outpoint used by a coinbase's only input.
-    pub const NULL: Self = Self {
-        txid: Txid::ZERO,
-        vout: u32::MAX,
-    };
+    pub const NULL: Self = Self { txid: Txid::ZERO, vout: u32::MAX };
 }
 
 /// Two writes instead of the three of a derived implementation. It covers the whole txid, because a
@@ -125,10 +122,7 @@ impl Decode for OutPoint {
     const MIN_LEN: usize = OUTPOINT_LEN;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            txid: Txid::decode(reader)?,
-            vout: u32::decode(reader)?,
-        })
+        Ok(Self { txid: Txid::decode(reader)?, vout: u32::decode(reader)? })
     }
 }
 
@@ -201,11 +195,6 @@ impl Decode for Transaction {
         if inputs.is_empty() {
             return Err(DecodeError::WitnessMarker);
         }
-        Ok(Self {
-            version,
-            inputs,
-            outputs: reader.list()?,
-            lock_time: u32::decode(reader)?,
-        })
+        Ok(Self { version, inputs, outputs: reader.list()?, lock_time: u32::decode(reader)? })
     }
 }

@@ -71,10 +71,8 @@ impl Kernel {
 
     /// Times the scanner that `unsolvable` makes for each kernel, and returns the fastest kernel.
     pub(super) fn fastest_with(unsolvable: impl Fn(Self) -> NonceScanner) -> Self {
-        let mut times: Vec<_> = Self::available()
-            .into_iter()
-            .map(|kernel| (kernel, Duration::MAX))
-            .collect();
+        let mut times: Vec<_> =
+            Self::available().into_iter().map(|kernel| (kernel, Duration::MAX)).collect();
         // The portable kernels never beat a specialised one, and take the longest to time.
         if times.len() > PORTABLE_KERNELS {
             times.drain(..PORTABLE_KERNELS);
@@ -89,9 +87,7 @@ impl Kernel {
             }
         }
         let fastest = times.into_iter().min_by_key(|(_, time)| *time);
-        fastest
-            .expect("the portable kernels are always available")
-            .0
+        fastest.expect("the portable kernels are always available").0
     }
 
     /// Returns the kernel's name, as accepted by `--miner-kernel`.
@@ -112,10 +108,7 @@ impl Kernel {
 /// Number of timed trials per kernel when selecting the fastest.
 const TRIALS: usize = 3;
 /// Nonces scanned per trial; takes under a millisecond with any kernel on a typical CPU.
-const TRIAL: NonceRange = NonceRange {
-    first: 0,
-    count: 128,
-};
+const TRIAL: NonceRange = NonceRange { first: 0, count: 128 };
 
 impl PartialEq for Kernel {
     fn eq(&self, other: &Self) -> bool {

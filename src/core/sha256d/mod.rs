@@ -81,12 +81,7 @@ impl NonceScanner {
 
     /// Like [`NonceScanner::new`], with a specific kernel.
     pub fn with_kernel(header: &BlockHeader, target: &Target, kernel: Kernel) -> Self {
-        Self {
-            header: *header,
-            target: *target,
-            prepared: Prepared::new(header, target),
-            kernel,
-        }
+        Self { header: *header, target: *target, prepared: Prepared::new(header, target), kernel }
     }
 
     /// Like [`NonceScanner::new`], but does not roll the header's version.
@@ -157,19 +152,14 @@ impl NonceScanner {
         // fits.
         let count = range.count.min((u32::MAX - range.first).saturating_add(1));
         let range = NonceRange { count, ..range };
-        self.kernel
-            .scan(&self.prepared, range, &mut |version, nonce| {
-                let wanted = &self.prepared.versions[..self.prepared.wanted];
-                if nonce.wrapping_sub(range.first) >= count
-                    || wanted.iter().all(|it| it.number != version)
-                {
-                    return ScanFlow::Continue(());
-                }
-                on_candidate(BlockHeader {
-                    version,
-                    nonce,
-                    ..self.header
-                })
-            })
+        self.kernel.scan(&self.prepared, range, &mut |version, nonce| {
+            let wanted = &self.prepared.versions[..self.prepared.wanted];
+            if nonce.wrapping_sub(range.first) >= count
+                || wanted.iter().all(|it| it.number != version)
+            {
+                return ScanFlow::Continue(());
+            }
+            on_candidate(BlockHeader { version, nonce, ..self.header })
+        })
     }
 }

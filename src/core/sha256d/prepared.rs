@@ -46,10 +46,7 @@ pub(super) const fn maj(a: u32, b: u32, c: u32) -> u32 {
 
 /// Runs one round (FIPS 180-4, 6.2.2, step 3). `kw` is the round constant plus the schedule word.
 pub(super) const fn round([a, b, c, d, e, f, g, h]: [u32; 8], kw: u32) -> [u32; 8] {
-    let t1 = h
-        .wrapping_add(big1(e))
-        .wrapping_add(ch(e, f, g))
-        .wrapping_add(kw);
+    let t1 = h.wrapping_add(big1(e)).wrapping_add(ch(e, f, g)).wrapping_add(kw);
     let t2 = big0(a).wrapping_add(maj(a, b, c));
     [t1.wrapping_add(t2), a, b, c, d.wrapping_add(t1), e, f, g]
 }
@@ -104,24 +101,14 @@ impl Prepared {
 
 impl Version {
     fn new(number: i32, header: &BlockHeader, tail: [u32; 3]) -> Self {
-        let bytes = BlockHeader {
-            version: number,
-            ..*header
-        }
-        .to_array();
+        let bytes = BlockHeader { version: number, ..*header }.to_array();
         let mut block = [0; BLOCK_LEN];
         block.copy_from_slice(&bytes[..BLOCK_LEN]);
         let mut midstate = INITIAL;
         compress256(&mut midstate, &[block]);
         let rounds = tail.into_iter().zip(K);
-        let state = rounds.fold(midstate, |state, (word, k)| {
-            round(state, k.wrapping_add(word))
-        });
-        Self {
-            number,
-            midstate,
-            after_round_3: round(state, K[3]),
-        }
+        let state = rounds.fold(midstate, |state, (word, k)| round(state, k.wrapping_add(word)));
+        Self { number, midstate, after_round_3: round(state, K[3]) }
     }
 }
 

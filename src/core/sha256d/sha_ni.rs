@@ -21,12 +21,7 @@ type PerVersion = [Vector; INTERLEAVE];
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn vector([a, b, c, d]: [u32; 4]) -> Vector {
-    _mm_setr_epi32(
-        a.cast_signed(),
-        b.cast_signed(),
-        c.cast_signed(),
-        d.cast_signed(),
-    )
+    _mm_setr_epi32(a.cast_signed(), b.cast_signed(), c.cast_signed(), d.cast_signed())
 }
 
 #[target_feature(enable = "sha,sse4.1,ssse3")]

@@ -11,10 +11,7 @@ use super::*;
 const HASHES: u64 = 1 << 22;
 
 fn around(nonce: u32, before: u32, count: u32) -> NonceRange {
-    NonceRange {
-        first: nonce - before,
-        count,
-    }
+    NonceRange { first: nonce - before, count }
 }
 
 fn scanners(header: &BlockHeader, target: Target) -> impl Iterator<Item = NonceScanner> {
@@ -61,9 +58,7 @@ impl Random {
     }
 
     fn header(&mut self) -> BlockHeader {
-        let bytes: Vec<_> = (0..HEADER_LEN / 8)
-            .flat_map(|_| self.next().to_le_bytes())
-            .collect();
+        let bytes: Vec<_> = (0..HEADER_LEN / 8).flat_map(|_| self.next().to_le_bytes()).collect();
         BlockHeader::from_bytes(&bytes).unwrap()
     }
 }
@@ -86,9 +81,8 @@ fn candidates(kernel: Kernel, prepared: &Prepared, range: NonceRange) -> Vec<(u3
 // Uses random headers, targets and ranges. Between 1 in 2 and 1 in 4096 hashes are candidates.
 #[test]
 fn kernels_match_sha2_reference() {
-    let hashes = std::env::var("QUARRY_KERNEL_HASHES").map_or(HASHES, |text| {
-        text.parse().expect("QUARRY_KERNEL_HASHES is a number")
-    });
+    let hashes = std::env::var("QUARRY_KERNEL_HASHES")
+        .map_or(HASHES, |text| text.parse().expect("QUARRY_KERNEL_HASHES is a number"));
     let seed = getrandom::u64().unwrap();
     let mut random = Random(seed);
     let kernels = Kernel::available();
@@ -152,13 +146,7 @@ fn one_hit_is_found_in_every_lane() {
     while !(missing_lanes.is_empty() && missing_versions.is_empty()) {
         let header = random.header();
         let first = random.word().min(u32::MAX - WINDOW);
-        let all = scanned_headers(
-            &header,
-            NonceRange {
-                first,
-                count: WINDOW,
-            },
-        );
+        let all = scanned_headers(&header, NonceRange { first, count: WINDOW });
         let hit = all.min_by_key(hash).unwrap();
         let lane = hit.nonce - first;
         let version = (hit.version ^ header.version) >> 13;
@@ -170,17 +158,9 @@ fn one_hit_is_found_in_every_lane() {
         for scanner in scanners(&header, Target::from_be_bytes(hash(&hit))) {
             for count in 0..=WINDOW {
                 let found = scanner.run(NonceRange { first, count });
-                assert_eq!(
-                    found,
-                    (lane < count).then_some(hit),
-                    "{:?}, {count}",
-                    scanner.kernel
-                );
+                assert_eq!(found, (lane < count).then_some(hit), "{:?}, {count}", scanner.kernel);
             }
-            let after = NonceRange {
-                first: hit.nonce + 1,
-                count: WINDOW - lane - 1,
-            };
+            let after = NonceRange { first: hit.nonce + 1, count: WINDOW - lane - 1 };
             assert_eq!(scanner.run(after), None, "{:?}", scanner.kernel);
         }
     }
@@ -207,10 +187,7 @@ fn solutions_past_range_end_are_ignored() {
     let mut random = Random(6);
     for _ in 0..20 {
         let header = random.header();
-        let behind = NonceRange {
-            first: 0,
-            count: 31,
-        };
+        let behind = NonceRange { first: 0, count: 31 };
         let last = around(u32::MAX, 0, 1);
         let all = scanned_headers(&header, behind).chain(scanned_headers(&header, last));
         let lowest = all.min_by_key(hash).unwrap();
@@ -239,19 +216,13 @@ fn unreachable_target_stops_at_last_nonce() {
 #[test]
 fn false_candidates_do_not_end_scan() {
     let mut random = Random(4);
-    let all = NonceRange {
-        first: 0,
-        count: 1 << 8,
-    };
+    let all = NonceRange { first: 0, count: 1 << 8 };
     for _ in 0..20 {
         let header = random.header();
         let lowest = scanned_headers(&header, all).min_by_key(hash).unwrap();
         for scanner in scanners(&header, Target::from_be_bytes(hash(&lowest))) {
             let loose = NonceScanner {
-                prepared: Prepared {
-                    top: u32::MAX,
-                    ..scanner.prepared
-                },
+                prepared: Prepared { top: u32::MAX, ..scanner.prepared },
                 ..scanner
             };
             assert_eq!(loose.run(all), Some(lowest), "{:?}", loose.kernel);
@@ -388,10 +359,7 @@ proptest! {
 #[test]
 fn scan_handles_every_target_exponent() {
     let mut random = Random(5);
-    let range = NonceRange {
-        first: 0,
-        count: 125,
-    };
+    let range = NonceRange { first: 0, count: 125 };
     for exponent in 1..=0x20_u32 {
         for mantissa in [0x00_0001, 0x00_ffff, 0x7f_ffff] {
             let Ok(target) = CompactTarget(exponent << 24 | mantissa).to_target() else {

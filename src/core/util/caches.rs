@@ -12,9 +12,5 @@ pub fn shrink() {
 
 /// Returns the size that applies to this process.
 pub fn size(usual: usize, small: usize) -> usize {
-    if ARE_SMALL.load(Ordering::Relaxed) {
-        small
-    } else {
-        usual
-    }
+    if ARE_SMALL.load(Ordering::Relaxed) { small } else { usual }
 }

@@ -79,9 +79,8 @@ pub fn peer_id(id: &str) -> String {
 /// digits. A very small number gets an exponent.
 pub fn significant(value: f64, decimals: usize, digits: usize) -> String {
     let scientific = format!("{value:.*e}", digits - 1);
-    let zeros: Option<usize> = scientific
-        .split_once("e-")
-        .and_then(|(_, power)| power.parse().ok());
+    let zeros: Option<usize> =
+        scientific.split_once("e-").and_then(|(_, power)| power.parse().ok());
     match zeros {
         Some(7..) => scientific,
         Some(zeros) => format!("{value:.*}", decimals.max(digits + zeros - 1)),

@@ -14,15 +14,8 @@ use super::units::parse_duration;
 pub const BOM: char = '\u{feff}';
 
 /// Pairs of opening and closing quotation marks.
-const QUOTES: [(char, char); 7] = [
-    ('"', '"'),
-    ('\'', '\''),
-    ('`', '`'),
-    ('“', '”'),
-    ('‘', '’'),
-    ('„', '“'),
-    ('«', '»'),
-];
+const QUOTES: [(char, char); 7] =
+    [('"', '"'), ('\'', '\''), ('`', '`'), ('“', '”'), ('‘', '’'), ('„', '“'), ('«', '»')];
 
 /// Enough for a hash or an address with a typing error.
 const MAX_EXCERPT_CHARS: usize = 80;
@@ -149,13 +142,9 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     let text = Zeroizing::new(text.into_owned());
     if is_malformed {
-        let valid = text
-            .chars()
-            .take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let valid = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
         let (line, name) = (valid.filter(|c| *c == '\n').count() + 1, encoding.name());
-        return Err(invalid(format!(
-            "line {line} is not {name}: save the file as UTF-8"
-        )));
+        return Err(invalid(format!("line {line} is not {name}: save the file as UTF-8")));
     }
     Ok(text)
 }
@@ -287,11 +276,7 @@ mod tests {
         };
         let marked = "\u{feff}é\r\nb\r";
         let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect();
-        let forms: [Vec<u8>; 3] = [
-            marked.into(),
-            utf16(u16::to_le_bytes),
-            utf16(u16::to_be_bytes),
-        ];
+        let forms: [Vec<u8>; 3] = [marked.into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)];
         for bytes in forms {
             assert_eq!(read(&bytes).as_deref(), Ok("é\nb\n"));
         }

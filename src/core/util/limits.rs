@@ -18,18 +18,10 @@ pub fn enter_unit_tests() {
 
 /// Returns `small` in unit tests and with `QUARRY_TEST_LIMITS=small`, and otherwise `shipped`.
 pub fn small_in_tests<T>(shipped: T, small: T) -> T {
-    if *ASKS_FOR_SMALL {
-        small
-    } else {
-        small_in_unit_tests(shipped, small)
-    }
+    if *ASKS_FOR_SMALL { small } else { small_in_unit_tests(shipped, small) }
 }
 
 /// Returns `small` in unit tests, and otherwise `shipped`. No input can select the small value.
 pub fn small_in_unit_tests<T>(shipped: T, small: T) -> T {
-    if IS_UNIT_TEST.load(Ordering::Relaxed) {
-        small
-    } else {
-        shipped
-    }
+    if IS_UNIT_TEST.load(Ordering::Relaxed) { small } else { shipped }
 }

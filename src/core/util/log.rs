@@ -45,9 +45,7 @@ impl Target {
 
     const fn join(mut self, text: &str) -> Self {
         let free = self.bytes.split_at_mut(self.len).1;
-        free.split_at_mut(text.len())
-            .0
-            .copy_from_slice(text.as_bytes());
+        free.split_at_mut(text.len()).0.copy_from_slice(text.as_bytes());
         self.len += text.len();
         self
     }

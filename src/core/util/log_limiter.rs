@@ -21,12 +21,7 @@ pub struct LogLimiter {
 impl LogLimiter {
     /// Allows `lines` lines per hour. `subject` names them in the warning about suppression.
     pub const fn new(subject: &'static str, lines: u32) -> Self {
-        Self {
-            subject,
-            lines,
-            until: Duration::ZERO,
-            used: 0,
-        }
+        Self { subject, lines, until: Duration::ZERO, used: 0 }
     }
 
     /// Whether another line may be logged at `now`, in milliseconds since any fixed instant. Logs

@@ -15,9 +15,7 @@ pub struct ProgressLog {
 #[allow(missing_docs)]
 impl ProgressLog {
     pub fn start() -> Self {
-        Self {
-            last: Instant::now(),
-        }
+        Self { last: Instant::now() }
     }
 
     /// Logs the share of `total` that is done, if a line is due. It is a warning, because terminals

@@ -19,12 +19,7 @@ impl TokenBucket {
     /// Creates a full bucket.
     pub fn new(capacity: u64, period: Duration) -> Self {
         let period = period.max(Duration::from_millis(1));
-        Self {
-            capacity,
-            period,
-            scaled: scaled(capacity, period),
-            updated: Duration::ZERO,
-        }
+        Self { capacity, period, scaled: scaled(capacity, period), updated: Duration::ZERO }
     }
 
     /// Returns a full bucket with 80% of this capacity. A client uses it to stay safely within a
@@ -80,9 +75,8 @@ mod tests {
     #[test]
     fn long_run_rate_is_capacity_per_period() {
         let mut bucket = TokenBucket::new(10, Duration::from_secs(1));
-        let taken = (0..60_000)
-            .filter(|now| bucket.try_acquire(Duration::from_millis(*now), 1))
-            .count();
+        let taken =
+            (0..60_000).filter(|now| bucket.try_acquire(Duration::from_millis(*now), 1)).count();
         assert!((600..=611).contains(&taken), "{taken} tokens in 60 periods");
     }
 
@@ -128,9 +122,8 @@ mod tests {
     fn slow_refill_is_not_lost_to_rounding() {
         let mut bucket = TokenBucket::new(1, Duration::from_secs(300));
         assert!(bucket.try_acquire(Duration::from_millis(0), 1));
-        let granted = (1..=600)
-            .filter(|s| bucket.try_acquire(Duration::from_millis(s * 1_000), 1))
-            .count();
+        let granted =
+            (1..=600).filter(|s| bucket.try_acquire(Duration::from_millis(s * 1_000), 1)).count();
         assert_eq!(granted, 2);
     }
 }

@@ -108,12 +108,7 @@ impl Dimension {
 
     /// Parses quantities of any one dimension.
     pub fn parse_all(texts: &[impl AsRef<str>]) -> Option<(Self, Vec<f64>)> {
-        let all = [
-            Self::Number,
-            Self::Seconds,
-            Self::Bytes,
-            Self::BitsPerSecond,
-        ];
+        let all = [Self::Number, Self::Seconds, Self::Bytes, Self::BitsPerSecond];
         all.into_iter().find_map(|dimension| {
             let values = texts.iter().map(|text| dimension.parse(text.as_ref()));
             Some((dimension, values.collect::<Option<_>>()?))
@@ -168,16 +163,9 @@ mod tests {
             assert_eq!(parse_duration(text), Ok(duration), "{text}");
             assert_eq!(parse_duration(&format_duration(duration)), Ok(duration));
         }
-        for text in [
-            "",
-            "200",
-            "-1s",
-            "ms",
-            "1.2.3s",
-            "1e400s",
-            "2 weeks",
-            &format!("{}h", "9".repeat(30)),
-        ] {
+        for text in
+            ["", "200", "-1s", "ms", "1.2.3s", "1e400s", "2 weeks", &format!("{}h", "9".repeat(30))]
+        {
             assert!(parse_duration(text).is_err(), "{text}");
         }
     }

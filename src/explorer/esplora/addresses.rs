@@ -50,13 +50,9 @@ impl Subject {
     fn parse(site: &Site, kind: Kind, text: &str) -> Result<Self, RequestError> {
         match kind {
             Kind::Address => site.parse_address(text).map(Self::Address),
-            Kind::ScriptHash => hex::FromHex::from_hex(text)
-                .map(Self::ScriptHash)
-                .map_err(|_| {
-                    RequestError::bad_request(
-                        "Invalid script hash: expected 64 hexadecimal digits.",
-                    )
-                }),
+            Kind::ScriptHash => hex::FromHex::from_hex(text).map(Self::ScriptHash).map_err(|_| {
+                RequestError::bad_request("Invalid script hash: expected 64 hexadecimal digits.")
+            }),
         }
     }
 
@@ -167,17 +163,11 @@ pub(super) async fn newest(
     Path(params): Path<Params>,
     Query(After { after_txid }): Query<After>,
 ) -> ApiResult {
-    list(
-        &site,
-        kind,
-        &params.id,
-        Pool::address_transactions,
-        move |view, owner| {
-            let mut page = unconfirmed_page(view, after_txid)?;
-            page.extend(confirmed_page(view, owner, after_txid)?);
-            Ok(page)
-        },
-    )
+    list(&site, kind, &params.id, Pool::address_transactions, move |view, owner| {
+        let mut page = unconfirmed_page(view, after_txid)?;
+        page.extend(confirmed_page(view, owner, after_txid)?);
+        Ok(page)
+    })
     .await
 }
 
@@ -187,10 +177,7 @@ pub(super) async fn confirmed(
     Path(Params { id, last_seen }): Path<Params>,
 ) -> ApiResult {
     let wanted = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
-    list(&site, kind, &id, wanted, move |view, owner| {
-        confirmed_page(view, owner, last_seen)
-    })
-    .await
+    list(&site, kind, &id, wanted, move |view, owner| confirmed_page(view, owner, last_seen)).await
 }
 
 pub(super) async fn unconfirmed(
@@ -198,13 +185,9 @@ pub(super) async fn unconfirmed(
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(
-        &site,
-        kind,
-        &params.id,
-        Pool::address_transactions,
-        |view, _| unconfirmed_page(view, None),
-    )
+    list(&site, kind, &params.id, Pool::address_transactions, |view, _| {
+        unconfirmed_page(view, None)
+    })
     .await
 }
 
@@ -225,9 +208,8 @@ async fn list<T: Serialize>(
     items: impl Fn(&View<'_>, PubkeyHash) -> Result<Vec<T>, RequestError> + Clone + Send + 'static,
 ) -> ApiResult {
     let subject = Subject::parse(site, kind, id)?;
-    let response = subject.read(site, wanted, move |view, owner| {
-        json(items(view, owner)?).map(Some)
-    });
+    let response =
+        subject.read(site, wanted, move |view, owner| json(items(view, owner)?).map(Some));
     response.await?.map_or_else(|| json([(); 0]), Ok)
 }
 
@@ -242,8 +224,7 @@ fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJs
         index.map_or(transactions.len(), |index| index + 1)
     });
     let page = transactions.iter().skip(seen).take(MAX_UNCONFIRMED);
-    page.map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED))
-        .collect()
+    page.map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED)).collect()
 }
 
 fn confirmed_page(

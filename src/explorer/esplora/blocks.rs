@@ -35,9 +35,7 @@ fn body_of(reader: &ChainReader, hash: &BlockHash) -> Result<Block, RequestError
 fn active_at(reader: &ChainReader, height: u32) -> Result<BlockHash, RequestError> {
     reader.hash_at(height).ok_or_else(|| {
         let tip = reader.tip().height;
-        RequestError::not_found(format!(
-            "No block at height {height}; the tip is at height {tip}."
-        ))
+        RequestError::not_found(format!("No block at height {height}; the tip is at height {tip}."))
     })
 }
 
@@ -63,17 +61,14 @@ fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestErr
 }
 
 pub(super) async fn block(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
-    site.blocking(move |site| json(describe(site.reader(), &info_of(site.reader(), &hash)?)?))
-        .await
+    site.blocking(move |site| json(describe(site.reader(), &info_of(site.reader(), &hash)?)?)).await
 }
 
 pub(super) async fn header(
     State(site): State<Arc<Site>>,
     Path(hash): Path<BlockHash>,
 ) -> ApiResult {
-    text(hex::encode(
-        info_of(site.reader(), &hash)?.header.to_array(),
-    ))
+    text(hex::encode(info_of(site.reader(), &hash)?.header.to_array()))
 }
 
 /// An unknown block is not in the best chain, as on Blockstream's server.
@@ -111,10 +106,7 @@ pub(super) async fn transactions(
     read(&site, None, move |view| {
         let block = body_of(view.site.reader(), &hash)?;
         let mut page = Vec::new();
-        for tx in from_index(&block, start)?
-            .iter()
-            .take(TRANSACTIONS_PER_PAGE)
-        {
+        for tx in from_index(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
             let txid = tx.txid();
             let indexed = view.branch.store.transaction(&txid)?;
             let status = view.status(view.branch.position(&txid)?);
@@ -139,9 +131,7 @@ fn from_index(block: &Block, index: usize) -> Result<&[Transaction], RequestErro
 pub(super) async fn txids(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
         let block = body_of(site.reader(), &hash)?;
-        json(Vec::from_iter(
-            block.transactions.iter().map(Transaction::txid),
-        ))
+        json(Vec::from_iter(block.transactions.iter().map(Transaction::txid)))
     })
     .await
 }
@@ -176,9 +166,7 @@ pub(super) async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>
         let infos = std::iter::successors(reader.header_info(&first), |info| {
             reader.header_info(&info.header.prev_block)
         });
-        let blocks = infos
-            .take(BLOCKS_PER_PAGE)
-            .map(|info| describe(reader, &info));
+        let blocks = infos.take(BLOCKS_PER_PAGE).map(|info| describe(reader, &info));
         json(blocks.collect::<Result<Vec<_>, _>>()?)
     })
     .await

@@ -29,10 +29,7 @@ fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, Requ
     })?;
     let tx = Transaction::from_bytes(&bytes)
         .map_err(|error| RequestError::bad_request(format!("TX decode failed: {error}")))?;
-    Ok(TxSubmission {
-        tx: Arc::new(tx),
-        max_fee_rate,
-    })
+    Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
 }
 
 /// Describes a rejection, starting with Bitcoin Core's reject reason.
@@ -133,9 +130,7 @@ pub(super) async fn package(
                 Policy::MAX_PACKAGE_COUNT
             ))
         })?;
-        let package = list
-            .iter()
-            .map(|digits| decode(digits.as_bytes(), max_fee_rate));
+        let package = list.iter().map(|digits| decode(digits.as_bytes(), max_fee_rate));
         let package = package.collect::<Result<Vec<_>, _>>()?;
         let txids: Vec<Txid> = package.iter().map(|item| item.tx.txid()).collect();
         if !Policy::is_child_with_parents(&package, &txids) {
@@ -167,9 +162,7 @@ pub(super) async fn package(
 }
 
 fn describe(accepted: &Accepted, outcome: &PackageResult) -> Value {
-    let Accepted {
-        txid, fee, size, ..
-    } = *accepted;
+    let Accepted { txid, fee, size, .. } = *accepted;
     let mut fees = json!({ "base": coins(fee) });
     let effective = match outcome.rate {
         Some(rate) if outcome.together.contains(&txid) => Some((rate, outcome.together.clone())),

@@ -40,10 +40,7 @@ struct Confirmation {
 }
 
 impl Status {
-    pub(super) const UNCONFIRMED: Self = Self {
-        confirmed: false,
-        block: None,
-    };
+    pub(super) const UNCONFIRMED: Self = Self { confirmed: false, block: None };
 
     /// Returns the status of a transaction in `block`, or in no block.
     pub(super) fn of(block: Option<HeaderInfo>) -> Self {
@@ -57,14 +54,7 @@ impl Status {
         block_hash: BlockHash,
         block_time: u32,
     ) -> Self {
-        Self {
-            confirmed: true,
-            block: Some(Confirmation {
-                block_height,
-                block_hash,
-                block_time,
-            }),
-        }
+        Self { confirmed: true, block: Some(Confirmation { block_height, block_hash, block_time }) }
     }
 }
 

@@ -108,13 +108,7 @@ mod tests {
 
     #[test]
     fn histogram_bars_descend_and_never_split_a_fee_rate() {
-        let rates = [
-            (1_000, 7),
-            (9_000, 30_000),
-            (2_500, 30_000),
-            (2_500, 5),
-            (0, 3),
-        ];
+        let rates = [(1_000, 7), (9_000, 30_000), (2_500, 30_000), (2_500, 5), (0, 3)];
         assert_eq!(histogram(rates.into_iter()), [(2.5, 60_005), (0.0, 10)]);
     }
 }

@@ -57,9 +57,7 @@ pub(super) fn routes() -> Router<Arc<Site>> {
     ];
     required
         .into_iter()
-        .fold(Router::new(), |routes, path| {
-            routes.route(path, incomplete.clone())
-        })
+        .fold(Router::new(), |routes, path| routes.route(path, incomplete.clone()))
         .route("/faucet", post(faucet::pay))
         .route("/tx", post(broadcast::transaction))
         .route("/txs/package", post(broadcast::package))
@@ -68,10 +66,7 @@ pub(super) fn routes() -> Router<Arc<Site>> {
         .route("/tx/{txid}/hex", get(transactions::hex))
         .route("/tx/{txid}/raw", get(transactions::raw))
         .route("/tx/{txid}/merkle-proof", get(transactions::merkle_proof))
-        .route(
-            "/tx/{txid}/merkleblock-proof",
-            get(transactions::merkle_block),
-        )
+        .route("/tx/{txid}/merkleblock-proof", get(transactions::merkle_block))
         .route("/tx/{txid}/outspend/{vout}", get(transactions::outspend))
         .route("/tx/{txid}/outspends", get(transactions::outspends))
         .nest("/address", by_owner(Kind::Address))

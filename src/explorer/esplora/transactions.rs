@@ -33,24 +33,15 @@ pub(super) async fn transaction(
 
 /// An unknown transaction is unconfirmed, as on Blockstream's server.
 pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        json(view.status(view.branch.position(&txid)?))
-    })
-    .await
+    read(&site, Some(txid), move |view| json(view.status(view.branch.position(&txid)?))).await
 }
 
 pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        text(hex::encode(view.find(&txid)?.0.tx.to_bytes()))
-    })
-    .await
+    read(&site, Some(txid), move |view| text(hex::encode(view.find(&txid)?.0.tx.to_bytes()))).await
 }
 
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        Ok(view.find(&txid)?.0.tx.to_bytes().into_response())
-    })
-    .await
+    read(&site, Some(txid), move |view| Ok(view.find(&txid)?.0.tx.to_bytes().into_response())).await
 }
 
 pub(super) async fn merkle_proof(
@@ -139,12 +130,8 @@ pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Tx
 
 async fn spends(site: &Arc<Site>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspend>, RequestError> {
     let spent = outpoints.clone();
-    let spenders = move |pool: &Pool| {
-        select(
-            pool,
-            spent.iter().filter_map(|it| pool.spender(it)).unique(),
-        )
-    };
+    let spenders =
+        move |pool: &Pool| select(pool, spent.iter().filter_map(|it| pool.spender(it)).unique());
     read_with(site, spenders, move |view| {
         let mut unconfirmed = HashMap::new();
         for (txid, tx) in &view.unconfirmed {
@@ -154,9 +141,9 @@ async fn spends(site: &Arc<Site>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspe
         let describe = |outpoint| {
             let spender = match view.branch.spender(outpoint)? {
                 Some((txid, vin, position)) => Some((txid, vin, view.status(Some(position)))),
-                None => unconfirmed
-                    .get(outpoint)
-                    .map(|(txid, vin)| (*txid, *vin, Status::UNCONFIRMED)),
+                None => {
+                    unconfirmed.get(outpoint).map(|(txid, vin)| (*txid, *vin, Status::UNCONFIRMED))
+                }
             };
             Ok(Outspend {
                 spent: spender.is_some(),
@@ -185,11 +172,7 @@ mod tests {
                     pair.rotate_left(index >> depth & 1);
                     node = sha256d(pair.as_flattened());
                 }
-                assert_eq!(
-                    node,
-                    *merkle_root(&txids).0.as_bytes(),
-                    "{index} of {count}"
-                );
+                assert_eq!(node, *merkle_root(&txids).0.as_bytes(), "{index} of {count}");
             }
         }
     }

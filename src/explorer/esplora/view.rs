@@ -70,12 +70,7 @@ pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
             let is_mempool_behind = valid_at != Some(chain.tip().hash);
             let done = site.blocking(move |site| {
                 let result = index.at(chain).transpose().map(|branch| {
-                    work(&View {
-                        site,
-                        branch: &branch?,
-                        unconfirmed,
-                        is_mempool_behind,
-                    })
+                    work(&View { site, branch: &branch?, unconfirmed, is_mempool_behind })
                 });
                 result.filter(|_| !index.store.is_corrupt()).transpose()
             });
@@ -133,8 +128,5 @@ impl View<'_> {
 
 /// Wraps a transaction whose spent outputs have yet to be looked up.
 pub(super) fn unindexed(tx: &Transaction) -> IndexedTx {
-    IndexedTx {
-        tx: tx.clone(),
-        spent: Vec::new(),
-    }
+    IndexedTx { tx: tx.clone(), spent: Vec::new() }
 }

@@ -102,12 +102,8 @@ pub(super) async fn events(
             (events, Some(Ok(first.id(event_id(&site, latest)))))
         }
     };
-    let subscriber = Subscriber {
-        site,
-        events,
-        is_local: quarry_http::is_local(&request),
-        _permit: permit,
-    };
+    let subscriber =
+        Subscriber { site, events, is_local: quarry_http::is_local(&request), _permit: permit };
     Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
         .into_response()
@@ -118,10 +114,7 @@ pub(super) async fn events(
 fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
     if let Some(last) = headers.get("last-event-id") {
         let last: EventId = last.to_str().unwrap_or_default().parse()?;
-        return Ok(Some(EventId {
-            run: last.run,
-            number: last.number.saturating_add(1),
-        }));
+        return Ok(Some(EventId { run: last.run, number: last.number.saturating_add(1) }));
     }
     query.from.as_deref().map(str::parse).transpose()
 }
@@ -174,10 +167,7 @@ fn describe_entry(entry: &Published) -> StreamRecord {
         Event::BlockSeen(seen) => seen.time,
         _ => entry.time,
     };
-    StreamRecord {
-        event: describe(&entry.event),
-        timestamp: timestamp(time),
-    }
+    StreamRecord { event: describe(&entry.event), timestamp: timestamp(time) }
 }
 
 fn describe(event: &Event) -> StreamEvent {
@@ -190,30 +180,22 @@ fn describe(event: &Event) -> StreamEvent {
             height: seen.height,
             mined: seen.mined,
         },
-        Event::Mempool(MempoolEvent::Added {
-            txid, fee, local, ..
-        }) => StreamEvent::TxAdded {
-            txid: *txid,
-            fee: fee.to_decimal_string8(),
-            local: *local,
-        },
-        Event::Mempool(MempoolEvent::Removed { txid, reason }) => StreamEvent::TxRemoved {
-            txid: *txid,
-            reason: reason_name(*reason).to_owned(),
-        },
-        Event::Peer(PeerEvent::Connected {
-            peer,
-            address,
-            inbound,
-        }) => StreamEvent::PeerConnected {
-            peer: peer.clone(),
-            address: address.clone(),
-            inbound: *inbound,
-        },
-        Event::Peer(PeerEvent::Disconnected { peer, reason }) => StreamEvent::PeerDisconnected {
-            peer: peer.clone(),
-            reason: reason.clone(),
-        },
+        Event::Mempool(MempoolEvent::Added { txid, fee, local, .. }) => {
+            StreamEvent::TxAdded { txid: *txid, fee: fee.to_decimal_string8(), local: *local }
+        }
+        Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
+            StreamEvent::TxRemoved { txid: *txid, reason: reason_name(*reason).to_owned() }
+        }
+        Event::Peer(PeerEvent::Connected { peer, address, inbound }) => {
+            StreamEvent::PeerConnected {
+                peer: peer.clone(),
+                address: address.clone(),
+                inbound: *inbound,
+            }
+        }
+        Event::Peer(PeerEvent::Disconnected { peer, reason }) => {
+            StreamEvent::PeerDisconnected { peer: peer.clone(), reason: reason.clone() }
+        }
     }
 }
 
@@ -232,27 +214,14 @@ fn chain(event: &ChainEvent) -> StreamEvent {
         ChainEvent::Disconnected { hash, height, .. } => {
             StreamEvent::BlockDisconnected { hash, height }
         }
-        ChainEvent::Reorg {
-            fork,
-            fork_height,
-            old_tip,
-            new_tip,
-            disconnected,
-            connected,
-        } => StreamEvent::Reorg {
-            fork,
-            fork_height,
-            old_tip,
-            new_tip,
-            disconnected,
-            connected,
-        },
+        ChainEvent::Reorg { fork, fork_height, old_tip, new_tip, disconnected, connected } => {
+            StreamEvent::Reorg { fork, fork_height, old_tip, new_tip, disconnected, connected }
+        }
         ChainEvent::TipChanged { hash, height } => StreamEvent::Tip { hash, height },
         ChainEvent::HeadersAdvanced { height } => StreamEvent::Headers { height },
-        ChainEvent::Rejected { hash, ref reason } => StreamEvent::BlockRejected {
-            hash,
-            reason: reason.clone(),
-        },
+        ChainEvent::Rejected { hash, ref reason } => {
+            StreamEvent::BlockRejected { hash, reason: reason.clone() }
+        }
     }
 }
 
@@ -279,25 +248,12 @@ mod tests {
     fn events_carry_the_time_at_which_they_happened() {
         let time = UNIX_EPOCH + Duration::new(1_800_000_000, 123_456_789);
         let event = Event::Chain(ChainEvent::HeadersAdvanced { height: 3 });
-        let published = |event, time| Published {
-            number: 0,
-            time,
-            event: Arc::new(event),
-        };
+        let published = |event, time| Published { number: 0, time, event: Arc::new(event) };
         let record = describe_entry(&published(event, time));
         assert_eq!(record.name(), "headers");
-        assert_eq!(
-            record.data(),
-            r#"{"height":3,"timestamp":1800000000.123456}"#
-        );
+        assert_eq!(record.data(), r#"{"height":3,"timestamp":1800000000.123456}"#);
         let (hash, parent) = (BlockHash::from_bytes([1; 32]), BlockHash::ZERO);
-        let seen = BlockSeen {
-            hash,
-            parent,
-            height: 1,
-            mined: true,
-            time,
-        };
+        let seen = BlockSeen { hash, parent, height: 1, mined: true, time };
         let expected = json!({
             "hash": hash, "parent": parent, "height": 1, "mined": true,
             "timestamp": 1_800_000_000.123_456,

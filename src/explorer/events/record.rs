@@ -126,14 +126,8 @@ mod tests {
 
     /// The name and the keys of each event as released. `@` stands for a hash.
     const SAMPLES: [(&str, &str); 12] = [
-        (
-            "block_seen",
-            r#""hash":@,"parent":@,"height":1,"mined":true"#,
-        ),
-        (
-            "block_connected",
-            r#""hash":@,"height":1,"transactions":2,"time":3"#,
-        ),
+        ("block_seen", r#""hash":@,"parent":@,"height":1,"mined":true"#),
+        ("block_connected", r#""hash":@,"height":1,"transactions":2,"time":3"#),
         ("block_disconnected", r#""hash":@,"height":1"#),
         ("block_rejected", r#""hash":@,"reason":"a\nb""#),
         (
@@ -144,10 +138,7 @@ mod tests {
         ("headers", r#""height":1"#),
         ("tx_added", r#""txid":@,"fee":"0.00000100","local":false"#),
         ("tx_removed", r#""txid":@,"reason":"confirmed""#),
-        (
-            "peer_connected",
-            r#""peer":"p","address":"a","inbound":true"#,
-        ),
+        ("peer_connected", r#""peer":"p","address":"a","inbound":true"#),
         ("peer_disconnected", r#""peer":"p","reason":"r""#),
         ("gap", r#""missed":null"#),
     ];
@@ -169,10 +160,7 @@ mod tests {
     #[test]
     fn unknown_event_is_skipped_but_a_missing_key_is_an_error() {
         assert_eq!(StreamRecord::parse("later", "?").unwrap(), None);
-        for (data, key) in [
-            (r#"{"timestamp":1.5}"#, "height"),
-            (r#"{"height":1}"#, "timestamp"),
-        ] {
+        for (data, key) in [(r#"{"timestamp":1.5}"#, "height"), (r#"{"height":1}"#, "timestamp")] {
             let error = StreamRecord::parse("headers", data).unwrap_err();
             assert_eq!(error.to_string(), format!("missing field `{key}`"));
         }

@@ -21,11 +21,7 @@ impl Branch {
     pub(crate) fn at(&self, view: ChainReader) -> Result<Option<Self>, StorageError> {
         let tip = view.tip();
         let is_indexed = tip == self.tip || self.store.has_chain(&tip.hash)?;
-        Ok(is_indexed.then(|| Self {
-            store: Arc::clone(&self.store),
-            tip,
-            reader: view,
-        }))
+        Ok(is_indexed.then(|| Self { store: Arc::clone(&self.store), tip, reader: view }))
     }
 
     fn contains(&self, position: &TxPosition) -> bool {

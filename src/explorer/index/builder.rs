@@ -11,10 +11,7 @@ use super::branch::{Branch, add_transaction};
 
 /// Returns the output that created a coin.
 pub(crate) fn output_of(coin: &Coin) -> TxOut {
-    TxOut {
-        value: coin.value.into(),
-        script_pubkey: Script::p2pkh(&coin.pubkey_hash),
-    }
+    TxOut { value: coin.value.into(), script_pubkey: Script::p2pkh(&coin.pubkey_hash) }
 }
 
 /// Indexes the blocks of `branch` that are missing, lowest first. Calls `proceed` with the height
@@ -54,11 +51,7 @@ fn index_connected(branch: &Branch, hash: BlockHash, height: u32) -> Result<bool
     let mut batch = IndexBatch::default();
     for (index, tx) in (0..).zip(&block.transactions) {
         let txid = tx.txid();
-        let position = TxPosition {
-            block: hash,
-            height,
-            index,
-        };
+        let position = TxPosition { block: hash, height, index };
         let inputs = if index == 0 { 0 } else { tx.inputs.len() };
         let spent: Vec<TxOut> = coins.by_ref().take(inputs).map(output_of).collect();
         batch.put_transaction(&txid, tx, &spent);
@@ -67,20 +60,13 @@ fn index_connected(branch: &Branch, hash: BlockHash, height: u32) -> Result<bool
         let outputs = tx.outputs.iter().chain(&spent);
         for owner in outputs.filter_map(|output| output.script_pubkey.as_p2pkh()) {
             if let Entry::Vacant(slot) = totals.entry(owner)
-                && slot
-                    .insert(branch.totals(&owner, Some((height, 0)))?)
-                    .tx_count
-                    == 0
+                && slot.insert(branch.totals(&owner, Some((height, 0)))?).tx_count == 0
             {
                 batch.put_address(&owner, &Address::new(owner, version).to_string());
             }
         }
         for owner in add_transaction(&mut totals, tx, &spent) {
-            let entry = AddressEntry {
-                txid,
-                position,
-                totals: totals[&owner],
-            };
+            let entry = AddressEntry { txid, position, totals: totals[&owner] };
             batch.put_history(&owner, &entry);
         }
     }
@@ -117,11 +103,7 @@ fn index_side_block(branch: &Branch, hash: BlockHash, height: u32) -> Result<(),
         if branch.store.transaction(&txid)?.is_none() {
             batch.put_transaction(&txid, tx, &[]);
         }
-        let position = TxPosition {
-            block: hash,
-            height,
-            index,
-        };
+        let position = TxPosition { block: hash, height, index };
         batch.put_position(&txid, &position);
     }
     batch.put_block(&hash);

@@ -188,11 +188,7 @@ impl Index {
             }
         };
         let view = self.reader.view();
-        let branch = Branch {
-            store: Arc::clone(store),
-            tip: view.tip(),
-            reader: view,
-        };
+        let branch = Branch { store: Arc::clone(store), tip: view.tip(), reader: view };
         let is_running = || !self.cancel.is_cancelled();
         let proceed = |height| {
             self.height.store(height, Ordering::Relaxed);

@@ -120,9 +120,7 @@ pub(super) async fn address(
 fn indexed_sum(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Option<(usize, u128)> {
     let branch = site.index.current()?.at(view.clone()).ok()??;
     let totals = branch.totals(&owner, None).ok()?;
-    let count = totals
-        .funded_txo_count
-        .checked_sub(totals.spent_txo_count)?;
+    let count = totals.funded_txo_count.checked_sub(totals.spent_txo_count)?;
     let units = totals.funded_txo_sum.checked_sub(totals.spent_txo_sum)?;
     Some((usize::try_from(count).ok()?, units))
 }
@@ -139,11 +137,7 @@ struct BalanceChange {
 impl BalanceChange {
     /// Returns the sign to display before the net amount.
     const fn sign(&self) -> &'static str {
-        if self.received < self.spent {
-            "−"
-        } else {
-            "+"
-        }
+        if self.received < self.spent { "−" } else { "+" }
     }
 }
 

@@ -55,9 +55,7 @@ pub(super) async fn block(
 fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
     // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
-        let found = reader
-            .hash_at(height)
-            .and_then(|hash| reader.header_info(&hash));
+        let found = reader.hash_at(height).and_then(|hash| reader.header_info(&hash));
         return found.ok_or_else(|| {
             RequestError::not_found(format!(
                 "No block at height {height}; the tip is at height {}.",
@@ -120,16 +118,10 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
 /// Lists the other blocks at the same height, the active one first.
 fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Result<Markup, RequestError> {
     let mut hashes: Vec<_> = reader.hash_at(info.height).into_iter().collect();
-    for header in reader
-        .side_headers(info.height..info.height + 1)?
-        .take(MAX_RIVALS + 1)
-    {
+    for header in reader.side_headers(info.height..info.height + 1)?.take(MAX_RIVALS + 1) {
         hashes.push(header?.1);
     }
-    let others = hashes
-        .iter()
-        .filter(|hash| **hash != info.hash)
-        .take(MAX_RIVALS);
+    let others = hashes.iter().filter(|hash| **hash != info.hash).take(MAX_RIVALS);
     let rivals: Vec<_> = others.filter_map(|hash| reader.header_info(hash)).collect();
     Ok(html! {
         @if !rivals.is_empty() {
@@ -202,37 +194,12 @@ fn header_bytes(header: &BlockHeader) -> Markup {
     let bytes = header.to_array();
     let mut fields = Annotated::new(&bytes);
     let short = |hash: String| format!("…{}", tail(&hash));
-    fields.field(
-        4,
-        Role::Number,
-        "Version",
-        format!("{:#010x}", header.version),
-    );
-    fields.field(
-        32,
-        Role::Hash,
-        "Previous block",
-        short(header.prev_block.to_string()),
-    );
-    fields.field(
-        32,
-        Role::Structure,
-        "Merkle root",
-        "Commits to all transactions",
-    );
+    fields.field(4, Role::Number, "Version", format!("{:#010x}", header.version));
+    fields.field(32, Role::Hash, "Previous block", short(header.prev_block.to_string()));
+    fields.field(32, Role::Structure, "Merkle root", "Commits to all transactions");
     fields.field(4, Role::Number, "Time", utc(header.time));
-    fields.field(
-        4,
-        Role::Hash,
-        "Bits",
-        format!("{}, the target in compact form", header.bits),
-    );
-    fields.field(
-        4,
-        Role::Proof,
-        "Nonce",
-        format!("{}, varied by the miner", header.nonce),
-    );
+    fields.field(4, Role::Hash, "Bits", format!("{}, the target in compact form", header.bits));
+    fields.field(4, Role::Proof, "Nonce", format!("{}, varied by the miner", header.nonce));
     fields.render()
 }
 

@@ -69,9 +69,8 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
 pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
     let reader = site.reader();
     let lowest = (highest + 1).saturating_sub(count);
-    let infos = (lowest..=highest)
-        .rev()
-        .filter_map(|height| reader.header_info(&reader.hash_at(height)?));
+    let infos =
+        (lowest..=highest).rev().filter_map(|height| reader.header_info(&reader.hash_at(height)?));
     let blocks: Vec<(HeaderInfo, Option<Miner>)> = infos
         .map(|info| Ok((info, miner_of(site, info.hash)?)))
         .collect::<Result<_, RequestError>>()?;

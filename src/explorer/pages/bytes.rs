@@ -57,11 +57,7 @@ pub(super) struct Annotated<'a> {
 
 impl<'a> Annotated<'a> {
     pub(super) const fn new(bytes: &'a [u8]) -> Self {
-        Self {
-            rest: bytes,
-            offset: 0,
-            fields: Vec::new(),
-        }
+        Self { rest: bytes, offset: 0, fields: Vec::new() }
     }
 
     /// Labels the next `length` bytes. An empty field is not listed.

@@ -66,12 +66,7 @@ mod tests {
     #[test]
     fn bars_are_proportional_up_to_the_top() {
         let svg = bars(&[5.0, 900.0], 20.0, Some(10.0), |value| value.to_string()).into_string();
-        for part in [
-            r#"x="0" y="75.0""#,
-            r#"x="1" y="0.0""#,
-            "<title>900<",
-            r#"y1="50.0""#,
-        ] {
+        for part in [r#"x="0" y="75.0""#, r#"x="1" y="0.0""#, "<title>900<", r#"y1="50.0""#] {
             assert!(svg.contains(part), "{svg}");
         }
     }

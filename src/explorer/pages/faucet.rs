@@ -22,10 +22,7 @@ pub(super) struct Order {
 }
 
 pub(super) async fn form(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
-    let order = Order {
-        amount: faucet::configured(&site)?.cap.to_string(),
-        ..Order::default()
-    };
+    let order = Order { amount: faucet::configured(&site)?.cap.to_string(), ..Order::default() };
     render(&site, &order, None)
 }
 
@@ -48,9 +45,7 @@ async fn pay(site: &Arc<Site>, client: Client, order: &Order) -> Result<Txid, Re
     let amount = input::clean(&order.amount).parse::<Amount>();
     let amount =
         amount.map_err(|error| RequestError::bad_request(format!("Invalid amount: {error}")))?;
-    Ok(faucet::pay(site, client, &order.address, amount)
-        .await?
-        .txid)
+    Ok(faucet::pay(site, client, &order.address, amount).await?.txid)
 }
 
 fn render(site: &Site, order: &Order, error: Option<&str>) -> Result<Html<String>, RequestError> {

@@ -124,9 +124,7 @@ fn node(site: &Site, tip: &Tip) -> Markup {
 fn mempool(site: &Site) -> Markup {
     let mempool = &site.context.mempool;
     let txids = mempool.first_ids_blocking(LISTED).into_iter();
-    let entries: Vec<_> = txids
-        .filter_map(|txid| mempool.entry_blocking(txid))
-        .collect();
+    let entries: Vec<_> = txids.filter_map(|txid| mempool.entry_blocking(txid)).collect();
     let body = html! {
         @if entries.is_empty() {
             p.muted { "The mempool is empty." }
@@ -172,13 +170,7 @@ fn dropped(site: &Site) -> Result<Markup, RequestError> {
 }
 
 fn removed(site: &Site) -> Result<Markup, RequestError> {
-    let latest: Vec<_> = site
-        .mempool_log
-        .current()
-        .removed()
-        .take(LISTED)
-        .cloned()
-        .collect();
+    let latest: Vec<_> = site.mempool_log.current().removed().take(LISTED).cloned().collect();
     let mut removed = Vec::new();
     for candidate in latest {
         if site.reader().transaction(&candidate.txid)?.is_none() {

@@ -185,10 +185,9 @@ impl BlockState {
 /// Formats an output value. Blocks that were never connected may contain out-of-range values, which
 /// are shown in satoshis.
 pub(super) fn value(value: UncheckedAmount) -> String {
-    value.check().map_or_else(
-        |_| format!("{} satoshis", value.0),
-        |amount: Amount| amount.to_string(),
-    )
+    value
+        .check()
+        .map_or_else(|_| format!("{} satoshis", value.0), |amount: Amount| amount.to_string())
 }
 
 /// Truncates user input for display in an error message.

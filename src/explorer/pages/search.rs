@@ -48,15 +48,12 @@ impl Pattern {
         };
         let is_valid = |(head, tail): &(&str, &str)| {
             (MIN_DIGITS..64).contains(&head.len().max(tail.len()))
-                && head
-                    .chars()
-                    .chain(tail.chars())
-                    .all(|c| c.is_ascii_hexdigit())
+                && head.chars().chain(tail.chars()).all(|c| c.is_ascii_hexdigit())
         };
-        let patterns = parts.into_iter().filter(is_valid).map(|(head, tail)| Self {
-            head: head.to_owned(),
-            tail: tail.to_owned(),
-        });
+        let patterns = parts
+            .into_iter()
+            .filter(is_valid)
+            .map(|(head, tail)| Self { head: head.to_owned(), tail: tail.to_owned() });
         patterns.collect()
     }
 
@@ -90,11 +87,7 @@ pub(super) async fn search(
         Ok(address) => return Ok(redirect(&format!("/address/{address}"))),
         Err(error) => error,
     };
-    let height = text
-        .trim_start_matches('#')
-        .replace(',', "")
-        .parse::<u32>()
-        .ok();
+    let height = text.trim_start_matches('#').replace(',', "").parse::<u32>().ok();
     let to_height = |height| redirect(&format!("/block/{height}"));
     // Leading zeros mark the digits as part of a hash.
     let is_padded = text.len() >= MIN_DIGITS && text.starts_with('0');
@@ -167,16 +160,10 @@ fn find(
             }
             (HashPart::Head(_), None) => Vec::new(),
         };
-        blocks.extend(
-            candidates
-                .into_iter()
-                .filter(|hash| pattern.matches(hash) && is_known(hash)),
-        );
+        blocks
+            .extend(candidates.into_iter().filter(|hash| pattern.matches(hash) && is_known(hash)));
         let log = site.mempool_log.current();
-        txids.extend(
-            log.txids()
-                .filter(|txid| part.is_in(txid) && pattern.matches(txid)),
-        );
+        txids.extend(log.txids().filter(|txid| part.is_in(txid) && pattern.matches(txid)));
         drop(log);
         let Some(Branch { store, .. }) = index else {
             continue;

@@ -49,14 +49,8 @@ fn all_blocks_are_listed_page_by_page_with_their_miners() {
     site.chain.extend(60);
     let links = |page: &str| -> Vec<u32> {
         let rows = page.split("<tr id=").skip(1);
-        rows.map(|row| {
-            row.split(['<', '>'])
-                .nth(3)
-                .expect("text")
-                .parse()
-                .expect("a height")
-        })
-        .collect()
+        rows.map(|row| row.split(['<', '>']).nth(3).expect("text").parse().expect("a height"))
+            .collect()
     };
     let home = site.page("/");
     assert!(home.contains("href=\"/blocks?before=46\""), "{home}");
@@ -105,9 +99,7 @@ fn pages_show_spend_status_and_balance_changes() {
         let flow = site.section(&format!("/tx/{txid}"), "flow");
         let outputs = flow.split_once("class=\"outputs\"").expect("a list").1;
         let cells = outputs.split(">output ").skip(1);
-        cells
-            .map(|cell| text_of(cell.split("</div>").next().expect("a state")))
-            .collect()
+        cells.map(|cell| text_of(cell.split("</div>").next().expect("a state"))).collect()
     };
     let short = |txid: &Txid| format!("…{}", &txid.to_string()[52..]);
     assert_eq!(
@@ -158,10 +150,7 @@ fn genesis_output_is_shown_as_unspendable() {
     let site = Site::new();
     let genesis = site.chain.reader().spec().genesis_block();
     let page = site.page(&format!("/tx/{}", genesis.transactions[0].txid()));
-    assert!(
-        page.contains("unspendable") && !page.contains(": spent"),
-        "{page}"
-    );
+    assert!(page.contains("unspendable") && !page.contains(": spent"), "{page}");
 }
 
 /// ```text
@@ -179,10 +168,7 @@ fn fork_tree_shows_status_of_each_block() {
     let marked = site.chain.handle().invalidate_block_blocking(bad.hash());
     marked.expect("the block is known");
     let page = site.page("/");
-    for part in [
-        format!("2 {} (stale)", good.hash()),
-        format!("3 {} (invalid)", bad.hash()),
-    ] {
+    for part in [format!("2 {} (stale)", good.hash()), format!("3 {} (invalid)", bad.hash())] {
         assert!(page.contains(&part), "{part}\n{page}");
     }
 }
@@ -193,10 +179,8 @@ fn fork_tree_shows_status_of_each_block() {
 fn side_branch_transaction_is_found_via_its_block() {
     // A file in the place of the index keeps it from opening.
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
-    let site = Site::with_config(Config {
-        index_dir: Some(file.path().to_owned()),
-        ..Config::default()
-    });
+    let site =
+        Site::with_config(Config { index_dir: Some(file.path().to_owned()), ..Config::default() });
     let first = site.chain.extend(1).remove(0);
     let paid = |payee| pay(1, &[coinbase_coin(&first)], &[(payee, 50 * COIN)]);
     let undone = paid(2).txid();
@@ -228,20 +212,14 @@ fn rival_blocks_link_to_each_other_and_forks_lists_the_stale_one() {
     let first = site.mine(&[]).hash();
     let [active, stale] = [0, 9].map(|salt| site.mine_on(first, &[], salt).hash());
     site.chain.extend(2);
-    for (block, rival, state) in [
-        (active, stale, ">stale<"),
-        (stale, active, ">active chain<"),
-    ] {
+    for (block, rival, state) in [(active, stale, ">stale<"), (stale, active, ">active chain<")] {
         let rivals = site.section(&format!("/block/{block}"), "rivals");
         assert_eq!(rivals.matches("href=").count(), 1, "{rivals}");
         assert!(rivals.contains(&format!("/block/{rival}")) && rivals.contains(state));
     }
     assert!(!site.page("/block/1").contains("Rival") && !site.page("/block/3").contains("Rival"));
     let branches = text_of(&site.section("/forks", "branches"));
-    assert!(
-        branches.ends_with(&format!("2…{}stale11", &stale.to_string()[52..])),
-        "{branches}"
-    );
+    assert!(branches.ends_with(&format!("2…{}stale11", &stale.to_string()[52..])), "{branches}");
 }
 
 #[test]
@@ -254,27 +232,18 @@ fn block_page_shows_the_header_bytes_and_the_digit_that_meets_the_target() {
         proof.contains("<mark>0</mark>f9188f1") && proof.contains("<mark>7</mark>fffff00"),
         "{proof}"
     );
-    for part in [
-        "digit 1, where 0 &lt; 7",
-        "0x7fffff × 25629",
-        "1 in 2 hashes",
-    ] {
+    for part in ["digit 1, where 0 &lt; 7", "0x7fffff × 25629", "1 in 2 hashes"] {
         assert!(text_of(&proof).contains(part), "{part}\n{proof}");
     }
     let bytes = text_of(&site.section("/block/0", "bytes"));
     assert!(bytes.contains(&hex::encode(genesis.header.to_array())));
-    assert!(
-        bytes.contains("72Bitsffff7f20") && bytes.contains("76Nonce02000000"),
-        "{bytes}"
-    );
+    assert!(bytes.contains("72Bitsffff7f20") && bytes.contains("76Nonce02000000"), "{bytes}");
 }
 
 #[test]
 fn every_page_names_its_node_as_text() {
-    let site = Site::with_config(Config {
-        node_name: Some("<b>alice".to_owned()),
-        ..Config::default()
-    });
+    let site =
+        Site::with_config(Config { node_name: Some("<b>alice".to_owned()), ..Config::default() });
     for path in ["/", "/block/0", "/nothing"] {
         let page = get(site.address, path).body;
         assert!(

@@ -13,8 +13,7 @@ pub(super) fn script_hash_of(number: u8) -> String {
 
 pub(super) fn txids(list: &Value) -> Vec<String> {
     let list = list.as_array().expect("an array").iter();
-    list.map(|tx| tx["txid"].as_str().expect("a txid").to_owned())
-        .collect()
+    list.map(|tx| tx["txid"].as_str().expect("a txid").to_owned()).collect()
 }
 
 /// Sends a request with additional header lines.
@@ -27,11 +26,7 @@ pub(super) fn request(site: &Site, method_and_path: &str, headers: &str, body: &
 
 /// Returns a valid transaction in hexadecimal.
 fn signed(site: &Site) -> String {
-    let tx = pay(
-        1,
-        &[coinbase_coin(&site.mine(&[]))],
-        &[(2, 50 * COIN - 500)],
-    );
+    let tx = pay(1, &[coinbase_coin(&site.mine(&[]))], &[(2, 50 * COIN - 500)]);
     hex::encode(tx.to_bytes())
 }
 
@@ -84,11 +79,7 @@ fn history_is_paged_newest_first_after_the_mempool() {
     let blocks = site.chain.extend(55);
     let unconfirmed = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
     let mut expected: Vec<String> = Vec::new();
-    expected.extend(
-        blocks
-            .iter()
-            .map(|block| coinbase_coin(block).txid.to_string()),
-    );
+    expected.extend(blocks.iter().map(|block| coinbase_coin(block).txid.to_string()));
     site.api("/mempool/recent");
     for tx in &unconfirmed {
         site.submit(tx);
@@ -96,10 +87,9 @@ fn history_is_paged_newest_first_after_the_mempool() {
     }
     expected.reverse();
     assert_eq!(txids(&site.api("/mempool/recent")), expected[..2]);
-    for base in [
-        format!("/address/{}", address_of(1)),
-        format!("/scripthash/{}", script_hash_of(1)),
-    ] {
+    for base in
+        [format!("/address/{}", address_of(1)), format!("/scripthash/{}", script_hash_of(1))]
+    {
         let page = |path: &str| txids(&site.api(&format!("{base}/txs{path}")));
         let after = |at: usize| page(&format!("/chain/{}", expected[at]));
         assert_eq!(page(""), expected[..27]);
@@ -118,11 +108,7 @@ fn history_is_paged_newest_first_after_the_mempool() {
 #[test]
 fn script_hash_that_only_the_mempool_pays_is_found() {
     let site = Site::new();
-    let parent = pay(
-        1,
-        &[coinbase_coin(&site.mine(&[]))],
-        &[(2, 30 * COIN), (2, 20 * COIN)],
-    );
+    let parent = pay(1, &[coinbase_coin(&site.mine(&[]))], &[(2, 30 * COIN), (2, 20 * COIN)]);
     let txid = parent.txid();
     let child = pay(2, &[OutPoint { txid, vout: 0 }], &[(3, 30 * COIN)]);
     let base = format!("/scripthash/{}", script_hash_of(2));
@@ -169,10 +155,7 @@ fn utxos_name_their_active_blocks_across_gaps_and_stale_siblings() {
     let utxos = site.api(&format!("/address/{}/utxo", address_of(2)));
     assert_eq!(txids(&utxos).len(), 6);
     for (index, txid) in txids(&utxos).iter().enumerate() {
-        assert_eq!(
-            utxos[index]["status"],
-            site.api(&format!("/tx/{txid}/status"))
-        );
+        assert_eq!(utxos[index]["status"], site.api(&format!("/tx/{txid}/status")));
     }
 }
 
@@ -199,18 +182,10 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
     for (path, status, cause) in [
         ("/tx/zz", 400, "64 hexadecimal digits"),
         (&format!("/tx/{unknown}"), 404, "not found"),
-        (
-            &format!("/tx/{unknown}/merkle-proof"),
-            404,
-            "unknown or unconfirmed",
-        ),
+        (&format!("/tx/{unknown}/merkle-proof"), 404, "unknown or unconfirmed"),
         ("/address/1111", 400, "1111"),
         ("/scripthash/00/utxo", 400, "Invalid script hash"),
-        (
-            &format!("/address/{address}/txs/chain/{unknown}"),
-            404,
-            "first page again",
-        ),
+        (&format!("/address/{address}/txs/chain/{unknown}"), 404, "first page again"),
         (&format!("/block/{unknown}"), 404, "not found"),
         (&format!("/block/{hash}/txs/1"), 400, "multiple of 25"),
         (&format!("/block/{hash}/txs/25"), 404, "last index is 0"),
@@ -222,19 +197,12 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
         ("/address/", 400, "value is required"),
         (&format!("/block/{hash}/txid/"), 400, "value is required"),
         ("/mempool/", 404, "Endpoint not found"),
-        (
-            &format!("/address/{address}/txs?after_txid=x"),
-            400,
-            "after_txid",
-        ),
+        (&format!("/address/{address}/txs?after_txid=x"), 400, "after_txid"),
         ("/nothing", 404, "Endpoint not found"),
     ] {
         let response = get(site.address, &format!("/api{path}"));
         let is_clear = response.head.contains("text/plain") && response.body.contains(cause);
-        assert!(
-            response.status == status && is_clear,
-            "{path}: {response:?}"
-        );
+        assert!(response.status == status && is_clear, "{path}: {response:?}");
     }
     let greedy = pay(1, &[coinbase_coin(&site.mine(&[]))], &[(2, COIN)]);
     let greedy = hex::encode(greedy.to_bytes());
@@ -243,11 +211,7 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
         ("/tx", "0100", "unexpected end"),
         ("/tx", &greedy, "max-fee-exceeded"),
         ("/txs/package", "[]", "1 to 25"),
-        (
-            "/txs/package",
-            &json!([greedy, greedy]).to_string(),
-            "topology",
-        ),
+        ("/txs/package", &json!([greedy, greedy]).to_string(), "topology"),
         ("/txs/package?maxfeerate=x", "[]", "maxfeerate"),
         ("/txs/package?maxfeerate=10", "[]", "1 coin/kvB or more"),
         ("/txs/package?maxfeerate=1e-400", "[]", "maxfeerate"),
@@ -265,11 +229,9 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
 fn foreign_pages_and_proxied_clients_cannot_broadcast_by_default() {
     let site = Site::new();
     let tx = signed(&site);
-    for header in [
-        "Origin: http://other.example\r\n",
-        "Origin: null\r\n",
-        "X-Forwarded-For: 192.0.2.1\r\n",
-    ] {
+    for header in
+        ["Origin: http://other.example\r\n", "Origin: null\r\n", "X-Forwarded-For: 192.0.2.1\r\n"]
+    {
         let response = request(&site, "POST /api/tx", header, &tx);
         assert_eq!(response.status, 403, "{header}");
         assert!(!response.head.contains("access-control"));
@@ -283,11 +245,7 @@ fn foreign_pages_and_proxied_clients_cannot_broadcast_by_default() {
 fn cors_opens_only_the_api_and_only_named_origins_broadcast() {
     let (named, other) = ("http://localhost:5173", "http://other.example");
     let site_with = |cors_origins: Vec<CorsOrigin>, broadcast| {
-        Site::with_config(Config {
-            cors_origins,
-            broadcast,
-            ..Config::default()
-        })
+        Site::with_config(Config { cors_origins, broadcast, ..Config::default() })
     };
     let status = |site: &Site, line: &str, origin: &str| {
         let response = request(site, line, &format!("Origin: {origin}\r\n"), &signed(site));
@@ -356,15 +314,9 @@ fn payment_is_listed_once_while_it_moves_between_the_mempool_and_a_block() {
                 _ => chain.reconsider_block_blocking(block),
             });
             for list in ["utxo", "txs"] {
-                assert_eq!(
-                    txids(&site.api(&format!("/address/{owner}/{list}"))),
-                    expected
-                );
+                assert_eq!(txids(&site.api(&format!("/address/{owner}/{list}"))), expected);
             }
-            assert_eq!(
-                site.api(&format!("/tx/{}/outspend/0", coin.txid))["txid"],
-                expected[0]
-            );
+            assert_eq!(site.api(&format!("/tx/{}/outspend/0", coin.txid))["txid"], expected[0]);
             change.join().unwrap().unwrap();
         }
     });

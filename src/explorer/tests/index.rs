@@ -16,10 +16,7 @@ use super::*;
 fn site_in(dir: &Path, blocks: u32) -> Site {
     let chain = TestChain::new();
     chain.extend(blocks);
-    let config = Config {
-        index_dir: Some(dir.join("index")),
-        ..Config::default()
-    };
+    let config = Config { index_dir: Some(dir.join("index")), ..Config::default() };
     Site::start(chain, None, config)
 }
 
@@ -61,24 +58,15 @@ fn answers_follow_a_reorg_and_its_reversal() {
             let address = address_of(payee);
             let expected = vec![tx.txid().to_string(); count];
             for list in ["txs", "utxo"] {
-                assert_eq!(
-                    txids(&site.api(&format!("/address/{address}/{list}"))),
-                    expected
-                );
+                assert_eq!(txids(&site.api(&format!("/address/{address}/{list}"))), expected);
             }
-            assert_eq!(
-                received(&site, payee),
-                (count as u64, count as u64 * 50 * COIN)
-            );
+            assert_eq!(received(&site, payee), (count as u64, count as u64 * 50 * COIN));
             let found = site.api(&format!("/address-prefix/{}", &address[..9]));
             assert_eq!(found, json!(vec![address; count]));
         }
         let lost = format!("/tx/{}", loser.0.txid());
         assert_eq!(get(site.address, &format!("/api{lost}")).status, 404);
-        assert_eq!(
-            site.api(&format!("{lost}/status")),
-            json!({ "confirmed": false })
-        );
+        assert_eq!(site.api(&format!("{lost}/status")), json!({ "confirmed": false }));
         let height = u64::from(site.chain.reader().tip().height);
         assert_eq!(received(&site, 1), (height + 1, height * 50 * COIN));
     };
@@ -138,12 +126,8 @@ fn index_recovers_from_a_torn_log_a_broken_manifest_and_another_network() {
     let assert_whole = || assert_eq!(received(&site_in(dir.path(), 9), 1), (9, 450 * COIN));
     assert_whole();
     // As after a power failure, the write-ahead log ends in the middle of a block's batch.
-    let files = fs::read_dir(&index)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let logs: Vec<_> = files
-        .filter(|path| path.extension() == Some("log".as_ref()))
-        .collect();
+    let files = fs::read_dir(&index).unwrap().map(|file| file.unwrap().path());
+    let logs: Vec<_> = files.filter(|path| path.extension() == Some("log".as_ref())).collect();
     let bytes = fs::read(&logs[0]).unwrap();
     assert!(logs.len() == 1 && bytes.len() > 1_000);
     fs::write(&logs[0], &bytes[..bytes.len() / 2]).unwrap();

@@ -63,13 +63,8 @@ impl Site {
         let stop = CancellationToken::new();
         let miner = chain.reader().spec().is_regtest().then(|| {
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
-            quarry_miner::spawn(
-                quarry_miner::testing::config(1),
-                handle,
-                mempool,
-                chain.as_clock(),
-            )
-            .expect("the miner starts")
+            quarry_miner::spawn(quarry_miner::testing::config(1), handle, mempool, chain.as_clock())
+                .expect("the miner starts")
         });
         let context = ExplorerContext {
             chain: chain.handle().clone(),
@@ -80,9 +75,7 @@ impl Site {
             faucet: None,
             started: Instant::now(),
         };
-        let listener = runtime
-            .block_on(TcpListener::bind("127.0.0.1:0"))
-            .expect("a free port");
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a free port");
         let address = listener.local_addr().expect("the listener is bound");
         let server = {
             let _inside = runtime.enter();
@@ -93,15 +86,7 @@ impl Site {
                 serving.await.expect("the server does not panic");
             })
         };
-        Self {
-            miner,
-            mempool,
-            chain,
-            address,
-            stop,
-            runtime,
-            server: Some(server),
-        }
+        Self { miner, mempool, chain, address, stop, runtime, server: Some(server) }
     }
 
     /// Fetches a page and asserts that it has status 200 and all security headers.
@@ -128,10 +113,7 @@ impl Site {
         let page = self.indexed(path).body;
         let rest = page.split_once(&format!(" id=\"{id}\">"));
         let section = rest.and_then(|(_, rest)| rest.split_once("</section>"));
-        section
-            .unwrap_or_else(|| panic!("{path} has no section {id}: {page}"))
-            .0
-            .to_owned()
+        section.unwrap_or_else(|| panic!("{path} has no section {id}: {page}")).0.to_owned()
     }
 
     /// Fetches JSON from the Esplora API. Like its clients, retries while the node is busy.
@@ -183,9 +165,7 @@ impl Drop for Site {
 /// Removes the tags from HTML.
 fn text_of(html: &str) -> String {
     let parts = html.split('<');
-    parts
-        .map(|part| part.split_once('>').map_or(part, |(_, text)| text))
-        .collect()
+    parts.map(|part| part.split_once('>').map_or(part, |(_, text)| text)).collect()
 }
 
 /// Returns the address of test key `number`.
@@ -212,21 +192,14 @@ fn assert_safe(response: &Response) {
 fn pages_render_expected_content() {
     let site = Site::new();
     let blocks = site.chain.extend(2);
-    let tx = pay(
-        1,
-        &[coinbase_coin(&blocks[0])],
-        &[(2, 20 * COIN), (1, 30 * COIN)],
-    );
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 20 * COIN), (1, 30 * COIN)]);
     let third = site.chain.block_on(blocks[1].hash(), vec![tx.clone()], 0);
     site.chain.submit(&third).expect("a valid block");
     let side = site.chain.block_on(blocks[0].hash(), Vec::new(), 9);
     site.chain.submit(&side).expect("a valid block");
     let unconfirmed = pay(
         2,
-        &[quarry_core::primitives::OutPoint {
-            txid: tx.txid(),
-            vout: 0,
-        }],
+        &[quarry_core::primitives::OutPoint { txid: tx.txid(), vout: 0 }],
         &[(3, 19 * COIN)],
     );
     site.mempool
@@ -247,10 +220,7 @@ fn pages_render_expected_content() {
     let block = site.page("/block/3");
     assert_eq!(block, site.page(&format!("/block/{}", third.hash())));
     assert!(block.contains(&tx.txid().to_string()));
-    assert!(
-        site.page(&format!("/block/{}", side.hash()))
-            .contains("on a side branch")
-    );
+    assert!(site.page(&format!("/block/{}", side.hash())).contains("on a side branch"));
     let shown = site.page(&format!("/tx/{}", tx.txid()));
     assert!(shown.contains("(1 confirmation)") && shown.contains(">50<") && shown.contains(">20<"));
     let address = Address::new(key_hash(2), 0x6f);
@@ -269,15 +239,9 @@ fn pages_render_expected_content() {
 
     for (query, location) in [
         ("3", "/block/3".to_owned()),
-        (
-            &third.hash().to_string(),
-            format!("/block/{}", third.hash()),
-        ),
+        (&third.hash().to_string(), format!("/block/{}", third.hash())),
         (&tx.txid().to_string(), format!("/tx/{}", tx.txid())),
-        (
-            &address.to_string(),
-            format!("/address/{address}").to_ascii_lowercase(),
-        ),
+        (&address.to_string(), format!("/address/{address}").to_ascii_lowercase()),
     ] {
         let response = get(site.address, &format!("/search?q={query}"));
         assert!(
@@ -340,21 +304,12 @@ fn hostile_coinbase_text_is_inert() {
     let parent = site.chain.reader().tip().hash;
     let block = site.chain.block_with(parent, Vec::new(), 0, |block| {
         let input = &mut block.transactions[0].inputs[0];
-        let script = [
-            input.script_sig.as_bytes(),
-            hostile.as_bytes(),
-            &[0xff, 0xfe],
-        ]
-        .concat();
+        let script = [input.script_sig.as_bytes(), hostile.as_bytes(), &[0xff, 0xfe]].concat();
         input.script_sig = Script::from(script);
     });
     site.chain.submit(&block).expect("a valid block");
     let coinbase = block.transactions[0].txid();
-    for path in [
-        "/".to_owned(),
-        "/block/1".to_owned(),
-        format!("/tx/{coinbase}"),
-    ] {
+    for path in ["/".to_owned(), "/block/1".to_owned(), format!("/tx/{coinbase}")] {
         let page = site.page(&path);
         assert!(!page.contains("<script>"), "{path}");
         assert!(!page.contains("\"onload="), "{path}");
@@ -376,10 +331,7 @@ fn health_and_metrics_endpoints_respond() {
         "quarry_chain_reorgs_total 0",
         "quarry_ready 1",
     ] {
-        assert!(
-            metrics.lines().any(|found| found == line),
-            "{line}\n{metrics}"
-        );
+        assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
     }
     for line in metrics.lines().filter(|line| !line.starts_with('#')) {
         let number = line.split_once(' ').map(|(_, value)| value.parse::<f64>());
@@ -401,21 +353,14 @@ fn metrics_include_network_status() {
             silent_links: 2,
             bans: 3,
             addresses: 40,
-            bytes: ByteCounts {
-                received: 1_000,
-                sent: 2_000,
-                ..ByteCounts::default()
-            },
+            bytes: ByteCounts { received: 1_000, sent: 2_000, ..ByteCounts::default() },
         },
     };
     let (sender, receiver) = watch::channel(status);
     let site = Site::with_network(Some(NetworkHandle::showing(receiver)));
     let has = |line: &str| {
         let metrics = site.page("/metrics");
-        assert!(
-            metrics.lines().any(|found| found == line),
-            "{line}\n{metrics}"
-        );
+        assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
     };
     for line in [
         "quarry_network_peers 11",
@@ -439,9 +384,7 @@ fn metrics_include_network_status() {
 /// Opens a connection with a read timeout.
 fn connect(site: &Site) -> TcpStream {
     let stream = TcpStream::connect(site.address).expect("the server listens");
-    stream
-        .set_read_timeout(Some(TEST_TIMEOUT))
-        .expect("a timeout above 0");
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a timeout above 0");
     stream
 }
 
@@ -456,10 +399,7 @@ fn follow(site: &Site, path: &str, headers: &str, until: &str) -> Vec<String> {
     for line in BufReader::new(stream).lines() {
         let line = line.expect("the event comes in time");
         // Keep-alive comments reset the read timeout, so check the total time too.
-        assert!(
-            begin.elapsed() < TEST_TIMEOUT,
-            "timed out waiting for event {until}"
-        );
+        assert!(begin.elapsed() < TEST_TIMEOUT, "timed out waiting for event {until}");
         let is_last = line == format!("event: {until}");
         lines.push(line);
         if is_last {
@@ -477,17 +417,11 @@ fn only_local_clients_get_the_address_of_a_peer() {
         address: "/ip4/192.0.2.9".into(),
         inbound: true,
     };
-    site.chain
-        .handle()
-        .events()
-        .publish(quarry_chain::events::Event::Peer(event));
+    site.chain.handle().events().publish(quarry_chain::events::Event::Peer(event));
     site.chain.extend(1);
     for (header, address) in [("", "/ip4/192.0.2.9"), ("Via: proxy\r\n", "")] {
         let lines = follow(&site, "/events?from=0", header, "tip").concat();
-        assert!(
-            lines.contains(&format!(r#""address":"{address}""#)),
-            "{lines}"
-        );
+        assert!(lines.contains(&format!(r#""address":"{address}""#)), "{lines}");
     }
 }
 
@@ -515,9 +449,7 @@ fn events_are_numbered_and_can_be_resumed() {
     let rest = resume(&format!("{run}-{last}"), "tip");
     assert!(
         rest.iter().any(|line| line.contains(&second))
-            && !rest
-                .iter()
-                .any(|line| line.contains(&format!("\"hash\":\"{first}\"")))
+            && !rest.iter().any(|line| line.contains(&format!("\"hash\":\"{first}\"")))
     );
     assert!(ids(&rest).iter().all(|(other, _)| *other == run));
     let asked = follow(&site, &format!("/events?from={run}-0"), "", "tip");
@@ -536,14 +468,8 @@ fn unknown_filter_is_an_error_except_on_a_page() {
     for (path, message) in [
         ("/events?from=0&address=A", "'address': expected from"),
         ("/events?%ff", "expected from"),
-        (
-            "/api/mempool/txids?address=A",
-            "'address': this route has none",
-        ),
-        (
-            "/api/scripthash/00/txs?limit=1",
-            "'limit': expected after_txid",
-        ),
+        ("/api/mempool/txids?address=A", "'address': this route has none"),
+        ("/api/scripthash/00/txs?limit=1", "'limit': expected after_txid"),
         ("/metrics?name[]=up", "'name[]': this route has none"),
     ] {
         let response = get(site.address, path);

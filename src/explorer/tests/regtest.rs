@@ -21,15 +21,11 @@ impl Site {
     }
 
     fn tools(&self) -> Regtest {
-        self.miner()
-            .regtest(self.chain.handle(), self.mempool.handle())
+        self.miner().regtest(self.chain.handle(), self.mempool.handle())
     }
 
     fn automine(&self) {
-        self.miner().set_auto_mining(AutoMining {
-            automine: true,
-            ..AutoMining::default()
-        });
+        self.miner().set_auto_mining(AutoMining { automine: true, ..AutoMining::default() });
     }
 
     fn post(&self, path: &str, body: &str) -> Response {
@@ -94,14 +90,9 @@ fn broadcast_reports_a_failed_automatic_block() {
     site.automine();
     // No block can be dated a day before its parent.
     site.chain.clock.fetch_sub(86_400, Ordering::Relaxed);
-    for (path, body) in [
-        ("/tx", raw(&tx)),
-        ("/txs/package", json!([raw(&tx)]).to_string()),
-    ] {
+    for (path, body) in [("/tx", raw(&tx)), ("/txs/package", json!([raw(&tx)]).to_string())] {
         let response = site.post(path, &body);
-        let is_clear = response
-            .body
-            .contains(&format!("{} is in the mempool", tx.txid()));
+        let is_clear = response.body.contains(&format!("{} is in the mempool", tx.txid()));
         assert!(response.status == 500 && is_clear, "{response:?}");
     }
     site.chain.clock.fetch_add(86_400, Ordering::Relaxed);
@@ -158,19 +149,11 @@ fn faucet_has_the_access_rule_of_broadcasts() {
     let some = vec![named.parse().unwrap(), CorsOrigin::Any];
     for (broadcast, cors_origins, expected) in [
         (BroadcastPolicy::Loopback, Vec::new(), [400, 403, 403, 403]),
-        (
-            BroadcastPolicy::Loopback,
-            some.clone(),
-            [400, 400, 403, 403],
-        ),
+        (BroadcastPolicy::Loopback, some.clone(), [400, 400, 403, 403]),
         (BroadcastPolicy::All, Vec::new(), [400, 403, 403, 400]),
         (BroadcastPolicy::None, some, [403; 4]),
     ] {
-        let site = Site::regtest(Config {
-            cors_origins,
-            broadcast,
-            ..Config::default()
-        });
+        let site = Site::regtest(Config { cors_origins, broadcast, ..Config::default() });
         for line in ["POST /api/tx", "POST /api/faucet"] {
             let status = |headers: &String| request(&site, line, headers, "").status;
             let statuses = senders.each_ref().map(status);

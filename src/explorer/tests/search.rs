@@ -23,12 +23,8 @@ fn shortened_hashes_find_blocks_and_transactions_of_every_kind() {
     site.submit(&replaced);
     site.submit(&unconfirmed);
     let block_hashes = [&blocks[1], &stale].map(|block| ("block", block.hash().to_string()));
-    let transactions = [
-        &blocks[1].transactions[0],
-        &stale.transactions[0],
-        &replaced,
-        &unconfirmed,
-    ];
+    let transactions =
+        [&blocks[1].transactions[0], &stale.transactions[0], &replaced, &unconfirmed];
     let txids = transactions.map(|tx| ("tx", tx.txid().to_string()));
     for (kind, hash) in block_hashes.into_iter().chain(txids) {
         for query in [
@@ -70,10 +66,7 @@ fn pasted_input_finds_what_its_clean_form_finds() {
         ("1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2", "400", "network"),
     ] {
         let result = search(&site, query);
-        assert!(
-            result.starts_with(status) && result.contains(cause),
-            "{result}"
-        );
+        assert!(result.starts_with(status) && result.contains(cause), "{result}");
     }
 }
 
@@ -92,9 +85,6 @@ fn ambiguous_digits_list_all_matches() {
     site.chain.submit(&second).expect("a valid block");
     let page = search(&site, &format!("…{tail}"));
     for hash in [first, second.hash()] {
-        assert!(
-            page.starts_with("200") && page.contains(&hash.to_string()),
-            "{page}"
-        );
+        assert!(page.starts_with("200") && page.contains(&hash.to_string()), "{page}");
     }
 }

@@ -10,14 +10,8 @@ fn assert_rivals(site: &Site, (txid, status): (Txid, &str), (rival, rival_status
     let page = site.indexed(&path).body;
     assert!(page.contains(&format!(">{status}</span></h1>")), "{page}");
     let rivals = site.section(&path, "rivals");
-    assert!(
-        rivals.contains(&format!("href=\"/tx/{rival}\"")),
-        "{rivals}"
-    );
-    assert!(
-        rivals.contains(&format!(">{rival_status}</span>")),
-        "{rivals}"
-    );
+    assert!(rivals.contains(&format!("href=\"/tx/{rival}\"")), "{rivals}");
+    assert!(rivals.contains(&format!(">{rival_status}</span>")), "{rivals}");
     assert_eq!(rivals.matches("<tr>").count(), 2, "{rivals}");
 }
 
@@ -34,10 +28,7 @@ fn double_spend_across_branches_links_both_transactions() {
     assert_rivals(&site, lost, won);
     assert_rivals(&site, won, lost);
     let summary = site.section(&format!("/tx/{}", lost.0), "summary");
-    assert!(
-        summary.contains(&format!("/block/{}", stale.hash())),
-        "{summary}"
-    );
+    assert!(summary.contains(&format!("/block/{}", stale.hash())), "{summary}");
     assert!(summary.contains("<dt>Fee</dt><dd>1</dd>"), "{summary}");
 }
 
@@ -51,20 +42,13 @@ fn replaced_transaction_links_to_its_replacement_before_and_after_confirmation()
     let replaced = (cheap.txid(), "replaced");
     assert_rivals(&site, replaced, (bumped.txid(), "unconfirmed"));
     assert_rivals(&site, (bumped.txid(), "unconfirmed"), replaced);
-    assert!(
-        site.section("/", "removed")
-            .contains(&cheap.txid().to_string())
-    );
+    assert!(site.section("/", "removed").contains(&cheap.txid().to_string()));
     // A miner may still confirm the replaced transaction.
     site.mine(&[&cheap]);
     let (won, lost) = ((cheap.txid(), "confirmed"), (bumped.txid(), "double-spent"));
     assert_rivals(&site, won, lost);
     assert_rivals(&site, lost, won);
-    assert!(
-        !site
-            .section("/", "removed")
-            .contains(&cheap.txid().to_string())
-    );
+    assert!(!site.section("/", "removed").contains(&cheap.txid().to_string()));
 }
 
 /// A side-branch block is stored without a check of its signatures.
@@ -81,17 +65,12 @@ fn signature_is_explained_and_really_verified() {
         |tx: &Transaction| text_of(&site.section(&format!("/tx/{}", tx.txid()), "scripts"));
     let script = good.inputs[0].script_sig.as_bytes();
     let der = &script[1..usize::from(script[0])];
-    let rs = bitcoin::secp256k1::ecdsa::Signature::from_der(der)
-        .unwrap()
-        .serialize_compact();
+    let rs = bitcoin::secp256k1::ecdsa::Signature::from_der(der).unwrap().serialize_compact();
     let (r, s) = (hex::encode(&rs[..32]), hex::encode(&rs[32..]));
     let shown = scripts(&good);
     for part in [
         format!("HASH160{}Signature r{r}Signature s{s}", key_hash(1)),
-        format!(
-            "scriptPubKeyOP_DUP OP_HASH160 OP_PUSHBYTES_20 {}",
-            key_hash(2)
-        ),
+        format!("scriptPubKeyOP_DUP OP_HASH160 OP_PUSHBYTES_20 {}", key_hash(2)),
         "Checkvalid".to_owned(),
     ] {
         assert!(shown.contains(&part), "{part}\n{shown}");

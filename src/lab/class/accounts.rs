@@ -27,10 +27,7 @@ pub(super) struct Transfer {
 
 impl Transfer {
     fn of(tx: &Transaction) -> Option<Self> {
-        let (script, output) = (
-            tx.inputs.first()?.script_sig.as_bytes(),
-            tx.outputs.first()?,
-        );
+        let (script, output) = (tx.inputs.first()?.script_sig.as_bytes(), tx.outputs.first()?);
         let key = &script[script.len().saturating_sub(KEY_BYTES)..];
         Some(Self {
             txid: tx.txid(),
@@ -65,12 +62,8 @@ impl Accounts {
             add(&mut recipient.received);
         }
         if transfer.has_gift_amount {
-            recipient
-                .possible_gifts
-                .retain(|(txid, _)| *txid != transfer.txid);
-            recipient
-                .possible_gifts
-                .extend((change > 0).then_some((transfer.txid, from)));
+            recipient.possible_gifts.retain(|(txid, _)| *txid != transfer.txid);
+            recipient.possible_gifts.extend((change > 0).then_some((transfer.txid, from)));
         }
         add(&mut self.0.entry(from).or_default().sent);
     }
@@ -89,29 +82,17 @@ impl ChainCounts {
     pub(super) fn follow(&mut self, node: &ChainReader) -> Result<Option<Accounts>, LabError> {
         let (tip, height) = node.tip()?;
         let (mut next, mut kept, mut connected) = (tip, height as usize + 1, Vec::new());
-        while kept > 0
-            && self
-                .chain
-                .get(kept - 1)
-                .is_none_or(|(hash, _)| *hash != next)
-        {
+        while kept > 0 && self.chain.get(kept - 1).is_none_or(|(hash, _)| *hash != next) {
             let block = node.block(next)?;
             let transfers: Vec<_> = block.transactions.iter().filter_map(Transfer::of).collect();
             connected.push((next, transfers));
             (next, kept) = (block.header.prev_block, kept - 1);
         }
-        for transfer in self
-            .chain
-            .drain(kept..)
-            .flat_map(|(_, transfers)| transfers)
-        {
+        for transfer in self.chain.drain(kept..).flat_map(|(_, transfers)| transfers) {
             self.confirmed.apply(transfer, -1);
         }
         self.chain.extend(connected.into_iter().rev());
-        for transfer in self.chain[kept..]
-            .iter()
-            .flat_map(|(_, transfers)| transfers)
-        {
+        for transfer in self.chain[kept..].iter().flat_map(|(_, transfers)| transfers) {
             self.confirmed.apply(*transfer, 1);
         }
         let mut txids = node.mempool()?;
@@ -124,14 +105,10 @@ impl ChainCounts {
         }
         self.mempool.retain(|txid, _| txids.remove(txid));
         for txid in txids {
-            self.mempool
-                .insert(txid, Transfer::of(&node.transaction(txid)?.decode()?));
+            self.mempool.insert(txid, Transfer::of(&node.transaction(txid)?.decode()?));
         }
         let mut accounts = self.confirmed.clone();
-        self.mempool
-            .values()
-            .flatten()
-            .for_each(|transfer| accounts.apply(*transfer, 1));
+        self.mempool.values().flatten().for_each(|transfer| accounts.apply(*transfer, 1));
         Ok(Some(accounts))
     }
 }

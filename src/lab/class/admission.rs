@@ -135,9 +135,7 @@ pub(crate) fn join(
     let is_known = id.is_some();
     let id = id.unwrap_or_else(|| {
         let retired = last_retired_id(&class.lab);
-        state.roster.add(name, |id| {
-            id <= retired || class.lab.student_dir(id).exists()
-        })
+        state.roster.add(name, |id| id <= retired || class.lab.student_dir(id).exists())
     });
     let seat = state.roster.seat_mut(id);
     let old_hash = seat.token_hash.replace(hash(&token));
@@ -168,12 +166,8 @@ pub(super) fn admit(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Resul
     start_nodes(class, nodes)?;
     let prepared = thread::scope(|scope| {
         let spawn = |&id: &usize| scope.spawn(move || prepare(class, nodes, id));
-        let is_unprepared = |id: &&usize| {
-            class
-                .state()
-                .member(**id)
-                .is_some_and(|member| member.payout.is_none())
-        };
+        let is_unprepared =
+            |id: &&usize| class.state().member(**id).is_some_and(|member| member.payout.is_none());
         let threads: Vec<_> = ids.iter().filter(is_unprepared).map(spawn).collect();
         Vec::from_iter(threads.into_iter().flat_map(|thread| thread.join()))
     });
@@ -224,11 +218,7 @@ fn prepare(class: &Class, nodes: &StudentNodes, id: usize) -> Result<(), LabErro
         if state.network()?.lesson.is_none() {
             let seat = state.roster.seat_mut(id);
             // A wallet that replaces a lost one starts again.
-            if seat
-                .address
-                .replace(payout)
-                .is_some_and(|old| old != payout)
-            {
+            if seat.address.replace(payout).is_some_and(|old| old != payout) {
                 (seat.funded, seat.gifts) = (false, Vec::new());
             }
         }

@@ -30,26 +30,18 @@ fn update(class: &Class) -> Result<(), LabError> {
         return Ok(());
     };
     let mut state = class.state();
-    let students: Vec<_> = state
-        .roster
-        .present()
-        .filter_map(|(id, seat)| Some((id, seat.address?)))
-        .collect();
+    let students: Vec<_> =
+        state.roster.present().filter_map(|(id, seat)| Some((id, seat.address?))).collect();
     let addresses: HashSet<_> = students.iter().map(|(_, address)| *address).collect();
     let mut found = Vec::new();
     for (id, address) in students {
-        let (seat, account) = (
-            state.roster.seat_mut(id),
-            accounts.remove(&address).unwrap_or_default(),
-        );
+        let (seat, account) =
+            (state.roster.seat_mut(id), accounts.remove(&address).unwrap_or_default());
         let gift =
-            account
-                .possible_gifts
-                .iter()
-                .find(|(txid, from)| match seat.has_unknown_gift() {
-                    true => !addresses.contains(from),
-                    false => seat.gifts.iter().any(|gift| gift.txid == *txid),
-                });
+            account.possible_gifts.iter().find(|(txid, from)| match seat.has_unknown_gift() {
+                true => !addresses.contains(from),
+                false => seat.gifts.iter().any(|gift| gift.txid == *txid),
+            });
         (seat.blocks, seat.payments_sent) = (account.blocks, account.sent);
         seat.payments_received = account.received - u64::from(gift.is_some());
         if seat.has_unknown_gift() {

@@ -23,11 +23,7 @@ fn records<'a>(
     let Some(step) = step else {
         return Ok(&mut state.roster.seat_mut(id).gifts);
     };
-    let member = state
-        .network_of(nodes)?
-        .members
-        .get_mut(&id)
-        .ok_or(LabError::Stopping)?;
+    let member = state.network_of(nodes)?.members.get_mut(&id).ok_or(LabError::Stopping)?;
     Ok(member.gifts.entry(step).or_default())
 }
 
@@ -39,16 +35,12 @@ pub(super) fn give_coins(
     let _giving = lock(&class.giving);
     let mut state = class.state();
     let network = state.network_of(nodes)?;
-    let (Some(gift), step) = (
-        network.gift(),
-        network.lesson.as_ref().map(|lesson| lesson.step),
-    ) else {
+    let (Some(gift), step) = (network.gift(), network.lesson.as_ref().map(|lesson| lesson.step))
+    else {
         return Ok(());
     };
-    let members = network
-        .members
-        .iter()
-        .filter(|(id, member)| ids.contains(id) && member.payout.is_some());
+    let members =
+        network.members.iter().filter(|(id, member)| ids.contains(id) && member.payout.is_some());
     let mut students: Vec<_> = members.map(|(id, member)| (*id, member.node)).collect();
     // `counts` looks for a gift that the roster mentions, but does not hold.
     students.retain(|(id, _)| step.is_some() || !state.roster.seat(*id).has_unknown_gift());
@@ -81,9 +73,7 @@ pub(super) fn give_coins(
             drop(state);
             class.save()
         };
-        nodes
-            .give(node, gift, WELCOME, &record)
-            .map(|txid| sent.extend(txid))
+        nodes.give(node, gift, WELCOME, &record).map(|txid| sent.extend(txid))
     });
     // A lesson may have small blocks, or no miner.
     if step.is_some() && !sent.is_empty() {

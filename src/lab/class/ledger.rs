@@ -125,22 +125,13 @@ impl Default for Ledger {
 
 impl Ledger {
     fn transaction(&mut self, txid: Txid) -> &mut TransactionEntry {
-        self.transactions
-            .entry(txid)
-            .or_insert_with(TransactionEntry::default)
+        self.transactions.entry(txid).or_insert_with(TransactionEntry::default)
     }
 
     /// Applies the next event, and returns the nodes whose chain, balance or payments it has changed.
     pub(super) fn apply(&mut self, event: &Event) -> Vec<usize> {
         match event {
-            Event::Block {
-                hash,
-                parent,
-                height,
-                transactions,
-                payments,
-                ..
-            } => {
+            Event::Block { hash, parent, height, transactions, payments, .. } => {
                 for txid in payments {
                     self.transaction(*txid).blocks.push((*hash, *height));
                 }
@@ -167,15 +158,9 @@ impl Ledger {
                 entry.confirming.clear();
                 return vec![*node];
             }
-            Event::Balance {
-                node,
-                confirmed,
-                pending,
-            } => {
-                self.nodes.entry(*node).or_default().balance = Some(Balance {
-                    confirmed: confirmed.clone(),
-                    pending: pending.clone(),
-                });
+            Event::Balance { node, confirmed, pending } => {
+                self.nodes.entry(*node).or_default().balance =
+                    Some(Balance { confirmed: confirmed.clone(), pending: pending.clone() });
                 return vec![*node];
             }
             Event::Mempool { txid, node, state } => {
@@ -192,15 +177,7 @@ impl Ledger {
             Event::Transaction { txid, inputs, .. } => {
                 self.transaction(*txid).inputs.clone_from(inputs);
             }
-            Event::Payment {
-                txid,
-                from,
-                to,
-                amount,
-                fee,
-                label,
-                ..
-            } => {
+            Event::Payment { txid, from, to, amount, fee, label, .. } => {
                 self.transaction(*txid).terms = Some(Terms {
                     txid: *txid,
                     from: *from,
@@ -230,20 +207,13 @@ impl Ledger {
     /// The blocks of a node's chain, the newest first.
     pub(super) fn chain(&self, node: usize) -> impl Iterator<Item = &BlockEntry> {
         let blocks = &self.blocks;
-        let tip = self
-            .nodes
-            .get(&node)
-            .and_then(|node| blocks.peek(&node.tip?));
+        let tip = self.nodes.get(&node).and_then(|node| blocks.peek(&node.tip?));
         iter::successors(tip, |block| blocks.peek(&block.parent))
     }
 
     /// The number of transactions in a node's mempool, and the payments among them, the oldest first.
     pub(super) fn mempool(&self, node: usize) -> (usize, Vec<&Terms>) {
-        let txids = self
-            .nodes
-            .get(&node)
-            .into_iter()
-            .flat_map(|own| &own.mempool);
+        let txids = self.nodes.get(&node).into_iter().flat_map(|own| &own.mempool);
         let terms = |txid: &Txid| self.transactions.peek(txid)?.terms.as_ref();
         (txids.clone().count(), txids.filter_map(terms).collect())
     }
@@ -285,10 +255,7 @@ impl Ledger {
                 terms,
                 state,
                 confirmations: confirmations.unwrap_or(0),
-                versions: entries
-                    .clone()
-                    .filter_map(|other| entry.version(other))
-                    .collect(),
+                versions: entries.clone().filter_map(|other| entry.version(other)).collect(),
             })
         };
         entries.clone().filter_map(describe).collect()
@@ -304,11 +271,7 @@ mod tests {
         let (mut ledger, id) = (Ledger::default(), |n| Txid::from_bytes([n; 32]));
         for (n, coin, to) in [(1, "a:0", 2), (2, "a:0", 2), (3, "b:0", 2), (4, "a:0", 3)] {
             let txid = id(n);
-            ledger.apply(&Event::Transaction {
-                txid,
-                inputs: vec![coin.into()],
-                outputs: vec![],
-            });
+            ledger.apply(&Event::Transaction { txid, inputs: vec![coin.into()], outputs: vec![] });
             ledger.apply(&Event::Payment {
                 txid,
                 from: 1,
@@ -318,25 +281,15 @@ mod tests {
                 fee: None,
                 size: None,
             });
-            ledger.apply(&Event::Mempool {
-                txid,
-                node: 1,
-                state: "added".into(),
-            });
+            ledger.apply(&Event::Mempool { txid, node: 1, state: "added".into() });
         }
-        let versions: Vec<_> = ledger
-            .payments(1)
-            .into_iter()
-            .map(|own| own.versions)
-            .collect();
+        let versions: Vec<_> = ledger.payments(1).into_iter().map(|own| own.versions).collect();
         assert_eq!(versions, [vec![], vec![], vec![id(1)], vec![id(2)]]);
     }
 
     #[test]
     fn payment_follows_the_node_through_mempool_block_and_reorg() {
-        let (txid, hash) = (Txid::from_bytes([9; 32]), |n| {
-            BlockHash::from_bytes([n; 32])
-        });
+        let (txid, hash) = (Txid::from_bytes([9; 32]), |n| BlockHash::from_bytes([n; 32]));
         let block = |own, parent, height, payments: &[Txid]| Event::Block {
             hash: hash(own),
             parent: hash(parent),
@@ -346,16 +299,8 @@ mod tests {
             payments: payments.to_vec(),
             chain_work: 0,
         };
-        let tip = |own| Event::Tip {
-            node: 2,
-            hash: hash(own),
-            height: 0,
-        };
-        let mempool = |state: &str| Event::Mempool {
-            txid,
-            node: 2,
-            state: state.to_owned(),
-        };
+        let tip = |own| Event::Tip { node: 2, hash: hash(own), height: 0 };
+        let mempool = |state: &str| Event::Mempool { txid, node: 2, state: state.to_owned() };
         let payment = Event::Payment {
             txid,
             from: 1,
@@ -369,22 +314,11 @@ mod tests {
         for (events, expected) in [
             (vec![payment], None),
             (vec![mempool("added")], Some((PaymentState::Pending, 0))),
-            (
-                vec![block(1, 0, 1, &[txid]), mempool("confirmed")],
-                Some((PaymentState::Pending, 0)),
-            ),
+            (vec![block(1, 0, 1, &[txid]), mempool("confirmed")], Some((PaymentState::Pending, 0))),
             (vec![tip(1)], Some((PaymentState::Confirmed, 1))),
+            (vec![block(2, 1, 2, &[]), tip(2)], Some((PaymentState::Confirmed, 2))),
             (
-                vec![block(2, 1, 2, &[]), tip(2)],
-                Some((PaymentState::Confirmed, 2)),
-            ),
-            (
-                vec![
-                    block(3, 0, 1, &[]),
-                    block(4, 3, 2, &[]),
-                    block(5, 4, 3, &[]),
-                    tip(5),
-                ],
+                vec![block(3, 0, 1, &[]), block(4, 3, 2, &[]), block(5, 4, 3, &[]), tip(5)],
                 Some((PaymentState::Reversed, 0)),
             ),
         ] {

@@ -63,20 +63,14 @@ pub(super) struct Lesson {
 
 impl Lesson {
     pub(super) fn new(entry: LessonEntry, task_steps: Vec<usize>) -> Self {
-        Self {
-            entry,
-            task_steps,
-            ..Self::default()
-        }
+        Self { entry, task_steps, ..Self::default() }
     }
 
     /// Applies the next record. Returns true if it changes the pages of all students.
     pub(super) fn apply(&mut self, record: &Arc<Record>, ledger: &Ledger) -> bool {
         match &record.event {
             // A message of the lab's own interrupts a step, but does not end it.
-            Event::Caption {
-                status: Some(_), ..
-            } => self.caption = Some(Arc::clone(record)),
+            Event::Caption { status: Some(_), .. } => self.caption = Some(Arc::clone(record)),
             Event::Caption { task, step, .. } => {
                 self.caption = Some(Arc::clone(record));
                 self.past.insert(*step, self.present(ledger));
@@ -110,9 +104,7 @@ impl Lesson {
     /// Shows an earlier step on the pages or, with 0, the present one.
     pub(super) fn review(&mut self, step: usize) -> Result<(), LabError> {
         if step != 0 && !self.past.contains_key(&step) {
-            return Err(LabError::invalid(format!(
-                "the lesson has not shown step {step}"
-            )));
+            return Err(LabError::invalid(format!("the lesson has not shown step {step}")));
         }
         self.reviewed = Some(step).filter(|step| (1..self.step).contains(step));
         Ok(())
@@ -121,13 +113,9 @@ impl Lesson {
     /// The question that takes answers. Next closes it, before the network shows the answer.
     fn open_question(&self) -> Option<&Question> {
         match &self.caption.as_ref()?.event {
-            Event::Caption {
-                question,
-                waiting,
-                step,
-                steps,
-                ..
-            } if *waiting || step == steps => question.as_deref(),
+            Event::Caption { question, waiting, step, steps, .. } if *waiting || step == steps => {
+                question.as_deref()
+            }
             _ => None,
         }
     }
@@ -139,14 +127,11 @@ impl Lesson {
         step: usize,
         choice: usize,
     ) -> Result<(Answer, Event), Rejection> {
-        let question = self
-            .open_question()
-            .filter(|_| step == self.step)
-            .ok_or_else(closed)?;
+        let question = self.open_question().filter(|_| step == self.step).ok_or_else(closed)?;
         let mut counts = vec![0; question.choices.len()];
         if !(1..=counts.len()).contains(&choice) {
             return Err(
-                LabError::invalid(format!("`choice` must be from 1 to {}", counts.len())).into(),
+                LabError::invalid(format!("`choice` must be from 1 to {}", counts.len())).into()
             );
         }
         let answer = Answer {
@@ -174,12 +159,7 @@ impl Lesson {
                 Some(step) => self.past[&step].clone(),
                 None => self.present(ledger),
             },
-            met: self
-                .met
-                .get(&node)
-                .or(self.met.get(&None))
-                .copied()
-                .unwrap_or(0),
+            met: self.met.get(&node).or(self.met.get(&None)).copied().unwrap_or(0),
             choice: choice(step),
             previous_choice: choice(step.saturating_sub(1)),
             open: self.reviewed.is_none() && self.open_question().is_some(),
@@ -201,14 +181,7 @@ mod tests {
 
     fn lesson() -> Lesson {
         let [name, title, description] = ["fees", "Fees", ""].map(str::to_owned);
-        Lesson::new(
-            LessonEntry {
-                name,
-                title,
-                description,
-            },
-            Vec::new(),
-        )
+        Lesson::new(LessonEntry { name, title, description }, Vec::new())
     }
 
     fn apply(lesson: &mut Lesson, event: Event) {
@@ -261,10 +234,7 @@ mod tests {
         assert!(lesson.answer(1, 1, 1).is_err());
         ask(&mut lesson, 2, true);
         let page = page(&lesson);
-        assert_eq!(
-            json!([page["previous_choice"], page["choice"]]),
-            json!([2, null])
-        );
+        assert_eq!(json!([page["previous_choice"], page["choice"]]), json!([2, null]));
     }
 
     #[test]
@@ -287,13 +257,7 @@ mod tests {
             let mut lesson = lesson();
             apply(
                 &mut lesson,
-                Event::Task {
-                    step: 1,
-                    title: String::new(),
-                    node,
-                    met: 1,
-                    goals: 2,
-                },
+                Event::Task { step: 1, title: String::new(), node, met: 1, goals: 2 },
             );
             assert_eq!(page(&lesson)["met"], expected);
         }

@@ -26,11 +26,8 @@ fn shapes_text(c: char) -> bool {
 
 /// Returns a name with single spaces and composed accents, and without needless invisible characters.
 pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
-    let kept: String = name
-        .chars()
-        .filter(|c| !is_ignorable(*c) || shapes_text(*c))
-        .nfc()
-        .collect();
+    let kept: String =
+        name.chars().filter(|c| !is_ignorable(*c) || shapes_text(*c)).nfc().collect();
     let words = kept.split(|c: char| c.is_whitespace() || c == BRAILLE_BLANK);
     let name = words
         .map(|word| word.trim_start_matches(is_ignorable))
@@ -53,12 +50,8 @@ pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
 /// Whether two names differ only in case, in invisible characters, or in letters that can be confused
 /// (Unicode Technical Standard #39).
 pub(super) fn look_alike(a: &str, b: &str) -> bool {
-    let [a, b] = [a, b].map(|name| {
-        name.chars()
-            .filter(|c| !is_ignorable(*c))
-            .nfkc()
-            .collect::<String>()
-    });
+    let [a, b] =
+        [a, b].map(|name| name.chars().filter(|c| !is_ignorable(*c)).nfkc().collect::<String>());
     a.to_lowercase() == b.to_lowercase() || skeleton(&a).eq(skeleton(&b))
 }
 
@@ -68,10 +61,7 @@ mod tests {
 
     #[test]
     fn name_keeps_only_the_invisible_characters_that_shape_it() {
-        assert_eq!(
-            tidy_name("  Zoe\u{308} \u{200d} Ek\u{202e}\u{2063}").unwrap(),
-            "Zoë Ek"
-        );
+        assert_eq!(tidy_name("  Zoe\u{308} \u{200d} Ek\u{202e}\u{2063}").unwrap(), "Zoë Ek");
         for name in ["علی\u{200c}رضا", "👩\u{200d}💻", "❤\u{fe0f}", "李", "अनु"]
         {
             assert_eq!(tidy_name(name).unwrap(), name);
@@ -99,21 +89,11 @@ mod tests {
 
     #[test]
     fn twins_look_alike_and_other_names_do_not() {
-        for twin in [
-            "ADA",
-            "Ada\u{fe0f}",
-            "A\u{200c}da",
-            "Ａｄａ",
-            "\u{410}d\u{430}",
-        ] {
+        for twin in ["ADA", "Ada\u{fe0f}", "A\u{200c}da", "Ａｄａ", "\u{410}d\u{430}"] {
             assert!(look_alike("Ada", twin), "{twin:?}");
         }
-        for (a, b) in [
-            ("Ada", "Ida"),
-            ("Zoe", "Zoë"),
-            ("Ian", "Lan"),
-            ("Student 1", "Student 2"),
-        ] {
+        for (a, b) in [("Ada", "Ida"), ("Zoe", "Zoë"), ("Ian", "Lan"), ("Student 1", "Student 2")]
+        {
             assert!(!look_alike(a, b), "{a} {b}");
         }
     }

@@ -22,13 +22,7 @@ pub const EXPORT_COLUMNS: &str =
 
 pub(crate) fn status(class: &Class) -> ClassStatus {
     let url = format!("{}join", class.url());
-    describe(
-        &class.lab,
-        &class.state(),
-        class.now(),
-        Some(url),
-        class.settings.size,
-    )
+    describe(&class.lab, &class.state(), class.now(), Some(url), class.settings.size)
 }
 
 /// The status of a class that is not running, as it was last stored.
@@ -79,9 +73,8 @@ fn describe(
         }
     });
     let code = &roster.code;
-    let limited = state
-        .limited
-        .filter(|(_, time)| now < *time + LIMIT_NOTICE && !roster.shares_addresses);
+    let limited =
+        state.limited.filter(|(_, time)| now < *time + LIMIT_NOTICE && !roster.shares_addresses);
     ClassStatus {
         code: Some(code.clone()),
         join_url: url.as_ref().map(|url| format!("{url}?code={code}")),
@@ -132,9 +125,7 @@ pub fn export(class: &ClassStatus) -> String {
             csv += &format!(",{},{}", answers.len(), correct.count());
         }
         for question in &questions {
-            let answer = answers
-                .iter()
-                .find(|answer| question_of(answer) == question_of(question));
+            let answer = answers.iter().find(|answer| question_of(answer) == question_of(question));
             csv += &format!(",{}", cell(answer.map_or("", |answer| &answer.choice)));
         }
     }

@@ -120,16 +120,10 @@ impl Page {
             height: blocks.first().map(|tip| tip.height),
             tip: blocks.first().map(|tip| tip.hash),
             blocks,
-            mempool: Mempool {
-                count,
-                payments: queue.into_iter().take(LISTED).cloned().collect(),
-            },
+            mempool: Mempool { count, payments: queue.into_iter().take(LISTED).cloned().collect() },
             payments: ledger.payments(number),
             nodes,
-            lesson: network
-                .lesson
-                .as_ref()
-                .map(|lesson| lesson.page(id, node, ledger)),
+            lesson: network.lesson.as_ref().map(|lesson| lesson.page(id, node, ledger)),
             tasks: seat.tasks.clone(),
         })
     }

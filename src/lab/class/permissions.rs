@@ -82,10 +82,7 @@ mod tests {
             let found = [false, true]
                 .map(|attacks| check(&parsed, Some(4), attacks, |_| false, resolve).is_ok());
             assert_eq!(found, expected, "{action}");
-            assert!(
-                check(&parsed, None, true, |_| true, resolve).is_err(),
-                "{action}"
-            );
+            assert!(check(&parsed, None, true, |_| true, resolve).is_err(), "{action}");
         }
     }
 }

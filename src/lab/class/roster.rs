@@ -108,12 +108,7 @@ pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
 pub(super) fn last_retired_id(lab: &Lab) -> usize {
     let entries = fs::read_dir(lab.home()).into_iter().flatten().flatten();
     entries
-        .filter(|entry| {
-            entry
-                .file_name()
-                .to_string_lossy()
-                .starts_with("class.backup-")
-        })
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with("class.backup-"))
         .filter_map(|entry| Some(Roster::load(&entry.path()).ok()?.seats.len()))
         .max()
         .unwrap_or(0)
@@ -128,8 +123,7 @@ pub(super) fn question_of(answer: &Answer) -> (&str, &str) {
 impl Seat {
     /// Records an answer, in place of an earlier one to the same question.
     pub(super) fn answer(&mut self, answer: Answer) {
-        self.answers
-            .retain(|old| question_of(old) != question_of(&answer));
+        self.answers.retain(|old| question_of(old) != question_of(&answer));
         self.answers.push(answer);
     }
 
@@ -145,12 +139,7 @@ impl Seat {
                     || (old.number, &old.lesson_title) == (task.number, &task.lesson_title))
         };
         match self.tasks.iter_mut().find(is_same) {
-            Some(old) => {
-                *old = CompletedTask {
-                    done_at: old.done_at,
-                    ..task
-                }
-            }
+            Some(old) => *old = CompletedTask { done_at: old.done_at, ..task },
             None => self.tasks.push(task),
         }
     }
@@ -165,10 +154,7 @@ impl Roster {
         };
         let reason = match serde_json::from_slice::<Self>(&bytes) {
             Ok(roster) if roster.quarry_class == VERSION => return Ok(roster),
-            Ok(roster) => format!(
-                "a later Quarry wrote it, in version {}",
-                roster.quarry_class
-            ),
+            Ok(roster) => format!("a later Quarry wrote it, in version {}", roster.quarry_class),
             Err(error) => error.to_string(),
         };
         Err(LabError::invalid(format!(
@@ -200,9 +186,7 @@ impl Roster {
     /// Case, spaces and dashes do not matter.
     pub(super) fn has_code(&self, typed: &str) -> bool {
         let letters = typed.nfkc().filter(|c| c.is_alphanumeric());
-        letters
-            .map(|c| c.to_ascii_uppercase())
-            .eq(self.code.chars())
+        letters.map(|c| c.to_ascii_uppercase()).eq(self.code.chars())
     }
 
     pub(super) fn seat(&self, id: usize) -> &Seat {
@@ -220,12 +204,8 @@ impl Roster {
 
     pub(super) fn with_name(&self, name: &str) -> Option<usize> {
         // Version 0.2.0 admitted names that look alike.
-        let alike = self
-            .present()
-            .filter(|(_, seat)| look_alike(&seat.name, name));
-        alike
-            .min_by_key(|(_, seat)| seat.name != name)
-            .map(|(id, _)| id)
+        let alike = self.present().filter(|(_, seat)| look_alike(&seat.name, name));
+        alike.min_by_key(|(_, seat)| seat.name != name).map(|(id, _)| id)
     }
 
     /// Also finds a student who has been removed.
@@ -239,16 +219,9 @@ impl Roster {
     /// lost or restored.
     pub(super) fn add(&mut self, name: String, is_used: impl Fn(usize) -> bool) -> usize {
         while is_used(self.seats.len() + 1) {
-            self.seats.push(Seat {
-                removed: true,
-                ..Seat::default()
-            });
+            self.seats.push(Seat { removed: true, ..Seat::default() });
         }
-        self.seats.push(Seat {
-            name,
-            may_mine: true,
-            ..Seat::default()
-        });
+        self.seats.push(Seat { name, may_mine: true, ..Seat::default() });
         self.seats.len()
     }
 }
@@ -262,19 +235,9 @@ mod tests {
         let mut seat = Seat::default();
         for (done_at, number) in (0..).zip([None, Some(1), Some(2), Some(1), Some(2)]) {
             let [lesson, title] = ["fees", "Your turn"].map(str::to_owned);
-            seat.complete(CompletedTask {
-                lesson,
-                title,
-                done_at,
-                number,
-                lesson_title: None,
-            });
+            seat.complete(CompletedTask { lesson, title, done_at, number, lesson_title: None });
         }
-        let recorded: Vec<_> = seat
-            .tasks
-            .iter()
-            .map(|task| (task.number, task.done_at))
-            .collect();
+        let recorded: Vec<_> = seat.tasks.iter().map(|task| (task.number, task.done_at)).collect();
         assert_eq!(recorded, [(Some(1), 0), (Some(2), 2)]);
     }
 
@@ -283,13 +246,7 @@ mod tests {
         let mut seat = Seat::default();
         for (step, question) in [(1, "Why?"), (2, "How?"), (3, "Why?")] {
             let [lesson, question, choice] = ["own.toml", question, "A"].map(str::to_owned);
-            seat.answer(Answer {
-                lesson,
-                step,
-                question,
-                choice,
-                correct: None,
-            });
+            seat.answer(Answer { lesson, step, question, choice, correct: None });
         }
         let steps: Vec<_> = seat.answers.iter().map(|answer| answer.step).collect();
         assert_eq!(steps, [2, 3]);
@@ -299,10 +256,7 @@ mod tests {
     fn new_seat_does_not_get_the_node_of_a_student_whom_the_roster_lacks() {
         let mut roster = Roster::new().unwrap();
         assert_eq!(roster.add("Ada".to_owned(), |id| id < 3), 3);
-        assert_eq!(
-            (roster.present().count(), roster.with_name("ADA")),
-            (1, Some(3))
-        );
+        assert_eq!((roster.present().count(), roster.with_name("ADA")), (1, Some(3)));
     }
 
     #[test]

@@ -61,11 +61,8 @@ impl FromStr for PublicUrl {
         let path = path.strip_suffix("/join").unwrap_or(path);
         let default_port = if scheme == "https" { ":443" } else { ":80" };
         Ok(Self {
-            origin: format!(
-                "{scheme}://{}",
-                authority.as_str().trim_end_matches(default_port)
-            )
-            .to_lowercase(),
+            origin: format!("{scheme}://{}", authority.as_str().trim_end_matches(default_port))
+                .to_lowercase(),
             base: format!("{scheme}://{authority}{path}/"),
             host: authority.host().to_owned(),
         })

@@ -125,8 +125,7 @@ impl State {
     }
 
     pub(super) fn is_readmitting(&self, now: Duration) -> bool {
-        self.readmitted_at
-            .is_some_and(|time| now < time + READMISSION)
+        self.readmitted_at.is_some_and(|time| now < time + READMISSION)
     }
 
     /// Whether a returning student may take this seat. A token that is in use keeps it closed.
@@ -342,11 +341,7 @@ mod tests {
             state.readmitted_at = readmitted_at.map(Duration::from_secs);
             state.devices.entry(1).or_default().last_request =
                 last_request.map(Duration::from_secs);
-            assert_eq!(
-                state.is_open(1, Duration::from_secs(now)),
-                expected,
-                "at {now} s"
-            );
+            assert_eq!(state.is_open(1, Duration::from_secs(now)), expected, "at {now} s");
         }
     }
 }

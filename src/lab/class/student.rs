@@ -87,11 +87,7 @@ impl Student {
         let id = state.identify(token)?;
         let device = state.device(id);
         device.last_request = Some(now);
-        Ok(Self {
-            class: Arc::clone(class),
-            id,
-            _in_flight: device.allowance.request(now)?,
-        })
+        Ok(Self { class: Arc::clone(class), id, _in_flight: device.allowance.request(now)? })
     }
 
     /// Returns the student's page. If its version is still `after`, first waits a moment for a change.

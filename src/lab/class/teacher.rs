@@ -12,22 +12,11 @@ use super::state::{Class, State};
 
 /// Changes what the students may do. A setting that is `None` keeps its value.
 pub(crate) fn change_class(class: &Class, change: ClassChange) -> Result<Outcome, LabError> {
-    let ClassChange {
-        locked,
-        paused,
-        attacks,
-        readmit,
-        limit_addresses,
-        step,
-    } = change;
+    let ClassChange { locked, paused, attacks, readmit, limit_addresses, step } = change;
     if let Some(step) = step {
         let shown = review(class, step)?;
         // This must not wait while the students' nodes start.
-        if (ClassChange {
-            step: None,
-            ..change
-        }) == ClassChange::default()
-        {
+        if (ClassChange { step: None, ..change }) == ClassChange::default() {
             return Ok(shown);
         }
     }
@@ -97,10 +86,7 @@ fn review(class: &Class, step: usize) -> Result<Outcome, LabError> {
 /// Ends a pause that has stopped the miners, on which the next steps of a lesson depend.
 pub(crate) fn resume_miners(class: &Class) -> Result<(), LabError> {
     if class.state().network()?.has_paused_mining {
-        let resume = ClassChange {
-            paused: Some(false),
-            ..ClassChange::default()
-        };
+        let resume = ClassChange { paused: Some(false), ..ClassChange::default() };
         change_class(class, resume)?;
     }
     Ok(())
@@ -119,10 +105,7 @@ fn find(state: &State, student: &NodeRef) -> Result<usize, LabError> {
 pub(crate) fn change_student(class: &Class, change: &StudentChange) -> Result<Outcome, LabError> {
     let seating = lock(&class.seating);
     let mut state = class.state();
-    let (id, nodes) = (
-        find(&state, &change.student)?,
-        state.network()?.nodes.clone(),
-    );
+    let (id, nodes) = (find(&state, &change.student)?, state.network()?.nodes.clone());
     // The projector shows the outcome, and the old name may be the reason for the change.
     let subject = match change.name.is_some() || change.remove {
         true => "the student".to_owned(),
@@ -132,14 +115,9 @@ pub(crate) fn change_student(class: &Class, change: &StudentChange) -> Result<Ou
     let node = state.member(id).map(|member| member.node);
     let name = change.name.as_deref().map(tidy_name).transpose()?;
     if let Some(name) = &name {
-        let is_seat_name = state
-            .roster
-            .with_name(name)
-            .is_some_and(|other| other != id);
-        let other_node = nodes
-            .resolve(&NodeRef(name.clone()))
-            .ok()
-            .filter(|own| Some(*own) != node);
+        let is_seat_name = state.roster.with_name(name).is_some_and(|other| other != id);
+        let other_node =
+            nodes.resolve(&NodeRef(name.clone())).ok().filter(|own| Some(*own) != node);
         if is_seat_name || other_node.is_some() {
             return Err(Reason::NameTaken
                 .because(format!("the name {name} is taken by a student or a node"))
@@ -162,17 +140,12 @@ pub(crate) fn change_student(class: &Class, change: &StudentChange) -> Result<Ou
         done.push("has been removed".to_owned());
     }
     if done.is_empty() {
-        return Err(LabError::invalid(
-            "give `name`, `mining`, `release` or `remove`",
-        ));
+        return Err(LabError::invalid("give `name`, `mining`, `release` or `remove`"));
     }
     let members = &mut state.network_mut()?.members;
     if change.remove {
         members.remove(&id);
-    } else if let Some(member) = members
-        .get_mut(&id)
-        .filter(|_| change.mining == Some(false))
-    {
+    } else if let Some(member) = members.get_mut(&id).filter(|_| change.mining == Some(false)) {
         member.miner.stop();
     }
     state.notify_all();

@@ -59,12 +59,7 @@ pub(crate) fn begin(
 /// Returns the coins that the class network needs for the seats that have had none. They are mined
 /// before the start, because a block reward that is spent at once can become stale.
 pub(crate) fn needed_coins(class: &Class) -> Amount {
-    let funded = class
-        .state()
-        .roster
-        .present()
-        .filter(|(_, seat)| seat.funded)
-        .count();
+    let funded = class.state().roster.present().filter(|(_, seat)| seat.funded).count();
     StudentNodes::cost_of_gifts(first_coins(), class.settings.size.saturating_sub(funded))
 }
 
@@ -80,10 +75,7 @@ pub(crate) fn follow(class: &Class, controller: &Arc<Controller>) {
                 let rest = iter::from_fn(|| reader.recv_timeout(Duration::ZERO));
                 let records = Vec::from_iter(first.into_iter().chain(rest).take(BATCH));
                 // A page says "Done" only after the file does. The next save reports a failure.
-                if records
-                    .iter()
-                    .filter_map(|record| record_task(class, &nodes, record))
-                    .count()
+                if records.iter().filter_map(|record| record_task(class, &nodes, record)).count()
                     > 0
                 {
                     drop(class.save());
@@ -119,10 +111,7 @@ fn keep_students_admitted(class: &Class, nodes: &StudentNodes, is_running: impl 
     let mut url = class.url();
     for tick in (0..SLOW_TICKS).cycle().take_while(|_| is_running()) {
         sleep(TICK);
-        let is_open = nodes
-            .controller()
-            .log()
-            .observed(|observed| observed.started)
+        let is_open = nodes.controller().log().observed(|observed| observed.started)
             && class.state().network().is_ok_and(Network::has_students);
         if tick != 0 && admitted == is_open {
             continue;
@@ -191,11 +180,7 @@ fn apply(state: &mut State, nodes: &StudentNodes, record: &Arc<Record>) -> Resul
         }
         _ => {}
     }
-    let ids = Vec::from_iter(
-        concerned
-            .iter()
-            .filter_map(|node| network.student_at(*node)),
-    );
+    let ids = Vec::from_iter(concerned.iter().filter_map(|node| network.student_at(*node)));
     if let Some(lesson) = &mut network.lesson {
         if lesson.apply(record, &network.ledger) {
             state.notify_all();
@@ -220,14 +205,7 @@ fn copy_balances(state: &mut State, ids: &[usize]) -> Option<()> {
 
 /// Adds a task to the roster, if the record says that a student has completed it.
 fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> Option<()> {
-    let Event::Task {
-        step,
-        title,
-        node,
-        met,
-        goals,
-    } = &record.event
-    else {
+    let Event::Task { step, title, node, met, goals } = &record.event else {
         return None;
     };
     let mut state = class.state();

@@ -44,9 +44,7 @@ impl Audience {
         let url = requested_url(request);
         let (_, port) = own_url.rsplit_once(':').unwrap_or_default();
         let is_own_url = url == own_url
-            || ["localhost", "127.0.0.1"]
-                .iter()
-                .any(|name| url == format!("http://{name}:{port}"));
+            || ["localhost", "127.0.0.1"].iter().any(|name| url == format!("http://{name}:{port}"));
         // A proxy on this machine that adds no header usually passes on the `Host` that its client
         // sent or, as nginx does by default, uses HTTP/1.0.
         if quarry_http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
@@ -56,10 +54,7 @@ impl Audience {
     }
 
     pub(super) fn guest(request: &Request, directory: &Path) -> Self {
-        Self::Guest {
-            url: requested_url(request),
-            directory: directory.display().to_string(),
-        }
+        Self::Guest { url: requested_url(request), directory: directory.display().to_string() }
     }
 
     pub(super) fn status(&self, mut status: Status) -> Status {
@@ -136,10 +131,7 @@ impl Audience {
 
 /// Leaves only the name of each condition that can quote an address or a path.
 fn hide_details(conditions: &mut [NodeCondition]) {
-    for it in conditions
-        .iter_mut()
-        .filter(|it| !Condition::is_public(&it.name))
-    {
+    for it in conditions.iter_mut().filter(|it| !Condition::is_public(&it.name)) {
         HIDDEN.clone_into(&mut it.cause);
         "the lab's owner can read the details".clone_into(&mut it.remedy);
     }
@@ -177,11 +169,7 @@ mod tests {
             request = request.header(*name, *value);
         }
         let request = request.version(version).body(Default::default()).unwrap();
-        Audience::of(
-            &request,
-            "http://127.0.0.1:7660/",
-            Path::new("my lab/network"),
-        )
+        Audience::of(&request, "http://127.0.0.1:7660/", Path::new("my lab/network"))
     }
 
     #[test]
@@ -209,10 +197,7 @@ mod tests {
                 "cannot read my lab/network/node-1/quarry.toml: denied",
                 "cannot read [hidden]: denied",
             ),
-            (
-                "'/srv/data' is locked (process 4242)",
-                "'[hidden]' is locked (process [hidden])",
-            ),
+            ("'/srv/data' is locked (process 4242)", "'[hidden]' is locked (process [hidden])"),
             (
                 "node 2: 127.0.0.1:7668, [::1]:7668, 10.0.0.7 and miner:7668 timed out.",
                 "node 2: [hidden], [hidden], [hidden] and [hidden] timed out.",

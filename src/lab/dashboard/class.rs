@@ -49,10 +49,7 @@ pub(super) async fn reject(site: &Site, audience: &Audience, rejection: Rejectio
     match rejection {
         Rejection::Lab(failure) => Site::failure(audience, &failure),
         Rejection::Class(code, message) => {
-            if matches!(
-                code,
-                Reason::TooFast | Reason::WrongCode | Reason::UnknownToken
-            ) {
+            if matches!(code, Reason::TooFast | Reason::WrongCode | Reason::UnknownToken) {
                 site.slow_down().await;
             }
             let body = json!({ "error": message, "code": code });
@@ -127,15 +124,9 @@ pub(super) async fn me(
     let student = student(&site, &audience, &headers).await?;
     let mut page = checked(&site, &audience, student.page(after.as_deref()).await).await?;
     // The lab's own messages can quote an error.
-    let caption = page
-        .lesson
-        .as_mut()
-        .and_then(|own| own.view.caption.as_mut());
-    if let Some(Event::Caption {
-        text,
-        status: Some(_),
-        ..
-    }) = caption.map(|record| &mut record.event)
+    let caption = page.lesson.as_mut().and_then(|own| own.view.caption.as_mut());
+    if let Some(Event::Caption { text, status: Some(_), .. }) =
+        caption.map(|record| &mut record.event)
     {
         *text = audience.text(text);
     }
@@ -158,10 +149,7 @@ pub(super) async fn block(
 ) -> Handled {
     let student = student(&site, &audience, &request.headers().clone()).await?;
     let find: Find = read_json(request).await?;
-    respond(&site, &audience, &site.mining, move || {
-        student.submit(&find)
-    })
-    .await
+    respond(&site, &audience, &site.mining, move || student.submit(&find)).await
 }
 
 pub(super) async fn answer(

@@ -26,14 +26,8 @@ pub struct Client {
 
 /// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
 fn agent() -> ureq::Agent {
-    let config = ureq::Agent::config_builder()
-        .proxy(None)
-        .http_status_as_error(false);
-    config
-        .max_redirects(0)
-        .timeout_connect(Some(TIMEOUT))
-        .build()
-        .into()
+    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
+    config.max_redirects(0).timeout_connect(Some(TIMEOUT)).build().into()
 }
 
 fn get(endpoint: &Endpoint, name: &str, timeout: Option<Duration>) -> Sent {
@@ -76,10 +70,9 @@ impl Client {
             Ok(_) | Err(_) => return Err(not_running()),
         }
         match chain {
-            Some(chain) if chain != endpoint.chain => Err(LabError::OtherChain {
-                datadir,
-                chain: chain.to_owned(),
-            }),
+            Some(chain) if chain != endpoint.chain => {
+                Err(LabError::OtherChain { datadir, chain: chain.to_owned() })
+            }
             _ => Ok(Self { endpoint }),
         }
     }

@@ -51,11 +51,7 @@ pub(super) struct Start {
 impl Start {
     fn reader(&self, log: &Log) -> Reader {
         // A client that has fallen further behind is live sooner if it starts again.
-        let max_behind = if self.recent {
-            2 * RECENT_RECORDS
-        } else {
-            usize::MAX
-        };
+        let max_behind = if self.recent { 2 * RECENT_RECORDS } else { usize::MAX };
         let resumed = self.from.as_ref().and_then(|id| {
             let position = id.strip_prefix(&id_prefix(log))?.parse().ok()?;
             log.resume(position, max_behind)
@@ -89,18 +85,11 @@ impl Viewer {
             sleep(BATCH_DELAY).await;
         }
         // The first message is not delayed, even if the client has missed nothing.
-        let timeout = if self.is_live {
-            HEARTBEAT
-        } else {
-            Duration::ZERO
-        };
+        let timeout = if self.is_live { HEARTBEAT } else { Duration::ZERO };
         let mut batch = self.reader.batch_of(MESSAGE_RECORDS, timeout).await;
         self.is_live |= self.reader.is_caught_up();
         if self.is_live {
-            batch.push(Arc::new(Record {
-                t: self.log.now(),
-                event: Event::Clock,
-            }));
+            batch.push(Arc::new(Record { t: self.log.now(), event: Event::Clock }));
         }
         let (audience, has_explorers) = (&self.audience, !self.log.is_simulated());
         let shown = Vec::from_iter(batch.iter().map(|own| audience.record(own, has_explorers)));
@@ -134,9 +123,7 @@ pub(super) async fn events(
         Ok(viewer) => viewer,
         Err(panic) => return error(StatusCode::INTERNAL_SERVER_ERROR, panic),
     };
-    let messages = stream::unfold(viewer, async |mut viewer| {
-        Some((viewer.next().await, viewer))
-    });
+    let messages = stream::unfold(viewer, async |mut viewer| Some((viewer.next().await, viewer)));
     let stopped = site.network.stop_token().clone().cancelled_owned();
     Sse::new(messages.take_until(stopped)).into_response()
 }

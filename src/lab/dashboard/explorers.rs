@@ -37,9 +37,7 @@ pub(super) async fn explorer(
 ) -> Response {
     let rest = uri.path().strip_prefix("/explorer/").unwrap_or_default();
     let (number, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let found = number
-        .parse()
-        .map(|number| (number, site.network.explorer(number)));
+    let found = number.parse().map(|number| (number, site.network.explorer(number)));
     let (number, address) = match found {
         Err(_) | Ok((_, Err(LabError::Invalid(_)))) => {
             return error(StatusCode::NOT_FOUND, "no such node");
@@ -96,9 +94,7 @@ async fn relay(
     // The node must not take the viewer for a client on its own machine.
     headers.insert("forwarded", HeaderValue::from_static("for=unknown"));
     let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-    let (head, body) = quarry_http::get(address, &target, headers)
-        .await?
-        .into_parts();
+    let (head, body) = quarry_http::get(address, &target, headers).await?.into_parts();
     let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
     let mut headers = select(&head.headers, &RESPONSE_HEADERS);
     let root = root_of(path);

@@ -59,11 +59,7 @@ fn render(status: &Status, log: &Log) -> MetricsPage {
         "Nodes that are starting, stopped, failed or unresponsive.",
         nodes.saturating_sub(up),
     );
-    page.gauge(
-        "quarry_lab_tips",
-        "Different tips among the running nodes.",
-        tip_count,
-    );
+    page.gauge("quarry_lab_tips", "Different tips among the running nodes.", tip_count);
     page.gauge(
         "quarry_lab_fork_depth",
         "Blocks between the highest tip and the last block that all running nodes have in their \

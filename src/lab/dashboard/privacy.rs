@@ -40,11 +40,7 @@ pub(super) async fn check(
         let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
         let rejected = reject(&site, &audience, rejection).await;
         // A browser forgets the cookie when it closes. The dashboard asks for the code.
-        return if is_tab {
-            Redirect::to(&root).into_response()
-        } else {
-            rejected
-        };
+        return if is_tab { Redirect::to(&root).into_response() } else { rejected };
     }
     let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
     ([(SET_COOKIE, cookie)], next.run(request).await).into_response()

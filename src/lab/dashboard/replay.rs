@@ -12,9 +12,7 @@ use super::audience::Audience;
 fn records(log: &Log, directory: Option<&Path>) -> String {
     let guest = Audience::Guest {
         url: String::new(),
-        directory: directory
-            .map(|path| path.display().to_string())
-            .unwrap_or_default(),
+        directory: directory.map(|path| path.display().to_string()).unwrap_or_default(),
     };
     let (records, t, event) = (log.records(), log.now(), Event::Clock);
     let end = Record { t, event };

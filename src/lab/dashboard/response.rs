@@ -28,10 +28,7 @@ pub(super) fn error(status: StatusCode, message: impl ToString) -> Response {
 }
 
 pub(super) fn busy() -> Response {
-    error(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "the lab is busy; try again",
-    )
+    error(StatusCode::SERVICE_UNAVAILABLE, "the lab is busy; try again")
 }
 
 /// Runs `work` on a blocking thread, once one of `permits` is free.
@@ -46,12 +43,7 @@ pub(super) async fn run_blocking<T: Send + 'static>(
 
 /// Reads a JSON body, whatever its content type.
 pub(super) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T, Response> {
-    let late = |_| {
-        error(
-            StatusCode::REQUEST_TIMEOUT,
-            "the action did not arrive in time",
-        )
-    };
+    let late = |_| error(StatusCode::REQUEST_TIMEOUT, "the action did not arrive in time");
     let body = timeout(BODY_TIMEOUT, Bytes::from_request(request, &())).await;
     let body = body.map_err(late)?.map_err(IntoResponse::into_response)?;
     serde_json::from_slice(&body).map_err(|invalid| error(StatusCode::BAD_REQUEST, invalid))

@@ -42,11 +42,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 ];
 
 pub(super) fn router(site: Arc<Site>) -> Router {
-    let max_body = if site.network.log().is_simulated() {
-        MAX_SIMULATION_BODY
-    } else {
-        MAX_BODY
-    };
+    let max_body = if site.network.log().is_simulated() { MAX_SIMULATION_BODY } else { MAX_BODY };
     Router::new()
         .route("/metrics", get(metrics::metrics))
         .route("/api/events", get(events::events))
@@ -62,10 +58,7 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         .route("/api/class/qr", get(class::qr))
         .route("/api/class/export", get(class::export))
         .route("/api/{kind}/{id}", get(query))
-        .route(
-            "/explorer/{*rest}",
-            get(explorers::explorer).post(explorers::reject),
-        )
+        .route("/explorer/{*rest}", get(explorers::explorer).post(explorers::reject))
         .route_layer(from_fn_with_state(Arc::clone(&site), privacy::check))
         .merge(public_routes())
         .route_layer(from_fn(parameters::check))
@@ -79,18 +72,12 @@ pub(super) fn router(site: Arc<Site>) -> Router {
 /// respond in a way that does not depend on the students.
 fn public_routes() -> Router<Arc<Site>> {
     Router::new()
-        .route(
-            "/",
-            get(async |headers: HeaderMap| asset(&headers, "index.html")),
-        )
+        .route("/", get(async |headers: HeaderMap| asset(&headers, "index.html")))
         .route(
             "/assets/{*name}",
             get(async |Path(name): Path<String>, headers: HeaderMap| asset(&headers, &name)),
         )
-        .route(
-            "/join",
-            get(async |headers: HeaderMap| asset(&headers, "join.html")),
-        )
+        .route("/join", get(async |headers: HeaderMap| asset(&headers, "join.html")))
         .route("/healthy", get(async || "ok\n"))
         .route("/api/languages", get(languages))
         .route("/api/languages/{code}", get(language))
@@ -104,10 +91,7 @@ async fn other_page(uri: Uri) -> Response {
     if !path.trim_matches(['/', '.']).eq_ignore_ascii_case("join") {
         return error(StatusCode::NOT_FOUND, "no such page");
     }
-    let query = uri
-        .query()
-        .map(|query| format!("?{query}"))
-        .unwrap_or_default();
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     Redirect::to(&format!("{}join{query}", explorers::root_of(&path))).into_response()
 }
 
@@ -119,18 +103,9 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
     } else {
         Audience::of(&request, &site.endpoint.url, &site.lab.path())
     };
-    if let Some(public) = site
-        .class
-        .as_ref()
-        .and_then(|class| class.settings.url.as_ref())
-    {
+    if let Some(public) = site.class.as_ref().and_then(|class| class.settings.url.as_ref()) {
         // This origin is the lab's own, whatever `Host` a proxy sends.
-        if request
-            .headers()
-            .get_all(ORIGIN)
-            .iter()
-            .all(|origin| *origin == public.origin)
-        {
+        if request.headers().get_all(ORIGIN).iter().all(|origin| *origin == public.origin) {
             request.headers_mut().remove(ORIGIN);
         }
         if let Audience::Guest { url, .. } = &mut audience {
@@ -143,10 +118,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
     };
     for (name, value) in HEADERS {
-        response
-            .headers_mut()
-            .entry(name)
-            .or_insert(HeaderValue::from_static(value));
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
     response
 }
@@ -159,10 +131,7 @@ async fn limit_address(
     next: Next,
 ) -> Response {
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>();
-    let limiting = site
-        .class
-        .as_ref()
-        .filter(|class| !class.shares_addresses());
+    let limiting = site.class.as_ref().filter(|class| !class.shares_addresses());
     let limited = (limiting.and(site.addresses.as_ref()).zip(client))
         .map(|(limits, client)| (limits, client.ip().to_canonical()))
         .filter(|(limits, address)| {
@@ -177,14 +146,12 @@ async fn limit_address(
         let message = "This device has sent too many requests. Try again in a moment.";
         return class::reject(site, audience, Reason::TooFast.because(message)).await;
     };
-    next.run(request)
-        .await
-        .map(|body| match body.size_hint().exact() {
-            Some(_) => body,
-            None => Body::from_stream(body.into_data_stream().inspect(move |_| {
-                let _held = &permit;
-            })),
-        })
+    next.run(request).await.map(|body| match body.size_hint().exact() {
+        Some(_) => body,
+        None => Body::from_stream(body.into_data_stream().inspect(move |_| {
+            let _held = &permit;
+        })),
+    })
 }
 
 fn asset(headers: &HeaderMap, name: &str) -> Response {
@@ -203,8 +170,7 @@ async fn status(
 }
 
 async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
-    site.reject(&headers)
-        .unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
+    site.reject(&headers).unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
 }
 
 async fn action(
@@ -215,9 +181,7 @@ async fn action(
     // The token comes first, so that nobody else can hold a connection with an unfinished body.
     if let Some(rejection) = site.reject(request.headers()) {
         if site.has_student_token(request.headers()) {
-            return class::action(&site, &audience, request)
-                .await
-                .into_response();
+            return class::action(&site, &audience, request).await.into_response();
         }
         return rejection;
     }
@@ -227,10 +191,8 @@ async fn action(
             Json(site.network.apply(&down).unwrap_or_default()).into_response()
         }
         Ok(action) => {
-            site.respond(&site.actions, &Audience::Owner, move |network| {
-                network.apply(&action)
-            })
-            .await
+            site.respond(&site.actions, &Audience::Owner, move |network| network.apply(&action))
+                .await
         }
         Err(invalid) => invalid,
     }
@@ -241,8 +203,7 @@ async fn lessons(
     Extension(audience): Extension<Audience>,
     headers: HeaderMap,
 ) -> Response {
-    site.query(&headers, &audience, |network| Ok(network.lessons()))
-        .await
+    site.query(&headers, &audience, |network| Ok(network.lessons())).await
 }
 
 async fn languages(State(site): State<Arc<Site>>) -> Response {
@@ -267,10 +228,7 @@ async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled
     let (log, directory) = (site.network.log().clone(), site.lab.path());
     let headers = [
         (CONTENT_TYPE, "text/html; charset=utf-8"),
-        (
-            CONTENT_DISPOSITION,
-            "attachment; filename=\"quarry-run.html\"",
-        ),
+        (CONTENT_DISPOSITION, "attachment; filename=\"quarry-run.html\""),
     ];
     let page = run_blocking(permits, move || replay::render(&log, Some(&directory))).await?;
     Ok((headers, page).into_response())
@@ -287,6 +245,5 @@ async fn query(
         Some(Err(invalid)) => return error(StatusCode::BAD_REQUEST, invalid),
         None => return error(StatusCode::NOT_FOUND, "no such page"),
     };
-    site.query(&headers, &audience, move |network| network.details(&query))
-        .await
+    site.query(&headers, &audience, move |network| network.details(&query)).await
 }

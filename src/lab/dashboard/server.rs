@@ -57,9 +57,8 @@ impl Dashboard {
         class: Option<Arc<Class>>,
         languages: Arc<Languages>,
     ) -> Result<Self, LabError> {
-        let address = listener
-            .local_addr()
-            .map_err(LabError::io("read the dashboard's address"))?;
+        let address =
+            listener.local_addr().map_err(LabError::io("read the dashboard's address"))?;
         let url = format!("http://{}/", reachable(address));
         let endpoint = Endpoint {
             pid: process::id(),
@@ -72,20 +71,11 @@ impl Dashboard {
         endpoint.publish(&lab.endpoint_file())?;
         let stop = network.stop_token().clone();
         let seats = class.as_ref().map_or(0, |class| class.settings.size);
-        let limits = Limits {
-            connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats,
-        };
+        let limits = Limits { connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats };
         if let Some(class) = &class {
             class.set_endpoint(endpoint.clone());
         }
-        let site = Site::new(
-            lab.clone(),
-            network,
-            endpoint.clone(),
-            access,
-            class,
-            languages,
-        );
+        let site = Site::new(lab.clone(), network, endpoint.clone(), access, class, languages);
         let task = quarry_http::serve_browsers(
             "dashboard",
             listener,
@@ -93,11 +83,7 @@ impl Dashboard {
             limits,
             stop,
         );
-        Ok(Self {
-            endpoint,
-            lab: lab.clone(),
-            task,
-        })
+        Ok(Self { endpoint, lab: lab.clone(), task })
     }
 
     /// Waits for the last responses once the lab is stopping, and removes `lab.json`.

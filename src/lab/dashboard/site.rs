@@ -116,9 +116,7 @@ impl Site {
         class: Option<Arc<Class>>,
         languages: Arc<Languages>,
     ) -> Self {
-        let per_address = class
-            .as_ref()
-            .and_then(|own| own.settings.seats_per_address());
+        let per_address = class.as_ref().and_then(|own| own.settings.seats_per_address());
         Self {
             hosts: HostPolicy::new(access.hosts),
             ticket: access.ticket,
@@ -147,11 +145,7 @@ impl Site {
     }
 
     pub(super) fn capacity(&self, headers: &HeaderMap) -> &Capacity {
-        if self.has_token(headers) {
-            &self.owners
-        } else {
-            &self.viewers
-        }
+        if self.has_token(headers) { &self.owners } else { &self.viewers }
     }
 
     /// Returns the response for a request without the right token.
@@ -216,15 +210,10 @@ mod tests {
 
     #[test]
     fn scheme_of_a_token_is_case_insensitive() {
-        for (value, token) in [
-            ("Bearer aB", "aB"),
-            ("bearer  aB", "aB"),
-            ("Basic aB", ""),
-            ("aB", ""),
-        ] {
-            let headers = [(AUTHORIZATION, value.parse().unwrap())]
-                .into_iter()
-                .collect();
+        for (value, token) in
+            [("Bearer aB", "aB"), ("bearer  aB", "aB"), ("Basic aB", ""), ("aB", "")]
+        {
+            let headers = [(AUTHORIZATION, value.parse().unwrap())].into_iter().collect();
             assert_eq!(bearer_token(&headers), token, "{value}");
         }
     }

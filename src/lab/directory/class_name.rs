@@ -25,9 +25,7 @@ impl FromStr for ClassName {
         let name: String = clean(text).to_lowercase().nfc().collect();
         let is_valid = name.starts_with(char::is_alphanumeric)
             && name.chars().count() <= MAX_LENGTH
-            && name
-                .chars()
-                .all(|c| c.is_alphanumeric() || "-_".contains(c));
+            && name.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
         is_valid.then_some(Self(name)).ok_or_else(|| {
             format!("expected up to {MAX_LENGTH} letters, digits, '-' and '_', such as monday-9b")
         })

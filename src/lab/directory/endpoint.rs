@@ -56,11 +56,7 @@ impl Endpoint {
 
     /// Returns the URL that the lab itself prints, which may end up in a log.
     pub fn printed_url(&self) -> String {
-        if self.is_token_given {
-            self.url.clone()
-        } else {
-            self.control_url()
-        }
+        if self.is_token_given { self.url.clone() } else { self.control_url() }
     }
 
     /// Returns the URL at which other machines can watch, unless the dashboard listens on loopback.
@@ -101,10 +97,7 @@ mod tests {
             endpoint.share_url()
         };
         assert_eq!(share_url("127.0.0.1:7660"), None);
-        assert_eq!(
-            share_url("192.0.2.7:7660").unwrap(),
-            "http://192.0.2.7:7660/"
-        );
+        assert_eq!(share_url("192.0.2.7:7660").unwrap(), "http://192.0.2.7:7660/");
         let url = share_url("0.0.0.0:7660").unwrap();
         assert!(url.ends_with(":7660/"), "{url}");
         assert!(!url.contains("//127.") && !url.contains("//0."), "{url}");

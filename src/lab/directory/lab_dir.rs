@@ -46,18 +46,12 @@ pub struct Lab {
 impl Lab {
     /// Refers to the lab inside `datadir`.
     pub fn new(datadir: DataDir) -> Self {
-        Self {
-            datadir,
-            class: ClassName::default(),
-        }
+        Self { datadir, class: ClassName::default() }
     }
 
     /// Refers to the same lab with the nodes and the roster of another class.
     pub fn with_class(&self, class: ClassName) -> Self {
-        Self {
-            class,
-            ..self.clone()
-        }
+        Self { class, ..self.clone() }
     }
 
     pub(crate) const fn class_name(&self) -> &ClassName {
@@ -66,17 +60,10 @@ impl Lab {
 
     /// Returns the classes that have a roster, in the order of their names.
     pub fn stored_classes(&self) -> BTreeSet<ClassName> {
-        let entries = self
-            .path()
-            .join(CLASSES)
-            .read_dir()
-            .into_iter()
-            .flatten()
-            .flatten();
+        let entries = self.path().join(CLASSES).read_dir().into_iter().flatten().flatten();
         let named = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         let all = named.chain([ClassName::default()]);
-        all.filter(|name| self.with_class(name.clone()).roster_file().exists())
-            .collect()
+        all.filter(|name| self.with_class(name.clone()).roster_file().exists()).collect()
     }
 
     /// Returns the lab's directory.
@@ -133,12 +120,8 @@ impl Lab {
     /// Creates the lab's directory and opens its lock file, unless the files that the lab would
     /// replace there are another program's.
     pub(crate) fn claim(&self) -> Result<File, LabError> {
-        let (dir, lock, endpoint, log) = (
-            self.path(),
-            self.lock_file(),
-            self.endpoint_file(),
-            self.log_file(),
-        );
+        let (dir, lock, endpoint, log) =
+            (self.path(), self.lock_file(), self.endpoint_file(), self.log_file());
         // Every lab leaves an empty lock file.
         let has_own_lock =
             (lock.symlink_metadata()).is_ok_and(|found| found.is_file() && found.len() == 0);

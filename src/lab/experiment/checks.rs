@@ -29,9 +29,7 @@ pub(super) fn settings_take_effect(
     let effects = scenarios().flat_map(|scenario| &scenario.inputs.effects);
     let ignored = effects.unique_by(|effect| effect.key).find(is_ignored);
     match ignored.and_then(Effect::absence) {
-        Some(text) => Err(LabError::invalid(format!(
-            "{text}; change that, or remove the setting"
-        ))),
+        Some(text) => Err(LabError::invalid(format!("{text}; change that, or remove the setting"))),
         None => Ok(()),
     }
 }

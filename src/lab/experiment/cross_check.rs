@@ -48,36 +48,21 @@ fn duration(seconds: f64) -> Duration {
 impl CrossCheck {
     pub(super) fn add(&mut self, record: &Record) {
         let (edge, up) = match record.event {
-            Event::Link {
-                a,
-                b,
-                latency_ms,
-                jitter_ms,
-                bandwidth,
-                ..
-            } => {
+            Event::Link { a, b, latency_ms, jitter_ms, bandwidth, .. } => {
                 let [latency, jitter] = [latency_ms, jitter_ms].map(|ms| duration(ms / 1e3));
-                let shape = LinkShape {
-                    latency,
-                    jitter,
-                    bandwidth,
-                };
+                let shape = LinkShape { latency, jitter, bandwidth };
                 self.shapes.insert((a, b), shape);
                 if !self.connected.contains(&(a, b)) {
                     return;
                 }
                 ((a, b), true)
             }
-            Event::Connection {
-                a,
-                b,
-                connected: true,
-            } if self.connected.insert((a, b)) => ((a, b), true),
-            Event::Connection {
-                a,
-                b,
-                connected: false,
-            } if self.connected.remove(&(a, b)) => ((a, b), false),
+            Event::Connection { a, b, connected: true } if self.connected.insert((a, b)) => {
+                ((a, b), true)
+            }
+            Event::Connection { a, b, connected: false } if self.connected.remove(&(a, b)) => {
+                ((a, b), false)
+            }
             Event::Traffic { rate } => {
                 let rate = TrafficRate(rate);
                 return self.changes.push((record.t, Action::Traffic { rate }));
@@ -87,10 +72,7 @@ impl CrossCheck {
                 let side = |nodes: &Vec<usize>| nodes.iter().copied().map(NodeRef::from).collect();
                 let action = match groups[..] {
                     [] => Action::Heal { students: None },
-                    _ => Action::Cut {
-                        groups: groups.iter().map(side).collect(),
-                        fund: None,
-                    },
+                    _ => Action::Cut { groups: groups.iter().map(side).collect(), fund: None },
                 };
                 return self.changes.push((record.t, action));
             }
@@ -119,10 +101,9 @@ impl CrossCheck {
         let Some(started) = seen.started.filter(|_| !real.is_empty()) else {
             return Ok(None);
         };
-        let finds = real.iter().map(|block| GivenFind {
-            time: duration(block.time - started),
-            miner: block.miner,
-        });
+        let finds = real
+            .iter()
+            .map(|block| GivenFind { time: duration(block.time - started), miner: block.miner });
         let options = Options {
             expected_blocks: u64::MAX,
             sampled_arrivals: 0,
@@ -151,9 +132,7 @@ impl CrossCheck {
             let parent = block.parent.and_then(|parent| numbers.get(&parent));
             Some(parent.copied().unwrap_or(0))
         });
-        let same = expected
-            .zip(parents.0)
-            .filter(|(real, model)| real == model);
+        let same = expected.zip(parents.0).filter(|(real, model)| real == model);
         Ok(Some(Sample::proportion(same.count(), real.len())))
     }
 }

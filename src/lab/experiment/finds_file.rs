@@ -86,10 +86,7 @@ impl FindsFile {
         let time = |row: &StringRecord| clean(row.get(columns[0]).unwrap_or_default()).to_owned();
         // A miner's name can start with `#` too.
         let is_data = |row: &StringRecord| time(row).starts_with(|c: char| c.is_ascii_digit());
-        let times = table
-            .body(is_data)
-            .flatten()
-            .map(|(line, row)| (line, time(&row)));
+        let times = table.body(is_data).flatten().map(|(line, row)| (line, time(&row)));
         let mark = decimal_mark(times, table.delimiter)?;
         self.line = table.line;
         let hasher = RandomState::new();
@@ -109,8 +106,7 @@ impl FindsFile {
             };
             let miner = self.miners.entry(miner.trim().to_owned());
             let time = Duration::from_micros((seconds * 1e6).round() as u64);
-            self.finds
-                .push((time, miner.index(), hasher.hash_one(row.as_slice())));
+            self.finds.push((time, miner.index(), hasher.hash_one(row.as_slice())));
             miner.or_insert(line);
         }
         if self.finds.is_empty() {
@@ -141,11 +137,8 @@ impl FindsFile {
             let unguarded = clean(miner).strip_prefix('\'').unwrap_or(miner);
             let composed: String = clean(miner).nfc().collect();
             let mut spellings = [miner, clean(miner), unguarded, &composed].into_iter();
-            let found = spellings.find_map(|text| {
-                names
-                    .named(text)
-                    .or_else(|| numbers.node(whole(text)?, names))
-            });
+            let found = spellings
+                .find_map(|text| names.named(text).or_else(|| numbers.node(whole(text)?, names)));
             found.ok_or_else(|| {
                 let examples = names.iter().take(5).join(", ");
                 let more = if names.len() > 5 { ", …" } else { "" };
@@ -181,10 +174,8 @@ impl FindsFile {
     /// The finds with the nodes of a scenario.
     pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
         let numbers = self.nodes(scenario)?;
-        let find = |&(time, miner, _): &(Duration, usize, u64)| GivenFind {
-            time,
-            miner: numbers[miner],
-        };
+        let find =
+            |&(time, miner, _): &(Duration, usize, u64)| GivenFind { time, miner: numbers[miner] };
         Ok(self.finds.iter().map(find).collect())
     }
 }
@@ -197,10 +188,8 @@ mod tests {
     use super::*;
 
     fn scenario(text: &str) -> Scenario {
-        let source = Source {
-            name: "test".to_owned(),
-            text: format!("end.blocks = 1\n{text}").into(),
-        };
+        let source =
+            Source { name: "test".to_owned(), text: format!("end.blocks = 1\n{text}").into() };
         Scenario::from_source(&source, &[], &[], BackendKind::Simulator).unwrap()
     }
 
@@ -213,10 +202,7 @@ mod tests {
             let file = FindsFile::parse(String::new(), &text)?;
             file.check(&scenario)?;
             let miner = file.for_scenario(&scenario)?[0].miner;
-            Ok::<_, LabError>(format!(
-                "found by {}",
-                scenario.config.nodes[miner - 1].name
-            ))
+            Ok::<_, LabError>(format!("found by {}", scenario.config.nodes[miner - 1].name))
         };
         for (more_columns, rows, expected) in [
             ("", "1,0\n2,1", "found by n0"),
@@ -277,18 +263,12 @@ mod tests {
         assert_eq!(read("found_at,miner\n1.234,1"), "1234000:1");
         assert_eq!(read("found_at;miner\n1,234;1"), "1234000:1");
         assert_eq!(read("found_at;miner\n1.234;1\n0.5;2"), "500000:2 1234000:1");
-        assert_eq!(
-            read("found_at;miner\n1.234;1\n0,5;2"),
-            "500000:2 1234000000:1"
-        );
+        assert_eq!(read("found_at;miner\n1.234;1\n0,5;2"), "500000:2 1234000000:1");
     }
 
     #[test]
     fn simultaneous_finds_keep_the_order_of_their_rows() {
-        assert_eq!(
-            read("miner,found_at\n#c,1\n1,1\n2,0"),
-            "0:2 1000000:3 1000000:1"
-        );
+        assert_eq!(read("miner,found_at\n#c,1\n1,1\n2,0"), "0:2 1000000:3 1000000:1");
     }
 
     #[test]
@@ -303,58 +283,28 @@ mod tests {
     fn mistake_is_reported_with_its_line() {
         for (text, expected) in [
             ("", "line 1: the file has no header"),
-            (
-                "\ntime,miner\n1,1",
-                "line 2: the header has no column found_at",
-            ),
-            (
-                "found_at;node\n1;1",
-                "line 1: the header has no column miner",
-            ),
-            (
-                "found_at,miner,miner\n1,1,2",
-                "line 1: the header has found_at or miner twice",
-            ),
+            ("\ntime,miner\n1,1", "line 2: the header has no column found_at"),
+            ("found_at;node\n1;1", "line 1: the header has no column miner"),
+            ("found_at,miner,miner\n1,1,2", "line 1: the header has found_at or miner twice"),
             ("found_at,miner\n", "line 1: there are no finds"),
-            (
-                "found_at,miner\n1,1\n\n\n2,carol",
-                "line 5: unknown miner \"carol\"",
-            ),
+            ("found_at,miner\n1,1\n\n\n2,carol", "line 5: unknown miner \"carol\""),
             ("found_at,miner\r\n1,4", "line 2: unknown miner \"4\""),
             ("found_at,miner\n1,0", "line 2: unknown miner \"0\""),
             ("found_at,miner\n1", "line 2: unknown miner \"\""),
             ("found_at,miner\n-1,1", "line 2: invalid found_at \"-1\""),
-            (
-                "found_at,miner\n1,1\n#N/A,2",
-                "line 3: invalid found_at \"#N/A\"",
-            ),
+            ("found_at,miner\n1,1\n#N/A,2", "line 3: invalid found_at \"#N/A\""),
             ("found_at;miner\n#NV;2", "line 2: invalid found_at"),
             ("found_at,miner\n#DIV/0!,", "line 2: invalid found_at"),
             ("found_at,miner\n#####,1", "line 2: invalid found_at"),
             ("miner,found_at\n#c,#ЗНАЧ!", "line 2: invalid found_at"),
-            (
-                "found_at,miner\n#TODO\n#0,1\n# A, B\n####",
-                "there are no finds",
-            ),
+            ("found_at,miner\n#TODO\n#0,1\n# A, B\n####", "there are no finds"),
             ("found_at,miner\nNaN,1", "line 2: invalid found_at"),
             ("found_at,miner\n1e13,1", "line 2: invalid found_at"),
             ("found_at,miner\n,1", "line 2: invalid found_at"),
-            (
-                "found_at;miner\n0,5;1\n1.5;1",
-                "line 3: invalid found_at \"1.5\"",
-            ),
-            (
-                "found_at;miner\n1.234;1",
-                "line 2: \"1.234\" can have decimals",
-            ),
-            (
-                "found_at,miner\n1,2,alice",
-                "line 2: the row has more cells",
-            ),
-            (
-                "found_at,miner,x\n1,1,\"a\n2,1,b",
-                "line 2: a quotation mark is not closed",
-            ),
+            ("found_at;miner\n0,5;1\n1.5;1", "line 3: invalid found_at \"1.5\""),
+            ("found_at;miner\n1.234;1", "line 2: \"1.234\" can have decimals"),
+            ("found_at,miner\n1,2,alice", "line 2: the row has more cells"),
+            ("found_at,miner,x\n1,1,\"a\n2,1,b", "line 2: a quotation mark is not closed"),
         ] {
             let error = read(text);
             assert!(error.contains(expected), "{text}: {error}");

@@ -77,11 +77,7 @@ impl Plan {
             plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
         }
         plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
-        let swept = plan
-            .request
-            .values
-            .iter()
-            .filter(|(_, values)| values.len() > 1);
+        let swept = plan.request.values.iter().filter(|(_, values)| values.len() > 1);
         let sweep = Sweep {
             keys: swept.map(|(key, _)| key.clone()).collect(),
             points,
@@ -97,9 +93,7 @@ impl Plan {
 
     /// Fails if the points together would not measure what the request asks for.
     fn check(&self, points: &[Point]) -> Result<(), LabError> {
-        let Request {
-            programs, backend, ..
-        } = &self.request;
+        let Request { programs, backend, .. } = &self.request;
         let without_flags = || Scenario::from_source(&self.source, &[], programs, *backend).ok();
         checks::settings_take_effect(points, without_flags)?;
         checks::topology_stays(points)?;
@@ -155,10 +149,7 @@ impl Plan {
             (scenario.steps, scenario.attackers) = (Vec::new(), Vec::new());
             (scenario.config.placement, scenario.config.model.bandwidths) = (None, Vec::new());
         }
-        let pairs = self
-            .overrides(combination)
-            .into_iter()
-            .zip(&self.request.values);
+        let pairs = self.overrides(combination).into_iter().zip(&self.request.values);
         let swept = pairs.filter(|(_, (_, values))| values.len() > 1);
         Ok(Point {
             values: swept.map(|((_, value), _)| value).collect(),
@@ -207,9 +198,7 @@ impl Plan {
             repeat,
         );
         let mut scenario = scenario.map_err(|error| {
-            let mistake = overrides
-                .iter()
-                .find_map(|(_, value)| ranges::mistake(value));
+            let mistake = overrides.iter().find_map(|(_, value)| ranges::mistake(value));
             let hint = mistake.map(|mistake| format!("\n{mistake}"));
             LabError::invalid(format!("{error}{}", hint.unwrap_or_default()))
         })?;
@@ -255,8 +244,7 @@ impl Plan {
 
     /// The estimated size of these runs.
     pub(super) fn bytes(&self, level: RecordLevel, runs: impl Iterator<Item = usize>) -> f64 {
-        runs.map(|index| self.extent(index).bytes(level, index))
-            .sum()
+        runs.map(|index| self.extent(index).bytes(level, index)).sum()
     }
 
     /// Says which record level was chosen, unless it is the user's choice or the most detailed one.
@@ -289,11 +277,7 @@ impl Plan {
             repeat: self.request.repeat,
             finds: self.finds.as_ref().map(FindsFile::digest),
             record: self.record.to_string()
-                + if self.request.writes_graph {
-                    " --write-graph"
-                } else {
-                    ""
-                },
+                + if self.request.writes_graph { " --write-graph" } else { "" },
         }
     }
 
@@ -307,10 +291,7 @@ impl Plan {
         progress: &mut dyn Progress,
     ) -> Result<(Results, RunSummary), LabError> {
         let finds = (self.finds.as_ref()).map(|finds| finds.for_scenario(scenario));
-        let settings = Settings {
-            finds: finds.transpose()?,
-            ..settings.clone()
-        };
+        let settings = Settings { finds: finds.transpose()?, ..settings.clone() };
         let part = self.extent(index).bytes(self.record, index) / self.total_bytes;
         let files = RunFiles::create(directory, self.record)?
             .with_limit(self.request.record.is_none().then(|| size::run_limit(part)))
@@ -324,10 +305,9 @@ fn count_combinations(request: &Request) -> Result<usize, LabError> {
     let counts = request.values.iter().map(|(_, values)| values.len());
     let combinations = counts.fold(1, usize::saturating_mul);
     let (limit, remedy) = match request.backend {
-        BackendKind::Nodes => (
-            MAX_REAL_RUNS,
-            format!(", or add --simulate, which allows {MAX_SIMULATED_RUNS}"),
-        ),
+        BackendKind::Nodes => {
+            (MAX_REAL_RUNS, format!(", or add --simulate, which allows {MAX_SIMULATED_RUNS}"))
+        }
         BackendKind::Simulator => (MAX_SIMULATED_RUNS, String::new()),
     };
     if combinations.saturating_mul(request.repeat) > limit {

@@ -20,10 +20,8 @@ impl<'a> Quantity<'a> {
         let text = text.trim();
         let number = text.trim_end_matches(|c: char| c.is_alphabetic() || "%/".contains(c));
         let unit = &text[number.len()..];
-        let (number, exponent) = number
-            .trim_end()
-            .split_once(['e', 'E'])
-            .unwrap_or((number.trim_end(), "0"));
+        let (number, exponent) =
+            number.trim_end().split_once(['e', 'E']).unwrap_or((number.trim_end(), "0"));
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
         let decimals = fraction.len() as i64 - i64::from(exponent.parse::<i32>().ok()?);
@@ -33,22 +31,14 @@ impl<'a> Quantity<'a> {
             0.. => (digits, power),
             _ => (digits.checked_mul(10_u64.pow(power))?, 0),
         };
-        Some(Self {
-            digits: digits.into(),
-            decimals,
-            unit,
-        })
+        Some(Self { digits: digits.into(), decimals, unit })
     }
 
     /// The shortest exact form.
     fn text(self) -> String {
         let (one, width) = (10_u128.pow(self.decimals), self.decimals as usize);
         let number = format!("{}.{:0width$}", self.digits / one, self.digits % one);
-        number
-            .trim_end_matches('0')
-            .trim_end_matches('.')
-            .to_owned()
-            + self.unit
+        number.trim_end_matches('0').trim_end_matches('.').to_owned() + self.unit
     }
 }
 
@@ -62,21 +52,12 @@ struct Range<'a> {
 /// Returns `None` unless the text has a number on either side of `..`.
 fn parse(text: &str) -> Option<Result<Range<'_>, &'static str>> {
     let (first, rest) = text.split_once("..")?;
-    let (last, step) = rest
-        .split_once(':')
-        .map_or((rest, None), |(last, step)| (last, Some(step)));
+    let (last, step) = rest.split_once(':').map_or((rest, None), |(last, step)| (last, Some(step)));
     let (first, last) = (Quantity::parse(first)?, Quantity::parse(last)?);
     let step = match step {
-        None if [first, last]
-            .iter()
-            .all(|end| end.decimals == 0 && end.unit.is_empty()) =>
-        {
-            "1"
-        }
+        None if [first, last].iter().all(|end| end.decimals == 0 && end.unit.is_empty()) => "1",
         None => {
-            return Some(Err(
-                "it needs a step, as in 0.1..0.5:0.1 or 10ms..50ms:10ms",
-            ));
+            return Some(Err("it needs a step, as in 0.1..0.5:0.1 or 10ms..50ms:10ms"));
         }
         Some(step) => step,
     };
@@ -96,29 +77,15 @@ fn range(mut parts: [Quantity<'_>; 3]) -> Result<Range<'_>, &'static str> {
         let (unit, size) = dimension.unit(0.0);
         for (part, value) in parts.iter_mut().zip(values) {
             let digits = (value / size * 1e6).round() as u128;
-            *part = Quantity {
-                digits,
-                decimals: 6,
-                unit,
-            };
+            *part = Quantity { digits, decimals: 6, unit };
         }
     }
     let decimals = parts.iter().fold(0, |most, part| most.max(part.decimals));
     let [digits, last, step] =
         parts.map(|part| part.digits * 10_u128.pow(decimals - part.decimals));
-    let length = last
-        .checked_sub(digits)
-        .ok_or("its end is below its start")?;
+    let length = last.checked_sub(digits).ok_or("its end is below its start")?;
     let steps = length.checked_div(step).ok_or("its step is too small")?;
-    Ok(Range {
-        first: Quantity {
-            digits,
-            decimals,
-            unit: parts[0].unit,
-        },
-        step,
-        count: steps + 1,
-    })
+    Ok(Range { first: Quantity { digits, decimals, unit: parts[0].unit }, step, count: steps + 1 })
 }
 
 /// Adds the values of a range to `values`. Any other text is one value.
@@ -132,10 +99,7 @@ pub fn expand(text: &str, values: &mut Vec<String>) -> Result<(), String> {
             "a key can have at most {MAX_SIMULATED_RUNS} values; give {text} a larger step"
         ));
     }
-    let value = |index| Quantity {
-        digits: first.digits + index * step,
-        ..first
-    };
+    let value = |index| Quantity { digits: first.digits + index * step, ..first };
     values.extend((0..count).map(|index| value(index).text()));
     Ok(())
 }
@@ -182,15 +146,7 @@ mod tests {
 
     #[test]
     fn other_text_with_two_dots_stays_one_value() {
-        for text in [
-            "a..b",
-            "wait...",
-            "../x",
-            "1..",
-            "..",
-            "random:4",
-            "1e99..2e99",
-        ] {
+        for text in ["a..b", "wait...", "../x", "1..", "..", "random:4", "1e99..2e99"] {
             assert_eq!((values(text).as_str(), mistake(text)), (text, None));
         }
         for (text, reason) in [
@@ -210,11 +166,7 @@ mod tests {
     #[test]
     fn range_with_too_many_values_is_rejected_without_building_them() {
         for text in ["0..100000", "0..1e18:1e-18"] {
-            assert!(
-                expand(text, &mut Vec::new())
-                    .unwrap_err()
-                    .contains("100000")
-            );
+            assert!(expand(text, &mut Vec::new()).unwrap_err().contains("100000"));
         }
     }
 }

@@ -60,24 +60,15 @@ fn fits_limits(finds: &[GivenFind], scenario: &Scenario) -> bool {
 
 fn fits_block_time(finds: &[GivenFind], scenario: &Scenario) -> bool {
     let span = finds[finds.len() - 1].time - finds[0].time;
-    let expected = scenario
-        .config
-        .block_time
-        .map(|time| span.div_duration_f64(time));
+    let expected = scenario.config.block_time.map(|time| span.div_duration_f64(time));
     expected.is_none_or(|expected| is_plausible(finds.len(), expected))
 }
 
 fn fits_shares(finds: &[GivenFind], scenario: &Scenario) -> bool {
-    let (found, nodes) = (
-        finds.iter().counts_by(|find| find.miner),
-        &scenario.config.nodes,
-    );
+    let (found, nodes) = (finds.iter().counts_by(|find| find.miner), &scenario.config.nodes);
     let per_share = finds.len() as f64 / nodes.iter().map(|node| node.share).sum::<f64>();
     (1..).zip(nodes).all(|(number, node)| {
-        is_plausible(
-            found.get(&number).copied().unwrap_or(0),
-            node.share * per_share,
-        )
+        is_plausible(found.get(&number).copied().unwrap_or(0), node.share * per_share)
     })
 }
 

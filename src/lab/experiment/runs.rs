@@ -88,12 +88,7 @@ impl Experiment {
         if !plan.is_simulated() {
             return Ok(());
         }
-        if let Some(finds) = plan
-            .request
-            .finds
-            .iter()
-            .find(|file| would_replace(out, file))
-        {
+        if let Some(finds) = plan.request.finds.iter().find(|file| would_replace(out, file)) {
             return Err(LabError::invalid(format!(
                 "the new results would replace {}, from which --finds reads; choose another \
                  --out, or copy the file elsewhere",
@@ -182,16 +177,9 @@ impl Experiment {
             };
             return Ok((conclusion, has_results));
         }
-        let seconds = sweep
-            .points
-            .iter()
-            .map(|point| expected_seconds(&point.scenario));
+        let seconds = sweep.points.iter().map(|point| expected_seconds(&point.scenario));
         let total_seconds = seconds.sum::<f64>() * repeat as f64;
-        let mut progress = PartOfSweep {
-            whole: progress,
-            before: 0.0,
-            part: 0.0,
-        };
+        let mut progress = PartOfSweep { whole: progress, before: 0.0, part: 0.0 };
         let mut has_results = false;
         let mut error = None;
         for index in 0..runs {
@@ -207,13 +195,7 @@ impl Experiment {
                     // Attached nodes have a chain of their own.
                     scenario.config.chain = point.scenario.config.chain.clone();
                     let out = out.join(&directory);
-                    run_once(
-                        &scenario,
-                        plan.varies_block_size,
-                        &out,
-                        settings,
-                        &mut progress,
-                    )
+                    run_once(&scenario, plan.varies_block_size, &out, settings, &mut progress)
                 });
                 match ended {
                     Ok((results, _)) => {

@@ -36,9 +36,7 @@ fn run_missing(
         let all = format::count(done.len() + missing.len(), "run");
         progress.note(&format!("{} of {all} had finished already", done.len()));
     }
-    let mut changed = missing
-        .iter()
-        .filter_map(|index| directory.incomplete_file(*index));
+    let mut changed = missing.iter().filter_map(|index| directory.incomplete_file(*index));
     if let Some(path) = changed.next() {
         progress.note(&format!(
             "repeating {} with a missing or truncated file, such as {}; a changed file is kept as \
@@ -47,10 +45,7 @@ fn run_missing(
             path.display()
         ));
     }
-    let settings = Settings {
-        stop: settings.stop.child_token(),
-        ..settings.clone()
-    };
+    let settings = Settings { stop: settings.stop.child_token(), ..settings.clone() };
     let run = |position: usize, progress: &mut dyn Progress| {
         let index = missing[position];
         let claim = directory.claim(index)?;
@@ -89,15 +84,10 @@ fn problems(sweep: &Sweep) -> (Option<String>, Option<String>) {
     };
     let failed = with(Status::Failed).and_then(|(names, run)| {
         let check = run.checks.iter().find(|check| !check.passed)?;
-        Some(format!(
-            "assertion FAILED in {names}; the first is: {check}"
-        ))
+        Some(format!("assertion FAILED in {names}; the first is: {check}"))
     });
     let error = with(Status::Error).and_then(|(names, run)| {
-        Some(format!(
-            "{names} ended with an error; the first is: {}",
-            run.error.as_ref()?
-        ))
+        Some(format!("{names} ended with an error; the first is: {}", run.error.as_ref()?))
     });
     (failed, error)
 }
@@ -121,10 +111,8 @@ pub(super) fn run(
     let failure = run_missing(plan, &directory, &mut finished, settings, progress);
 
     let has_results = finished.iter().flatten().any(is_worth_keeping);
-    let (own, count) = (
-        (0..runs).filter(|index| includes(*index)).count(),
-        finished.iter().flatten().count(),
-    );
+    let (own, count) =
+        ((0..runs).filter(|index| includes(*index)).count(), finished.iter().flatten().count());
     for (index, results) in finished.into_iter().enumerate() {
         let point = &mut sweep.points[index / plan.request.repeat];
         if let Some(results) = results {
@@ -135,9 +123,7 @@ pub(super) fn run(
     let (failed, mut error) = problems(&sweep);
     let done = format!("{count} of {} finished", format::count(own, "run"));
     if count < own {
-        let status = failure
-            .as_ref()
-            .map_or(Status::Interrupted, |_| Status::Error);
+        let status = failure.as_ref().map_or(Status::Interrupted, |_| Status::Error);
         sweep.status = sweep.status.max(status);
         let flag = if has_programs { " with --reuse" } else { "" };
         error = Some(failure.map_or_else(
@@ -169,11 +155,5 @@ pub(super) fn run(
         (sweep_lines(&sweep), Some((summary, out.join(REPORT))))
     };
     lines.extend(failed);
-    Ok(Conclusion {
-        status: sweep.status,
-        error,
-        report,
-        lines,
-        runs: count,
-    })
+    Ok(Conclusion { status: sweep.status, error, report, lines, runs: count })
 }

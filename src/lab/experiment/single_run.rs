@@ -51,11 +51,8 @@ fn play_on_nodes(
     } else {
         scratch = Scratch::create()?;
         let lab = Lab::new(DataDir::new(scratch.0.clone()));
-        let options = ProcessOptions {
-            free_ports: true,
-            reset: None,
-            log_level: settings.log_level.clone(),
-        };
+        let options =
+            ProcessOptions { free_ports: true, reset: None, log_level: settings.log_level.clone() };
         Controller::open(&lab, config, NodeSource::Processes(options), stop)?
     };
     recording.nodes = Some((Arc::clone(&controller), CrossCheck::default()));
@@ -70,12 +67,7 @@ fn play_on_nodes(
     recording.end(ended);
     // Nodes that had to be killed have no bearing on the results, and their data is deleted.
     let _ = controller.shutdown(false);
-    Ok(Ended {
-        played,
-        load,
-        started_at,
-        ended,
-    })
+    Ok(Ended { played, load, started_at, ended })
 }
 
 fn play_in_simulator(
@@ -99,12 +91,7 @@ fn play_in_simulator(
         return Err(error);
     }
     recording.end(simulator.now());
-    Ok(Ended {
-        played,
-        load: Load::default(),
-        started_at: 0.0,
-        ended: simulator.now(),
-    })
+    Ok(Ended { played, load: Load::default(), started_at: 0.0, ended: simulator.now() })
 }
 
 /// Runs a scenario on a network of its own, and writes what was measured even if it ends early.
@@ -132,38 +119,27 @@ pub(super) fn run_into(
         files.write_graph(&scenario.config)?;
     }
     let mut recording = Recording::new(files, progress);
-    let Ended {
-        played: Played {
-            result,
-            seen,
-            checks,
-        },
-        load,
-        started_at,
-        ended,
-    } = match scenario.config.backend {
-        BackendKind::Nodes => play_on_nodes(scenario, settings, &mut recording)?,
-        BackendKind::Simulator => play_in_simulator(scenario, settings, &mut recording)?,
-    };
+    let Ended { played: Played { result, seen, checks }, load, started_at, ended } =
+        match scenario.config.backend {
+            BackendKind::Nodes => play_on_nodes(scenario, settings, &mut recording)?,
+            BackendKind::Simulator => play_in_simulator(scenario, settings, &mut recording)?,
+        };
     let (highlights, traffic) = (&recording.highlights, &recording.traffic);
     let mut warnings = warnings(scenario, &seen, highlights, traffic, varies_block_size);
     let agreement = recording.nodes.and_then(|(_, cross_check)| {
-        cross_check
-            .agreement(scenario, &seen)
-            .unwrap_or_else(|error| {
-                warnings.push(format!("the simulator cannot repeat this run: {error}"));
-                None
-            })
+        cross_check.agreement(scenario, &seen).unwrap_or_else(|error| {
+            warnings.push(format!("the simulator cannot repeat this run: {error}"));
+            None
+        })
     });
     let (status, error) = match result {
         Ok(()) if checks.iter().all(|check| check.passed) => (Status::Passed, None),
         Ok(()) => (Status::Failed, None),
         Err(_) if settings.stop.is_cancelled() => (Status::Interrupted, None),
         // The log that this error points to is deleted with the lab.
-        Err(LabError::NodeExited { number, reason, .. }) => (
-            Status::Error,
-            Some(format!("node {number} exited: {reason}")),
-        ),
+        Err(LabError::NodeExited { number, reason, .. }) => {
+            (Status::Error, Some(format!("node {number} exited: {reason}")))
+        }
         Err(error) => (Status::Error, Some(error.to_string())),
     };
     let backend = scenario.config.backend;
@@ -181,16 +157,8 @@ pub(super) fn run_into(
         warnings,
         limits: limits(scenario, &seen),
     };
-    let run = Run {
-        scenario,
-        seen: &seen,
-        load: &load,
-        highlights,
-        traffic,
-        started_at,
-        ended,
-        results,
-    };
+    let run =
+        Run { scenario, seen: &seen, load: &load, highlights, traffic, started_at, ended, results };
     if let Some(log) = &recording.replay {
         log.set_time(ended);
         recording.files.write_replay(replay::render(log, None))?;

@@ -55,10 +55,7 @@ impl Extent {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         let nodes = config.nodes.len() as f64;
-        let merged = config
-            .groups
-            .iter()
-            .map(|group| group.nodes.end() - group.nodes.start());
+        let merged = config.groups.iter().map(|group| group.nodes.end() - group.nodes.start());
         let links = match &config.topology {
             Topology::Mesh => nodes * (nodes - 1.0) / 2.0,
             Topology::Random(degree) => nodes * *degree as f64 / 2.0,
@@ -70,11 +67,7 @@ impl Extent {
             nodes,
             miners: nodes - merged.sum::<usize>() as f64,
             links: links
-                + config
-                    .links
-                    .iter()
-                    .filter(|(_, link)| link.up == Some(true))
-                    .count() as f64,
+                + config.links.iter().filter(|(_, link)| link.up == Some(true)).count() as f64,
         }
     }
 
@@ -85,36 +78,19 @@ impl Extent {
         let setup = self.links * LINK_EVENTS + self.nodes * NODE_EVENTS;
         let parts = [
             (true, RUN + self.miners * RUN_PER_MINER),
-            (
-                has_report(level, index),
-                REPORT + self.miners * REPORT_PER_MINER,
-            ),
+            (has_report(level, index), REPORT + self.miners * REPORT_PER_MINER),
             (level >= RecordLevel::Blocks, self.blocks * BLOCK_ROW),
             (level >= RecordLevel::Arrivals, arrivals * ARRIVAL_ROWS),
-            (
-                level >= RecordLevel::Events,
-                2.0 * (events + setup) + REPLAY,
-            ),
+            (level >= RecordLevel::Events, 2.0 * (events + setup) + REPLAY),
         ];
-        parts
-            .iter()
-            .filter(|(is_written, _)| *is_written)
-            .map(|(_, bytes)| bytes)
-            .sum()
+        parts.iter().filter(|(is_written, _)| *is_written).map(|(_, bytes)| bytes).sum()
     }
 }
 
 /// Chooses the record level of an experiment, whose size at each level `bytes` returns.
 pub(super) fn default_level(bytes: impl Fn(RecordLevel) -> f64) -> RecordLevel {
-    let mut levels = [
-        RecordLevel::Events,
-        RecordLevel::Arrivals,
-        RecordLevel::Blocks,
-    ]
-    .into_iter();
-    levels
-        .find(|level| bytes(*level) <= DEFAULT_BYTES)
-        .unwrap_or(RecordLevel::Summary)
+    let mut levels = [RecordLevel::Events, RecordLevel::Arrivals, RecordLevel::Blocks].into_iter();
+    levels.find(|level| bytes(*level) <= DEFAULT_BYTES).unwrap_or(RecordLevel::Summary)
 }
 
 /// The size at which a run fails, if its estimate is this fraction of the experiment's.

@@ -27,9 +27,7 @@ pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabEr
             Some(why) if begin.elapsed() >= wait.timeout() => {
                 let mut down = reconciler.cluster.nodes();
                 down.retain(|node| node.client().is_err());
-                let down = down
-                    .iter()
-                    .map(|node| format!("; node {} is not running", node.number));
+                let down = down.iter().map(|node| format!("; node {} is not running", node.number));
                 let details: String = down.chain(conditions(reconciler)).collect();
                 return Err(wait.timed_out(&(why + &details)));
             }
@@ -75,14 +73,7 @@ fn view(client: &NodeClient) -> Result<NodeView<Txid>, LabError> {
     // A block in between could take a payment out of the mempool before any other node has it.
     let tip: BlockHash = client.get_within("getbestblockhash", json!([]), CALL_TIMEOUT)?;
     if tip != chain.bestblockhash {
-        return Err(LabError::invalid(format!(
-            "the tip of node {node} is still changing"
-        )));
+        return Err(LabError::invalid(format!("the tip of node {node} is still changing")));
     }
-    Ok(NodeView {
-        node,
-        height: chain.blocks,
-        tip,
-        mempool,
-    })
+    Ok(NodeView { node, height: chain.blocks, tip, mempool })
 }

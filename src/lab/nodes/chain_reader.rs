@@ -12,9 +12,7 @@ use serde_json::json;
 use super::client::NodeClient;
 
 fn decode<T: Decode>(text: &str) -> Result<T, LabError> {
-    let decoded = hex::decode(text)
-        .ok()
-        .and_then(|bytes| T::from_bytes(&bytes).ok());
+    let decoded = hex::decode(text).ok().and_then(|bytes| T::from_bytes(&bytes).ok());
     decoded.ok_or_else(|| LabError::invalid("a node has sent a malformed block or transaction"))
 }
 

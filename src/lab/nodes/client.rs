@@ -136,15 +136,8 @@ impl NodeClient {
     /// that has expired is sent again with the next controls.
     pub(super) fn renew_lease(&self) {
         let mut applied = lock(&self.applied);
-        let has_list = applied
-            .get("setallowedpeers")
-            .is_some_and(|params| params[0].is_array());
-        if has_list
-            && self
-                .attached
-                .as_ref()
-                .is_some_and(|node| node.renew_lease())
-        {
+        let has_list = applied.get("setallowedpeers").is_some_and(|params| params[0].is_array());
+        if has_list && self.attached.as_ref().is_some_and(|node| node.renew_lease()) {
             applied.remove("setallowedpeers");
         }
     }
@@ -207,10 +200,7 @@ impl NodeClient {
         timeout: Duration,
     ) -> Result<T, LabError> {
         let result = self.rpc.get_within(method, params, timeout);
-        result.map_err(|source| LabError::Rpc {
-            node: self.number,
-            source: source.into(),
-        })
+        result.map_err(|source| LabError::Rpc { node: self.number, source: source.into() })
     }
 
     /// Returns the confirmed and the pending balance of the default wallet.

@@ -137,10 +137,7 @@ impl Cluster {
     ) -> Result<bool, LabError> {
         let begin = Instant::now();
         let left = || timeout.saturating_sub(begin.elapsed());
-        while !self
-            .log
-            .wait_until(left().min(STOP_CHECK_INTERVAL), &mut condition)
-        {
+        while !self.log.wait_until(left().min(STOP_CHECK_INTERVAL), &mut condition) {
             self.check_running()?;
             if left().is_zero() {
                 return Ok(false);
@@ -164,9 +161,7 @@ impl Cluster {
     pub(super) fn wait_until_up(&self, node: &Node) -> Result<(), LabError> {
         let number = node.number;
         let state = |observed: &ObservedState| observed.node(number).map(|node| node.state);
-        self.wait_until(START_TIMEOUT, |observed| {
-            state(observed) != Some(NodeState::Starting)
-        })?;
+        self.wait_until(START_TIMEOUT, |observed| state(observed) != Some(NodeState::Starting))?;
         match self.log.observed(state) {
             Some(NodeState::Up) => Ok(()),
             _ if self.stop.is_cancelled() => Err(LabError::Stopping),
@@ -178,9 +173,7 @@ impl Cluster {
     }
 
     pub(super) fn wait_until_all_up(&self) -> Result<(), LabError> {
-        self.nodes()
-            .iter()
-            .try_for_each(|node| self.wait_until_up(node))
+        self.nodes().iter().try_for_each(|node| self.wait_until_up(node))
     }
 
     /// Replaces the RPC error of a node that is stopping, has exited or is frozen by one that says
@@ -189,10 +182,7 @@ impl Cluster {
         let LabError::Rpc { node, .. } = error else {
             return error;
         };
-        let gone = self
-            .node(&node.into())
-            .ok()
-            .filter(|node| !node.is_running());
+        let gone = self.node(&node.into()).ok().filter(|node| !node.is_running());
         gone.and_then(|node| node.client().err()).unwrap_or(error)
     }
 }

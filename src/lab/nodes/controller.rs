@@ -286,12 +286,7 @@ impl Controller {
             Action::Inspect { payment } => {
                 inspect(cluster, &inspector(cluster, &self.payments, payment)?)
             }
-            Action::Tamper {
-                payment,
-                what,
-                amount,
-                via,
-            } => {
+            Action::Tamper { payment, what, amount, via } => {
                 let inspector = inspector(cluster, &self.payments, payment)?;
                 tamper(cluster, &inspector, *what, amount.0, via)
             }
@@ -336,20 +331,14 @@ impl LiveNetwork for Controller {
         if let Some(verb) = action.process_verb().filter(|_| cluster.is_attached) {
             return Err(LabError::Unavailable(verb));
         }
-        if !matches!(
-            action,
-            Action::Down {} | Action::Restart {} | Action::Wait(_)
-        ) {
+        if !matches!(action, Action::Down {} | Action::Restart {} | Action::Wait(_)) {
             self.wait_until_ready()?;
         }
-        self.dispatch(action)
-            .map_err(|error| cluster.explain_rpc_error(error))
+        self.dispatch(action).map_err(|error| cluster.explain_rpc_error(error))
     }
 
     fn status(&self, dashboard: &str) -> Status {
-        status::snapshot(self.cluster(), dashboard, |number| {
-            self.processes()?.pid(number)
-        })
+        status::snapshot(self.cluster(), dashboard, |number| self.processes()?.pid(number))
     }
 
     fn has_removed_stopped_nodes(&self) -> bool {

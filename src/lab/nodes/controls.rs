@@ -36,10 +36,7 @@ pub(super) fn follow(
     hash_rate: f64,
 ) -> Vec<LabError> {
     let (clients, is_open) = (cluster.clients(), is_open(cluster, desired));
-    let running: BTreeMap<_, _> = clients
-        .iter()
-        .map(|client| (client.number, client))
-        .collect();
+    let running: BTreeMap<_, _> = clients.iter().map(|client| (client.number, client)).collect();
     let numbers = cluster.observer.connections.numbers();
     // An attached node that the lab has lost may still reach its peers, and is found through them.
     let ids: BTreeMap<_, _> = numbers
@@ -56,14 +53,9 @@ pub(super) fn follow(
     }
     let mut results = for_each(&clients, |client| {
         let neighbours = neighbours.get(&client.number).into_iter().flatten();
-        let shaped = neighbours
-            .clone()
-            .filter(|(.., shape)| *shape != LinkShape::default());
+        let shaped = neighbours.clone().filter(|(.., shape)| *shape != LinkShape::default());
         let links: Vec<_> = shaped.map(|(_, id, shape)| link(id, *shape)).collect();
-        let has_own_list = client
-            .attached
-            .as_ref()
-            .is_some_and(|node| node.is_restricted());
+        let has_own_list = client.attached.as_ref().is_some_and(|node| node.is_restricted());
         let allowed = (!is_open || has_own_list).then(|| {
             // Only the higher-numbered end dials, so that a link is one connection.
             let linked = neighbours.map(|(number, id, _)| match running.get(number) {
@@ -92,10 +84,7 @@ pub(super) fn follow(
     });
     if is_open {
         // Nodes without mDNS or a common peer cannot find each other.
-        for (a, b) in cluster
-            .log
-            .observed(|observed| missing_links(desired, observed))
-        {
+        for (a, b) in cluster.log.observed(|observed| missing_links(desired, observed)) {
             if let (Some(listener), Some(dialer)) = (running.get(&a), running.get(&b)) {
                 results.push(dialer.call("addnode", json!([listener.address, "onetry"])));
             }
@@ -137,9 +126,8 @@ fn earlier_peers(client: &NodeClient) -> Vec<String> {
 /// and otherwise those between parts that cannot reach each other.
 fn missing_links(desired: &DesiredState, observed: &ObservedState) -> Vec<Edge> {
     let parts = observed.components().into_iter().enumerate();
-    let part: BTreeMap<_, _> = parts
-        .flat_map(|(index, nodes)| nodes.into_iter().map(move |node| (node, index)))
-        .collect();
+    let part: BTreeMap<_, _> =
+        parts.flat_map(|(index, nodes)| nodes.into_iter().map(move |node| (node, index))).collect();
     let is_small = desired.names.len() <= MAX_OWN_MESH;
     let is_missing = |(a, b): &Edge| match (part.get(a), part.get(b), observed.node(*a)) {
         (Some(first), Some(second), Some(node)) => {
@@ -147,11 +135,7 @@ fn missing_links(desired: &DesiredState, observed: &ObservedState) -> Vec<Edge> 
         }
         _ => false,
     };
-    desired
-        .open_links()
-        .map(|(edge, _)| edge)
-        .filter(is_missing)
-        .collect()
+    desired.open_links().map(|(edge, _)| edge).filter(is_missing).collect()
 }
 
 fn link(peer_id: &str, shape: LinkShape) -> Value {
@@ -173,11 +157,7 @@ pub(super) fn is_followed(
     }
     let running: BTreeSet<_> = observed.running().map(|(number, _)| number).collect();
     let is_running = |(a, b): &(usize, usize)| running.contains(a) && running.contains(b);
-    let actual = observed
-        .running()
-        .flat_map(|(a, node)| node.peers.range(a..).map(move |b| (a, *b)));
-    actual.filter(is_running).eq(desired
-        .open_links()
-        .map(|(edge, _)| edge)
-        .filter(is_running))
+    let actual =
+        observed.running().flat_map(|(a, node)| node.peers.range(a..).map(move |b| (a, *b)));
+    actual.filter(is_running).eq(desired.open_links().map(|(edge, _)| edge).filter(is_running))
 }

@@ -54,15 +54,9 @@ pub(super) fn compare(
             let target = &*targets.entry(component[0]).or_insert(most);
             works.clone().all(|work| work >= target)
         });
-        if others
-            .iter()
-            .all(|other| other.bestblockhash == first.bestblockhash)
-        {
+        if others.iter().all(|other| other.bestblockhash == first.bestblockhash) {
             Convergence::Agreed
-        } else if others
-            .iter()
-            .all(|other| other.chainwork == first.chainwork)
-        {
+        } else if others.iter().all(|other| other.chainwork == first.chainwork) {
             Convergence::Tie
         } else if has_caught_up {
             Convergence::CaughtUp

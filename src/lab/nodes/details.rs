@@ -80,9 +80,7 @@ pub(super) fn transaction(cluster: &Cluster, txid: Txid) -> Details {
     Details::Transaction {
         txid,
         inputs: tx.map(inputs).unwrap_or_default(),
-        outputs: tx
-            .map(|tx| cluster.observer.outputs(tx))
-            .unwrap_or_default(),
+        outputs: tx.map(|tx| cluster.observer.outputs(tx)).unwrap_or_default(),
         nodes: nodes.collect(),
     }
 }

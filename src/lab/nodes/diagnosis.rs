@@ -54,9 +54,8 @@ pub(super) fn unexplained(
         return Vec::new();
     }
     let cluster = &reconciler.cluster;
-    let has_peers = cluster
-        .log
-        .observed(|observed| observed.node(node).is_some_and(|it| !it.peers.is_empty()));
+    let has_peers =
+        cluster.log.observed(|observed| observed.node(node).is_some_and(|it| !it.peers.is_empty()));
     // A scenario in another process sets links and hash rates of which this lab knows nothing.
     let is_borrowed = reconciler.is_scenario_running();
     let has_no_link = reconciler.sides().contains(&vec![node]);
@@ -81,9 +80,8 @@ pub(super) fn unexplained(
 
 /// Returns the [`unexplained`] conditions that a node has now, if it responds.
 pub(super) fn query(reconciler: &Reconciler, client: &NodeClient) -> Option<Vec<NodeCondition>> {
-    let chain: GetBlockchainInfo = client
-        .get_within("getblockchaininfo", json!([]), CALL_TIMEOUT)
-        .ok()?;
+    let chain: GetBlockchainInfo =
+        client.get_within("getblockchaininfo", json!([]), CALL_TIMEOUT).ok()?;
     Some(unexplained(reconciler, client.number, &chain.conditions))
 }
 
@@ -100,11 +98,7 @@ pub(super) fn update(reconciler: &Reconciler) {
             let logged = observed.node(node)?;
             (logged.conditions != conditions).then(|| logged.version.clone())
         })?;
-        log.push(Event::Diagnosis {
-            node,
-            version,
-            conditions,
-        });
+        log.push(Event::Diagnosis { node, version, conditions });
         Some(())
     });
 }
@@ -125,19 +119,12 @@ mod tests {
     #[test]
     fn only_what_the_lab_has_caused_or_seen_end_is_left_out() {
         let shown = |is_isolated, has_peers, lacks_hash_rate| {
-            let situation = Situation {
-                is_isolated,
-                has_peers,
-                lacks_hash_rate,
-            };
+            let situation = Situation { is_isolated, has_peers, lacks_hash_rate };
             let mut names = vec!["alone", "slow_blocks", "low_disk_space"];
             names.retain(|name| !situation.accounts_for(&Condition::new(name, "", "")));
             names.join(" ")
         };
-        assert_eq!(
-            shown(false, false, false),
-            "alone slow_blocks low_disk_space"
-        );
+        assert_eq!(shown(false, false, false), "alone slow_blocks low_disk_space");
         assert_eq!(shown(true, false, false), "slow_blocks low_disk_space");
         assert_eq!(shown(false, true, false), "slow_blocks low_disk_space");
         assert_eq!(shown(false, false, true), "alone low_disk_space");

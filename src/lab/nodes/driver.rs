@@ -93,8 +93,7 @@ impl Driver {
         self.has_started |= record.event == Event::Started;
         if self.has_started && matches!(record.event, Event::BlockSeen { .. }) {
             // Waiting for a strategy's own transfers is no sign of load.
-            self.load
-                .add_lag(self.now() - record.t.max(self.carried_at));
+            self.load.add_lag(self.now() - record.t.max(self.carried_at));
         }
     }
 
@@ -164,9 +163,8 @@ impl Backend for Driver {
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
         let cluster = self.controller.cluster();
         let data = cluster.client(&from.into())?.raw_block(block)?;
-        let rejection: Option<String> = cluster
-            .client(&to.into())?
-            .get("submitblock", json!([data]))?;
+        let rejection: Option<String> =
+            cluster.client(&to.into())?.get("submitblock", json!([data]))?;
         self.carried_at = self.now();
         match rejection.as_deref() {
             // BIP22: "inconclusive" means that the block is stored on a side branch.

@@ -44,9 +44,7 @@ struct Watch {
 
 impl Watch {
     fn is_over(&mut self, now: Duration, round: Round) -> bool {
-        self.rejecting_since = round
-            .is_rejecting
-            .then(|| self.rejecting_since.unwrap_or(now));
+        self.rejecting_since = round.is_rejecting.then(|| self.rejecting_since.unwrap_or(now));
         match (round.convergence, self.rejecting_since) {
             (_, Some(since)) => now - since >= DIAGNOSIS_DELAY,
             (Convergence::Agreed, _) => true,
@@ -117,10 +115,7 @@ fn wait(reconciler: &Reconciler) -> Result<String, LabError> {
     let joined = match &parts[..] {
         [] => return Ok("no node is running".to_owned()),
         [_] => return Ok(format!("all nodes are connected{agreement}")),
-        parts => format!(
-            "no running node or link joins nodes {}",
-            format_groups(parts)
-        ),
+        parts => format!("no running node or link joins nodes {}", format_groups(parts)),
     };
     // Nodes without a path between them are apart on purpose, but not those whose relay is down.
     let all = 1..=cluster.log.observed(|observed| observed.nodes.len());
@@ -129,10 +124,7 @@ fn wait(reconciler: &Reconciler) -> Result<String, LabError> {
     if cut_off.is_empty() {
         return Ok(joined);
     }
-    let (apart, down) = (
-        subject(&cut_off, "stays", "stay"),
-        cluster.log.observed(describe_down),
-    );
+    let (apart, down) = (subject(&cut_off, "stays", "stay"), cluster.log.observed(describe_down));
     Err(LabError::Apart(format!("{apart} apart: {joined}{down}")))
 }
 
@@ -174,12 +166,7 @@ fn describe_laggards(
     let (unconnected, lagging) = (unconnected(&parts, &sides), lagging(chains, &sides));
     let conditions: BTreeMap<_, _> = chains
         .iter()
-        .map(|(node, it)| {
-            (
-                *node,
-                diagnosis::unexplained(reconciler, *node, &it.conditions),
-            )
-        })
+        .map(|(node, it)| (*node, diagnosis::unexplained(reconciler, *node, &it.conditions)))
         .collect();
     let is_blocked = |node: &usize| conditions[node].iter().any(|it| it.blocking);
     let is_syncing = has_progress || lagging.iter().any(|node| is_downloading(chains[node].sync));
@@ -220,10 +207,7 @@ mod tests {
 
     /// Returns the second at which the wait ends, if it does within the timeout.
     fn end(is_mining: bool, at: impl Fn(u64) -> (Convergence, &'static str)) -> Option<u64> {
-        let mut watch = Watch {
-            may_hide_stuck_node: is_mining,
-            ..Watch::default()
-        };
+        let mut watch = Watch { may_hide_stuck_node: is_mining, ..Watch::default() };
         (0..SETTLE_TIMEOUT.as_secs()).find(|second| {
             let (convergence, name) = at(*second);
             let round = Round {
@@ -251,11 +235,7 @@ mod tests {
 
     #[test]
     fn condition_that_ends_or_may_end_does_not_cut_the_wait_short() {
-        for (name, until) in [
-            ("invalid_chain", 3),
-            ("undelivered_chain", 20),
-            ("behind", 20),
-        ] {
+        for (name, until) in [("invalid_chain", 3), ("undelivered_chain", 20), ("behind", 20)] {
             let at = |second| match second {
                 25.. => (Agreed, ""),
                 _ => (Pending, if second < until { name } else { "" }),
@@ -267,9 +247,6 @@ mod tests {
     #[test]
     fn only_nodes_that_the_links_should_reach_are_unconnected() {
         let parts = [vec![1], vec![2, 3], vec![4], vec![5], vec![6]];
-        assert_eq!(
-            unconnected(&parts, &[vec![1, 2, 3], vec![4], vec![5, 6]]),
-            [1, 6]
-        );
+        assert_eq!(unconnected(&parts, &[vec![1, 2, 3], vec![4], vec![5, 6]]), [1, 6]);
     }
 }

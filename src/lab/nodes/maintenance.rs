@@ -49,10 +49,8 @@ pub(super) fn run(reconciler: &Reconciler) {
         }
         let if_slow =
             |client: &NodeClient| (keeps_rate(client) == Some(false)).then_some(client.number);
-        let now: BTreeSet<_> = for_each(&largest_miners(reconciler), if_slow)
-            .into_iter()
-            .flatten()
-            .collect();
+        let now: BTreeSet<_> =
+            for_each(&largest_miners(reconciler), if_slow).into_iter().flatten().collect();
         if !now.is_subset(&slow) {
             let nodes = format_groups(&[now.iter().copied().collect()]);
             let text = format!(

@@ -77,13 +77,9 @@ pub(super) fn set_away(
     let has_followed = |observed: &ObservedState| {
         (observed.node(number)).is_some_and(|node| node.peers.is_empty() == is_alone)
     };
-    reconciler
-        .cluster
-        .wait_until(SETTLE_TIMEOUT, has_followed)?;
+    reconciler.cluster.wait_until(SETTLE_TIMEOUT, has_followed)?;
     let verb = if is_away { "left" } else { "returned to" };
-    Ok(Outcome::done(format!(
-        "node {number} has {verb} the network"
-    )))
+    Ok(Outcome::done(format!("node {number} has {verb} the network")))
 }
 
 pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {

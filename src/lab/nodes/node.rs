@@ -46,13 +46,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(number: usize, name: String, datadir: Option<DataDir>, log: Log) -> Self {
-        Self {
-            number,
-            name: Mutex::new(name),
-            datadir,
-            log,
-            connection: Mutex::default(),
-        }
+        Self { number, name: Mutex::new(name), datadir, log, connection: Mutex::default() }
     }
 
     pub(super) fn name(&self) -> String {
@@ -152,14 +146,7 @@ impl Node {
         reason: Option<String>,
     ) {
         let (node, name) = (self.number, self.name());
-        self.log.push(Event::Node {
-            node,
-            name,
-            color: color(node),
-            state,
-            explorer,
-            reason,
-        });
+        self.log.push(Event::Node { node, name, color: color(node), state, explorer, reason });
     }
 
     /// Passes the node's events to the observer until its stream ends.
@@ -183,19 +170,10 @@ impl Node {
 
     /// Returns the error for a node that has exited.
     pub(super) fn exit_error(&self) -> LabError {
-        let reason = self
-            .log
-            .observed(|observed| observed.node(self.number)?.reason.clone());
-        let (number, reason) = (
-            self.number,
-            reason.unwrap_or_else(|| "it was stopped".to_owned()),
-        );
+        let reason = self.log.observed(|observed| observed.node(self.number)?.reason.clone());
+        let (number, reason) = (self.number, reason.unwrap_or_else(|| "it was stopped".to_owned()));
         match &self.datadir {
-            Some(datadir) => LabError::NodeExited {
-                number,
-                reason,
-                log: datadir.lab_log_file(),
-            },
+            Some(datadir) => LabError::NodeExited { number, reason, log: datadir.lab_log_file() },
             None => LabError::invalid(format!("node {number}: {reason}")),
         }
     }

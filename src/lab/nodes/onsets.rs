@@ -15,8 +15,7 @@ pub(super) struct Onsets(HashMap<String, Instant>);
 impl Onsets {
     /// Records the present conditions, and keeps those that have lasted.
     pub(super) fn retain_lasting(&mut self, conditions: &mut Vec<NodeCondition>, now: Instant) {
-        self.0
-            .retain(|name, _| conditions.iter().any(|it| it.name == *name));
+        self.0.retain(|name, _| conditions.iter().any(|it| it.name == *name));
         conditions.retain(|it| now - *self.0.entry(it.name.clone()).or_insert(now) >= MIN_AGE);
     }
 }

@@ -24,9 +24,7 @@ pub(super) fn for_each<N: Send + Sync, T: Send>(
             .map(|_| scope.spawn(|| Vec::from_iter(std::iter::from_fn(&call_next))))
             .collect();
         let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .flat_map(|result| result.unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
+        results.flat_map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))).collect()
     });
     results.sort_unstable_by_key(|(at, _)| *at);
     results.into_iter().map(|(_, result)| result).collect()

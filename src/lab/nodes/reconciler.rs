@@ -43,12 +43,7 @@ impl Reconciler {
         desired: DesiredState,
         locks: Option<Arc<AttachedLabLocks>>,
     ) -> Self {
-        Self {
-            cluster,
-            locks,
-            desired: Mutex::new(desired),
-            hash_rate: OnceLock::new(),
-        }
+        Self { cluster, locks, desired: Mutex::new(desired), hash_rate: OnceLock::new() }
     }
 
     /// Locks the desired state. No controls are sent while the lock is held, so the nodes receive
@@ -59,18 +54,14 @@ impl Reconciler {
 
     /// Returns true while a scenario in another process controls the nodes.
     pub(super) fn is_scenario_running(&self) -> bool {
-        let held = self
-            .locks
-            .as_deref()
-            .map(AttachedLabLocks::exclude_scenarios);
+        let held = self.locks.as_deref().map(AttachedLabLocks::exclude_scenarios);
         matches!(held, Some(Err(LabError::ScenarioRunning)))
     }
 
     /// Returns the sets of running nodes that the links let reach each other.
     pub(super) fn sides(&self) -> Vec<Vec<usize>> {
         let running = self.cluster.clients();
-        self.desired()
-            .components(running.iter().map(|client| client.number))
+        self.desired().components(running.iter().map(|client| client.number))
     }
 
     /// Changes the desired state, and logs the difference.
@@ -195,11 +186,7 @@ impl Reconciler {
         let interval = cluster.config.interval();
         let rate = interval.map_or(0.0, |interval| work / interval.as_secs_f64());
         // Attached nodes have reached their difficulty with cores of their own.
-        let limit = if cluster.is_attached {
-            rate
-        } else {
-            MAX_HASH_RATE
-        };
+        let limit = if cluster.is_attached { rate } else { MAX_HASH_RATE };
         self.hash_rate.get_or_init(|| rate.min(limit));
         self.change(|desired| {
             desired.mining = cluster.config.mining;

@@ -157,12 +157,8 @@ impl StudentNodes {
     pub(crate) fn best_chain(&self) -> Result<ChainReader, LabError> {
         let hosts = self.reconciler().desired().hosts();
         let best = self.cluster().log.observed(|observed| {
-            let running = observed
-                .running()
-                .filter(|(number, _)| hosts.contains(number));
-            running
-                .min_by_key(|(_, node)| Reverse(node.height))
-                .map_or(1, |(number, _)| number)
+            let running = observed.running().filter(|(number, _)| hosts.contains(number));
+            running.min_by_key(|(_, node)| Reverse(node.height)).map_or(1, |(number, _)| number)
         });
         self.cluster().client(&best.into()).map(ChainReader)
     }
@@ -211,11 +207,7 @@ impl StudentNodes {
             }
         }
         // The inputs are also missing if a block has just confirmed the gift.
-        Ok(if has_one()? {
-            Delivery::Unchanged
-        } else {
-            Delivery::Invalid
-        })
+        Ok(if has_one()? { Delivery::Unchanged } else { Delivery::Invalid })
     }
 
     /// Pays a student from one of the teacher's nodes. Returns `None` if the student can reach none.
@@ -282,11 +274,9 @@ impl StudentNodes {
     /// Whether a payment only raises the fee of the one that it replaces: it names a fee, and has
     /// the same recipient and the same amount. A class's ledger may not have that payment yet.
     pub(crate) fn is_fee_bump(&self, payment: &Payment) -> bool {
-        let (Some(earlier), Some(_), Ok(to)) = (
-            &payment.double_spend,
-            payment.fee,
-            self.resolve(&payment.to),
-        ) else {
+        let (Some(earlier), Some(_), Ok(to)) =
+            (&payment.double_spend, payment.fee, self.resolve(&payment.to))
+        else {
             return false;
         };
         (lock(&self.0.payments).find(earlier))
@@ -325,10 +315,7 @@ impl StudentNodes {
     }
 
     pub(crate) fn return_all(&self) -> Result<(), LabError> {
-        (self
-            .reconciler()
-            .change(|desired| Ok(desired.return_students())))
-        .map(drop)
+        (self.reconciler().change(|desired| Ok(desired.return_students()))).map(drop)
     }
 
     pub(crate) fn rename(&self, node: usize, name: &str) -> Result<(), LabError> {
@@ -398,15 +385,12 @@ impl StudentNodes {
         let client = self.cluster().client(&node.into())?;
         self.cluster().observer.credit_block(block.hash(), node);
         let data = hex::encode(block.to_bytes());
-        match client
-            .get::<Option<String>>("submitblock", json!([data]))?
-            .as_deref()
-        {
+        match client.get::<Option<String>>("submitblock", json!([data]))?.as_deref() {
             None => Ok(true),
             Some("inconclusive" | "duplicate") => Ok(false),
-            Some(reason) => Err(LabError::Rejected(format!(
-                "node {node} rejects the block: {reason}"
-            ))),
+            Some(reason) => {
+                Err(LabError::Rejected(format!("node {node} rejects the block: {reason}")))
+            }
         }
     }
 }

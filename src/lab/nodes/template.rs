@@ -65,16 +65,8 @@ impl Template {
             bits: CompactTarget(u32::from_str_radix(&template.bits, 16).ok()?),
             nonce: 0,
         };
-        let mut block = Block {
-            header,
-            transactions,
-        };
+        let mut block = Block { header, transactions };
         block.header.merkle_root = block.compute_merkle_root().0;
-        Some(Self {
-            target: header.bits.to_target().ok()?,
-            height: template.height,
-            block,
-            reward,
-        })
+        Some(Self { target: header.bits.to_target().ok()?, height: template.height, block, reward })
     }
 }

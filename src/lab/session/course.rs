@@ -18,10 +18,7 @@ pub(super) struct Program {
 
 impl From<Scenario> for Program {
     fn from(scenario: Scenario) -> Self {
-        Self {
-            config: scenario.config.clone(),
-            scenario: Some(scenario),
-        }
+        Self { config: scenario.config.clone(), scenario: Some(scenario) }
     }
 }
 
@@ -57,13 +54,7 @@ impl Course {
         given: Vec<Scenario>,
         backend: Option<BackendKind>,
     ) -> Self {
-        Self {
-            home,
-            first,
-            given,
-            backend,
-            lessons: OnceLock::new(),
-        }
+        Self { home, first, given, backend, lessons: OnceLock::new() }
     }
 
     /// The scenario of the start, the teacher's lessons, and the built-in ones that the back end can play.
@@ -108,9 +99,7 @@ impl Course {
             return Ok(Program { config, scenario });
         };
         let named = |name: &str| {
-            self.lessons()
-                .iter()
-                .find(|own| entry(own).name.eq_ignore_ascii_case(name))
+            self.lessons().iter().find(|own| entry(own).name.eq_ignore_ascii_case(name))
         };
         let found = named(name.trim()).or_else(|| named(&format!("{}.toml", name.trim())));
         found.cloned().map(Program::from).ok_or_else(|| {

@@ -100,17 +100,10 @@ impl Session {
         let listener = Dashboard::bind(settings.listen).await?;
         let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
         let lab = lab.with_class(
-            settings
-                .class
-                .as_ref()
-                .map(|class| class.name.clone())
-                .unwrap_or_default(),
+            settings.class.as_ref().map(|class| class.name.clone()).unwrap_or_default(),
         );
         let (config, own_stop) = (settings.config, stop.child_token());
-        let program = Program {
-            config: config.clone(),
-            scenario: settings.scenario,
-        };
+        let program = Program { config: config.clone(), scenario: settings.scenario };
         let (is_attached, reset) = match &settings.source {
             Source::Nodes(NodeSource::Processes(options)) => (false, options.reset),
             Source::Nodes(NodeSource::Attached(_)) => (true, None),
@@ -123,19 +116,10 @@ impl Session {
         let had_students = lab.students_dir().exists();
         let backend = (!is_attached).then_some(config.backend);
         let materials = settings.materials;
-        let warnings = program
-            .scenario
-            .iter()
-            .flat_map(|scenario| scenario.inputs.notes());
-        (materials.notes.iter().cloned())
-            .chain(warnings)
-            .for_each(|text| note(&text));
-        let course = Course::new(
-            settings.home,
-            program.scenario.clone(),
-            materials.lessons,
-            backend,
-        );
+        let warnings = program.scenario.iter().flat_map(|scenario| scenario.inputs.notes());
+        (materials.notes.iter().cloned()).chain(warnings).for_each(|text| note(&text));
+        let course =
+            Course::new(settings.home, program.scenario.clone(), materials.lessons, backend);
         let network = match settings.source {
             Source::Nodes(nodes) => {
                 Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)

@@ -35,15 +35,9 @@ fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>,
                 entry.path().display()
             ));
         }
-        let (prefix, rest) = name.split_at(
-            name.find(|c: char| c.is_ascii_digit())
-                .unwrap_or(name.len()),
-        );
-        let number = rest
-            .split(|c: char| !c.is_ascii_digit())
-            .next()?
-            .parse::<u64>()
-            .ok();
+        let (prefix, rest) =
+            name.split_at(name.find(|c: char| c.is_ascii_digit()).unwrap_or(name.len()));
+        let number = rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u64>().ok();
         (name.ends_with(".toml") && !name.starts_with('.'))
             .then(|| (prefix.to_owned(), number, entry.path()))
     });
@@ -68,13 +62,7 @@ impl Materials {
         }
         let mut known: BTreeSet<_> = materials.languages.texts().cloned().collect();
         for path in lessons {
-            known.extend(
-                materials
-                    .add_lesson(&path, backend)?
-                    .texts()
-                    .into_iter()
-                    .cloned(),
-            );
+            known.extend(materials.add_lesson(&path, backend)?.texts().into_iter().cloned());
         }
         for path in languages {
             materials.add_language(&path, &known)?;
@@ -88,19 +76,14 @@ impl Materials {
         let error = match load(backend) {
             Ok(lesson) => {
                 self.notes.extend(
-                    lesson
-                        .inputs
-                        .notes()
-                        .iter()
-                        .map(|text| format!("{}: {text}", path.display())),
+                    lesson.inputs.notes().iter().map(|text| format!("{}: {text}", path.display())),
                 );
                 self.lessons.push(lesson.clone());
                 return Ok(lesson);
             }
             Err(error) => error,
         };
-        self.notes
-            .push(format!("this lab leaves a lesson out: {error}"));
+        self.notes.push(format!("this lab leaves a lesson out: {error}"));
         let other = match backend {
             BackendKind::Nodes => BackendKind::Simulator,
             BackendKind::Simulator => BackendKind::Nodes,
@@ -119,10 +102,7 @@ impl Materials {
 
     /// `known` has the English texts of the pages and the lessons.
     fn add_language(&mut self, path: &Path, known: &BTreeSet<String>) -> Result<(), LabError> {
-        let (file, code) = (
-            path.display(),
-            path.file_stem().unwrap_or_default().to_string_lossy(),
-        );
+        let (file, code) = (path.display(), path.file_stem().unwrap_or_default().to_string_lossy());
         let text = input::read_text(path, MAX_LANGUAGE_BYTES)
             .map_err(LabError::io(format!("read {file}")))?;
         let keys = self.languages.add(&code, &text);
@@ -170,38 +150,24 @@ mod tests {
             ("._week2.toml", "\0"),
             ("notes.txt", "["),
             ("week3.toml.txt", ""),
-            (
-                "languages/fr.toml",
-                "\u{feff}[strings]\r\nHello = 'Salut'\r\nHelo = 'Salut'",
-            ),
+            ("languages/fr.toml", "\u{feff}[strings]\r\nHello = 'Salut'\r\nHelo = 'Salut'"),
         ])
         .unwrap();
-        let titles: Vec<_> = materials
-            .lessons
-            .iter()
-            .map(|lesson| &lesson.title)
-            .collect();
+        let titles: Vec<_> = materials.lessons.iter().map(|lesson| &lesson.title).collect();
         assert_eq!(titles, ["Two", "Ten"]);
         let [misnamed, skipped, unused] = &materials.notes[..] else {
             panic!("{:?}", materials.notes)
         };
         assert!(misnamed.contains("week3.toml.txt is ignored"), "{misnamed}");
         assert!(skipped.contains("real.toml, line"), "{skipped}");
-        assert!(
-            unused.contains("1 text that no page or lesson has, first in line 3"),
-            "{unused}"
-        );
+        assert!(unused.contains("1 text that no page or lesson has, first in line 3"), "{unused}");
     }
 
     #[test]
     fn broken_or_misplaced_file_is_refused() {
         for (name, text, cause) in [
             ("a.toml", "[[step]]\ntitel = 'a'", "a.toml, line 2"),
-            (
-                "languages/fr.toml",
-                "[strings]\nNext = Suivant",
-                "fr.toml: line 2",
-            ),
+            ("languages/fr.toml", "[strings]\nNext = Suivant", "fr.toml: line 2"),
             ("languages/french.toml", "[strings]", "such as fr.toml"),
             ("fr.toml", "[strings]", "move it into"),
             ("a.txt", "", "has no lesson"),

@@ -58,10 +58,7 @@ impl Playback {
             class::begin(
                 class,
                 controller,
-                program
-                    .scenario
-                    .as_ref()
-                    .map(|lesson| (entry(lesson), lesson.task_steps())),
+                program.scenario.as_ref().map(|lesson| (entry(lesson), lesson.task_steps())),
             );
         }
         Arc::new(Self {
@@ -131,10 +128,7 @@ impl Playback {
             }
         };
         let saved = self.class.as_ref().map_or(Ok(()), |class| class.save());
-        let Some(program) = lock(&self.successor)
-            .clone()
-            .filter(|_| !stop.is_cancelled())
-        else {
+        let Some(program) = lock(&self.successor).clone().filter(|_| !stop.is_cancelled()) else {
             return stopped.and(saved).map(|()| None);
         };
         let config = program.config.clone();

@@ -12,9 +12,8 @@ use quarry_sim::simulator::node_chain::{NodeChain, Ranked};
 
 fn header_record(tree: &Tree, block: BlockId) -> HeaderRecord {
     let mut header = ChainSpec::dev().genesis_block().header;
-    header.prev_block = tree
-        .parent(block)
-        .map_or(BlockHash::ZERO, |parent| simulated_hash(0, parent));
+    header.prev_block =
+        tree.parent(block).map_or(BlockHash::ZERO, |parent| simulated_hash(0, parent));
     let (height, mut work) = (tree.height(block), [0; 32]);
     work[24..].copy_from_slice(&tree.work(block).to_be_bytes());
     let is_genesis = block == 0;
@@ -24,11 +23,7 @@ fn header_record(tree: &Tree, block: BlockId) -> HeaderRecord {
         chainwork: Work::from_be_bytes(work),
         base: header.bits,
         latest_time: header.time,
-        state: if is_genesis {
-            BodyState::Connected
-        } else {
-            BodyState::HeaderOnly
-        },
+        state: if is_genesis { BodyState::Connected } else { BodyState::HeaderOnly },
         received: is_genesis.then_some(0),
         tx_count: is_genesis.then_some(1),
     }

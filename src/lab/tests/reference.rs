@@ -57,9 +57,8 @@ fn routes_in_the_code() -> BTreeSet<String> {
 }
 
 fn routes_on_the_page(page: &str) -> BTreeSet<String> {
-    let first_cells = page
-        .lines()
-        .filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
+    let first_cells =
+        page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0));
     let routes = first_cells.filter(|cell| cell.contains(" /"));
     routes.map(str::to_owned).collect()
 }
@@ -91,11 +90,8 @@ fn lab_reference_is_up_to_date() {
 #[test]
 fn record_types_of_the_pages_have_only_keys_that_the_lab_writes() {
     let settings = SchemaSettings::default().with(|it| it.inline_subschemas = true);
-    let schema: Value = settings
-        .for_serialize()
-        .into_generator()
-        .into_root_schema_for::<Record>()
-        .into();
+    let schema: Value =
+        settings.for_serialize().into_generator().into_root_schema_for::<Record>().into();
     let records = schema["oneOf"].as_array().unwrap().iter();
     let records = records.map(|record| &record["properties"]);
     let source = include_str!("../../pages/assets/model/records.js");
@@ -108,10 +104,7 @@ fn record_types_of_the_pages_have_only_keys_that_the_lab_writes() {
         let mut depth = 1;
         for word in rest.split_whitespace() {
             if let (1, Some(key)) = (depth, word.strip_suffix(':').filter(|it| !it.contains('{'))) {
-                assert!(
-                    keys.get(key.trim_end_matches('?')).is_some(),
-                    "{name}.{key}"
-                );
+                assert!(keys.get(key.trim_end_matches('?')).is_some(), "{name}.{key}");
             }
             depth = (depth + word.matches('{').count()).saturating_sub(word.matches('}').count());
             if depth == 0 {

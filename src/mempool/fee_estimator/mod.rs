@@ -86,17 +86,9 @@ pub(super) struct Estimator {
 
 impl Default for Estimator {
     fn default() -> Self {
-        let bucket = Bucket {
-            confirmed: vec![0.0; MAX_TARGET as usize],
-            total: 0.0,
-            rate_sum: 0.0,
-        };
-        Self {
-            buckets: vec![bucket; BUCKETS],
-            tracked: HashMap::new(),
-            height: 0,
-            blocks: 0,
-        }
+        let bucket =
+            Bucket { confirmed: vec![0.0; MAX_TARGET as usize], total: 0.0, rate_sum: 0.0 };
+        Self { buckets: vec![bucket; BUCKETS], tracked: HashMap::new(), height: 0, blocks: 0 }
     }
 }
 
@@ -111,9 +103,7 @@ impl Estimator {
         targets: [u32; N],
         max_block_size: u32,
     ) -> [Option<FeeEstimate>; N] {
-        let minimum = min_fee_rate
-            .max(policy.min_relay_fee)
-            .max(policy.incremental_fee);
+        let minimum = min_fee_rate.max(policy.min_relay_fee).max(policy.incremental_fee);
         let mut backlog_rate = backlog_rates(graph, policy);
         targets.map(|target| {
             let target = target.clamp(1, MAX_TARGET);
@@ -213,10 +203,7 @@ impl Estimator {
         }
         // Hardly any transactions were delayed, so blocks are not full.
         let blocks_not_full = self.blocks >= WARM_UP_BLOCKS && !were_late;
-        blocks_not_full.then_some(FeeEstimate {
-            rate: 0,
-            blocks: target,
-        })
+        blocks_not_full.then_some(FeeEstimate { rate: 0, blocks: target })
     }
 
     /// Finds the fee rates that confirmed within `target` blocks.
@@ -295,9 +282,7 @@ mod tests {
     }
 
     fn rate(estimator: &Estimator, target: u32) -> Option<u64> {
-        estimator
-            .estimate_from_history(target)
-            .map(|found| found.rate)
+        estimator.estimate_from_history(target).map(|found| found.rate)
     }
 
     /// Simulates `blocks` blocks with ten new transactions per fee rate in each. `delay` maps a fee

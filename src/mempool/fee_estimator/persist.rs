@@ -53,10 +53,7 @@ impl Estimator {
         bytes.extend_from_slice(&self.height.to_le_bytes());
         bytes.extend_from_slice(&self.blocks.to_le_bytes());
         for bucket in &self.buckets {
-            for number in [bucket.total, bucket.rate_sum]
-                .iter()
-                .chain(&bucket.confirmed)
-            {
+            for number in [bucket.total, bucket.rate_sum].iter().chain(&bucket.confirmed) {
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
         }
@@ -73,11 +70,7 @@ impl Estimator {
         let content = content.strip_prefix(MAGIC)?;
         let (height, content) = content.split_first_chunk()?;
         let (blocks, content) = content.split_first_chunk()?;
-        let mut numbers = content
-            .as_chunks()
-            .0
-            .iter()
-            .map(|number| f64::from_le_bytes(*number));
+        let mut numbers = content.as_chunks().0.iter().map(|number| f64::from_le_bytes(*number));
         let mut estimator = Self {
             height: u32::from_le_bytes(*height),
             blocks: u32::from_le_bytes(*blocks),
@@ -103,18 +96,12 @@ mod tests {
     fn fee_statistics_round_trip_and_corruption_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("fees.dat");
-        assert_eq!(
-            Estimator::load(&path).unwrap().estimate_from_history(1),
-            None
-        );
+        assert_eq!(Estimator::load(&path).unwrap().estimate_from_history(1), None);
         let before = run(20, &[3_000, 9_000], &|_| 1);
         before.save(&path).unwrap();
         let after = Estimator::load(&path).unwrap();
         assert_eq!(after.to_bytes(), before.to_bytes());
-        assert_eq!(
-            after.estimate_from_history(1),
-            before.estimate_from_history(1)
-        );
+        assert_eq!(after.estimate_from_history(1), before.estimate_from_history(1));
         let good = fs::read(&path).unwrap();
         for at in (0..good.len()).step_by(997).chain(0..40) {
             fs::write(&path, &good[..at]).unwrap();

@@ -63,15 +63,9 @@ impl Pool {
             if self.graph.unlink(&txid).is_some_and(|entry| entry.local) {
                 self.local_confirmed.push_back(txid);
             }
-            self.events.push(MempoolEvent::Removed {
-                txid,
-                reason: RemovalReason::Confirmed,
-            });
+            self.events.push(MempoolEvent::Removed { txid, reason: RemovalReason::Confirmed });
         }
-        let surplus = self
-            .local_confirmed
-            .len()
-            .saturating_sub(MAX_LOCAL_CONFIRMED);
+        let surplus = self.local_confirmed.len().saturating_sub(MAX_LOCAL_CONFIRMED);
         self.local_confirmed.drain(..surplus);
     }
 
@@ -96,13 +90,10 @@ impl Pool {
         view: &ChainView<'_>,
         now: u64,
     ) -> Result<Candidate, RejectError> {
-        let PendingTx {
-            tx, txid, arrival, ..
-        } = pending;
+        let PendingTx { tx, txid, arrival, .. } = pending;
         // Each transaction was in the active chain or in the mempool, so its scripts were verified.
         // A txid commits to them and to the outputs that they spend, so no reorg changes the result.
-        self.validator()
-            .check_arrival(Arc::clone(tx), *txid, view, *arrival, now)
+        self.validator().check_arrival(Arc::clone(tx), *txid, view, *arrival, now)
     }
 
     /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
@@ -172,8 +163,7 @@ impl Pool {
     /// those a reorg may still re-add, followed by the dropped ones. `now` is in Unix seconds.
     pub(crate) fn to_save(&self, now: u64) -> Vec<Saved> {
         let mut saved =
-            self.reorg
-                .to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now);
+            self.reorg.to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now);
         saved.extend(self.dropped().into_iter().map(|tx| Saved::dropped(tx, now)));
         saved
     }

@@ -126,9 +126,7 @@ impl Pool {
 
     /// Evicts transactions until memory use is within the limit, and returns their txids.
     fn trim_to_size(&mut self, now: u64) -> Vec<Txid> {
-        let evicted = self
-            .min_fee
-            .trim_to_size(&mut self.graph, &self.policy, now);
+        let evicted = self.min_fee.trim_to_size(&mut self.graph, &self.policy, now);
         for txid in &evicted {
             self.estimator.dropped(txid);
         }
@@ -164,11 +162,7 @@ impl Pool {
         self.remove_replaced(&candidate.replaced);
         self.graph.link(candidate);
         self.finish_insert(&[txid], now);
-        if self.graph.contains(&txid) {
-            Ok(())
-        } else {
-            Err(RejectError::Full)
-        }
+        if self.graph.contains(&txid) { Ok(()) } else { Err(RejectError::Full) }
     }
 
     /// Completes the insertion of linked transactions: trims the mempool, then records events for
@@ -183,13 +177,10 @@ impl Pool {
             self.dropped.remove(&entry.txid);
             self.events.push(entry.added());
         }
-        let others = evicted
-            .into_iter()
-            .filter(|evicted| !added.contains(evicted));
-        self.events.extend(others.map(|txid| MempoolEvent::Removed {
-            txid,
-            reason: RemovalReason::Evicted,
-        }));
+        let others = evicted.into_iter().filter(|evicted| !added.contains(evicted));
+        self.events.extend(
+            others.map(|txid| MempoolEvent::Removed { txid, reason: RemovalReason::Evicted }),
+        );
     }
 
     fn remove_with_descendants(&mut self, txid: &Txid, reason: RemovalReason) {
@@ -248,11 +239,7 @@ impl Pool {
 
     /// Returns all txids, highest ancestor score first.
     pub fn ids(&self) -> impl Iterator<Item = Txid> {
-        self.graph
-            .by_ancestor_score()
-            .iter()
-            .rev()
-            .map(|rank| rank.txid)
+        self.graph.by_ancestor_score().iter().rev().map(|rank| rank.txid)
     }
 
     /// Returns the details of all transactions, highest ancestor score first.
@@ -263,9 +250,7 @@ impl Pool {
     /// Returns all transactions with their arrival times in Unix seconds, parents before children.
     pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
         let entries = self.graph.parents_first();
-        entries
-            .map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time))
-            .collect()
+        entries.map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time)).collect()
     }
 
     /// Returns the locally submitted transactions, parents before children.
@@ -311,19 +296,13 @@ impl Pool {
         let (received, spent) = addresses.totals(key);
         let some = addresses.txids(key).take(AddressDelta::MAX_TXIDS);
         let some = self.graph.in_order(some);
-        AddressDelta {
-            received,
-            spent,
-            txids: some.into_iter().map(|entry| entry.txid).collect(),
-        }
+        AddressDelta { received, spent, txids: some.into_iter().map(|entry| entry.txid).collect() }
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
     pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
         let all = self.graph.in_order(self.graph.addresses().txids(key));
-        all.into_iter()
-            .map(|entry| (entry.txid, Arc::clone(&entry.tx)))
-            .collect()
+        all.into_iter().map(|entry| (entry.txid, Arc::clone(&entry.tx))).collect()
     }
 
     /// Like [`Self::address_transactions`], but in no order, and without reading their entries.
@@ -355,13 +334,7 @@ impl Pool {
         now: u64,
     ) -> [Option<FeeEstimate>; N] {
         let min_fee_rate = self.rolling_min_fee(now);
-        self.estimator.estimate(
-            &self.graph,
-            &self.policy,
-            min_fee_rate,
-            targets,
-            max_block_size,
-        )
+        self.estimator.estimate(&self.graph, &self.policy, min_fee_rate, targets, max_block_size)
     }
 
     /// Returns up to `max_bytes` of transactions in descending ancestor score, starting after the
@@ -410,12 +383,7 @@ impl Pool {
 
     /// Removes the transactions that a pair replaces and links the pair, without trimming.
     pub(super) fn insert_pair(&mut self, pair: Pair) {
-        let Pair {
-            parent,
-            mut child,
-            replaced,
-            ..
-        } = pair;
+        let Pair { parent, mut child, replaced, .. } = pair;
         self.remove_replaced(&replaced);
         // The child was validated while its parent was not yet in the mempool.
         let mut inputs = child.tx.inputs.iter();

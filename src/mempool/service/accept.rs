@@ -45,12 +45,7 @@ impl Acceptor<'_> {
     /// Returns a successful result for a transaction that is already in the mempool.
     fn known(&self, txid: &Txid) -> Option<Accepted> {
         let entry = self.pool.graph().get(txid)?;
-        Some(Accepted {
-            txid: *txid,
-            fee: entry.fee,
-            size: entry.size(),
-            newly: false,
-        })
+        Some(Accepted { txid: *txid, fee: entry.fee, size: entry.size(), newly: false })
     }
 
     /// Runs every admission check, including scripts.
@@ -63,9 +58,7 @@ impl Acceptor<'_> {
         let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
             let (tx, now) = (Arc::clone(&item.tx), (self.clock)());
-            self.pool
-                .validator()
-                .check_arrival(tx, item.txid, view, arrival, now)
+            self.pool.validator().check_arrival(tx, item.txid, view, arrival, now)
         })?;
         self.verify(batch, index, &candidate)?;
         Ok(candidate)
@@ -129,15 +122,13 @@ impl Acceptor<'_> {
             let item = &batch.items[*index];
             let result = match self.known(&item.txid) {
                 Some(known) => Ok(known),
-                None => self
-                    .validate(batch, *index, item.arrival)
-                    .and_then(|candidate| {
-                        let accepted = Accepted::of(&candidate);
-                        let all = candidate.replaced.all.clone();
-                        self.pool.insert(candidate, (self.clock)())?;
-                        replaced.extend(all);
-                        Ok(accepted)
-                    }),
+                None => self.validate(batch, *index, item.arrival).and_then(|candidate| {
+                    let accepted = Accepted::of(&candidate);
+                    let all = candidate.replaced.all.clone();
+                    self.pool.insert(candidate, (self.clock)())?;
+                    replaced.extend(all);
+                    Ok(accepted)
+                }),
             };
             let spends_low_fee = |outpoint: &OutPoint| {
                 let mut txids = low_fee.iter().map(|index| batch.items[*index].txid);
@@ -175,10 +166,7 @@ impl Acceptor<'_> {
         let mut members: Vec<Accepted> = Vec::new();
         let mut failure = None;
         for index in low_fee {
-            let arrival = Arrival {
-                kind: AdmissionKind::InPackage,
-                ..batch.items[*index].arrival
-            };
+            let arrival = Arrival { kind: AdmissionKind::InPackage, ..batch.items[*index].arrival };
             match self.validate(batch, *index, arrival) {
                 Ok(candidate) => {
                     members.push(Accepted::of(&candidate));
@@ -294,9 +282,7 @@ impl Acceptor<'_> {
         let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
             let tx = Arc::clone(&item.tx);
-            self.pool
-                .validator()
-                .pre_checks(tx, item.txid, view, Some(package_coins), item.arrival)
+            self.pool.validator().pre_checks(tx, item.txid, view, Some(package_coins), item.arrival)
         })?;
         self.verify(batch, index, &candidate)?;
         Ok(candidate)
@@ -317,11 +303,6 @@ impl Acceptor<'_> {
 
 impl Accepted {
     pub(super) fn of(candidate: &Candidate) -> Self {
-        Self {
-            txid: candidate.txid,
-            fee: candidate.fee,
-            size: candidate.size,
-            newly: true,
-        }
+        Self { txid: candidate.txid, fee: candidate.fee, size: candidate.size, newly: true }
     }
 }

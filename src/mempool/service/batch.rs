@@ -91,10 +91,7 @@ impl Batch {
         let mut to_verify = Vec::new();
         for index in &self.order {
             let BatchItem { txid, tx, arrival } = &self.items[*index];
-            let is_child = tx
-                .inputs
-                .iter()
-                .any(|input| made.contains_key(&input.previous_output));
+            let is_child = tx.inputs.iter().any(|input| made.contains_key(&input.previous_output));
             let together = is_child || self.mode == Mode::Package;
             let candidate = if together {
                 let tx = Arc::clone(tx);
@@ -125,11 +122,7 @@ impl Batch {
                 index: *index,
                 txid: *txid,
                 tx: Arc::clone(tx),
-                key_hashes: candidate
-                    .spent
-                    .iter()
-                    .map(|coin| coin.pubkey_hash)
-                    .collect(),
+                key_hashes: candidate.spent.iter().map(|coin| coin.pubkey_hash).collect(),
             });
         }
         to_verify
@@ -176,11 +169,7 @@ pub(super) struct ScriptVerifier {
 
 impl ScriptVerifier {
     pub(super) fn new(threads: usize) -> Self {
-        Self {
-            threads,
-            verifying: JoinSet::new(),
-            in_flight: HashSet::new(),
-        }
+        Self { threads, verifying: JoinSet::new(), in_flight: HashSet::new() }
     }
 
     pub(super) fn batches_in_flight(&self) -> usize {
@@ -265,10 +254,7 @@ fn jobs(scripts: Vec<ScriptInput>, threads: usize) -> Vec<Vec<ScriptInput>> {
 
 fn verify_job(cache: &SignatureCache, job: &[ScriptInput]) -> Vec<(usize, Result<(), RuleError>)> {
     let checks = job.iter().map(|one| {
-        let checks = ScriptChecks {
-            tx: &one.tx,
-            key_hashes: one.key_hashes.clone(),
-        };
+        let checks = ScriptChecks { tx: &one.tx, key_hashes: one.key_hashes.clone() };
         (one.txid, checks)
     });
     let results = cache.verify_all(checks.collect());
@@ -277,31 +263,21 @@ fn verify_job(cache: &SignatureCache, job: &[ScriptInput]) -> Vec<(usize, Result
 
 /// Returns the transactions' indexes, parents before children and otherwise in the given order.
 pub(super) fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
-    let indexes: HashMap<Txid, usize> = transactions
-        .iter()
-        .enumerate()
-        .map(|(index, item)| (item.txid, index))
-        .collect();
+    let indexes: HashMap<Txid, usize> =
+        transactions.iter().enumerate().map(|(index, item)| (item.txid, index)).collect();
     let mut order = Vec::with_capacity(transactions.len());
     let mut seen = vec![false; transactions.len()];
-    let mut stack: Vec<(usize, bool)> = (0..transactions.len())
-        .rev()
-        .map(|index| (index, false))
-        .collect();
+    let mut stack: Vec<(usize, bool)> =
+        (0..transactions.len()).rev().map(|index| (index, false)).collect();
     while let Some((index, parents_done)) = stack.pop() {
         if parents_done {
             order.push(index);
         } else if !std::mem::replace(&mut seen[index], true) {
             stack.push((index, true));
             let inputs = &transactions[index].tx.inputs;
-            let parents = inputs
-                .iter()
-                .filter_map(|input| indexes.get(&input.previous_output.txid));
-            stack.extend(
-                parents
-                    .filter(|parent| !seen[**parent])
-                    .map(|parent| (*parent, false)),
-            );
+            let parents =
+                inputs.iter().filter_map(|input| indexes.get(&input.previous_output.txid));
+            stack.extend(parents.filter(|parent| !seen[**parent]).map(|parent| (*parent, false)));
         }
     }
     order
@@ -316,10 +292,7 @@ mod tests {
 
     fn spending(number: i32, parents: &[Txid]) -> BatchItem {
         let inputs = parents.iter().map(|txid| TxIn {
-            previous_output: OutPoint {
-                txid: *txid,
-                vout: 0,
-            },
+            previous_output: OutPoint { txid: *txid, vout: 0 },
             script_sig: Script::default(),
             sequence: 0,
         });

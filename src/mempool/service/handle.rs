@@ -554,8 +554,7 @@ impl MempoolHandle {
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submissions, TxSource::Local, Mode::DryRun)
-            .answers
+        self.send_blocking(submissions, TxSource::Local, Mode::DryRun).answers
     }
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
@@ -587,9 +586,7 @@ impl MempoolHandle {
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
         let result = self.ask_blocking(|reply| Command::Prioritise(txid, delta, reply));
-        result
-            .ok_or_else(stopped)?
-            .map_err(|error| error.to_string())
+        result.ok_or_else(stopped)?.map_err(|error| error.to_string())
     }
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
@@ -705,21 +702,10 @@ fn submit_command(
     reply: oneshot::Sender<PackageResult>,
 ) -> Command {
     // Hash on the caller's thread, to keep this work off the single mempool thread.
-    let submissions = submissions
-        .into_iter()
-        .map(|submission| (submission.tx.txid(), submission));
-    Command::Submit(BatchRequest {
-        submissions: submissions.collect(),
-        ages,
-        source,
-        mode,
-        reply,
-    })
+    let submissions = submissions.into_iter().map(|submission| (submission.tx.txid(), submission));
+    Command::Submit(BatchRequest { submissions: submissions.collect(), ages, source, mode, reply })
 }
 
 fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
-    answers
-        .into_iter()
-        .next()
-        .unwrap_or(Err(RejectError::Stopped))
+    answers.into_iter().next().unwrap_or(Err(RejectError::Stopped))
 }

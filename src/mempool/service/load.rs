@@ -34,8 +34,7 @@ pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
     let fees = fees_path(path);
     let corruption = Estimator::load(&fees).err();
     let both = [(path.to_owned(), mempool), (fees, corruption)].into_iter();
-    both.filter_map(|(path, corruption)| Some((path, corruption?)))
-        .collect()
+    both.filter_map(|(path, corruption)| Some((path, corruption?))).collect()
 }
 
 /// Owns the mempool file, and the loaded transactions that are not yet validated.
@@ -55,11 +54,7 @@ pub(super) struct Loader {
 
 impl Loader {
     pub(super) fn new(file: PathBuf, is_read_only: bool) -> Self {
-        Self {
-            file: Some(file),
-            is_read_only,
-            ..Self::default()
-        }
+        Self { file: Some(file), is_read_only, ..Self::default() }
     }
 
     /// Returns whether any transactions are queued or any importer awaits a reply.
@@ -180,9 +175,7 @@ impl Loader {
         let mut entries = pool.to_save(clock());
         let absent = pool.priorities().into_iter().filter(|it| it.fee.is_none());
         entries.extend(absent.map(|it| Saved::fee_delta(it.txid, it.delta)));
-        let Self {
-            queue, in_flight, ..
-        } = self;
+        let Self { queue, in_flight, .. } = self;
         let saved = persist::save(path, entries.iter().chain(in_flight).chain(queue));
         let fees = fees_path(path);
         let warning = pool.estimator.save(&fees).err().map(|error| {

@@ -154,12 +154,10 @@ fn start(
         is_busy: false,
         revision: 0,
     };
-    let thread = thread::Builder::new()
-        .name("mempool".into())
-        .spawn(move || {
-            let _alive = alive;
-            runtime.block_on(task.run(shared, receiver))
-        })?;
+    let thread = thread::Builder::new().name("mempool".into()).spawn(move || {
+        let _alive = alive;
+        runtime.block_on(task.run(shared, receiver))
+    })?;
     let handle = MempoolHandle {
         commands,
         pool,
@@ -273,13 +271,7 @@ impl Task {
         pool: &mut Pool,
         submission: BatchRequest,
     ) -> Result<(), MempoolError> {
-        let BatchRequest {
-            submissions,
-            ages,
-            source,
-            mode,
-            reply,
-        } = submission;
+        let BatchRequest { submissions, ages, source, mode, reply } = submission;
         let now = (self.clock)();
         let local = source == TxSource::Local;
         let max_age = pool.policy().max_download_age();
@@ -298,8 +290,7 @@ impl Task {
             },
         };
         let items = submissions.into_iter().zip(times).map(to_item).collect();
-        self.begin(pool, items, mode, Origin::Submitted(source, reply))
-            .await
+        self.begin(pool, items, mode, Origin::Submitted(source, reply)).await
     }
 
     /// Runs the first validation pass on a batch and starts verifying its scripts.
@@ -328,8 +319,7 @@ impl Task {
             batch.verify_inline(&scripts, self.chain.signature_cache());
             return self.finish(pool, batch).await;
         }
-        self.verifier
-            .start(batch, scripts, self.chain.signature_cache());
+        self.verifier.start(batch, scripts, self.chain.signature_cache());
         Ok(())
     }
 
@@ -364,11 +354,7 @@ impl Task {
         if self.revision != batch.revision {
             batch.coins = fetch_coins(pool, &self.reader, &batch.items)?;
         }
-        let mut acceptor = Acceptor {
-            pool,
-            chain: &self.chain,
-            clock: &self.clock,
-        };
+        let mut acceptor = Acceptor { pool, chain: &self.chain, clock: &self.clock };
         let outcome = match batch.mode {
             Mode::Each | Mode::Rebroadcast => acceptor.accept_each(&batch),
             Mode::Package => acceptor.accept_package(&batch),
@@ -378,8 +364,7 @@ impl Task {
         if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
             pool.expire((self.clock)());
         }
-        self.orphans
-            .after_batch(&batch, &outcome.answers, &self.clock);
+        self.orphans.after_batch(&batch, &outcome.answers, &self.clock);
         self.publish(pool);
         match batch.origin {
             Origin::Submitted(_, reply) => {
@@ -546,8 +531,7 @@ impl Task {
     }
 
     fn notify_changed(&self) {
-        self.changed
-            .send_modify(|count| *count = count.wrapping_add(1));
+        self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 }
 

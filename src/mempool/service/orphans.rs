@@ -84,8 +84,7 @@ impl OrphanProcessor {
             return;
         }
         for input in block.transactions.iter().flat_map(|tx| &tx.inputs) {
-            self.orphanage
-                .on_accepted(&input.previous_output.txid, true);
+            self.orphanage.on_accepted(&input.previous_output.txid, true);
         }
     }
 
@@ -105,12 +104,7 @@ impl OrphanProcessor {
                 max_fee_rate: None,
             },
         };
-        let items: Vec<BatchItem> = self
-            .orphanage
-            .next_batch()
-            .into_iter()
-            .map(to_item)
-            .collect();
+        let items: Vec<BatchItem> = self.orphanage.next_batch().into_iter().map(to_item).collect();
         self.in_flight = !items.is_empty();
         items
     }

@@ -9,29 +9,21 @@ use quarry_core::primitives::{Amount, OutPoint, Txid};
 
 use crate::{Policy, RejectError};
 
-const PATH: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../docs/reference/mempool.md"
-);
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/mempool.md");
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PATH).unwrap());
 
 /// Returns the cells of each row of the table whose first column is headed `first`.
 fn table(first: &str) -> Vec<Vec<&'static str>> {
-    let lines = DOCUMENT
-        .lines()
-        .skip_while(|line| !line.starts_with(&format!("| {first} |")));
+    let lines = DOCUMENT.lines().skip_while(|line| !line.starts_with(&format!("| {first} |")));
     let rows = lines.take_while(|line| line.starts_with('|')).skip(2);
-    rows.map(|row| row.trim_matches('|').split('|').map(str::trim).collect())
-        .collect()
+    rows.map(|row| row.trim_matches('|').split('|').map(str::trim).collect()).collect()
 }
 
 #[test]
 fn limits_table_matches_the_default_policy() {
     let policy = Policy::default();
-    let found: BTreeMap<&str, &str> = table("Limit")
-        .iter()
-        .map(|row| (row[0], row[1].split(' ').next().unwrap()))
-        .collect();
+    let found: BTreeMap<&str, &str> =
+        table("Limit").iter().map(|row| (row[0], row[1].split(' ').next().unwrap())).collect();
     let limits = [
         ("minimum relay fee", policy.min_relay_fee),
         ("incremental relay fee", policy.incremental_fee),
@@ -62,54 +54,23 @@ fn one_of_each() -> Vec<RejectError> {
         RejectError::MissingInputs { outpoint },
         RejectError::AlreadyInMempool,
         RejectError::AlreadyKnown,
-        RejectError::Conflict {
-            outpoint,
-            other: txid,
-        },
+        RejectError::Conflict { outpoint, other: txid },
         RejectError::SpendsReplaced { parent: txid },
         RejectError::NewUnconfirmed { parent: txid },
-        RejectError::ReplacementRate {
-            found: 0,
-            other: txid,
-            rate: 0,
-        },
-        RejectError::ReplacementFee {
-            fee: zero,
-            required: zero,
-        },
-        RejectError::ChildRate {
-            found: 0,
-            parent: 0,
-        },
+        RejectError::ReplacementRate { found: 0, other: txid, rate: 0 },
+        RejectError::ReplacementFee { fee: zero, required: zero },
+        RejectError::ChildRate { found: 0, parent: 0 },
         RejectError::TooManyReplaced { found: 0, limit: 0 },
         RejectError::ReplacementInPackage { other: txid },
         RejectError::TooLarge { found: 0, limit: 0 },
         RejectError::TooManySigops { found: 0, limit: 0 },
-        RejectError::Dust {
-            index: 0,
-            value: zero,
-            limit: zero,
-        },
-        RejectError::FeeTooLow {
-            fee: zero,
-            required: zero,
-        },
-        RejectError::FeeAboveLimit {
-            fee: zero,
-            size: 0,
-            allowed: zero,
-        },
-        RejectError::BelowFloor {
-            fee: zero,
-            required: zero,
-        },
+        RejectError::Dust { index: 0, value: zero, limit: zero },
+        RejectError::FeeTooLow { fee: zero, required: zero },
+        RejectError::FeeAboveLimit { fee: zero, size: 0, allowed: zero },
+        RejectError::BelowFloor { fee: zero, required: zero },
         RejectError::Full,
         RejectError::TooLongChain { found: 0, limit: 0 },
-        RejectError::TooManyDescendants {
-            ancestor: txid,
-            found: 0,
-            limit: 0,
-        },
+        RejectError::TooManyDescendants { ancestor: txid, found: 0, limit: 0 },
         RejectError::PackageTooLarge { found: 0, limit: 0 },
         RejectError::Stopped,
     ];
@@ -147,14 +108,9 @@ fn one_of_each() -> Vec<RejectError> {
 
 #[test]
 fn reasons_table_lists_every_reject_reason_once() {
-    let mut listed: Vec<&str> = table("Reason")
-        .iter()
-        .map(|row| row[0].trim_matches('`'))
-        .collect();
-    let mut reasons: Vec<&str> = one_of_each()
-        .iter()
-        .map(RejectError::reject_reason)
-        .collect();
+    let mut listed: Vec<&str> =
+        table("Reason").iter().map(|row| row[0].trim_matches('`')).collect();
+    let mut reasons: Vec<&str> = one_of_each().iter().map(RejectError::reject_reason).collect();
     listed.sort_unstable();
     reasons.sort_unstable();
     // Several variants can share a reject reason.

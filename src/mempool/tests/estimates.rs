@@ -29,10 +29,7 @@ impl Market {
         self.made += 1;
         let mut id = [0; 32];
         id[..8].copy_from_slice(&self.made.to_le_bytes());
-        let outpoint = OutPoint {
-            txid: Txid::from_bytes(id),
-            vout: 0,
-        };
+        let outpoint = OutPoint { txid: Txid::from_bytes(id), vout: 0 };
         let coin = Coin {
             value: Amount::from_units(COIN_VALUE).unwrap(),
             pubkey_hash: PubkeyHash::ZERO,
@@ -50,11 +47,7 @@ impl Market {
         for step in 0..20 {
             self.pay(200 + (step * 7 % 20) * 200);
         }
-        let best = self
-            .model
-            .pool
-            .template(self.capacity, u64::MAX)
-            .transactions;
+        let best = self.model.pool.template(self.capacity, u64::MAX).transactions;
         let rates = best.iter().map(|tx| tx.fee.units() * 1000 / tx.size);
         self.lowest = rates.min().unwrap();
         let block = best.iter().map(|tx| (*tx.tx).clone()).collect();
@@ -64,10 +57,7 @@ impl Market {
 
     fn estimate(&self, target: u32) -> Option<u64> {
         let capacity = u32::try_from(self.capacity).unwrap();
-        let found = self
-            .model
-            .pool
-            .estimate_fees([target], capacity, self.model.now)[0];
+        let found = self.model.pool.estimate_fees([target], capacity, self.model.now)[0];
         found.map(|found| found.rate)
     }
 
@@ -89,24 +79,15 @@ fn estimates_confirm_without_overpaying_after_ten_blocks() {
     for _ in 0..20 {
         let next = market.estimate(1).unwrap();
         let lowest = market.lowest;
-        assert!(
-            next <= 2 * lowest,
-            "estimated {next}, but {lowest} was confirmed"
-        );
+        assert!(next <= 2 * lowest, "estimated {next}, but {lowest} was confirmed");
         let economical = market.estimate(48).unwrap();
-        assert!(
-            economical <= next,
-            "{economical} for 48 blocks, {next} for one"
-        );
+        assert!(economical <= next, "{economical} for 48 blocks, {next} for one");
         delays.push(market.blocks_to_confirm(next));
     }
     // A transaction at the marginal fee rate can miss a block before the estimator adapts. The
     // estimator aims for 85% success.
     let at_once = delays.iter().filter(|blocks| **blocks == 1).count();
-    assert!(
-        at_once >= 15 && delays.iter().all(|blocks| *blocks <= 5),
-        "{delays:?}"
-    );
+    assert!(at_once >= 15 && delays.iter().all(|blocks| *blocks <= 5), "{delays:?}");
 }
 
 #[test]
@@ -137,9 +118,6 @@ fn backlog_raises_the_estimate_immediately() {
         market.pay(20_000 + number);
     }
     let after = market.estimate(1).unwrap();
-    assert!(
-        after > 200_000 && after > 3 * before,
-        "{before}, then {after}"
-    );
+    assert!(after > 200_000 && after > 3 * before, "{before}, then {after}");
     assert_eq!(market.blocks_to_confirm(after), 1);
 }

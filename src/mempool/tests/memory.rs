@@ -29,10 +29,7 @@ fn submit(pool: &mut Pool, read_view: &ReadView, numbers: std::ops::Range<u64>, 
     for number in numbers {
         let mut id = [0; 32];
         id[..8].copy_from_slice(&number.to_le_bytes());
-        let outpoint = OutPoint {
-            txid: Txid::from_bytes(id),
-            vout: 0,
-        };
+        let outpoint = OutPoint { txid: Txid::from_bytes(id), vout: 0 };
         let key = |of: u64| {
             let mut key = [0; 20];
             key[..8].copy_from_slice(&(3 * number + of).to_be_bytes());
@@ -74,10 +71,7 @@ fn submit(pool: &mut Pool, read_view: &ReadView, numbers: std::ops::Range<u64>, 
 #[test]
 fn the_memory_of_a_full_mempool_stays_at_its_limit() {
     if std::env::var_os(MEASURED).is_none() {
-        let name = format!(
-            "{}::the_memory_of_a_full_mempool_stays_at_its_limit",
-            module_path!()
-        );
+        let name = format!("{}::the_memory_of_a_full_mempool_stays_at_its_limit", module_path!());
         let name = name.split_once("::").unwrap().1;
         let child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", name, "--nocapture"])
@@ -85,35 +79,20 @@ fn the_memory_of_a_full_mempool_stays_at_its_limit() {
             .output()
             .unwrap();
         let stdout = String::from_utf8_lossy(&child.stdout);
-        assert!(
-            child.status.success() && stdout.contains("1 passed"),
-            "{stdout}"
-        );
+        assert!(child.status.success() && stdout.contains("1 passed"), "{stdout}");
         return;
     }
     let limit = 100_000_000;
-    let policy = Policy {
-        max_usage: limit,
-        ..Policy::default()
-    };
+    let policy = Policy { max_usage: limit, ..Policy::default() };
     let mut pool = Pool::new(policy, BlockHash::ZERO);
     let read_view = ReadView::default();
     let before = resident();
     for (round, fee) in (0..4).zip([1_000, 2_000, 4_000, 8_000]) {
         // Each round overfills the mempool, so from the second round on, insertions cause
         // evictions.
-        submit(
-            &mut pool,
-            &read_view,
-            round * 50_000..(round + 1) * 50_000,
-            fee,
-        );
+        submit(&mut pool, &read_view, round * 50_000..(round + 1) * 50_000, fee);
         let used = resident() - before;
-        println!(
-            "{used} bytes for {} estimated, {}",
-            pool.graph().usage(),
-            pool.len()
-        );
+        println!("{used} bytes for {} estimated, {}", pool.graph().usage(), pool.len());
         assert!(pool.graph().usage() <= limit && pool.graph().usage() > limit - 3_000);
         // Allow 10% for differences between allocators.
         assert!(used <= limit + limit / 10, "{used} bytes, {limit} allowed");

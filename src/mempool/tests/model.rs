@@ -48,18 +48,12 @@ pub(crate) fn make_tx(inputs: &[OutPoint], outputs: &[u64]) -> Transaction {
 }
 
 pub(crate) fn output(tx: &Transaction, vout: u32) -> OutPoint {
-    OutPoint {
-        txid: tx.txid(),
-        vout,
-    }
+    OutPoint { txid: tx.txid(), vout }
 }
 
 /// Returns the outpoint of the initial coin with this number.
 pub(crate) fn initial_coin(number: u8) -> OutPoint {
-    OutPoint {
-        txid: Txid::from_bytes([number; 32]),
-        vout: 7,
-    }
+    OutPoint { txid: Txid::from_bytes([number; 32]), vout: 7 }
 }
 
 struct Connected {
@@ -94,9 +88,7 @@ impl Model {
         Self {
             spec: ChainSpec::regtest(),
             pool: Pool::new(policy, BlockHash::ZERO),
-            coins: (0..count)
-                .map(|number| (initial_coin(number), coin))
-                .collect(),
+            coins: (0..count).map(|number| (initial_coin(number), coin)).collect(),
             height: 100,
             now: NOW,
             blocks: Vec::new(),
@@ -110,13 +102,8 @@ impl Model {
     }
 
     pub(crate) fn submit(&mut self, tx: &Transaction) -> Result<(), RejectError> {
-        let candidate = self.pool.check(
-            Arc::new(tx.clone()),
-            tx.txid(),
-            &self.view(),
-            self.now,
-            true,
-        )?;
+        let candidate =
+            self.pool.check(Arc::new(tx.clone()), tx.txid(), &self.view(), self.now, true)?;
         self.pool.insert(candidate, self.now)
     }
 
@@ -147,13 +134,7 @@ impl Model {
                     height: self.height,
                     is_coinbase,
                 };
-                self.coins.insert(
-                    OutPoint {
-                        txid: tx.txid(),
-                        vout,
-                    },
-                    coin,
-                );
+                self.coins.insert(OutPoint { txid: tx.txid(), vout }, coin);
             }
         }
         let block = Arc::new(Block {
@@ -176,22 +157,17 @@ impl Model {
         self.coins.extend(spent);
         for tx in &block.transactions {
             for (vout, _) in (0..).zip(&tx.outputs) {
-                self.coins.remove(&OutPoint {
-                    txid: tx.txid(),
-                    vout,
-                });
+                self.coins.remove(&OutPoint { txid: tx.txid(), vout });
             }
         }
-        self.pool
-            .block_disconnected(block.header.prev_block, Arc::clone(&block));
+        self.pool.block_disconnected(block.header.prev_block, Arc::clone(&block));
         true
     }
 
     pub(crate) fn revalidate(&mut self) {
         let view = view(&self.spec, &self.blocks, self.height, &self.coins);
         let (height, median) = (view.tip_height, view.median_time_past);
-        self.pool
-            .prepare_revalidation(&self.spec, height, median, self.now);
+        self.pool.prepare_revalidation(&self.spec, height, median, self.now);
         self.run_revalidation(Pool::revalidate);
     }
 
@@ -226,10 +202,7 @@ impl Model {
                     assert!(self.from_events.insert(txid), "duplicate Added event");
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    assert!(
-                        self.from_events.remove(&txid),
-                        "Removed event without Added event"
-                    )
+                    assert!(self.from_events.remove(&txid), "Removed event without Added event")
                 }
             }
         }
@@ -248,11 +221,7 @@ impl Model {
     fn check_graph(&self) {
         let entries = self.pool.graph().entries();
         let inputs: usize = entries.values().map(|entry| entry.tx.inputs.len()).sum();
-        assert_eq!(
-            self.pool.graph().spends().len(),
-            inputs,
-            "no coin is spent twice"
-        );
+        assert_eq!(self.pool.graph().spends().len(), inputs, "no coin is spent twice");
         for (txid, entry) in entries {
             assert_eq!(*txid, entry.tx.txid());
             for (input, spent) in entry.tx.inputs.iter().zip(&entry.spent) {
@@ -266,24 +235,13 @@ impl Model {
                         );
                         assert!(!self.coins.contains_key(&outpoint));
                     }
-                    None => assert_eq!(
-                        self.coins[&outpoint].value, spent.value,
-                        "every coin exists"
-                    ),
+                    None => {
+                        assert_eq!(self.coins[&outpoint].value, spent.value, "every coin exists")
+                    }
                 }
             }
-            assert!(
-                entry
-                    .parents()
-                    .iter()
-                    .all(|parent| entries[parent].children().contains(txid))
-            );
-            assert!(
-                entry
-                    .children()
-                    .iter()
-                    .all(|child| entries[child].parents().contains(txid))
-            );
+            assert!(entry.parents().iter().all(|parent| entries[parent].children().contains(txid)));
+            assert!(entry.children().iter().all(|child| entries[child].parents().contains(txid)));
             for (vout, _) in (0..).zip(&entry.tx.outputs) {
                 assert!(
                     !self.coins.contains_key(&OutPoint { txid: *txid, vout }),
@@ -325,36 +283,23 @@ impl Model {
             })
         };
         for (txid, entry) in entries {
-            let up = closure(*txid, |txid| {
-                entries[txid].parents().iter().copied().collect()
-            });
-            let down = closure(*txid, |txid| {
-                entries[txid].children().iter().copied().collect()
-            });
+            let up = closure(*txid, |txid| entries[txid].parents().iter().copied().collect());
+            let down = closure(*txid, |txid| entries[txid].children().iter().copied().collect());
             assert_eq!(entry.ancestors(), sum(&up));
             assert_eq!(entry.descendants(), sum(&down));
             assert_eq!(entry.size(), entry.tx.encoded_len() as u64);
         }
         let mut total = sum(&entries.keys().copied().collect());
-        total.fee -= entries
-            .values()
-            .map(|entry| i128::from(entry.priority))
-            .sum::<i128>();
+        total.fee -= entries.values().map(|entry| i128::from(entry.priority)).sum::<i128>();
         assert_eq!(self.pool.graph().total(), total);
         assert_eq!(
             self.pool.graph().usage(),
             entries.values().map(|entry| entry.usage()).sum::<u64>()
         );
         let mining: BTreeSet<_> = entries.values().map(|entry| entry.mining_rank()).collect();
-        let eviction: BTreeSet<_> = entries
-            .values()
-            .map(|entry| entry.eviction_rank())
-            .collect();
+        let eviction: BTreeSet<_> = entries.values().map(|entry| entry.eviction_rank()).collect();
         assert_eq!(
-            (
-                self.pool.graph().by_ancestor_score(),
-                self.pool.graph().by_descendant_score()
-            ),
+            (self.pool.graph().by_ancestor_score(), self.pool.graph().by_descendant_score()),
             (&mining, &eviction)
         );
     }
@@ -362,10 +307,7 @@ impl Model {
     fn check_against_chain(&self) {
         let all = self.pool.transactions();
         self.check_block(all.iter().map(|(_, tx, _)| &**tx));
-        let exactly = (
-            self.pool.graph().total().size,
-            self.pool.graph().total().sigops,
-        );
+        let exactly = (self.pool.graph().total().size, self.pool.graph().total().sigops);
         for (bytes, sigops) in [exactly, (1000, 5), (300, u64::MAX), (0, 0)] {
             let template = self.pool.template(bytes, sigops).transactions;
             self.check_block(template.iter().map(|tx| &*tx.tx));
@@ -402,13 +344,7 @@ impl Model {
                     height: self.height + 1,
                     is_coinbase: false,
                 };
-                coins.insert(
-                    OutPoint {
-                        txid: tx.txid(),
-                        vout,
-                    },
-                    coin,
-                );
+                coins.insert(OutPoint { txid: tx.txid(), vout }, coin);
             }
         }
     }

@@ -12,12 +12,7 @@ const COINS: u8 = 12;
 #[derive(Debug, Clone)]
 enum Step {
     /// Submit a transaction that spends some of the known outputs.
-    Arrive {
-        sources: Vec<usize>,
-        outputs: u64,
-        fee: u64,
-        lock: Lock,
-    },
+    Arrive { sources: Vec<usize>, outputs: u64, fee: u64, lock: Lock },
     /// Mine a block with this many of the mempool's best transactions.
     Mine(usize),
     /// Mine a block with a transaction that was never in the mempool.
@@ -63,15 +58,9 @@ fn step() -> impl Strategy<Value = Step> {
 /// Returns the outputs that a new transaction may try to spend: the initial coins, the current UTXO
 /// set and the mempool's outputs.
 fn known(model: &Model) -> Vec<(OutPoint, u64)> {
-    let mut known: Vec<(OutPoint, u64)> = (0..COINS)
-        .map(|number| (initial_coin(number), COIN_VALUE))
-        .collect();
-    known.extend(
-        model
-            .coins
-            .iter()
-            .map(|(outpoint, coin)| (*outpoint, coin.value.units())),
-    );
+    let mut known: Vec<(OutPoint, u64)> =
+        (0..COINS).map(|number| (initial_coin(number), COIN_VALUE)).collect();
+    known.extend(model.coins.iter().map(|(outpoint, coin)| (*outpoint, coin.value.units())));
     for (_, tx, _) in model.pool.transactions() {
         let outputs = (0..).zip(&tx.outputs);
         known.extend(outputs.map(|(vout, made)| (output(&tx, vout), made.value.0)));
@@ -83,19 +72,14 @@ fn known(model: &Model) -> Vec<(OutPoint, u64)> {
 
 fn arrival(model: &Model, sources: &[usize], outputs: u64, fee: u64, lock: Lock) -> Transaction {
     let known = known(model);
-    let mut chosen: Vec<(OutPoint, u64)> = sources
-        .iter()
-        .map(|source| known[source % known.len()])
-        .collect();
+    let mut chosen: Vec<(OutPoint, u64)> =
+        sources.iter().map(|source| known[source % known.len()]).collect();
     chosen.sort();
     chosen.dedup();
     let value: u64 = chosen.iter().map(|(_, value)| value).sum();
     let each = value.saturating_sub(fee) / outputs;
     let inputs: Vec<OutPoint> = chosen.iter().map(|(outpoint, _)| *outpoint).collect();
-    let mut tx = make_tx(
-        &inputs,
-        &vec![each.max(1); usize::try_from(outputs).unwrap()],
-    );
+    let mut tx = make_tx(&inputs, &vec![each.max(1); usize::try_from(outputs).unwrap()]);
     let (lock_time, sequence) = match lock {
         Lock::None => (0, SEQUENCE_FINAL),
         Lock::Height => (model.height, SEQUENCE_FINAL - 1),
@@ -108,23 +92,16 @@ fn arrival(model: &Model, sources: &[usize], outputs: u64, fee: u64, lock: Lock)
 
 fn apply(model: &mut Model, step: &Step) {
     match step {
-        Step::Arrive {
-            sources,
-            outputs,
-            fee,
-            lock,
-        } => {
+        Step::Arrive { sources, outputs, fee, lock } => {
             let tx = arrival(model, sources, *outputs, *fee, *lock);
             let before = model.ids();
             let was_full = model.pool.graph().usage() > model.pool.policy().max_usage / 2;
             match model.submit(&tx) {
                 Ok(()) => assert!(model.ids().contains(&tx.txid())),
                 Err(RejectError::Full) => assert!(was_full && !model.ids().contains(&tx.txid())),
-                Err(_) => assert_eq!(
-                    model.ids(),
-                    before,
-                    "a rejection leaves the mempool unchanged"
-                ),
+                Err(_) => {
+                    assert_eq!(model.ids(), before, "a rejection leaves the mempool unchanged")
+                }
             }
         }
         Step::Mine(count) => mine(model, *count),
@@ -166,11 +143,7 @@ fn mine_unseen(model: &mut Model, which: usize) {
 
 /// Creates a model with a short coinbase maturity, so that some coinbase outputs get spent.
 fn new_model(limited: bool) -> Model {
-    let small = Policy {
-        max_usage: 20_000,
-        max_ancestors: 5,
-        ..Policy::default()
-    };
+    let small = Policy { max_usage: 20_000, max_ancestors: 5, ..Policy::default() };
     let mut model = Model::new(if limited { small } else { Policy::default() }, COINS);
     model.spec.coinbase_maturity = 2;
     model

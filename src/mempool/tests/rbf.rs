@@ -20,14 +20,8 @@ fn replacement_pays_the_original_fee_plus_its_relay() {
     assert_eq!(model.submit(&first), Err(RejectError::AlreadyInMempool));
     for (fee, what) in [
         (0, "a lower fee"),
-        (
-            1001,
-            "a higher rate, but less than the incremental relay fee",
-        ),
-        (
-            1000 + size - 1,
-            "one satoshi short of the incremental relay fee",
-        ),
+        (1001, "a higher rate, but less than the incremental relay fee"),
+        (1000 + size - 1, "one satoshi short of the incremental relay fee"),
     ] {
         let error = model.submit(&paying(fee)).unwrap_err();
         assert_eq!(error.reject_reason(), "insufficient fee", "{what}");
@@ -57,10 +51,7 @@ fn replacement_pays_the_fees_of_evicted_descendants() {
     model.submit(&a).unwrap();
     model.submit(&b).unwrap();
     let low_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 6000]);
-    assert!(matches!(
-        model.submit(&low_fee),
-        Err(RejectError::ReplacementFee { .. })
-    ));
+    assert!(matches!(model.submit(&low_fee), Err(RejectError::ReplacementFee { .. })));
     let high_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 7000]);
     model.submit(&high_fee).unwrap();
     model.check();
@@ -115,10 +106,7 @@ fn surviving_high_fee_parent_does_not_raise_the_required_rate() {
     let mut model = model();
     let stays = make_tx(&[initial_coin(0)], &[COIN_VALUE - 300_000]);
     let w = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
-    let c = make_tx(
-        &[output(&stays, 0), output(&w, 0)],
-        &[2 * COIN_VALUE - 305_000],
-    );
+    let c = make_tx(&[output(&stays, 0), output(&w, 0)], &[2 * COIN_VALUE - 305_000]);
     for tx in [&stays, &w, &c] {
         model.submit(tx).unwrap();
     }
@@ -144,17 +132,9 @@ fn replacement_adds_no_unconfirmed_parent() {
     model.submit(&a).unwrap();
     model.submit(&other).unwrap();
     let on_other = make_tx(&[initial_coin(0), output(&other, 0)], &[COIN_VALUE]);
-    assert_eq!(
-        model.submit(&on_other),
-        Err(RejectError::NewUnconfirmed {
-            parent: other.txid()
-        })
-    );
+    assert_eq!(model.submit(&on_other), Err(RejectError::NewUnconfirmed { parent: other.txid() }));
     let on_itself = make_tx(&[initial_coin(0), output(&a, 0)], &[COIN_VALUE / 2]);
-    assert_eq!(
-        model.submit(&on_itself),
-        Err(RejectError::SpendsReplaced { parent: a.txid() })
-    );
+    assert_eq!(model.submit(&on_itself), Err(RejectError::SpendsReplaced { parent: a.txid() }));
     // An unconfirmed parent of the original is allowed.
     let child = make_tx(&[output(&other, 0)], &[COIN_VALUE - 1000]);
     model.submit(&child).unwrap();
@@ -182,10 +162,7 @@ fn replacement_evicts_at_most_100_transactions() {
     }
     assert_eq!(
         model.submit(&make_tx(&coins, &[1])),
-        Err(RejectError::TooManyReplaced {
-            found: 125,
-            limit: 100
-        })
+        Err(RejectError::TooManyReplaced { found: 125, limit: 100 })
     );
     let twenty = make_tx(&coins[..20], &[1]);
     model.submit(&twenty).unwrap();

@@ -35,10 +35,7 @@ impl Node {
     }
 
     fn over(chain: TestChain, policy: Policy) -> Self {
-        Self {
-            mempool: Some(Running::with_policy(&chain, policy)),
-            chain,
-        }
+        Self { mempool: Some(Running::with_policy(&chain, policy)), chain }
     }
 
     pub(crate) fn mempool(&self) -> &MempoolHandle {
@@ -46,10 +43,7 @@ impl Node {
     }
 
     pub(super) fn submit(&self, tx: &Transaction) {
-        let accepted = self
-            .mempool()
-            .submit_blocking(tx.clone(), TxSource::Local)
-            .unwrap();
+        let accepted = self.mempool().submit_blocking(tx.clone(), TxSource::Local).unwrap();
         assert!(accepted.newly);
     }
 
@@ -116,10 +110,7 @@ fn mempool_survives_a_restart() {
     let blocks = node.chain.extend(4);
     node.restart(&file);
     let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
-    let made = OutPoint {
-        txid: parent.txid(),
-        vout: 0,
-    };
+    let made = OutPoint { txid: parent.txid(), vout: 0 };
     let child = pay(2, &[made], &[(3, 48 * COIN)]);
     let other = pay(1, &[coinbase_coin(&blocks[1])], &[(2, 49 * COIN)]);
     for tx in [&parent, &child, &other] {
@@ -130,11 +121,7 @@ fn mempool_survives_a_restart() {
     assert_eq!(node.mempool().entries_blocking(), before);
 
     node.mempool = None;
-    let again = spawn(
-        node.chain.handle().clone(),
-        Policy::default(),
-        quarry_chain::system_clock(),
-    );
+    let again = spawn(node.chain.handle().clone(), Policy::default(), quarry_chain::system_clock());
     node.mempool = Some(again.unwrap().into());
     node.block(&blocks[3], &[&parent], 7);
     node.restart(&file);
@@ -163,9 +150,7 @@ fn fee_deltas_survive_restarts_with_or_without_their_transactions() {
     node.submit(&present);
     node.submit(&lowest);
     for (tx, delta) in [(&present, -300), (&absent, 700), (&lowest, i64::MIN)] {
-        node.mempool()
-            .prioritise_blocking(tx.txid(), delta)
-            .unwrap();
+        node.mempool().prioritise_blocking(tx.txid(), delta).unwrap();
     }
     let deltas = |node: &Node| -> Vec<_> {
         let priorities = node.mempool().priorities_blocking();
@@ -221,10 +206,7 @@ fn long_chain_from_a_reorg_survives_a_restart() {
     node.restart(&file);
     let mut chain_txs = vec![pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)])];
     while chain_txs.len() < 30 {
-        let coin = OutPoint {
-            txid: chain_txs[chain_txs.len() - 1].txid(),
-            vout: 0,
-        };
+        let coin = OutPoint { txid: chain_txs[chain_txs.len() - 1].txid(), vout: 0 };
         chain_txs.push(pay(2, &[coin], &[(2, COIN)]));
     }
     let chain_txs: Vec<_> = chain_txs.iter().collect();
@@ -281,42 +263,23 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
     let blocks = node.chain.extend(3);
     let mut events = node.chain.handle().subscribe();
     let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
-    let child = pay(
-        2,
-        &[OutPoint {
-            txid: parent.txid(),
-            vout: 0,
-        }],
-        &[(3, 49 * COIN)],
-    );
+    let child = pay(2, &[OutPoint { txid: parent.txid(), vout: 0 }], &[(3, 49 * COIN)]);
     // The child comes first: order within a batch does not matter.
-    let results = node.mempool().submit_many_blocking(
-        vec![child.clone(), parent.clone()],
-        TxSource::Peer("a peer".into()),
-    );
-    assert!(
-        results
-            .iter()
-            .all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly))
-    );
-    assert_eq!(results[1].as_ref().unwrap().fee.units(), COIN);
-    let again = node
+    let results = node
         .mempool()
-        .submit_blocking(parent.clone(), TxSource::Local)
-        .unwrap();
+        .submit_many_blocking(vec![child.clone(), parent.clone()], TxSource::Peer("a peer".into()));
+    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly)));
+    assert_eq!(results[1].as_ref().unwrap().fee.units(), COIN);
+    let again = node.mempool().submit_blocking(parent.clone(), TxSource::Local).unwrap();
     assert!(!again.newly);
     node.assert_mempool(&[&parent, &child]);
     assert_eq!(
-        node.mempool()
-            .spenders_blocking(vec![coinbase_coin(&blocks[0])]),
+        node.mempool().spenders_blocking(vec![coinbase_coin(&blocks[0])]),
         [Some(parent.txid())]
     );
     node.block(&blocks[2], &[&parent, &child], 0);
     node.assert_mempool(&[]);
-    let error = node
-        .mempool()
-        .submit_blocking(child.clone(), TxSource::Local)
-        .unwrap_err();
+    let error = node.mempool().submit_blocking(child.clone(), TxSource::Local).unwrap_err();
     assert_eq!(error, RejectError::AlreadyKnown);
     let mut seen = Vec::new();
     while let Some(Ok(Published { event, .. })) = events.try_next() {
@@ -360,14 +323,7 @@ fn reorg_returns_valid_transactions_to_the_mempool() {
     let lost = pay(1, &[coin(1)], &[(2, 50 * COIN)]);
     let other = pay(1, &[coin(1)], &[(3, 50 * COIN)]);
     let both = pay(1, &[coin(2)], &[(2, 50 * COIN)]);
-    let follows = pay(
-        2,
-        &[OutPoint {
-            txid: lost.txid(),
-            vout: 0,
-        }],
-        &[(3, COIN)],
-    );
+    let follows = pay(2, &[OutPoint { txid: lost.txid(), vout: 0 }], &[(3, COIN)]);
     let first = node.block(&blocks[3], &[&back, &lost, &both], 1);
     // Spends the coinbase of the block that will be disconnected.
     let on_first = pay(1, &[coinbase_coin(&first)], &[(3, COIN)]);
@@ -377,10 +333,7 @@ fn reorg_returns_valid_transactions_to_the_mempool() {
     node.assert_mempool(&[&follows, &on_first]);
     node.block(&second, &[], 3);
     node.assert_mempool(&[&back]);
-    let error = node
-        .mempool()
-        .submit_blocking(lost, TxSource::Peer("a peer".into()))
-        .unwrap_err();
+    let error = node.mempool().submit_blocking(lost, TxSource::Peer("a peer".into())).unwrap_err();
     assert_eq!(error.reject_reason(), "missing-inputs");
 }
 
@@ -410,10 +363,7 @@ fn reorg_preserves_the_local_flag() {
 /// Returns transactions that spend the first two coinbases, and a child of both.
 fn two_parents_and_child(blocks: &[Block]) -> [Transaction; 3] {
     let [one, other] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
-    let coins = [&one, &other].map(|tx| OutPoint {
-        txid: tx.txid(),
-        vout: 0,
-    });
+    let coins = [&one, &other].map(|tx| OutPoint { txid: tx.txid(), vout: 0 });
     let both = pay(2, &coins, &[(3, 100 * COIN)]);
     [one, other, both]
 }
@@ -476,10 +426,7 @@ fn reorg_during_revalidation_loses_no_transactions() {
         time()
     });
     let started = spawn(chain.handle().clone(), Policy::default(), clock);
-    let node = Node {
-        mempool: Some(started.unwrap().into()),
-        chain,
-    };
+    let node = Node { mempool: Some(started.unwrap().into()), chain };
     let blocks = node.chain.extend(3);
     let [one, other, both] = two_parents_and_child(&blocks);
     node.block(&blocks[2], &[&one], 1);
@@ -512,11 +459,7 @@ fn reorg_during_revalidation_loses_no_transactions() {
 /// Covers scenario T12.
 #[test]
 fn mempool_acceptance_does_not_skip_contextual_block_checks() {
-    let spec = ChainSpec {
-        name: "unit".into(),
-        coinbase_maturity: 3,
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { name: "unit".into(), coinbase_maturity: 3, ..ChainSpec::regtest() };
     let node = Node::over(TestChain::with_spec(spec), Policy::default());
     let blocks = node.chain.extend(4);
     let spend = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN)]);
@@ -539,10 +482,8 @@ fn invalid_signature_is_misbehavior() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let stolen = pay(2, &[coinbase_coin(&blocks[0])], &[(2, COIN)]);
-    let error = node
-        .mempool()
-        .submit_blocking(stolen, TxSource::Peer("a peer".into()))
-        .unwrap_err();
+    let error =
+        node.mempool().submit_blocking(stolen, TxSource::Peer("a peer".into())).unwrap_err();
     assert_eq!(error.reject_reason(), "mandatory-script-verify-flag-failed");
     assert!(error.is_misbehavior());
     node.assert_mempool(&[]);
@@ -555,10 +496,7 @@ fn stopped_mempool_rejects_submissions_and_returns_empty_results() {
     let handle = node.mempool().clone();
     drop(node);
     let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)]);
-    assert_eq!(
-        handle.submit_blocking(tx, TxSource::Local),
-        Err(RejectError::Stopped)
-    );
+    assert_eq!(handle.submit_blocking(tx, TxSource::Local), Err(RejectError::Stopped));
     assert!(handle.ids_blocking().is_empty() && handle.info_blocking().is_none());
 }
 
@@ -613,11 +551,7 @@ fn missed_events_trigger_full_revalidation() {
 fn node_in_reorg() -> Node {
     let node = Node::new();
     let block = Arc::new(node.chain.extend(1).remove(0));
-    let event = ChainEvent::Disconnected {
-        hash: block.hash(),
-        height: 1,
-        block,
-    };
+    let event = ChainEvent::Disconnected { hash: block.hash(), height: 1, block };
     node.chain.handle().events().publish(Event::Chain(event));
     node
 }
@@ -637,8 +571,6 @@ fn query_that_awaits_a_reorg_lets_other_commands_pass() {
 #[ignore = "`make test-long` runs it"]
 fn query_stops_waiting_for_a_reorg_that_does_not_end_long_variant() {
     let node = node_in_reorg();
-    let query = node
-        .mempool()
-        .query_with_view(|pool| pool.needs_revalidation());
+    let query = node.mempool().query_with_view(|pool| pool.needs_revalidation());
     assert!(block_on(query).unwrap().0);
 }

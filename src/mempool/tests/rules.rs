@@ -47,10 +47,7 @@ fn only_p2pkh_outputs_are_accepted() {
     let mut model = model();
     let mut tx = make_tx(&[initial_coin(0)], &[1]);
     tx.outputs[0].script_pubkey = vec![0x51].into();
-    assert_eq!(
-        model.submit(&tx),
-        Err(RejectError::Rule(RuleError::OutputScript { index: 0 }))
-    );
+    assert_eq!(model.submit(&tx), Err(RejectError::Rule(RuleError::OutputScript { index: 0 })));
 }
 
 #[test]
@@ -65,11 +62,7 @@ fn descendant_count_and_package_size_are_limited() {
     let one_more = make_tx(&[output(&root, 24)], &[1000]);
     assert_eq!(
         model.submit(&one_more),
-        Err(RejectError::TooManyDescendants {
-            ancestor: root.txid(),
-            found: 26,
-            limit: 25
-        })
+        Err(RejectError::TooManyDescendants { ancestor: root.txid(), found: 26, limit: 25 })
     );
     // A replacement does not increase the descendant count.
     let instead = make_tx(&[output(&root, 3)], &[900]);
@@ -84,10 +77,7 @@ fn descendant_count_and_package_size_are_limited() {
     let first = wide(initial_coin(1));
     model.submit(&first).unwrap();
     let error = model.submit(&wide(output(&first, 0))).unwrap_err();
-    assert!(
-        matches!(error, RejectError::PackageTooLarge { limit: 101_000, .. }),
-        "{error:?}"
-    );
+    assert!(matches!(error, RejectError::PackageTooLarge { limit: 101_000, .. }), "{error:?}");
 }
 
 #[test]
@@ -97,17 +87,13 @@ fn already_known_is_distinguished_from_missing_inputs() {
     let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE]);
     assert_eq!(
         model.submit(&child),
-        Err(RejectError::MissingInputs {
-            outpoint: output(&parent, 0)
-        })
+        Err(RejectError::MissingInputs { outpoint: output(&parent, 0) })
     );
     let beyond = make_tx(&[output(&parent, 1)], &[1]);
     model.submit(&parent).unwrap();
     assert_eq!(
         model.submit(&beyond),
-        Err(RejectError::MissingInputs {
-            outpoint: output(&parent, 1)
-        })
+        Err(RejectError::MissingInputs { outpoint: output(&parent, 1) })
     );
     model.submit(&child).unwrap();
     model.connect(vec![parent.clone()]);
@@ -142,31 +128,17 @@ fn confirmed_conflict_evicts_descendants() {
 /// Covers scenario T9.
 #[test]
 fn full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
-    let mut model = Model::new(
-        Policy {
-            max_usage: 17_000,
-            ..Policy::default()
-        },
-        40,
-    );
+    let mut model = Model::new(Policy { max_usage: 17_000, ..Policy::default() }, 40);
     let mut all = Vec::new();
     for number in 0..40 {
-        let tx = make_tx(
-            &[initial_coin(number)],
-            &[COIN_VALUE - 1000 * u64::from(number)],
-        );
+        let tx = make_tx(&[initial_coin(number)], &[COIN_VALUE - 1000 * u64::from(number)]);
         model.submit(&tx).unwrap();
         all.push(tx);
         model.check();
     }
     let kept = model.ids();
     assert!(
-        kept.len() < 10
-            && all
-                .iter()
-                .rev()
-                .take(kept.len())
-                .all(|tx| kept.contains(&tx.txid()))
+        kept.len() < 10 && all.iter().rev().take(kept.len()).all(|tx| kept.contains(&tx.txid()))
     );
     let info = model.pool.info(NOW);
     assert!(info.usage <= info.max_usage && info.min_fee_rate > 0);
@@ -185,13 +157,7 @@ fn full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
 // CPFP: a high-fee child protects its zero-fee parent from eviction and gets both mined.
 #[test]
 fn a_child_pays_for_its_parent() {
-    let mut model = Model::new(
-        Policy {
-            max_usage: 10_000,
-            ..Policy::default()
-        },
-        40,
-    );
+    let mut model = Model::new(Policy { max_usage: 10_000, ..Policy::default() }, 40);
     let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     let child = make_tx(&[output(&parent, 0)], &[COIN_VALUE - 100_000]);
     model.submit(&parent).unwrap();
@@ -201,11 +167,7 @@ fn a_child_pays_for_its_parent() {
         let _ = model.submit(&make_tx(&[initial_coin(number)], &[COIN_VALUE - 10_000]));
     }
     model.check();
-    assert!(
-        model
-            .ids()
-            .is_superset(&[parent.txid(), child.txid()].into())
-    );
+    assert!(model.ids().is_superset(&[parent.txid(), child.txid()].into()));
     let size = model.pool.entry(&child.txid()).unwrap().ancestors.size;
     let template = model.pool.template(size, 100).transactions;
     assert_eq!(
@@ -232,13 +194,7 @@ fn reorg_readds_a_chain_above_the_ancestor_limit() {
     model.check();
     assert_eq!(model.pool.len(), chain.len());
     let next = make_tx(&[output(chain.last().unwrap(), 0)], &[COIN_VALUE]);
-    assert!(matches!(
-        model.submit(&next),
-        Err(RejectError::TooLongChain {
-            found: 62,
-            limit: 25
-        })
-    ));
+    assert!(matches!(model.submit(&next), Err(RejectError::TooLongChain { found: 62, limit: 25 })));
 }
 
 /// A block can hold a chain of thousands of transactions. Those beyond the ancestor limit are
@@ -288,9 +244,7 @@ fn saving_during_a_reorg_keeps_parents_first() {
     model.disconnect();
     let all = [confirmed.clone(), unconfirmed.clone(), other.clone()];
     assert_eq!(saved(&model), all);
-    model
-        .pool
-        .prepare_revalidation(&model.spec, model.height, 0, model.now);
+    model.pool.prepare_revalidation(&model.spec, model.height, 0, model.now);
     assert_eq!(saved(&model), [other, confirmed, unconfirmed]);
     model.revalidate();
     assert_eq!(saved(&model), all);
@@ -328,10 +282,7 @@ fn reorg_evicts_immature_and_non_final_transactions() {
         is_coinbase: true,
     };
     // At the next height, 101, this coinbase has depth 98. It matures after two more blocks.
-    let coinbase = OutPoint {
-        txid: Txid::from_bytes([0xcb; 32]),
-        vout: 0,
-    };
+    let coinbase = OutPoint { txid: Txid::from_bytes([0xcb; 32]), vout: 0 };
     model.coins.insert(coinbase, reward);
     let spend = make_tx(&[coinbase], &[COIN_VALUE]);
     let child = make_tx(&[output(&spend, 0)], &[COIN_VALUE]);
@@ -339,14 +290,8 @@ fn reorg_evicts_immature_and_non_final_transactions() {
     locked.lock_time = 102;
     locked.inputs[0].sequence = SEQUENCE_FINAL - 1;
     let error = model.submit(&spend).unwrap_err();
-    assert_eq!(
-        error.reject_reason(),
-        "bad-txns-premature-spend-of-coinbase"
-    );
-    assert_eq!(
-        model.submit(&locked),
-        Err(RejectError::NotFinal { lock_time: 102 })
-    );
+    assert_eq!(error.reject_reason(), "bad-txns-premature-spend-of-coinbase");
+    assert_eq!(model.submit(&locked), Err(RejectError::NotFinal { lock_time: 102 }));
     model.connect(Vec::new());
     model.connect(Vec::new());
     for tx in [&spend, &child, &locked] {
@@ -474,15 +419,9 @@ fn each_policy_limit_has_its_reject_reason() {
         input.script_sig = vec![0; 2600].into();
     }
     for (tx, reason) in [
-        (
-            make_tx(&[initial_coin(0)], &[COIN_VALUE]),
-            "min relay fee not met",
-        ),
+        (make_tx(&[initial_coin(0)], &[COIN_VALUE]), "min relay fee not met"),
         (make_tx(&[initial_coin(0)], &[0]), "dust"),
-        (
-            make_tx(&[initial_coin(0)], &many),
-            "bad-txns-too-many-sigops",
-        ),
+        (make_tx(&[initial_coin(0)], &many), "bad-txns-too-many-sigops"),
         (large, "tx-size"),
     ] {
         let error = model.submit(&tx).unwrap_err();
@@ -515,10 +454,7 @@ fn address_delta_counts_received_and_spent() {
     let tx = make_tx(&[initial_coin(0)], &[COIN_VALUE - 10, 6]);
     model.submit(&tx).unwrap();
     let delta = model.pool.address_delta(&key);
-    assert_eq!(
-        (delta.received, delta.spent),
-        (u128::from(COIN_VALUE) - 4, COIN_VALUE.into())
-    );
+    assert_eq!((delta.received, delta.spent), (u128::from(COIN_VALUE) - 4, COIN_VALUE.into()));
     assert_eq!(delta.txids, [tx.txid()]);
     let other = quarry_core::primitives::PubkeyHash::from_bytes([1; 20]);
     assert_eq!(model.pool.address_delta(&other), Default::default());

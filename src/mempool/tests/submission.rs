@@ -14,10 +14,7 @@ use crate::orphanage::BATCH_SIZE;
 use crate::{Policy, RejectError, TxSource, TxSubmission};
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
-    OutPoint {
-        txid: tx.txid(),
-        vout,
-    }
+    OutPoint { txid: tx.txid(), vout }
 }
 
 fn submissions(transactions: &[&Transaction]) -> Vec<TxSubmission> {
@@ -39,10 +36,7 @@ fn split(reward: &Block, outputs: u64) -> Transaction {
 fn wait_for(node: &Node, count: usize) {
     let end = Instant::now() + Duration::from_secs(60);
     while node.mempool().ids_blocking().len() != count {
-        assert!(
-            Instant::now() < end,
-            "timed out waiting for {count} transactions"
-        );
+        assert!(Instant::now() < end, "timed out waiting for {count} transactions");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -56,15 +50,10 @@ fn batch_members_are_validated_individually() {
     // A transaction signed with the wrong key, and its child.
     let forged = pay(3, &[output(&parent, 1)], &[(3, COIN)]);
     let forged_child = pay(3, &[output(&forged, 0)], &[(4, COIN)]);
-    let batch = [&forged_child, &forged, &child, &parent]
-        .map(Clone::clone)
-        .to_vec();
+    let batch = [&forged_child, &forged, &child, &parent].map(Clone::clone).to_vec();
     let results = node.mempool().submit_many_blocking(batch, peer("a"));
     assert!(matches!(results[0], Err(RejectError::MissingInputs { .. })));
-    assert!(matches!(
-        results[1],
-        Err(RejectError::Rule(RuleError::WrongKey { .. }))
-    ));
+    assert!(matches!(results[1], Err(RejectError::Rule(RuleError::WrongKey { .. }))));
     assert!(results[2].is_ok() && results[3].is_ok());
     node.assert_mempool(&[&parent, &child]);
 }
@@ -78,9 +67,7 @@ fn batch_waits_for_the_in_flight_batch_with_its_parents() {
     let blocks = node.chain.extend(121);
     let coins = blocks[..120].iter().map(coinbase_coin);
     let parents: Vec<_> = coins.map(|coin| pay(1, &[coin], &[(2, COIN)])).collect();
-    let children = parents
-        .iter()
-        .map(|tx| pay(2, &[output(tx, 0)], &[(3, COIN)]));
+    let children = parents.iter().map(|tx| pay(2, &[output(tx, 0)], &[(3, COIN)]));
     let children: Vec<_> = children.collect();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (first, second) = runtime.block_on(async {
@@ -101,8 +88,7 @@ fn fee_above_maxfeerate_is_rejected() {
     let send = |max_fee_rate| {
         let tx = Arc::new(high_fee_tx.clone());
         let submission = TxSubmission { tx, max_fee_rate };
-        node.mempool()
-            .submit_with_fee_limits_blocking(vec![submission], TxSource::Local)
+        node.mempool().submit_with_fee_limits_blocking(vec![submission], TxSource::Local)
     };
     let error = send(Some(10_000_000)).remove(0).unwrap_err();
     assert_eq!(error.reject_reason(), "max-fee-exceeded");
@@ -124,11 +110,7 @@ fn test_accept_leaves_the_mempool_unchanged() {
     let sequence = node.mempool().ids_at_blocking().1;
     let test_accept = |all: &[&Transaction]| node.mempool().test_accept_blocking(submissions(all));
     let results = test_accept(&[&parent, &child]);
-    assert!(
-        results
-            .iter()
-            .all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly))
-    );
+    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly)));
     assert_eq!(test_accept(&[&other]), [Err(RejectError::AlreadyInMempool)]);
     assert!(test_accept(&[&replacement])[0].is_ok());
     let error = test_accept(&[&replacement, &parent]).remove(0).unwrap_err();
@@ -143,10 +125,7 @@ fn test_accept_leaves_the_mempool_unchanged() {
 /// ```
 #[test]
 fn package_child_pays_for_a_low_fee_parent() {
-    let node = Node::with(Policy {
-        min_relay_fee: 1_000,
-        ..Policy::default()
-    });
+    let node = Node::with(Policy { min_relay_fee: 1_000, ..Policy::default() });
     let blocks = node.chain.extend(3);
     let zero_fee = split(&blocks[0], 1);
     let fair = pay(1, &[coinbase_coin(&blocks[1])], &[(2, 50 * COIN - 1_000)]);
@@ -161,10 +140,7 @@ fn package_child_pays_for_a_low_fee_parent() {
         let result: &Result<_, RejectError> = &rejected.answers[index];
         result.as_ref().unwrap_err().reject_reason()
     };
-    assert_eq!(
-        (reason(0), reason(2)),
-        ("min relay fee not met", "min relay fee not met")
-    );
+    assert_eq!((reason(0), reason(2)), ("min relay fee not met", "min relay fee not met"));
     assert!(rejected.answers[1].is_ok() && rejected.together.is_empty());
     node.assert_mempool(&[&fair]);
     let mut events = node.chain.handle().subscribe();
@@ -187,10 +163,7 @@ fn package_child_pays_for_a_low_fee_parent() {
 /// suffices.
 #[test]
 fn cpfp_parents_are_excluded_from_fee_estimates() {
-    let node = Node::with(Policy {
-        min_relay_fee: 1_000,
-        ..Policy::default()
-    });
+    let node = Node::with(Policy { min_relay_fee: 1_000, ..Policy::default() });
     let blocks = node.chain.extend(9);
     let mut mined = Vec::new();
     for reward in &blocks[..4] {
@@ -225,15 +198,11 @@ fn expensive_orphans_are_accepted_in_batches() {
     let parent = split(&blocks[0], 500);
     let orphans: Vec<Transaction> = (0..100)
         .map(|number| {
-            let inputs: Vec<_> = (0..5)
-                .map(|vout| output(&parent, number * 5 + vout))
-                .collect();
+            let inputs: Vec<_> = (0..5).map(|vout| output(&parent, number * 5 + vout)).collect();
             pay(2, &inputs, &[(3, COIN / 10)])
         })
         .collect();
-    let results = node
-        .mempool()
-        .submit_many_blocking(orphans.clone(), peer("a"));
+    let results = node.mempool().submit_many_blocking(orphans.clone(), peer("a"));
     let misses =
         |result: &Result<_, RejectError>| matches!(result, Err(RejectError::MissingInputs { .. }));
     assert!(results.iter().all(misses));
@@ -242,9 +211,7 @@ fn expensive_orphans_are_accepted_in_batches() {
     let policy = Policy::default().max_descendants;
     let changes = node.mempool().changed();
     let before = *changes.borrow();
-    node.mempool()
-        .submit_blocking(parent.clone(), peer("b"))
-        .unwrap();
+    node.mempool().submit_blocking(parent.clone(), peer("b")).unwrap();
     // The descendant limit includes the parent itself.
     let count = usize::try_from(policy).unwrap();
     wait_for(&node, count);
@@ -257,11 +224,7 @@ fn expensive_orphans_are_accepted_in_batches() {
             relayed += u64::from(*relay);
         }
     }
-    assert_eq!(
-        relayed,
-        policy - 1,
-        "accepted orphans are announced to peers"
-    );
+    assert_eq!(relayed, policy - 1, "accepted orphans are announced to peers");
 }
 
 /// ```text
@@ -321,11 +284,8 @@ fn orphans_are_dropped_on_disconnect_or_misbehavior() {
     let blocks = node.chain.extend(3);
     let (parent, late) = (split(&blocks[0], 3), split(&blocks[1], 2));
     let orphan = |of: &Transaction, vout, key| pay(key, &[output(of, vout)], &[(3, COIN)]);
-    let (left, good, forged) = (
-        orphan(&parent, 0, 2),
-        orphan(&parent, 1, 2),
-        orphan(&parent, 2, 3),
-    );
+    let (left, good, forged) =
+        (orphan(&parent, 0, 2), orphan(&parent, 1, 2), orphan(&parent, 2, 3));
     let (beside, fence) = (orphan(&late, 0, 2), orphan(&late, 1, 2));
     let send = |tx: &Transaction, from| {
         let result = node.mempool().submit_blocking(tx.clone(), peer(from));
@@ -336,10 +296,7 @@ fn orphans_are_dropped_on_disconnect_or_misbehavior() {
     send(&fence, "honest");
     send(&forged, "dishonest");
     send(&beside, "dishonest");
-    let gone = PeerEvent::Disconnected {
-        peer: "gone".into(),
-        reason: "it left".into(),
-    };
+    let gone = PeerEvent::Disconnected { peer: "gone".into(), reason: "it left".into() };
     node.chain.handle().events().publish(Event::Peer(gone));
     node.submit(&parent);
     wait_for(&node, 2);
@@ -371,19 +328,12 @@ fn package_rbf_child_pays_for_the_replacement() {
     node.submit(&b);
     // Each fee is below the evicted fees plus the incremental relay fee for the package.
     for fee in [0, 2_000, 3_000, 3_100] {
-        let rejected = node
-            .mempool()
-            .submit_package_blocking(submissions(&[&p, &child(fee)]));
-        assert!(
-            rejected.answers.iter().any(Result::is_err),
-            "{fee}: {rejected:?}"
-        );
+        let rejected = node.mempool().submit_package_blocking(submissions(&[&p, &child(fee)]));
+        assert!(rejected.answers.iter().any(Result::is_err), "{fee}: {rejected:?}");
         node.assert_mempool(&[&a, &b]);
     }
     let enough = child(10_000);
-    let result = node
-        .mempool()
-        .submit_package_blocking(submissions(&[&p, &enough]));
+    let result = node.mempool().submit_package_blocking(submissions(&[&p, &enough]));
     assert!(result.answers.iter().all(Result::is_ok), "{result:?}");
     let mut replaced = result.replaced.clone();
     replaced.sort();
@@ -400,10 +350,7 @@ fn package_rbf_child_pays_for_the_replacement() {
 /// Covers scenario T7.
 #[test]
 fn package_rbf_enforces_the_size_limit() {
-    let node = Node::with(Policy {
-        max_package_size: 300,
-        ..Policy::default()
-    });
+    let node = Node::with(Policy { max_package_size: 300, ..Policy::default() });
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
     let original = pay(1, &[coin], &[(2, 50 * COIN - 1_000)]);
@@ -413,10 +360,7 @@ fn package_rbf_enforces_the_size_limit() {
     let package = submissions(&[&parent, &child]);
     let rejected = node.mempool().submit_package_blocking(package);
     assert!(
-        matches!(
-            rejected.answers[1],
-            Err(RejectError::PackageTooLarge { limit: 300, .. })
-        ),
+        matches!(rejected.answers[1], Err(RejectError::PackageTooLarge { limit: 300, .. })),
         "{rejected:?}"
     );
     assert!(rejected.answers[0].is_err() && rejected.replaced.is_empty());
@@ -441,10 +385,7 @@ fn package_rbf_child_must_raise_the_fee_rate() {
         node.mempool().submit_package_blocking(package)
     };
     let rejected = send(&child(1_000));
-    assert!(
-        matches!(rejected.answers[1], Err(RejectError::ChildRate { .. })),
-        "{rejected:?}"
-    );
+    assert!(matches!(rejected.answers[1], Err(RejectError::ChildRate { .. })), "{rejected:?}");
     node.assert_mempool(&[&original]);
     let more = child(1_300);
     let accepted = send(&more);
@@ -462,10 +403,7 @@ fn package_rbf_child_must_raise_the_fee_rate() {
 /// Covers scenario T7.
 #[test]
 fn package_rbf_allows_the_child_to_conflict() {
-    let node = Node::with(Policy {
-        min_relay_fee: 1_000,
-        ..Policy::default()
-    });
+    let node = Node::with(Policy { min_relay_fee: 1_000, ..Policy::default() });
     let blocks = node.chain.extend(3);
     let coins = [&blocks[0], &blocks[1]].map(coinbase_coin);
     let original = pay(1, &coins[1..], &[(2, 50 * COIN - 1_000)]);
@@ -479,10 +417,7 @@ fn package_rbf_allows_the_child_to_conflict() {
     assert_eq!(accepted.replaced, [original.txid()]);
     assert_eq!(accepted.together, [zero_fee.txid(), child.txid()]);
     let child = node.mempool().entry_blocking(child.txid()).unwrap();
-    assert_eq!(
-        (child.depends, child.ancestors.count),
-        (vec![zero_fee.txid()], 2)
-    );
+    assert_eq!((child.depends, child.ancestors.count), (vec![zero_fee.txid()], 2));
 }
 
 /// A large package pays higher total fees, but a lower fee rate, than the two transactions it would
@@ -541,15 +476,10 @@ fn package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
     node.submit(&other);
     let package = submissions(&[&parent, &child]);
     let rejected = node.mempool().submit_package_blocking(package);
-    let expected = RejectError::NewUnconfirmed {
-        parent: other.txid(),
-    };
+    let expected = RejectError::NewUnconfirmed { parent: other.txid() };
     assert_eq!(rejected.answers[1], Err(expected));
     assert!(
-        matches!(
-            rejected.answers[0],
-            Err(RejectError::ReplacementRate { .. })
-        ),
+        matches!(rejected.answers[0], Err(RejectError::ReplacementRate { .. })),
         "{rejected:?}"
     );
     node.assert_mempool(&[&original, &other]);

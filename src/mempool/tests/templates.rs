@@ -24,10 +24,7 @@ fn random_pool(seed: u64, chained: u64) -> (Model, Vec<Payment>) {
         let (coin, value, parent) = if !unspent.is_empty() && below(100) < chained {
             unspent.swap_remove(below(unspent.len() as u64) as usize)
         } else {
-            let coin = OutPoint {
-                vout,
-                ..initial_coin(1)
-            };
+            let coin = OutPoint { vout, ..initial_coin(1) };
             model.coins.insert(coin, model.coins[&initial_coin(0)]);
             (coin, COIN_VALUE, None)
         };
@@ -41,11 +38,7 @@ fn random_pool(seed: u64, chained: u64) -> (Model, Vec<Payment>) {
         if model.submit(&tx).is_ok() {
             let index = Some(payments.len());
             unspent.extend((0..outputs as u32).map(|vout| (output(&tx, vout), each, index)));
-            payments.push((
-                (value - each * outputs) as f64,
-                tx.encoded_len() as f64,
-                parent,
-            ));
+            payments.push(((value - each * outputs) as f64, tx.encoded_len() as f64, parent));
         }
     }
     (model, payments)
@@ -93,10 +86,7 @@ fn fee_deltas_change_the_order_but_not_the_fees() {
     model.check_graph_with_priorities();
     let order = |model: &Model| -> Vec<(Txid, u64)> {
         let template = model.pool.template(1_000_000, 1_000).transactions;
-        template
-            .iter()
-            .map(|tx| (tx.txid, tx.fee.units()))
-            .collect()
+        template.iter().map(|tx| (tx.txid, tx.fee.units())).collect()
     };
     let (parent, child, high_fee) = (parent.txid(), child.txid(), high_fee.txid());
     assert_eq!(order(&model), [(parent, 0), (child, 10), (high_fee, 5000)]);

@@ -101,9 +101,7 @@ impl CpuShare {
             return Err(MinerConfigError::Share);
         }
         // The range check above makes the cast lossless.
-        NonZeroU16::new(parts as u16)
-            .map(Self)
-            .ok_or(MinerConfigError::Share)
+        NonZeroU16::new(parts as u16).map(Self).ok_or(MinerConfigError::Share)
     }
 
     /// Returns the share as a fraction between 0 and 1.
@@ -175,11 +173,7 @@ impl FromStr for HashRate {
             .into_iter()
             .find_map(|(prefix, scale)| Some((text.strip_suffix(prefix)?, scale)))
             .unwrap_or((text, 1.0));
-        match number
-            .trim_end()
-            .parse::<f64>()
-            .map(|number| number * scale)
-        {
+        match number.trim_end().parse::<f64>().map(|number| number * scale) {
             // `abs` turns -0 into 0.
             Ok(rate) if (0.0..=MAX_HASH_RATE).contains(&rate) => Ok(Self(rate.abs())),
             _ => Err("expected hashes per second from 0 to 10G, such as 5000, 250k or 1.5M".into()),
@@ -207,9 +201,7 @@ impl FromStr for ThreadCount {
     type Err = MinerConfigError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.parse()
-            .map_err(|_| MinerConfigError::Threads)
-            .and_then(Self::new)
+        text.parse().map_err(|_| MinerConfigError::Threads).and_then(Self::new)
     }
 }
 
@@ -217,9 +209,7 @@ impl FromStr for CpuShare {
     type Err = MinerConfigError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.parse()
-            .map_err(|_| MinerConfigError::Share)
-            .and_then(Self::new)
+        text.parse().map_err(|_| MinerConfigError::Share).and_then(Self::new)
     }
 }
 
@@ -227,9 +217,7 @@ impl FromStr for Niceness {
     type Err = MinerConfigError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.parse()
-            .map_err(|_| MinerConfigError::Niceness)
-            .and_then(Self::new)
+        text.parse().map_err(|_| MinerConfigError::Niceness).and_then(Self::new)
     }
 }
 
@@ -295,9 +283,7 @@ mod tests {
 
     /// Parses one line of a configuration file into a value or an error message.
     fn read<T>(line: &str, field: fn(File) -> Option<T>) -> Result<T, String> {
-        toml::from_str(line)
-            .map(|file| field(file).unwrap())
-            .map_err(|error| error.to_string())
+        toml::from_str(line).map(|file| field(file).unwrap()).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -380,13 +366,9 @@ mod tests {
 
     #[test]
     fn niceness_is_from_0_to_19() {
-        for (text, good) in [
-            ("0", true),
-            ("19", true),
-            ("20", false),
-            ("-1", false),
-            ("300", false),
-        ] {
+        for (text, good) in
+            [("0", true), ("19", true), ("20", false), ("-1", false), ("300", false)]
+        {
             let parsed = text.parse::<Niceness>().ok();
             assert_eq!(parsed.is_some(), good, "{text}");
             let read = read(&format!("miner-nice = {text}"), |file| file.miner_nice);

@@ -102,9 +102,7 @@ pub fn spawn(
     let shared = Arc::new(SharedWork::new(config.enabled));
     let wake = Arc::new(Notify::new());
     let (alive, ended) = oneshot::channel::<()>();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
     let stop = StopOnDrop(Arc::clone(&shared));
     // Capacity for one solved block and one exit report per thread.
     let (sender, reports) = mpsc::channel(2 * threads);
@@ -149,16 +147,8 @@ pub fn spawn(
             }
         });
         drop(stop);
-        let panicked = workers
-            .into_iter()
-            .map(JoinHandle::join)
-            .filter(Result::is_err)
-            .count();
-        if panicked > 0 {
-            Err(MinerError::WorkerPanicked)
-        } else {
-            result
-        }
+        let panicked = workers.into_iter().map(JoinHandle::join).filter(Result::is_err).count();
+        if panicked > 0 { Err(MinerError::WorkerPanicked) } else { result }
     })?;
     // Only the mining threads may keep the report channel open.
     drop(sender);
@@ -347,8 +337,7 @@ impl Controller {
         }
         let is_mining = self.templates.has_work() || hashes > before;
         let rate = if is_mining && self.shared.wants_work() {
-            self.rate
-                .add(hashes.saturating_sub(before), now.duration_since(since))
+            self.rate.add(hashes.saturating_sub(before), now.duration_since(since))
         } else {
             self.rate.reset();
             0.0

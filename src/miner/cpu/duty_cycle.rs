@@ -51,10 +51,7 @@ pub(super) struct DutyCycle {
 
 impl DutyCycle {
     pub(super) fn new(share: CpuShare) -> Self {
-        Self {
-            ratio: 1.0 / share.get() - 1.0,
-            debt: 0.0,
-        }
+        Self { ratio: 1.0 / share.get() - 1.0, debt: 0.0 }
     }
 
     /// Records time spent hashing and returns how long to sleep now, if at all.
@@ -117,10 +114,7 @@ impl NonceCursor {
         // Use an inclusive end, because the exclusive end 2^32 does not fit in a `u32`.
         let last = first.saturating_add(count - 1);
         self.nonce = last.checked_add(1);
-        Some(NonceRange {
-            first,
-            count: last - first + 1,
-        })
+        Some(NonceRange { first, count: last - first + 1 })
     }
 }
 
@@ -206,13 +200,7 @@ mod tests {
     #[test]
     fn ranges_of_extra_nonces_are_disjoint() {
         let mut edges = HashSet::new();
-        for (salt, worker) in [
-            (0, 0),
-            (0, 1),
-            (0, u16::MAX),
-            (1, 0),
-            (0x00ff_ffff, u16::MAX),
-        ] {
+        for (salt, worker) in [(0, 0), (0, 1), (0, u16::MAX), (1, 0), (0x00ff_ffff, u16::MAX)] {
             let mut cursor = NonceCursor::new(salt, worker);
             let first = cursor.next_header();
             cursor.counter = (1 << COUNTER_BITS) - 1;

@@ -12,10 +12,7 @@ use serde::{Deserialize, Serialize};
 /// with `Rate`, to the rate that its user has set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[allow(
-    missing_docs,
-    reason = "a documented variant loses its type in the schema"
-)]
+#[allow(missing_docs, reason = "a documented variant loses its type in the schema")]
 pub enum GuestMining {
     Off,
     Share,

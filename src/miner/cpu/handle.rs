@@ -148,11 +148,7 @@ impl MinerHandle {
 
     /// Returns the regtest tools. The handle holds no chain, which would keep the database open.
     pub fn regtest(&self, chain: &ChainHandle, mempool: &MempoolHandle) -> Regtest {
-        Regtest {
-            chain: chain.clone(),
-            mempool: mempool.clone(),
-            state: Arc::clone(&self.regtest),
-        }
+        Regtest { chain: chain.clone(), mempool: mempool.clone(), state: Arc::clone(&self.regtest) }
     }
 
     /// Publishes a template that makes the mining threads panic, to test panic handling.
@@ -161,11 +157,8 @@ impl MinerHandle {
         let payout = quarry_core::primitives::PubkeyHash::ZERO;
         let now = chain.parent_context().latest_time.into();
         let template = crate::build_template_blocking(chain, None, payout, now);
-        let template = Arc::new(
-            template
-                .expect("an empty template can be built on the tip")
-                .broken(),
-        );
+        let template =
+            Arc::new(template.expect("an empty template can be built on the tip").broken());
         self.set_enabled(true);
         // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {

@@ -77,11 +77,8 @@ pub fn measure_latency(
     thread::scope(|scope| {
         for index in (0..=u16::MAX).take(threads) {
             let (shared, start_tx, stop_tx) = (&shared, start_tx.clone(), stop_tx.clone());
-            let worker = Worker::new(
-                kernel,
-                DutyCycle::new(config.share),
-                NonceCursor::new(0, index),
-            );
+            let worker =
+                Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::new(0, index));
             scope.spawn(move || {
                 lower_priority(config.niceness.get());
                 run_worker(shared, worker, &start_tx, &stop_tx);
@@ -104,10 +101,7 @@ pub fn measure_latency(
         }
         shared.stop();
     });
-    Ok(Latency {
-        new_work: LatencyStats::of(new_work),
-        cancel: LatencyStats::of(cancel),
-    })
+    Ok(Latency { new_work: LatencyStats::of(new_work), cancel: LatencyStats::of(cancel) })
 }
 
 /// Mines every published template, and sends a timestamp on starting and on stopping.
@@ -130,16 +124,11 @@ fn run_worker(
 /// Receives one timestamp per thread and returns each one's delay after `begin`.
 fn delays_since(begin: Instant, threads: usize, timestamps: &Receiver<Instant>) -> Vec<Duration> {
     let timestamps = timestamps.iter().take(threads);
-    timestamps
-        .map(|at| at.saturating_duration_since(begin))
-        .collect()
+    timestamps.map(|at| at.saturating_duration_since(begin)).collect()
 }
 
 fn unsolvable() -> Result<Template, TemplateError> {
-    let spec = ChainSpec {
-        pow_limit: UNREACHABLE,
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { pow_limit: UNREACHABLE, ..ChainSpec::regtest() };
     let parent = ParentContext {
         hash: BlockHash::ZERO,
         height: 0,

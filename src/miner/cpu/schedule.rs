@@ -30,13 +30,7 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Creates a schedule with a rate of 0.
     pub(super) const fn new(now: Instant) -> Self {
-        Self {
-            rate: 0.0,
-            origin: (now, 0.0),
-            position: 0,
-            skipped: 0,
-            last_skip: None,
-        }
+        Self { rate: 0.0, origin: (now, 0.0), position: 0, skipped: 0, last_skip: None }
     }
 
     fn due(&self, now: Instant) -> f64 {
@@ -131,10 +125,7 @@ mod tests {
         assert_eq!(schedule.plan(start, 250 * MS), 256);
         let winner = schedule.record(128);
         assert_eq!(schedule.time_until(winner, start), 125 * MS);
-        assert_eq!(
-            schedule.time_until(winner, start + 125 * MS),
-            Duration::ZERO
-        );
+        assert_eq!(schedule.time_until(winner, start + 125 * MS), Duration::ZERO);
         assert_eq!(schedule.completed(start + 125 * MS / 2), 64);
         // New work after the winner was due leaves it valid. Earlier new work discards it.
         schedule.rewind(start + 125 * MS);

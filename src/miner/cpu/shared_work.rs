@@ -215,8 +215,7 @@ impl SharedWork {
         change: impl FnOnce(&mut Schedule) -> T,
     ) -> Option<T> {
         let mut state = self.state();
-        self.is_current(generation)
-            .then(|| change(&mut state.schedule))
+        self.is_current(generation).then(|| change(&mut state.schedule))
     }
 
     /// Sleeps until attempt `number` is due or the work of `generation` is superseded. Returns
@@ -301,10 +300,7 @@ impl SharedWork {
             match &state.assignment {
                 Assignment::Stop => return None,
                 Assignment::Mine(template) if seen != Some(generation) && is_wanted => {
-                    return Some(Work {
-                        template: Arc::clone(template),
-                        generation,
-                    });
+                    return Some(Work { template: Arc::clone(template), generation });
                 }
                 Assignment::Mine(_) | Assignment::Idle => {}
             }

@@ -21,10 +21,7 @@ use crate::{
 #[test]
 fn threads_mine_pause_and_stop() {
     let node = Node::new();
-    let config = MinerConfig {
-        enabled: false,
-        ..paid(2)
-    };
+    let config = MinerConfig { enabled: false, ..paid(2) };
     let (miner, task) = mine(&node, config);
     assert!(!miner.status().enabled && miner.status().blocks_found == 0);
     miner.set_enabled(true);
@@ -35,10 +32,7 @@ fn threads_mine_pause_and_stop() {
     let tip = node.chain.reader().tip();
     assert!(u64::from(tip.height) >= miner.status().blocks_found);
     let block = node.chain.reader().block(&tip.hash).unwrap().unwrap();
-    assert_eq!(
-        block.transactions[0].outputs[0].script_pubkey.as_p2pkh(),
-        Some(key_hash(9))
-    );
+    assert_eq!(block.transactions[0].outputs[0].script_pubkey.as_p2pkh(), Some(key_hash(9)));
     assert!(!miner.status().running);
 }
 
@@ -47,10 +41,7 @@ fn threads_mine_pause_and_stop() {
 #[test]
 fn template_follows_clock_and_status_reports_expected_time() {
     let node = unminable();
-    let config = MinerConfig {
-        share: CpuShare::new(0.5).unwrap(),
-        ..paid(2)
-    };
+    let config = MinerConfig { share: CpuShare::new(0.5).unwrap(), ..paid(2) };
     let (miner, task) = mine(&node, config);
     let first = miner.shared.wait(None, false).unwrap();
     let now = (node.clock)();
@@ -191,13 +182,8 @@ fn threads_idle_without_template() {
     let (miner, task) = mine(&node, paid(1));
     wait_until("mining to start", || miner.status().running);
     // Header timestamps overflow in 2106.
-    let now = node
-        .chain
-        .clock
-        .swap(u64::from(u32::MAX) + 1, Ordering::Relaxed);
-    wait_until("the threads to go idle", || {
-        !miner.status().running && miner.template().is_none()
-    });
+    let now = node.chain.clock.swap(u64::from(u32::MAX) + 1, Ordering::Relaxed);
+    wait_until("the threads to go idle", || !miner.status().running && miner.template().is_none());
     node.chain.clock.store(now, Ordering::Relaxed);
     wait_until("mining to resume", || miner.status().running);
     miner.stop();
@@ -214,9 +200,7 @@ fn threads_idle_at_future_time_limit() {
     });
     let (miner, task) = mine(&node, paid(1));
     let height = || node.chain.reader().tip().height;
-    wait_until("the future time limit", || {
-        miner.template().is_none() && height() >= 5
-    });
+    wait_until("the future time limit", || miner.template().is_none() && height() >= 5);
     let limit = height();
     node.chain.clock.fetch_add(5, Ordering::Relaxed);
     wait_until("more blocks", || height() >= limit + 10);
@@ -251,10 +235,8 @@ fn nice_value_applies_only_to_mining_threads() {
     let inherited = rustix::process::getpriority_process(None).unwrap();
     let configured = (inherited + 1).clamp(13, 19);
     let node = unminable();
-    let config = MinerConfig {
-        niceness: Niceness::new(configured.try_into().unwrap()).unwrap(),
-        ..paid(2)
-    };
+    let config =
+        MinerConfig { niceness: Niceness::new(configured.try_into().unwrap()).unwrap(), ..paid(2) };
     let (miner, task) = mine(&node, config);
     let nice = || {
         let mut threads = niceness_of_threads();
@@ -311,13 +293,7 @@ fn mining_thread_panic_is_returned_by_join() {
 }
 
 fn paced(node: &Node, config: MinerConfig, rate: &str) -> (MinerHandle, MinerTask) {
-    let (miner, task) = mine(
-        node,
-        MinerConfig {
-            enabled: false,
-            ..config
-        },
-    );
+    let (miner, task) = mine(node, MinerConfig { enabled: false, ..config });
     miner.set_hash_rate(Some(rate.parse().unwrap()));
     miner.set_enabled(true);
     (miner, task)
@@ -327,21 +303,14 @@ fn paced(node: &Node, config: MinerConfig, rate: &str) -> (MinerHandle, MinerTas
 fn guest_share_falls_with_the_difficulty_and_limits_the_requested_rate() {
     let mut spec = ChainSpec {
         name: "unit".into(),
-        retarget: Retarget::Exponential {
-            half_life: 6000,
-            stall_after: 7200,
-            stall_doubling: 600,
-        },
+        retarget: Retarget::Exponential { half_life: 6000, stall_after: 7200, stall_doubling: 600 },
         ..ChainSpec::regtest()
     };
     spec.genesis.bits = CompactTarget(0x2000_ffff);
     let node = Node::with_spec(spec);
     let chain = node.chain.reader();
     let share = || Some(guest_share(chain.spec(), &chain.parent_context()));
-    let config = MinerConfig {
-        guest: Some(GuestMining::Share),
-        ..paid(1)
-    };
+    let config = MinerConfig { guest: Some(GuestMining::Share), ..paid(1) };
     let (miner, task) = paced(&node, config, "1M");
     let first_share = share();
     assert_eq!(miner.target_hash_rate(), first_share);
@@ -373,10 +342,7 @@ fn paced_miner_counts_every_hash_and_never_exceeds_its_rate() {
     // Every second hash solves a regtest block. The bound is six standard deviations.
     let status = miner.status();
     let blocks = (status.blocks_found + status.stale_blocks) as f64;
-    assert!(
-        (blocks - hashes / 2.0).abs() < 3.0 * hashes.sqrt(),
-        "{blocks} in {hashes}"
-    );
+    assert!((blocks - hashes / 2.0).abs() < 3.0 * hashes.sqrt(), "{blocks} in {hashes}");
 }
 
 #[test]
@@ -385,10 +351,7 @@ fn rate_of_zero_pauses_and_no_rate_removes_pacing() {
     let (miner, task) = paced(&node, paid(2), "0");
     sleep_briefly();
     assert!(miner.template().is_none() && miner.keeps_rate());
-    assert_eq!(
-        (miner.shared.total_hashes(), miner.status().threads),
-        (0, 1)
-    );
+    assert_eq!((miner.shared.total_hashes(), miner.status().threads), (0, 1));
     miner.set_hash_rate(Some("100".parse().unwrap()));
     wait_until("a paced block", || miner.status().blocks_found > 0);
     miner.set_hash_rate(Some("0".parse().unwrap()));
@@ -398,9 +361,7 @@ fn rate_of_zero_pauses_and_no_rate_removes_pacing() {
     });
     assert_eq!(miner.shared.hashes.load(Ordering::Relaxed), 0);
     miner.set_hash_rate(None);
-    wait_until("unpaced hashes", || {
-        miner.shared.hashes.load(Ordering::Relaxed) > 0
-    });
+    wait_until("unpaced hashes", || miner.shared.hashes.load(Ordering::Relaxed) > 0);
     assert_eq!(miner.status().threads, 2);
     miner.stop();
     join(task).unwrap();
@@ -432,9 +393,7 @@ fn solution_that_is_not_due_is_discarded_when_the_tip_changes() {
     let (miner, task) = paced(&node, paid(1), "0.000001");
     for _ in 0..5 {
         let tip = node.generate(1)[0].hash();
-        wait_until("work on the tip", || {
-            miner.template().is_some_and(|work| work.parent() == tip)
-        });
+        wait_until("work on the tip", || miner.template().is_some_and(|work| work.parent() == tip));
         sleep_briefly();
     }
     miner.stop();

@@ -35,12 +35,7 @@ impl<'a> Throttle<'a> {
     pub(super) fn new(limit: GuestMining, shared: &'a SharedWork, wake: &'a Notify) -> Self {
         shared.add_generator();
         wake.notify_one();
-        Self {
-            limit,
-            shared,
-            wake,
-            allowance: Allowance::new(Instant::now()),
-        }
+        Self { limit, shared, wake, allowance: Allowance::new(Instant::now()) }
     }
 
     /// Hashes per second for this call.
@@ -104,10 +99,7 @@ struct Allowance {
 
 impl Allowance {
     const fn new(now: Instant) -> Self {
-        Self {
-            hashes: 0.0,
-            updated: now,
-        }
+        Self { hashes: 0.0, updated: now }
     }
 
     /// Adds the hashes that have fallen due at `rate` since the last call.
@@ -169,10 +161,7 @@ mod tests {
             (GuestMining::Rate, "500", 500.0),
             (GuestMining::Rate, "0", share),
         ] {
-            let config = MinerConfig {
-                guest: Some(guest),
-                ..config(1)
-            };
+            let config = MinerConfig { guest: Some(guest), ..config(1) };
             let (miner, task) = mine(&node, config);
             miner.set_hash_rate(requested.parse().ok());
             let before = miner.target_hash_rate();

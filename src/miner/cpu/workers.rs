@@ -34,11 +34,7 @@ const MIN_SLICE_ATTEMPTS: u64 = 256;
 #[derive(Debug)]
 pub(super) enum Report {
     /// The thread found a header that meets the target.
-    Solved {
-        template: Arc<Template>,
-        extra_nonce: u64,
-        header: BlockHeader,
-    },
+    Solved { template: Arc<Template>, extra_nonce: u64, header: BlockHeader },
     /// The thread exited, on shutdown or by a panic.
     Ended,
 }
@@ -64,11 +60,7 @@ pub(super) fn start(
     let (kernel, niceness) = (config.kernel, config.niceness);
     let duty_cycle = DutyCycle::new(config.share);
     let is_paced = usize::from(index) == config.threads.get().get();
-    let name = if is_paced {
-        "miner-paced".to_owned()
-    } else {
-        format!("miner-{index}")
-    };
+    let name = if is_paced { "miner-paced".to_owned() } else { format!("miner-{index}") };
     thread::Builder::new().name(name).spawn(move || {
         let end = ExitGuard(reports);
         if !is_paced {
@@ -97,11 +89,7 @@ fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::
         };
         shared.active_threads.fetch_sub(1, Ordering::Relaxed);
         if let Some((extra_nonce, header)) = found {
-            let report = Report::Solved {
-                template: work.template,
-                extra_nonce,
-                header,
-            };
+            let report = Report::Solved { template: work.template, extra_nonce, header };
             if reports.blocking_send(report).is_err() {
                 return;
             }
@@ -121,12 +109,7 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) const fn new(kernel: Kernel, duty_cycle: DutyCycle, cursor: NonceCursor) -> Self {
-        Self {
-            kernel,
-            chunk: ChunkSize::new(),
-            duty_cycle,
-            cursor,
-        }
+        Self { kernel, chunk: ChunkSize::new(), duty_cycle, cursor }
     }
 
     /// Mines `work` until it is solved or superseded. Returns the solution's extra nonce and

@@ -184,10 +184,7 @@ impl Regtest {
                 self.mempool.get_cached(txid).is_some() && !self.is_confirmed(txid).unwrap_or(false)
             };
             sent.iter().find(is_unconfirmed).map_or(Ok(()), |txid| {
-                Err(RegtestError::NotMined {
-                    txid: *txid,
-                    cause: Box::new(cause),
-                })
+                Err(RegtestError::NotMined { txid: *txid, cause: Box::new(cause) })
             })
         })
     }

@@ -66,13 +66,7 @@ impl<'a> Planner<'a> {
     }
 
     fn find(&self, txid: &Txid) -> Result<Option<Found>, RegtestError> {
-        if let Some(found) = self
-            .tools
-            .chain
-            .reader()
-            .transaction(txid)
-            .map_err(database)?
-        {
+        if let Some(found) = self.tools.chain.reader().transaction(txid).map_err(database)? {
             return Ok(Some((Arc::new(found.tx), Some(found.height))));
         }
         let unconfirmed = self.tools.mempool.get_blocking(*txid);
@@ -88,17 +82,12 @@ impl<'a> Planner<'a> {
 
     /// Finds a transaction that the user named and that the reorg can remove.
     fn removable(&self, txid: Txid) -> Result<Found, RegtestError> {
-        let (tx, height) = self
-            .find(&txid)?
-            .ok_or(RegtestError::UnknownTransaction(txid))?;
+        let (tx, height) = self.find(&txid)?.ok_or(RegtestError::UnknownTransaction(txid))?;
         if tx.is_coinbase() {
             return Err(RegtestError::Coinbase(txid));
         }
         match self.too_deep(height) {
-            Some(confirmations) => Err(RegtestError::TooDeep {
-                txid,
-                confirmations,
-            }),
+            Some(confirmations) => Err(RegtestError::TooDeep { txid, confirmations }),
             None => Ok((tx, height)),
         }
     }
@@ -120,19 +109,13 @@ impl<'a> Planner<'a> {
             let known = self.replacements.get(&replaced).cloned();
             let replacement = match known {
                 Some(known) => Some(known),
-                None => self
-                    .replacement(&tx, height.is_some(), replaced != txid)?
-                    .map(Arc::new),
+                None => self.replacement(&tx, height.is_some(), replaced != txid)?.map(Arc::new),
             };
             match (replacement, self.too_deep(height)) {
                 (Some(tx), None) => {
                     let replacement = tx.txid();
                     self.replacements.insert(replaced, tx);
-                    return Ok(DoubleSpend {
-                        txid,
-                        replaced,
-                        replacement,
-                    });
+                    return Ok(DoubleSpend { txid, replaced, replacement });
                 }
                 (Some(_), Some(confirmations)) => {
                     if matches!(failure, RegtestError::NoKey(_)) {
@@ -169,11 +152,7 @@ impl<'a> Planner<'a> {
                 continue;
             };
             let (faucet_key, faucet) = &*FAUCET;
-            let key = if owner == *faucet {
-                Some(faucet_key.clone())
-            } else {
-                (self.keys)(&owner)
-            };
+            let key = if owner == *faucet { Some(faucet_key.clone()) } else { (self.keys)(&owner) };
             if let Some(key) = key {
                 inputs.push((outpoint, key));
                 total = total.checked_add(value).unwrap_or(Amount::MAX);
@@ -204,14 +183,8 @@ impl<'a> Planner<'a> {
         }
         let parent = reader.transaction(&outpoint.txid).map_err(database)?;
         Ok(parent.and_then(|parent| {
-            let output = parent
-                .tx
-                .outputs
-                .get(usize::try_from(outpoint.vout).ok()?)?;
-            output
-                .script_pubkey
-                .as_p2pkh()
-                .zip(output.value.check().ok())
+            let output = parent.tx.outputs.get(usize::try_from(outpoint.vout).ok()?)?;
+            output.script_pubkey.as_p2pkh().zip(output.value.check().ok())
         }))
     }
 }

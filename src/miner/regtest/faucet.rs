@@ -63,10 +63,7 @@ impl Regtest {
             }
             coins.retain(|coin| coin.mature_at <= tip.height + 1);
             let (coins, change) = select(coins, total);
-            let inputs: Vec<_> = coins
-                .iter()
-                .map(|coin| (coin.outpoint, key.clone()))
-                .collect();
+            let inputs: Vec<_> = coins.iter().map(|coin| (coin.outpoint, key.clone())).collect();
             let mut outputs: Vec<_> = recipients.iter().map(|to| output(to, amount)).collect();
             outputs.extend((change > Amount::ZERO).then(|| output(payout, change)));
             let entry = zero_fee_entry(Arc::new(signed(&inputs, outputs, 0)));
@@ -95,9 +92,7 @@ impl Regtest {
         let inputs = pending.iter().flat_map(|tx| &tx.inputs);
         let spent: HashSet<OutPoint> = inputs.map(|input| input.previous_output).collect();
         let maturity = reader.spec().coinbase_maturity;
-        let unspent = all
-            .into_iter()
-            .filter(|(outpoint, _)| !spent.contains(outpoint));
+        let unspent = all.into_iter().filter(|(outpoint, _)| !spent.contains(outpoint));
         let mut coins: Vec<_> = unspent
             .map(|(outpoint, coin)| FaucetCoin {
                 outpoint,
@@ -133,11 +128,8 @@ impl Regtest {
     }
 
     fn refill(&self, count: u32, dating: Dating) -> Result<(), RegtestError> {
-        let options = GenerateOptions {
-            more: 1,
-            dating,
-            ..GenerateOptions::new(faucet_payout(), count)
-        };
+        let options =
+            GenerateOptions { more: 1, dating, ..GenerateOptions::new(faucet_payout(), count) };
         let chain = self.chain.clone();
         let clock: Clock = Arc::new(move || chain.now());
         generate_blocking(&self.chain, None, &options, &clock, &AtomicBool::new(false))?;

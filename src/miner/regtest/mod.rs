@@ -65,11 +65,7 @@ pub enum RegtestError {
     #[error(
         "cannot double-spend {txid}: this node has no key for its inputs; use a depth of at least {confirmations} to replace its ancestor {ancestor} instead"
     )]
-    AncestorTooDeep {
-        txid: Txid,
-        ancestor: Txid,
-        confirmations: u32,
-    },
+    AncestorTooDeep { txid: Txid, ancestor: Txid, confirmations: u32 },
     #[error(
         "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from, or returns such a parent to the mempool"
     )]
@@ -155,37 +151,23 @@ impl Regtest {
     ) -> Result<(BlockId, bool), RegtestError> {
         let context = self.chain.parent_context(&parent);
         let context = context.ok_or(SubmitError::UnknownParent(parent))?;
-        let template = Template::assemble(
-            self.chain.reader().spec(),
-            context,
-            transactions,
-            payout,
-            time,
-        )?;
+        let template =
+            Template::assemble(self.chain.reader().spec(), context, transactions, payout, time)?;
         // The random extra nonce makes the block differ from one that it replaces.
         let extra_nonce =
             getrandom::u64().map_err(|error| GenerateError::Random(error.to_string()))?;
         let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
-        let header = scanner.run(NonceRange {
-            first: 0,
-            count: u32::MAX,
-        });
+        let header = scanner.run(NonceRange { first: 0, count: u32::MAX });
         let header = header.expect("every second hash meets the regtest target");
         let block = template.solved(extra_nonce, header);
-        let id = BlockId {
-            hash: block.hash(),
-            height: template.height(),
-        };
+        let id = BlockId { hash: block.hash(), height: template.height() };
         let accepted = self.chain.submit_prepared_blocking(block.defer_sync())?;
         Ok((id, matches!(accepted, BlockAccepted::NewTip { .. })))
     }
 }
 
 fn output(to: &PubkeyHash, value: Amount) -> TxOut {
-    TxOut {
-        value: value.into(),
-        script_pubkey: Script::p2pkh(to),
-    }
+    TxOut { value: value.into(), script_pubkey: Script::p2pkh(to) }
 }
 
 /// Builds a signed transaction. Its inputs are final, so `lock_time` only changes the txid.
@@ -195,12 +177,8 @@ fn signed(inputs: &[(OutPoint, SecretKey)], outputs: Vec<TxOut>, lock_time: u32)
         script_sig: Script::default(),
         sequence: SEQUENCE_FINAL,
     };
-    let mut tx = Transaction {
-        version: 2,
-        inputs: inputs.iter().map(input).collect(),
-        outputs,
-        lock_time,
-    };
+    let mut tx =
+        Transaction { version: 2, inputs: inputs.iter().map(input).collect(), outputs, lock_time };
     let digests = SighashCache::new(&tx);
     for (index, (_, key)) in inputs.iter().enumerate() {
         tx.inputs[index].script_sig = signed_script(&digests, index, key);

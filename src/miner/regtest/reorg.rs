@@ -102,10 +102,7 @@ impl Branch {
     }
 
     fn contains(&self, txid: &Txid) -> bool {
-        let mut all = self
-            .blocks
-            .iter()
-            .flat_map(|(_, transactions)| transactions);
+        let mut all = self.blocks.iter().flat_map(|(_, transactions)| transactions);
         all.any(|tx| tx.txid == *txid)
     }
 }
@@ -131,15 +128,9 @@ impl Regtest {
             return Err(RegtestError::Depth { depth, height });
         }
         let (fork_hash, old) = self.blocks_below(tip.hash, depth)?;
-        let fork = BlockId {
-            hash: fork_hash,
-            height: height - depth,
-        };
+        let fork = BlockId { hash: fork_hash, height: height - depth };
         let old_ids = old.iter().zip(fork.height + 1..height + 1);
-        let old_ids = old_ids.map(|(block, height)| BlockId {
-            hash: block.hash(),
-            height,
-        });
+        let old_ids = old_ids.map(|(block, height)| BlockId { hash: block.hash(), height });
         let mut disconnected: Vec<_> = old_ids.rev().collect();
 
         let mut planner = Planner::new(self, keys, fork.height, height);
@@ -156,10 +147,7 @@ impl Regtest {
         if let Some(lost) = to_return.find(|txid| branch.removed.contains(txid)) {
             return Err(RegtestError::CannotReturn(*lost));
         }
-        if let Some(lost) = double_spends
-            .iter()
-            .find(|one| !branch.contains(&one.replacement))
-        {
+        if let Some(lost) = double_spends.iter().find(|one| !branch.contains(&one.replacement)) {
             return Err(RegtestError::AlsoDropped(lost.txid));
         }
 

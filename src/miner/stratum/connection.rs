@@ -26,10 +26,7 @@ pub(super) struct Lines<R> {
 
 impl<R: AsyncRead + Unpin> Lines<R> {
     pub(super) fn new(stream: R) -> Self {
-        Self {
-            stream: BufReader::with_capacity(MAX_LINE, stream),
-            line: Vec::new(),
-        }
+        Self { stream: BufReader::with_capacity(MAX_LINE, stream), line: Vec::new() }
     }
 
     /// Returns the next line without its newline, or `None` at EOF. An unterminated last line is
@@ -107,10 +104,8 @@ async fn event_loop<F: Future<Output = ()>>(
 ) -> &'static str {
     let (reader, mut writer) = stream.into_split();
     let mut lines = Lines::new(reader);
-    let mut throttle = TokenBucket::new(
-        LINE_BURST,
-        Duration::from_secs(LINE_BURST / LINES_PER_SECOND),
-    );
+    let mut throttle =
+        TokenBucket::new(LINE_BURST, Duration::from_secs(LINE_BURST / LINES_PER_SECOND));
     let mut next_line = Instant::now();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -147,13 +142,7 @@ async fn event_loop<F: Future<Output = ()>>(
         if output.took_share() {
             slot.record_share(context.now().uptime);
         }
-        let SessionOutput {
-            block,
-            event,
-            lines: responses,
-            close,
-            login_error,
-        } = output;
+        let SessionOutput { block, event, lines: responses, close, login_error } = output;
         if let Some(reason) = login_error.as_deref().or(close) {
             context.log_rejection(from, reason);
         }
@@ -202,14 +191,8 @@ mod tests {
     #[test]
     fn panicked_connection_is_removed_from_stats() {
         let stats = Arc::new(Stats::default());
-        let now = Now {
-            unix: 0,
-            uptime: Duration::ZERO,
-        };
-        let payouts = Payouts {
-            address_version: 0,
-            node: Some(PubkeyHash::ZERO),
-        };
+        let now = Now { unix: 0, uptime: Duration::ZERO };
+        let payouts = Payouts { address_version: 0, node: Some(PubkeyHash::ZERO) };
         let counts = || {
             let info = stats.info(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
             (info.connections, info.active_workers)
@@ -220,11 +203,8 @@ mod tests {
             let session = Session::new(spec, payouts, [0; 4], None, now);
             let mut counted = Counted::new(held, session);
             let line = br#"{"id":1,"method":"mining.authorize","params":["rig","x"]}"#;
-            let (name, joined) = counted
-                .session
-                .on_line(line, now)
-                .event
-                .expect("the worker is authorized");
+            let (name, joined) =
+                counted.session.on_line(line, now).event.expect("the worker is authorized");
             assert!(matches!(joined, Event::Joined { .. }));
             counted.stats.record(&name, joined, now);
             assert_eq!(counts(), (1, 1));
@@ -250,15 +230,9 @@ mod tests {
     #[tokio::test]
     async fn lines_are_split_at_newlines_and_bounded() {
         let some = |text: &str| Some(text.as_bytes().to_vec());
-        assert_eq!(
-            read(b"one\ntwo\r\n\nhalf").await,
-            [some("one"), some("two\r"), some(""), None]
-        );
+        assert_eq!(read(b"one\ntwo\r\n\nhalf").await, [some("one"), some("two\r"), some(""), None]);
         let longest = "x".repeat(MAX_LINE);
-        assert_eq!(
-            read(format!("{longest}\n").as_bytes()).await,
-            [some(&longest), None]
-        );
+        assert_eq!(read(format!("{longest}\n").as_bytes()).await, [some(&longest), None]);
         let too_long = vec![b'x'; MAX_LINE + 1];
         let mut lines = Lines::new(&too_long[..]);
         let error = lines.next().await.unwrap_err();

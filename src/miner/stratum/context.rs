@@ -28,10 +28,7 @@ pub(super) struct ServerContext {
 
 impl ServerContext {
     pub(super) fn now(&self) -> Now {
-        Now {
-            unix: (self.clock)(),
-            uptime: self.started.elapsed(),
-        }
+        Now { unix: (self.clock)(), uptime: self.started.elapsed() }
     }
 
     /// Logs why a miner is rejected, because common miners do not show that.

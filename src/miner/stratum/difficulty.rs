@@ -55,11 +55,7 @@ impl Difficulty {
     pub(super) fn of_hash(hash: &BlockHash) -> Self {
         let mut bytes = hash.to_bytes();
         bytes.reverse();
-        if bytes == [0; 32] {
-            Self::MAX
-        } else {
-            Self::of(&Target::from_be_bytes(bytes))
-        }
+        if bytes == [0; 32] { Self::MAX } else { Self::of(&Target::from_be_bytes(bytes)) }
     }
 
     /// Returns a difficulty at which every hash that meets the block `target` is also a share.
@@ -69,20 +65,12 @@ impl Difficulty {
 
     /// Rounds down to an integer, leaving values below 1 unchanged.
     pub(super) fn round_down(self) -> Self {
-        if self.0 < 1.0 {
-            self
-        } else {
-            Self(self.0.floor())
-        }
+        if self.0 < 1.0 { self } else { Self(self.0.floor()) }
     }
 
     /// Rounds up to an integer, leaving values below 1 unchanged.
     pub(super) fn round_up(self) -> Self {
-        if self.0 < 1.0 {
-            self
-        } else {
-            Self(self.0.ceil())
-        }
+        if self.0 < 1.0 { self } else { Self(self.0.ceil()) }
     }
 
     /// Multiplies by a positive `factor` and clamps the result to the valid range.

@@ -37,10 +37,7 @@ impl SessionHarness {
     /// Creates a session without work, on a chain whose next block has the target `base`.
     pub fn new(spec: ChainSpec, payouts: Payouts, base: CompactTarget) -> Self {
         let genesis = spec.genesis_block();
-        let now = Now {
-            unix: u64::from(spec.genesis.time) + 10,
-            uptime: Duration::ZERO,
-        };
+        let now = Now { unix: u64::from(spec.genesis.time) + 10, uptime: Duration::ZERO };
         let parent = ParentContext {
             hash: genesis.hash(),
             height: 0,
@@ -82,9 +79,7 @@ impl SessionHarness {
         let nobody = PubkeyHash::ZERO;
         let template = Template::assemble(&self.spec, parent, Vec::new(), nobody, self.now.unix);
         // After 2106 no template can be built, so the session gets no work.
-        let work = template
-            .ok()
-            .map(|template| Arc::new(Work { template, urgent }));
+        let work = template.ok().map(|template| Arc::new(Work { template, urgent }));
         self.session.on_work(work, self.now).into()
     }
 

@@ -60,8 +60,7 @@ impl Miners for JobSource {
     /// Urgent work sets `clean_jobs`. Without that flag, some miners stay on the old job for a minute.
     fn publish(&self, template: Arc<Template>, urgent: bool) {
         let template = Arc::unwrap_or_clone(template);
-        self.work
-            .send_replace(Some(Arc::new(Work { template, urgent })));
+        self.work.send_replace(Some(Arc::new(Work { template, urgent })));
     }
 
     fn withdraw(&self) {

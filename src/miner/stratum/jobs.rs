@@ -248,11 +248,7 @@ impl Job {
         };
         let block =
             is_block.then(|| template.solved_with(header, self.coinbase.transaction(extra_nonce)));
-        let share = Share {
-            difficulty,
-            reached,
-            block,
-        };
+        let share = Share { difficulty, reached, block };
         Ok((hash, share))
     }
 }
@@ -308,10 +304,7 @@ mod tests {
                 }
             }
         }
-        assert!(
-            (1..100).contains(&rejected),
-            "half of the shares solve a block"
-        );
+        assert!((1..100).contains(&rejected), "half of the shares solve a block");
         let mut next = parent(&rules.spec);
         next.hash = BlockHash::from_bytes([9; 32]);
         let work = work_on(&rules.spec, next, true);

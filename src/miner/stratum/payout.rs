@@ -105,10 +105,7 @@ mod tests {
     // None of these names may silently mine to the node's address.
     #[test]
     fn malformed_address_is_rejected() {
-        let payouts = Payouts {
-            address_version: 0,
-            node: Some(PubkeyHash::ZERO),
-        };
+        let payouts = Payouts { address_version: 0, node: Some(PubkeyHash::ZERO) };
         let address = Address::new(PubkeyHash::from_bytes([5; 20]), 0).to_string();
         let truncated = (LIKE_AN_ADDRESS..address.len()).map(|end| address[..end].to_owned());
         let mistyped = ['0', 'O', 'I', 'l'].map(|other| {
@@ -128,11 +125,7 @@ mod tests {
                 assert!(matches!(rejected, NameError::Address(_)), "{name}");
                 let message = rejected.to_string();
                 let is_bech32 = name.starts_with("bc1");
-                let says = if is_bech32 {
-                    "is a Bech32 address"
-                } else {
-                    "is not an address"
-                };
+                let says = if is_bech32 { "is a Bech32 address" } else { "is not an address" };
                 assert!(message.contains(says), "{message}");
             }
         }
@@ -140,10 +133,7 @@ mod tests {
 
     #[test]
     fn private_key_is_not_repeated() {
-        let payouts = Payouts {
-            address_version: 0,
-            node: None,
-        };
+        let payouts = Payouts { address_version: 0, node: None };
         let key = SecretKey::from_bytes(&[1; 32]).unwrap().to_wif(0xef);
         assert_eq!(payouts.of(&key), Err(NameError::PrivateKey));
         for name in [
@@ -163,22 +153,14 @@ mod tests {
     #[test]
     fn worker_name_selects_payout() {
         let (miner, node) = (PubkeyHash::from_bytes([5; 20]), PubkeyHash::ZERO);
-        let payouts = Payouts {
-            address_version: 0,
-            node: Some(node),
-        };
+        let payouts = Payouts { address_version: 0, node: Some(node) };
         let address = Address::new(miner, 0).to_string();
         assert_eq!(payouts.of(&address), Ok(miner));
         assert_eq!(payouts.of(&format!("{address}.shed.2")), Ok(miner));
         let labelled = format!("bitaxe.{}", "x".repeat(40));
-        for name in [
-            "bitaxe",
-            "bitaxe.1",
-            "0OIl",
-            "worker-7",
-            "a-long-name-of-many-short-words",
-            &labelled,
-        ] {
+        for name in
+            ["bitaxe", "bitaxe.1", "0OIl", "worker-7", "a-long-name-of-many-short-words", &labelled]
+        {
             assert_eq!(payouts.of(name), Ok(node), "{name}");
         }
         let other = Address::new(miner, 0x6f).to_string();
@@ -192,10 +174,7 @@ mod tests {
         for bad in ["", "a b", "ä", &"x".repeat(MAX_NAME + 1)] {
             assert_eq!(payouts.of(bad), Err(NameError::Form));
         }
-        let nobody = Payouts {
-            node: None,
-            ..payouts
-        };
+        let nobody = Payouts { node: None, ..payouts };
         assert_eq!(nobody.of("bitaxe"), Err(NameError::NoMiningAddress));
         assert_eq!(nobody.of(&address), Ok(miner));
     }

@@ -39,10 +39,7 @@ pub(super) struct Rejection {
 
 impl Rejection {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            message: message.into(),
-        }
+        Self { code, message: message.into() }
     }
 
     fn other(message: impl Into<String>) -> Self {
@@ -118,10 +115,8 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     if line.iter().all(u8::is_ascii_whitespace) {
         return Ok(None);
     }
-    let without_id = |message: &str| Malformed {
-        id: Some(Value::Null),
-        rejection: Rejection::other(message),
-    };
+    let without_id =
+        |message: &str| Malformed { id: Some(Value::Null), rejection: Rejection::other(message) };
     let value: Value = serde_json::from_slice(line).map_err(|_| without_id("invalid JSON"))?;
     let Value::Object(mut fields) = value else {
         return Err(without_id("invalid request: expected a JSON object"));
@@ -129,9 +124,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     let id = match fields.remove("id").unwrap_or_default() {
         id @ (Value::Null | Value::Number(_) | Value::String(_)) => id,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(without_id(
-                "invalid request: id must be a number, a string or null",
-            ));
+            return Err(without_id("invalid request: id must be a number, a string or null"));
         }
     };
     let method = match fields.remove("method") {
@@ -139,10 +132,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         None if fields.contains_key("result") || fields.contains_key("error") => return Ok(None),
         _ => {
             let rejection = Rejection::other("invalid request: no method");
-            return Err(Malformed {
-                id: Some(id),
-                rejection,
-            });
+            return Err(Malformed { id: Some(id), rejection });
         }
     };
     let params = match fields.remove("params") {
@@ -164,13 +154,11 @@ pub fn check_line(line: &[u8]) -> bool {
 
 fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
     Ok(match method {
-        "mining.subscribe" => Call::Subscribe {
-            agent: text(params, 0).map(sanitize).unwrap_or_default(),
-        },
+        "mining.subscribe" => {
+            Call::Subscribe { agent: text(params, 0).map(sanitize).unwrap_or_default() }
+        }
         "mining.authorize" => Call::Authorize {
-            name: text(params, 0)
-                .ok_or_else(|| expects(method, "[name, password]"))?
-                .to_owned(),
+            name: text(params, 0).ok_or_else(|| expects(method, "[name, password]"))?.to_owned(),
             password: text(params, 1).unwrap_or_default().to_owned(),
         },
         "mining.submit" => Call::Submit(submission(params).ok_or_else(|| {
@@ -179,10 +167,7 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
             expects(method, form)
         })?),
         "mining.configure" => Call::Configure(extensions(params).ok_or_else(|| {
-            expects(
-                method,
-                "[[extension, ...], {\"extension.parameter\": value, ...}]",
-            )
+            expects(method, "[[extension, ...], {\"extension.parameter\": value, ...}]")
         })?),
         "mining.suggest_difficulty" => {
             let given = params.first().and_then(Value::as_f64);
@@ -309,16 +294,11 @@ mod tests {
     }
 
     fn call_of(line: &str) -> Call {
-        parse_text(line)
-            .expect("the line is well formed")
-            .expect("the line is a request")
-            .call
+        parse_text(line).expect("the line is well formed").expect("the line is a request").call
     }
 
     fn rejection_of(line: &str) -> String {
-        let rejection = parse_text(line)
-            .expect_err("the line is malformed")
-            .rejection;
+        let rejection = parse_text(line).expect_err("the line is malformed").rejection;
         assert_eq!(rejection.code, Code::Other);
         rejection.message
     }
@@ -328,9 +308,7 @@ mod tests {
     fn parses_requests_of_real_miners() {
         assert_eq!(
             call_of(r#"{"id": 1, "method": "mining.subscribe", "params": ["cpuminer/2.5.1"]}"#),
-            Call::Subscribe {
-                agent: "cpuminer/2.5.1".into()
-            }
+            Call::Subscribe { agent: "cpuminer/2.5.1".into() }
         );
         let configure = r#"{"id": 1, "method": "mining.configure", "params": [["version-rolling"], {"version-rolling.mask": "ffffffff"}]}"#;
         assert_eq!(
@@ -350,10 +328,7 @@ mod tests {
             })
         );
         let suggest = r#"{"id": 4, "method": "mining.suggest_difficulty", "params": [1000]}"#;
-        assert_eq!(
-            call_of(suggest),
-            Call::Suggest(Difficulty::new(1000.0).unwrap())
-        );
+        assert_eq!(call_of(suggest), Call::Suggest(Difficulty::new(1000.0).unwrap()));
         assert_eq!(
             call_of(r#"{"id":3,"method":"mining.extranonce.subscribe","params":[]}"#),
             Call::SubscribeExtraNonce
@@ -373,10 +348,7 @@ mod tests {
             let params = json!(["w", "1", "00000001", "6544e7c2", text]);
             let line = json!({ "id": 5, "method": "mining.submit", "params": params });
             match parse_text(&line.to_string()) {
-                Ok(Some(Request {
-                    call: Call::Submit(submission),
-                    ..
-                })) => Some(submission.nonce),
+                Ok(Some(Request { call: Call::Submit(submission), .. })) => Some(submission.nonce),
                 _ => None,
             }
         };
@@ -390,10 +362,7 @@ mod tests {
     #[test]
     fn malformed_request_is_rejected_with_its_id() {
         assert_eq!(rejection_of("GET / HTTP/1.1"), "invalid JSON");
-        assert_eq!(
-            rejection_of("[1]"),
-            "invalid request: expected a JSON object"
-        );
+        assert_eq!(rejection_of("[1]"), "invalid request: expected a JSON object");
         assert!(rejection_of(r#"{"id":{},"method":"mining.ping"}"#).contains("id must be"));
         assert!(rejection_of(r#"{"id":1}"#).contains("no method"));
         assert!(rejection_of(r#"{"id":1,"method":"eth_getWork"}"#).contains("'eth_getWork'"));

@@ -234,11 +234,7 @@ impl Connections {
         let open = open.filter(|(_, slot)| !slot.close.is_cancelled());
         let ranked = open.map(|(group, slot)| {
             // Loopback has no fair-share limit, because it may be a proxy for many miners.
-            let slot_count = if group.0.is_loopback() {
-                0
-            } else {
-                self.slot_count(group)
-            };
+            let slot_count = if group.0.is_loopback() { 0 } else { self.slot_count(group) };
             ((slot.is_idle(now), slot_count, slot.idleness(now)), slot)
         });
         let victim = ranked
@@ -361,11 +357,8 @@ mod tests {
         let mut connections = Connections::default();
         let (here, there) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 1]));
         let ends = CancellationToken::new();
-        let hosts: [fn(u16) -> IpAddr; 3] = [
-            |_| [127, 0, 0, 1].into(),
-            |_| [10, 0, 0, 1].into(),
-            |host| v6(1, host),
-        ];
+        let hosts: [fn(u16) -> IpAddr; 3] =
+            [|_| [127, 0, 0, 1].into(), |_| [10, 0, 0, 1].into(), |host| v6(1, host)];
         for from in hosts {
             for host in 0..MAX_PER_ADDRESS as u16 {
                 assert!(connections.admits(from(host)));
@@ -408,10 +401,7 @@ mod tests {
         // Connections without any share are evicted first, oldest first, then those whose last
         // share is oldest.
         let evict_for = |now: Duration| connections.evict_for([127, 0, 0, 1].into(), now);
-        assert!(
-            !evict_for(12 * second),
-            "the third is still in its grace period"
-        );
+        assert!(!evict_for(12 * second), "the third is still in its grace period");
         assert!(evict_for(14 * second));
         assert_eq!(closed(), [false, false, true, false]);
         assert!(evict_for(14 * second));
@@ -446,10 +436,7 @@ mod tests {
             assert!(connections.evict_for(one, now));
             connections.ended().await;
         }
-        assert!(
-            !connections.evict_for(one, now),
-            "the group is down to its fair share"
-        );
+        assert!(!connections.evict_for(one, now), "the group is down to its fair share");
         assert!(!mining(Ipv4Addr::LOCALHOST.into()).evict_for(one, now));
     }
 
@@ -457,12 +444,8 @@ mod tests {
     fn read_until_closed(address: SocketAddr) -> String {
         let mut text = String::new();
         let mut stream = std::net::TcpStream::connect(address).expect("the server is listening");
-        stream
-            .set_read_timeout(Some(TEST_TIMEOUT))
-            .expect("a timeout above 0");
-        stream
-            .read_to_string(&mut text)
-            .expect("the server closes the connection");
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a timeout above 0");
+        stream.read_to_string(&mut text).expect("the server closes the connection");
         text
     }
 
@@ -472,13 +455,8 @@ mod tests {
         let node = Node::new();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let cancel = CancellationToken::new();
-        let config = StratumConfig {
-            payouts: Payouts {
-                address_version: 0,
-                node: None,
-            },
-            connections: 0,
-        };
+        let config =
+            StratumConfig { payouts: Payouts { address_version: 0, node: None }, connections: 0 };
         let (handle, task) = runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
@@ -505,9 +483,7 @@ mod tests {
         let parent = || chain.reader().tip().hash;
         let siblings = |parent: BlockHash| -> Vec<Block> {
             let salts = 0..5;
-            salts
-                .map(|salt| chain.block_on(parent, Vec::new(), salt))
-                .collect()
+            salts.map(|salt| chain.block_on(parent, Vec::new(), salt)).collect()
         };
         for height in 1..4 {
             for block in siblings(parent()) {

@@ -57,10 +57,7 @@ pub(super) enum Event {
     /// The worker was authorized.
     Joined { payout: PubkeyHash, agent: String },
     /// A share was accepted.
-    Accepted {
-        difficulty: Difficulty,
-        reached: Difficulty,
-    },
+    Accepted { difficulty: Difficulty, reached: Difficulty },
     /// A share was rejected as stale.
     Stale,
     /// A share was rejected for another reason.
@@ -137,11 +134,7 @@ impl Session {
     ) -> Self {
         Self {
             payouts,
-            rules: ShareRules {
-                spec,
-                extra_nonce1,
-                version_mask: 0,
-            },
+            rules: ShareRules { spec, extra_nonce1, version_mask: 0 },
             stage: Stage::New,
             agent: String::new(),
             vardiff: Vardiff::new(now.uptime),
@@ -264,11 +257,7 @@ impl Session {
         };
         self.send_job(output, now);
         let id = hex::encode(self.rules.extra_nonce1);
-        json!([
-            [["mining.set_difficulty", id], ["mining.notify", id]],
-            id,
-            EXTRA_NONCE2_LEN,
-        ])
+        json!([[["mining.set_difficulty", id], ["mining.notify", id]], id, EXTRA_NONCE2_LEN,])
     }
 
     fn authorize(
@@ -279,10 +268,7 @@ impl Session {
         now: Now,
     ) -> Result<(), Rejection> {
         let unauthorized = |message: String| Rejection::new(Code::Unauthorized, message);
-        let payout = self
-            .payouts
-            .of(name)
-            .map_err(|error| unauthorized(error.to_string()))?;
+        let payout = self.payouts.of(name).map_err(|error| unauthorized(error.to_string()))?;
         let is_known = self.names().iter().any(|known| &**known == name);
         if is_known {
             return Ok(());
@@ -352,10 +338,7 @@ impl Session {
             }
             Stage::Mining(account) => account,
         };
-        let known = account
-            .names
-            .iter()
-            .find(|known| ***known == *submission.worker);
+        let known = account.names.iter().find(|known| ***known == *submission.worker);
         let worker = Arc::clone(
             known.ok_or_else(|| Rejection::new(Code::Unauthorized, "Unauthorized worker"))?,
         );
@@ -402,21 +385,14 @@ impl Session {
             let line = protocol::notify("mining.set_difficulty", &params);
             output.lines.push(line);
         }
-        let params = self
-            .jobs
-            .add(&self.rules.spec, work, account.payout, difficulty, now.unix);
-        output
-            .lines
-            .push(protocol::notify("mining.notify", &params));
+        let params = self.jobs.add(&self.rules.spec, work, account.payout, difficulty, now.unix);
+        output.lines.push(protocol::notify("mining.notify", &params));
     }
 }
 
 impl Account {
     fn new(payout: PubkeyHash, name: &Arc<str>) -> Self {
-        Self {
-            payout,
-            names: vec![Arc::clone(name)],
-        }
+        Self { payout, names: vec![Arc::clone(name)] }
     }
 
     /// Adds a worker name unless it is already present. Fails if the payout differs or the name
@@ -456,10 +432,7 @@ fn number(difficulty: Difficulty) -> Value {
 
 fn event(result: &Result<Share, Rejection>) -> Event {
     match result {
-        Ok(share) => Event::Accepted {
-            difficulty: share.difficulty,
-            reached: share.reached,
-        },
+        Ok(share) => Event::Accepted { difficulty: share.difficulty, reached: share.reached },
         Err(rejection) if rejection.code == Code::Stale => Event::Stale,
         Err(_) => Event::Rejected,
     }

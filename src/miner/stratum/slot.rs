@@ -25,11 +25,7 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) const fn new(now: Duration, close: CancellationToken) -> Self {
-        Self {
-            began: now,
-            last_share: Mutex::new(None),
-            close,
-        }
+        Self { began: now, last_share: Mutex::new(None), close }
     }
 
     /// Records an accepted share.
@@ -40,12 +36,7 @@ impl Slot {
     /// Returns whether the connection has gone without a share long enough to be evictable.
     pub(super) fn is_idle(&self, now: Duration) -> bool {
         let (is_new, since) = self.idleness(now);
-        since
-            > if is_new {
-                FIRST_SHARE_TIMEOUT
-            } else {
-                SHARE_TIMEOUT
-            }
+        since > if is_new { FIRST_SHARE_TIMEOUT } else { SHARE_TIMEOUT }
     }
 
     /// Returns the eviction rank, highest evicted first: whether the connection has never submitted

@@ -80,11 +80,7 @@ struct ShareRate {
 
 impl ShareRate {
     const fn new(now: Duration) -> Self {
-        Self {
-            hashes: 0.0,
-            began: now,
-            at: now,
-        }
+        Self { hashes: 0.0, began: now, at: now }
     }
 
     /// Returns the fraction that remains after decaying for `time`.
@@ -174,10 +170,7 @@ impl Stats {
         };
         match event {
             Event::Joined { .. } => {}
-            Event::Accepted {
-                difficulty,
-                reached,
-            } => {
+            Event::Accepted { difficulty, reached } => {
                 worker.info.accepted += 1;
                 worker.info.difficulty = difficulty.value();
                 worker.info.best_share = worker.info.best_share.max(reached.value());
@@ -250,11 +243,7 @@ impl StatsTable {
 
     fn join(&mut self, name: &Arc<str>, payout: PubkeyHash, agent: String, now: Now) {
         let new = || Worker {
-            info: WorkerInfo {
-                name: name.to_string(),
-                payout,
-                ..WorkerInfo::default()
-            },
+            info: WorkerInfo { name: name.to_string(), payout, ..WorkerInfo::default() },
             rate: ShareRate::new(now.uptime),
             seen: now.uptime,
         };
@@ -274,9 +263,7 @@ impl StatsTable {
         }
         let gone = self.workers.iter();
         let gone = gone.filter(|(_, worker)| worker.info.connections == 0);
-        let mut gone: Vec<_> = gone
-            .map(|(name, worker)| (worker.seen, Arc::clone(name)))
-            .collect();
+        let mut gone: Vec<_> = gone.map(|(name, worker)| (worker.seen, Arc::clone(name))).collect();
         gone.sort_unstable();
         for (_, name) in gone.into_iter().take(surplus) {
             self.workers.remove(&name);
@@ -289,17 +276,11 @@ mod tests {
     use super::*;
 
     fn at(seconds: u64) -> Now {
-        Now {
-            unix: 1_800_000_000 + seconds,
-            uptime: Duration::from_secs(seconds),
-        }
+        Now { unix: 1_800_000_000 + seconds, uptime: Duration::from_secs(seconds) }
     }
 
     fn join() -> Event {
-        Event::Joined {
-            payout: PubkeyHash::ZERO,
-            agent: "test".into(),
-        }
+        Event::Joined { payout: PubkeyHash::ZERO, agent: "test".into() }
     }
 
     #[test]
@@ -307,10 +288,7 @@ mod tests {
         let (workers, name) = (Stats::default(), Arc::from("w"));
         workers.record(&name, join(), at(0));
         let difficulty = Difficulty::new(1.0).unwrap();
-        let share = Event::Accepted {
-            difficulty,
-            reached: difficulty,
-        };
+        let share = Event::Accepted { difficulty, reached: difficulty };
         let expected = difficulty.hashes() / 5.0;
         for second in (5..=600).step_by(5) {
             workers.record(&name, share.clone(), at(second));
@@ -319,10 +297,7 @@ mod tests {
         }
         let later = &workers.list(at(3600).uptime)[0];
         assert!(later.hash_rate < expected / 1e6);
-        assert_eq!(
-            (later.accepted, later.last_share),
-            (120, Some(1_800_000_600))
-        );
+        assert_eq!((later.accepted, later.last_share), (120, Some(1_800_000_600)));
     }
 
     #[test]
@@ -362,9 +337,8 @@ mod tests {
     #[test]
     fn connected_workers_are_never_pruned() {
         let workers = Stats::default();
-        let names: Vec<Arc<str>> = (0..MAX_WORKERS + 100)
-            .map(|number| Arc::from(format!("w{number}")))
-            .collect();
+        let names: Vec<Arc<str>> =
+            (0..MAX_WORKERS + 100).map(|number| Arc::from(format!("w{number}"))).collect();
         for name in &names {
             workers.connected();
             workers.record(name, join(), at(0));

@@ -86,8 +86,7 @@ impl Vardiff {
     /// minimum is higher.
     pub(super) fn for_block(&self, block: Difficulty) -> Difficulty {
         let difficulty = self.wanted.min(block.max(self.flood)).round_down();
-        self.minimum
-            .map_or(difficulty, |minimum| difficulty.max(minimum))
+        self.minimum.map_or(difficulty, |minimum| difficulty.max(minimum))
     }
 
     /// Records an accepted share.

@@ -71,14 +71,7 @@ fn blocks_at_compact_size_boundary_are_valid() {
         let (_, coins) = with_coins(1_000_000, 1);
         pay(1, &coins, &[(2, 1_000)]).encoded_len()
     };
-    for (around, more) in [
-        (250, 0),
-        (251, 100),
-        (252, 0),
-        (252, 100),
-        (253, 0),
-        (254, 60),
-    ] {
+    for (around, more) in [(250, 0), (251, 100), (252, 0), (252, 100), (253, 0), (254, 60)] {
         let limit = 80 + 3 + 100 + around * sizes + more;
         let (node, coins) = with_coins(u32::try_from(limit).unwrap(), 260);
         for (fee, coin) in (0..).zip(&coins) {

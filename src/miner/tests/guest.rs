@@ -15,10 +15,7 @@ use crate::{
 };
 
 fn guest(node: &Node, limit: GuestMining) -> (MinerHandle, MinerTask) {
-    let config = MinerConfig {
-        guest: Some(limit),
-        ..config(1)
-    };
+    let config = MinerConfig { guest: Some(limit), ..config(1) };
     mine(node, config)
 }
 
@@ -30,14 +27,7 @@ fn generate(
 ) -> Result<Vec<BlockHash>, GenerateError> {
     let options = GenerateOptions::new(key_hash(1), count);
     let throttle = miner.throttle().unwrap();
-    generate_throttled(
-        node.chain.handle(),
-        None,
-        &options,
-        &node.clock,
-        cancel,
-        throttle,
-    )
+    generate_throttled(node.chain.handle(), None, &options, &node.clock, cancel, throttle)
 }
 
 #[test]
@@ -65,10 +55,7 @@ fn generation_waits_for_the_share_until_it_is_cancelled() {
             sleep_briefly();
             cancel.store(true, Ordering::Relaxed);
         });
-        assert_eq!(
-            generate(&node, &miner, 1, &cancel),
-            Err(GenerateError::Cancelled)
-        );
+        assert_eq!(generate(&node, &miner, 1, &cancel), Err(GenerateError::Cancelled));
     });
     let cancel = AtomicBool::new(false);
     thread::scope(|scope| {

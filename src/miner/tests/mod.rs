@@ -20,14 +20,7 @@ fn generated_blocks_include_mempool_transactions_and_fees() {
     let node = Node::new();
     let blocks = node.generate(2);
     let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
-    let child = pay(
-        2,
-        &[OutPoint {
-            txid: parent.txid(),
-            vout: 0,
-        }],
-        &[(3, 47 * COIN)],
-    );
+    let child = pay(2, &[OutPoint { txid: parent.txid(), vout: 0 }], &[(3, 47 * COIN)]);
     node.submit_tx(&parent);
     node.submit_tx(&child);
     let found = node.generate(3);
@@ -78,12 +71,7 @@ fn templates_fill_a_block_and_stay_within_its_limits() {
             assert!(
                 size <= spec.max_block_size as usize && sigops <= spec.max_block_sigops as usize
             );
-            let largest = block
-                .transactions
-                .iter()
-                .map(Encode::encoded_len)
-                .max()
-                .unwrap();
+            let largest = block.transactions.iter().map(Encode::encoded_len).max().unwrap();
             let full = size + largest + 9 > spec.max_block_size as usize
                 || sigops + outputs > spec.max_block_sigops as usize;
             assert!(
@@ -103,14 +91,7 @@ fn generate_block_includes_only_given_transactions() {
     let blocks = node.generate(3);
     let [first, second, third] =
         [0, 1, 2].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 49 * COIN)]));
-    let child = pay(
-        2,
-        &[OutPoint {
-            txid: second.txid(),
-            vout: 0,
-        }],
-        &[(3, 49 * COIN)],
-    );
+    let child = pay(2, &[OutPoint { txid: second.txid(), vout: 0 }], &[(3, 49 * COIN)]);
     node.submit_tx(&first);
     node.submit_tx(&second);
     let never = AtomicBool::new(false);
@@ -126,49 +107,30 @@ fn generate_block_includes_only_given_transactions() {
     };
     let before = node.chain.reader().tip();
     let block = make(&[&third, &second, &child]).unwrap();
-    assert_eq!(
-        node.chain.reader().tip(),
-        before,
-        "the block is not submitted"
-    );
-    assert_eq!(
-        block.transactions[1..],
-        [third.clone(), second.clone(), child.clone()]
-    );
+    assert_eq!(node.chain.reader().tip(), before, "the block is not submitted");
+    assert_eq!(block.transactions[1..], [third.clone(), second.clone(), child.clone()]);
     let coinbase = &block.transactions[0].outputs[0];
     assert_eq!(coinbase.value.0, 50 * COIN);
     assert_eq!(coinbase.script_pubkey.as_p2pkh(), Some(key_hash(5)));
 
     let error = make(&[&child, &second]).unwrap_err();
-    let GenerateError::Proposal { reason, .. } = &error else {
-        panic!("{error}")
-    };
+    let GenerateError::Proposal { reason, .. } = &error else { panic!("{error}") };
     assert_eq!(*reason, "bad-txns-inputs-missingorspent");
     assert_eq!(node.chain.reader().tip(), before);
 
-    assert_eq!(
-        node.chain.submit(&block),
-        Ok(BlockAccepted::NewTip { height: 4 })
-    );
+    assert_eq!(node.chain.submit(&block), Ok(BlockAccepted::NewTip { height: 4 }));
     assert_eq!(node.mempool().ids_blocking(), [first.txid()]);
 }
 
 /// Returns a node with a future time limit of 20 s, which allows about 120 blocks in a row without
 /// backdating.
 fn short_drift_node() -> Node {
-    Node::with_spec(ChainSpec {
-        name: "unit".into(),
-        max_future_drift: 20,
-        ..ChainSpec::regtest()
-    })
+    Node::with_spec(ChainSpec { name: "unit".into(), max_future_drift: 20, ..ChainSpec::regtest() })
 }
 
 /// Generates up to `count` blocks, announcing that `more` will follow.
 fn generate_batch(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
-    let options = GenerateOptions {
-        more,
-        ..GenerateOptions::new(key_hash(1), count)
-    };
+    let options = GenerateOptions { more, ..GenerateOptions::new(key_hash(1), count) };
     let never = AtomicBool::new(false);
     generate_blocking(node.chain.handle(), None, &options, &node.clock, &never)
 }
@@ -195,10 +157,7 @@ fn large_batch_is_backdated_to_end_at_current_time() {
     let found = generate_batch(&node, 1000, 0).unwrap().len();
     assert!((95..=120).contains(&found), "{found}");
     let error = generate_batch(&node, 1000, 0).unwrap_err();
-    assert!(matches!(
-        error,
-        GenerateError::Template(TemplateError::Early { .. })
-    ));
+    assert!(matches!(error, GenerateError::Template(TemplateError::Early { .. })));
     node.chain.clock.fetch_add(10, Ordering::Relaxed);
     assert_eq!(generate_batch(&node, 1000, 0).unwrap().len(), 60);
 }
@@ -207,10 +166,7 @@ fn large_batch_is_backdated_to_end_at_current_time() {
 #[test]
 fn blocks_are_synced_when_nonce_limit_ends_batch() {
     let chain = TestChain::new().syncing();
-    let options = GenerateOptions {
-        tries: 50,
-        ..GenerateOptions::new(key_hash(1), 1000)
-    };
+    let options = GenerateOptions { tries: 50, ..GenerateOptions::new(key_hash(1), 1000) };
     let never = AtomicBool::new(false);
     let clock = chain.as_clock();
     let found = generate_blocking(chain.handle(), None, &options, &clock, &never);

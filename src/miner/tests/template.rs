@@ -57,10 +57,7 @@ fn timestamp_follows_clock_but_exceeds_median_time_past() {
     assert_eq!(at(earliest - 1).unwrap_err(), early);
     assert_eq!(at(u64::from(genesis) + 50).unwrap().time(), genesis + 50);
     assert_eq!(at(u64::MAX).unwrap_err(), TemplateError::Time(u64::MAX));
-    let later = at(earliest)
-        .unwrap()
-        .at_time(&spec, u64::from(genesis) + 9)
-        .unwrap();
+    let later = at(earliest).unwrap().at_time(&spec, u64::from(genesis) + 9).unwrap();
     assert_eq!(later.time(), genesis + 9);
 }
 
@@ -68,16 +65,11 @@ fn timestamp_follows_clock_but_exceeds_median_time_past() {
 #[test]
 fn overdue_block_has_easier_target() {
     let spec = ChainSpec::dev();
-    let hard = ParentContext {
-        base: CompactTarget(0x1d00_ffff),
-        ..parent(&spec)
-    };
+    let hard = ParentContext { base: CompactTarget(0x1d00_ffff), ..parent(&spec) };
     let template =
         Template::assemble(&spec, hard, Vec::new(), PubkeyHash::ZERO, now(&spec)).unwrap();
     assert_eq!(template.bits(), CompactTarget(0x1d00_ffff));
-    let late = template
-        .at_time(&spec, u64::from(spec.genesis.time) + 150)
-        .unwrap();
+    let late = template.at_time(&spec, u64::from(spec.genesis.time) + 150).unwrap();
     assert_eq!(late.bits(), required_bits(&spec, &hard, late.time()).bits);
     assert!(late.target() > template.target());
 }
@@ -86,10 +78,7 @@ fn overdue_block_has_easier_target() {
 #[test]
 fn time_range_keeps_template_target() {
     let spec = ChainSpec::dev();
-    let hard = ParentContext {
-        base: CompactTarget(0x1d00_ffff),
-        ..parent(&spec)
-    };
+    let hard = ParentContext { base: CompactTarget(0x1d00_ffff), ..parent(&spec) };
     for late in [1, 100, 129, 130, 131, 145, 1000] {
         let now = u64::from(spec.genesis.time) + late;
         let template = Template::assemble(&spec, hard, Vec::new(), PubkeyHash::ZERO, now).unwrap();
@@ -102,20 +91,12 @@ fn time_range_keeps_template_target() {
         let bits = |time| required_bits(&spec, &hard, time).bits;
         let (before, after) = (times.start() - 1, times.end().checked_add(1));
         assert_ne!(after.map(bits), Some(template.bits()), "{late}");
-        assert!(
-            before == hard.median_time_past || bits(before) != template.bits(),
-            "{late}"
-        );
+        assert!(before == hard.median_time_past || bits(before) != template.bits(), "{late}");
         assert!(*times.start() > hard.median_time_past, "{late}");
     }
     let regtest = ChainSpec::regtest();
-    let template = Template::assemble(
-        &regtest,
-        parent(&regtest),
-        Vec::new(),
-        PubkeyHash::ZERO,
-        now(&regtest),
-    );
+    let template =
+        Template::assemble(&regtest, parent(&regtest), Vec::new(), PubkeyHash::ZERO, now(&regtest));
     let first = regtest.genesis.time + 1;
     assert_eq!(template.unwrap().times(&regtest), first..=u32::MAX);
 }

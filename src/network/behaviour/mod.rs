@@ -71,11 +71,7 @@ pub(crate) struct Behaviour {
 impl Behaviour {
     /// Whether mDNS currently lists `peer`.
     pub(crate) fn is_on_lan(&self, peer: &PeerId) -> bool {
-        let mut by_ipv4 = self
-            .mdns
-            .as_ref()
-            .into_iter()
-            .flat_map(|mdns| mdns.0.discovered_nodes());
+        let mut by_ipv4 = self.mdns.as_ref().into_iter().flat_map(|mdns| mdns.0.discovered_nodes());
         by_ipv4.any(|listed| listed == peer)
             || self.mdns_ipv6.as_ref().is_some_and(|mdns| mdns.lists(peer))
     }
@@ -123,19 +119,12 @@ fn versioned_requests(
 
 fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviour, NetworkError> {
     let local = PeerId::from(key.public());
-    let settings = mdns::Config {
-        ttl: MDNS_TTL,
-        query_interval: MDNS_QUERY,
-        enable_ipv6: false,
-    };
+    let settings = mdns::Config { ttl: MDNS_TTL, query_interval: MDNS_QUERY, enable_ipv6: false };
     let has_ipv6 = config.listen.iter().any(SocketAddr::is_ipv6);
-    let mdns = config
-        .mdns
-        .then(|| mdns::tokio::Behaviour::new(settings.clone(), local));
-    let mdns = mdns.transpose().map_err(|error| NetworkError::Setup {
-        part: "mDNS",
-        reason: error.to_string(),
-    })?;
+    let mdns = config.mdns.then(|| mdns::tokio::Behaviour::new(settings.clone(), local));
+    let mdns = mdns
+        .transpose()
+        .map_err(|error| NetworkError::Setup { part: "mDNS", reason: error.to_string() })?;
     let topics = Topics::new(chain);
     Ok(Behaviour {
         gate: ConnectionGate::default(),
@@ -148,11 +137,7 @@ fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviou
         mdns: Toggle::from(mdns.map(MdnsIpv4)),
         mdns_ipv6: Toggle::from((config.mdns && has_ipv6).then(|| MdnsIpv6::new(local))),
         upnp: Toggle::from(config.upnp.then(|| Upnp::new(config.listen.clone()))),
-        duplicate_id: Toggle::from(
-            config
-                .mdns
-                .then(|| DuplicateIdDetector::new(local, settings)),
-        ),
+        duplicate_id: Toggle::from(config.mdns.then(|| DuplicateIdDetector::new(local, settings))),
         kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
         info: info::behaviour(ProtocolSupport::Full),
         status: requests(chain, Protocol::Status),
@@ -160,10 +145,7 @@ fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviou
         blocks: versioned_requests(
             chain,
             Protocol::Blocks,
-            [
-                (Version::V1, ProtocolSupport::Full),
-                (Version::V2, ProtocolSupport::Inbound),
-            ],
+            [(Version::V1, ProtocolSupport::Full), (Version::V2, ProtocolSupport::Inbound)],
         ),
         hinted_blocks: versioned_requests(
             chain,

@@ -63,9 +63,7 @@ async fn denied_connection_leaves_no_gossipsub_state() {
                 }
             }
         };
-        tokio::time::timeout(TIMEOUT, attempt)
-            .await
-            .expect("the connection is denied");
+        tokio::time::timeout(TIMEOUT, attempt).await.expect("the connection is denied");
     }
     assert_eq!(node.behaviour().gossip.all_peers().count(), 0);
 
@@ -80,9 +78,7 @@ async fn denied_connection_leaves_no_gossipsub_state() {
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, attempt)
-        .await
-        .expect("the connection is accepted");
+    tokio::time::timeout(TIMEOUT, attempt).await.expect("the connection is accepted");
 }
 
 fn request(protocol: Protocol) -> Request {
@@ -98,14 +94,8 @@ fn request(protocol: Protocol) -> Request {
             mempool_digest: None,
             is_optional: false,
         }),
-        Protocol::Headers => Request::Headers(HeadersRequest {
-            locator: vec![hash],
-            stop: hash,
-        }),
-        Protocol::Blocks => Request::Blocks {
-            hashes: vec![hash],
-            compact: false,
-        },
+        Protocol::Headers => Request::Headers(HeadersRequest { locator: vec![hash], stop: hash }),
+        Protocol::Blocks => Request::Blocks { hashes: vec![hash], compact: false },
         Protocol::BlockTransactions => {
             Request::BlockTransactions(BlockTransactionsRequest::new(hash, vec![1]).unwrap())
         }
@@ -181,21 +171,12 @@ async fn concurrent_requests_in_both_directions_are_served() {
                 for (at_a, protocol, channel) in pending.drain(..) {
                     let swarm = if at_a { &mut a } else { &mut b };
                     let behaviour = swarm.behaviour_mut().requests(protocol);
-                    behaviour
-                        .send_response(channel, Response::RateLimited)
-                        .unwrap();
+                    behaviour.send_response(channel, Response::RateLimited).unwrap();
                 }
             }
         }
     };
     let result = tokio::time::timeout(TIMEOUT, exchange).await;
-    assert!(
-        result.is_ok(),
-        "requests: {arrived:?}, responses: {responses}"
-    );
-    assert!(
-        arrived
-            .iter()
-            .all(|((_, protocol), count)| *count == at_once(*protocol))
-    );
+    assert!(result.is_ok(), "requests: {arrived:?}, responses: {responses}");
+    assert!(arrived.iter().all(|((_, protocol), count)| *count == at_once(*protocol)));
 }

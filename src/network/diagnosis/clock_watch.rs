@@ -61,10 +61,7 @@ mod tests {
     #[test]
     fn clock_jumps_are_reported_once() {
         let (right, begun) = (1_700_000_000, Instant::now());
-        let mut watch = ClockWatch {
-            wall: right,
-            monotonic: begun,
-        };
+        let mut watch = ClockWatch { wall: right, monotonic: begun };
         let mut seconds = 0;
         let mut check = |wall: u64| {
             seconds += 5;

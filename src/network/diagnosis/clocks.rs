@@ -34,10 +34,9 @@ pub(crate) struct PeerClocks(HashMap<PeerId, PeerClock>);
 impl PeerClocks {
     pub(crate) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
         if message.protocols.contains(&info::PROTOCOL) {
-            self.0.entry(id).or_insert(PeerClock {
-                next_request: now + REQUEST_DELAY,
-                offset: None,
-            });
+            self.0
+                .entry(id)
+                .or_insert(PeerClock { next_request: now + REQUEST_DELAY, offset: None });
         }
     }
 
@@ -68,14 +67,10 @@ impl PeerClocks {
 
     /// Untrusted peers raise the warning only if every peer's clock differs.
     pub(crate) fn condition(&self, ctx: &Context) -> Option<Condition> {
-        let differing = self
-            .0
-            .iter()
-            .filter_map(|(id, clock)| Some((id, clock.offset?)));
+        let differing = self.0.iter().filter_map(|(id, clock)| Some((id, clock.offset?)));
         let (count, peers) = (differing.clone().count(), ctx.peers.counts().0);
-        let (id, offset) = differing
-            .filter(|(id, _)| count >= peers || ctx.is_trusted(id))
-            .min()?;
+        let (id, offset) =
+            differing.filter(|(id, _)| count >= peers || ctx.is_trusted(id)).min()?;
         let ip = ip_of(ctx.peers.get(id)?.address()?)?;
         let (direction, effect) = match offset {
             0.. => ("ahead of", "that peer rejects this node's new blocks"),
@@ -112,10 +107,7 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
         .filter_map(|height| reader.header_info(&reader.hash_at(height)?))
         .find(|block| is_future(block.header.time))?;
     let ahead = format::duration(u64::from(tip.header.time) - now);
-    let (blocks, hash) = (
-        format::count(tip.height - first.height + 1, "block"),
-        first.hash,
-    );
+    let (blocks, hash) = (format::count(tip.height - first.height + 1, "block"), first.hash);
     let cause =
         format!("the clock is behind the chain tip by {ahead}, which can stop mining and sync");
     let remedy = format!(

@@ -73,12 +73,9 @@ impl OtherNetworks {
             ctx.disconnect(id);
         }
         let known = self.0.iter().filter_map(|node| node.spec.clone());
-        let mut known = [ChainSpec::dev(), ChainSpec::regtest()]
-            .into_iter()
-            .chain(known);
+        let mut known = [ChainSpec::dev(), ChainSpec::regtest()].into_iter().chain(known);
         let spec = known.find(|spec| spec.chain_id().short() == net);
-        self.0
-            .retain(|node| node.id != id && node.address != address);
+        self.0.retain(|node| node.id != id && node.address != address);
         if self.0.len() == MAX_NODES {
             self.0.pop_front();
         }

@@ -36,11 +36,7 @@ impl Reporter {
         peer_chains: watch::Sender<PeerChains>,
         bandwidth: Bandwidth,
     ) -> Self {
-        Self {
-            status,
-            peer_chains,
-            bandwidth,
-        }
+        Self { status, peer_chains, bandwidth }
     }
 
     pub(crate) fn received_bytes(&self) -> u64 {
@@ -100,9 +96,7 @@ impl Reporter {
         let gossipsub = &ctx.swarm.behaviour().gossip;
         NetworkMetrics {
             mesh_blocks: gossipsub.mesh_peers(&ctx.topics.blocks.hash()).count(),
-            mesh_transactions: gossipsub
-                .mesh_peers(&ctx.topics.transactions.hash())
-                .count(),
+            mesh_transactions: gossipsub.mesh_peers(&ctx.topics.transactions.hash()).count(),
             silent_links: ctx.counters.silent_links.load(Ordering::Relaxed),
             bans: discovery.store.bans(ctx.chain.now()).len(),
             addresses: discovery.store.address_book().len(),
@@ -156,9 +150,7 @@ impl Reporter {
 
 /// The transport name of a connection: the last protocol in its multiaddr, other than `/p2p`.
 fn transport(address: &Multiaddr) -> String {
-    let parts = address
-        .iter()
-        .filter(|part| !matches!(part, Protocol::P2p(_)));
+    let parts = address.iter().filter(|part| !matches!(part, Protocol::P2p(_)));
     let last = parts.last().map_or("", |part| part.tag());
     last.into()
 }

@@ -30,11 +30,7 @@ pub(crate) struct DuplicateIdDetector {
 impl DuplicateIdDetector {
     /// Creates a detector for the peer ID `local`, with the node's mDNS settings.
     pub(crate) fn new(local: PeerId, settings: mdns::Config) -> Self {
-        Self {
-            local,
-            settings,
-            listener: None,
-        }
+        Self { local, settings, listener: None }
     }
 
     fn listen(&mut self) {

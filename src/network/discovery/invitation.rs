@@ -45,9 +45,7 @@ impl Invitation {
             SocketAddr::V4(at) => ([127, 0, 0, 1], at.port()).into(),
             SocketAddr::V6(at) => ([0, 0, 0, 0, 0, 0, 0, 1], at.port()).into(),
         });
-        let listening = on_interface
-            .chain(on_this_machine)
-            .filter(|at| at.port() != 0);
+        let listening = on_interface.chain(on_this_machine).filter(|at| at.port() != 0);
         let best = external.chain(listening.map(socket_address)).next()?;
         Self::new(chain_id, &best)
     }
@@ -55,10 +53,7 @@ impl Invitation {
     /// The node's address, as `--peer` accepts it.
     pub fn address(&self) -> String {
         // Shells would read the brackets around an IPv6 address as a pattern.
-        if let Route::Addresses {
-            addresses,
-            peer: None,
-        } = &self.route
+        if let Route::Addresses { addresses, peer: None } = &self.route
             && let Some(first) = addresses.first()
             && ip_of(first).is_some_and(|ip| ip.is_ipv6())
         {
@@ -126,9 +121,7 @@ mod tests {
     fn external_tcp_address_is_preferred() {
         let listen = ["127.0.0.1:5".parse().unwrap()];
         let address = |external: &[String]| {
-            Invitation::to_this_node(ID, external, &listen)
-                .unwrap()
-                .address()
+            Invitation::to_this_node(ID, external, &listen).unwrap().address()
         };
         let external = ["/ip4/203.0.113.5/udp/6/quic-v1", "/dns/a.example/tcp/7"].map(String::from);
         assert_eq!(address(&external), "a.example:7");

@@ -64,10 +64,7 @@ impl Kademlia {
             .set_periodic_bootstrap_interval(None);
         let mut inner = Inner::with_config(local, MemoryStore::new(local), config);
         inner.set_mode(Some(kad::Mode::Server));
-        Self {
-            inner,
-            members: HashMap::new(),
-        }
+        Self { inner, members: HashMap::new() }
     }
 
     /// Replaces the routing table with `members`: the connected peers that support Kademlia, with
@@ -109,16 +106,12 @@ impl Kademlia {
             Endpoint::Dialer,
         );
         let error = DialError::Aborted;
-        self.inner
-            .on_swarm_event(FromSwarm::DialFailure(DialFailure {
-                peer_id: Some(peer),
-                error: &error,
-                connection_id: connection,
-            }));
-        DiscoveredPeer {
-            peer,
-            addresses: addresses.unwrap_or_default(),
-        }
+        self.inner.on_swarm_event(FromSwarm::DialFailure(DialFailure {
+            peer_id: Some(peer),
+            error: &error,
+            connection_id: connection,
+        }));
+        DiscoveredPeer { peer, addresses: addresses.unwrap_or_default() }
     }
 }
 
@@ -203,13 +196,8 @@ mod tests {
             let id = ConnectionId::new_unchecked(1);
             kademlia.decline(peer, id).addresses
         };
-        let with_id = |last, peer| {
-            vec![
-                at(last)
-                    .with_p2p(peer)
-                    .expect("the address has no peer ID yet"),
-            ]
-        };
+        let with_id =
+            |last, peer| vec![at(last).with_p2p(peer).expect("the address has no peer ID yet")];
         let first = HashMap::from([(stays, at(1)), (moves, at(2)), (leaves, at(3))]);
         assert!(!kademlia.has_members());
         assert!(kademlia.set_members(first.clone()) && kademlia.has_members());

@@ -68,19 +68,12 @@ fn is_announced(address: &Multiaddr) -> bool {
 
 /// Returns the peers in the `dnsaddr` entries of a response.
 fn announced_peers(response: &Message) -> impl Iterator<Item = (PeerId, Multiaddr)> {
-    let texts = response
-        .additionals
-        .iter()
-        .flat_map(|record| match &record.data {
-            RData::TXT(text) => &text.txt_data[..],
-            _ => &[],
-        });
+    let texts = response.additionals.iter().flat_map(|record| match &record.data {
+        RData::TXT(text) => &text.txt_data[..],
+        _ => &[],
+    });
     texts.filter_map(|text| {
-        let address = str::from_utf8(text)
-            .ok()?
-            .strip_prefix("dnsaddr=")?
-            .parse()
-            .ok()?;
+        let address = str::from_utf8(text).ok()?.strip_prefix("dnsaddr=")?.parse().ok()?;
         let peer = peer_id_of(&address)?;
         Some((peer, strip_peer_id(&address))).filter(|(_, at)| is_announced(at))
     })
@@ -114,11 +107,7 @@ impl MdnsIpv6 {
         let name = Name::from_ascii(format!("{local}.")).expect("a peer ID is a valid label");
         let mut response = Message::response(0, OpCode::Query);
         response.metadata.authoritative = true;
-        response.add_answer(Record::from_rdata(
-            service(),
-            ttl,
-            RData::PTR(PTR(name.clone())),
-        ));
+        response.add_answer(Record::from_rdata(service(), ttl, RData::PTR(PTR(name.clone()))));
         for address in self.listening.iter().take(MAX_ANNOUNCED) {
             let text = TXT::new(vec![format!("dnsaddr={address}/p2p/{local}")]);
             response.add_additional(Record::from_rdata(name.clone(), ttl, RData::TXT(text)));
@@ -139,10 +128,7 @@ impl MdnsIpv6 {
     /// Records a query, or returns the new addresses of a response.
     fn handle(&mut self, message: &Message, sender: SocketAddr) -> Vec<(PeerId, Multiaddr)> {
         if message.metadata.message_type == MessageType::Query {
-            let is_for_us = message
-                .queries
-                .iter()
-                .any(|query| *query.name() == service());
+            let is_for_us = message.queries.iter().any(|query| *query.name() == service());
             self.is_queried |= is_for_us && !self.listening.is_empty() && is_on_link(sender.ip());
             return Vec::new();
         }
@@ -211,10 +197,7 @@ mod tests {
         let response = Message::from_vec(&one.response().to_vec().unwrap()).unwrap();
         let mut from = |sender: &str| other.handle(&response, sender.parse().unwrap());
         assert_eq!(from("[2001:db8::1]:5353"), []);
-        assert_eq!(
-            from("[fe80::1]:5353"),
-            [(one.local, one.listening[0].clone())]
-        );
+        assert_eq!(from("[fe80::1]:5353"), [(one.local, one.listening[0].clone())]);
         assert_eq!(from("[fe80::1]:5353"), []);
     }
 
@@ -224,19 +207,14 @@ mod tests {
         let mut mdns = MdnsIpv6::new(PeerId::random());
         // Without a query of its own, it opens no socket.
         mdns.queries.reset_after(Duration::from_secs(3_600));
-        mdns.listening
-            .push("/ip6/fd00::1/tcp/7667".parse().unwrap());
+        mdns.listening.push("/ip6/fd00::1/tcp/7667".parse().unwrap());
         let mut query = Message::new(0, MessageType::Query, OpCode::Query);
         query.add_query(Query::query(service(), RecordType::PTR));
         for _ in 0..2 {
             mdns.handle(&query, "[fe80::1]:5353".parse().unwrap());
             std::future::poll_fn(|context| {
                 assert!(mdns.poll(context).is_pending());
-                if mdns.is_queried {
-                    Poll::Pending
-                } else {
-                    Poll::Ready(())
-                }
+                if mdns.is_queried { Poll::Pending } else { Poll::Ready(()) }
             })
             .await;
         }

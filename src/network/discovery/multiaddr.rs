@@ -56,11 +56,7 @@ impl Route {
     /// [`AddressError`] with the input and the reason.
     pub(crate) fn parse(input: &str) -> Result<Self, AddressError> {
         Self::parse_with(input, Some(DEFAULT_PORT)).map_err(|reason| AddressError {
-            input: if input.len() > MAX_INPUT {
-                excerpt(input)
-            } else {
-                input.to_owned()
-            },
+            input: if input.len() > MAX_INPUT { excerpt(input) } else { input.to_owned() },
             reason: format!("{reason}; {FORMATS}"),
         })
     }
@@ -72,9 +68,8 @@ impl Route {
             return Err("too long".into());
         }
         if input.starts_with('/') {
-            let address: Multiaddr = input
-                .parse()
-                .map_err(|error| format!("not a multiaddr: {error}"))?;
+            let address: Multiaddr =
+                input.parse().map_err(|error| format!("not a multiaddr: {error}"))?;
             return Self::from_multiaddr(&address).map_err(String::from);
         }
         let default_port = || default_port.ok_or("the port is missing");
@@ -82,9 +77,7 @@ impl Route {
         if let Ok(address) = input.parse() {
             return Ok(at(address));
         }
-        let in_brackets = input
-            .strip_prefix('[')
-            .and_then(|rest| rest.strip_suffix(']'));
+        let in_brackets = input.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         if let Ok(ip) = in_brackets.unwrap_or(input).parse() {
             return Ok(at(SocketAddr::new(ip, default_port()?)));
         }
@@ -107,11 +100,7 @@ impl Route {
         if host.is_empty() || host.len() > 253 || !host.chars().all(allowed) {
             return Err(format!("invalid host name '{host}'"));
         }
-        Ok(Self::Name {
-            host: host.into(),
-            port,
-            peer: None,
-        })
+        Ok(Self::Name { host: host.into(), port, peer: None })
     }
 
     pub(crate) fn from_multiaddr(address: &Multiaddr) -> Result<Self, &'static str> {
@@ -141,11 +130,7 @@ impl Route {
                 Err("a DNS name must be followed by /tcp/<port>")
             }
             Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) => {
-                Ok(Self::Name {
-                    host: name.into_owned(),
-                    port,
-                    peer,
-                })
+                Ok(Self::Name { host: name.into_owned(), port, peer })
             }
             _ => Err("a multiaddr must begin with /ip4, /ip6, /dns, /dns4 or /dns6"),
         }
@@ -156,16 +141,10 @@ impl Display for Route {
     /// Formats the route so that [`Route::parse`] accepts it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Name {
-                host,
-                port,
-                peer: None,
-            } => write!(f, "{host}:{port}"),
-            Self::Name {
-                host,
-                port,
-                peer: Some(peer),
-            } => write!(f, "/dns/{host}/tcp/{port}/p2p/{peer}"),
+            Self::Name { host, port, peer: None } => write!(f, "{host}:{port}"),
+            Self::Name { host, port, peer: Some(peer) } => {
+                write!(f, "/dns/{host}/tcp/{port}/p2p/{peer}")
+            }
             Self::Addresses { addresses, peer } => {
                 let first = addresses.first();
                 let by_tcp = first.filter(|address| !is_quic(address));
@@ -244,10 +223,7 @@ pub(crate) fn peer_id_of(address: &Multiaddr) -> Option<PeerId> {
 
 /// The address without `/p2p` components.
 pub(crate) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
-    address
-        .iter()
-        .filter(|part| !matches!(part, Protocol::P2p(_)))
-        .collect()
+    address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()
 }
 
 /// Whether `ip` is loopback, private or link-local, and so probably the operator's own machine.
@@ -273,11 +249,7 @@ pub(crate) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiadd
     let usable = |address: &Multiaddr| ip_of(address) == Some(ip) && is_dialable(address);
     let usable: Vec<_> = listens.iter().map(strip_peer_id).filter(usable).collect();
     let first = |by_quic| usable.iter().find(|address| is_quic(address) == by_quic);
-    [first(false), first(true)]
-        .into_iter()
-        .flatten()
-        .cloned()
-        .collect()
+    [first(false), first(true)].into_iter().flatten().cloned().collect()
 }
 
 /// Replaces the port of `observed`, the source address of one of our outbound TCP connections, with
@@ -320,15 +292,9 @@ mod tests {
     #[test]
     fn all_address_formats_round_trip() {
         let peer = PeerId::random();
-        let ip = |text: &str, peer| Route::Addresses {
-            addresses: vec![text.parse().unwrap()],
-            peer,
-        };
-        let name = |host: &str, port, peer| Route::Name {
-            host: host.into(),
-            port,
-            peer,
-        };
+        let ip =
+            |text: &str, peer| Route::Addresses { addresses: vec![text.parse().unwrap()], peer };
+        let name = |host: &str, port, peer| Route::Name { host: host.into(), port, peer };
         let cases = [
             ("1.2.3.4:7667".to_owned(), ip("/ip4/1.2.3.4/tcp/7667", None)),
             ("[::1]:7667".into(), ip("/ip6/::1/tcp/7667", None)),
@@ -338,22 +304,13 @@ mod tests {
             ("node_1".into(), name("node_1", 7667, None)),
             ("node_1:7667".into(), name("node_1", 7667, None)),
             ("/ip4/1.2.3.4/tcp/1".into(), ip("/ip4/1.2.3.4/tcp/1", None)),
-            (
-                "/ip6/::1/udp/1/quic-v1".into(),
-                ip("/ip6/::1/udp/1/quic-v1", None),
-            ),
+            ("/ip6/::1/udp/1/quic-v1".into(), ip("/ip6/::1/udp/1/quic-v1", None)),
             (
                 format!("/ip4/1.2.3.4/udp/1/quic-v1/p2p/{peer}"),
                 ip("/ip4/1.2.3.4/udp/1/quic-v1", Some(peer)),
             ),
-            (
-                format!("/ip4/1.2.3.4/tcp/1/p2p/{peer}"),
-                ip("/ip4/1.2.3.4/tcp/1", Some(peer)),
-            ),
-            (
-                format!("/dns4/a.example/tcp/9/p2p/{peer}"),
-                name("a.example", 9, Some(peer)),
-            ),
+            (format!("/ip4/1.2.3.4/tcp/1/p2p/{peer}"), ip("/ip4/1.2.3.4/tcp/1", Some(peer))),
+            (format!("/dns4/a.example/tcp/9/p2p/{peer}"), name("a.example", 9, Some(peer))),
         ];
         for (text, route) in cases {
             assert_eq!(Route::parse(&text).unwrap(), route, "{text}");
@@ -418,10 +375,8 @@ mod tests {
     #[test]
     fn listen_address_must_match_the_observed_ip() {
         let seen: Multiaddr = "/ip4/10.0.0.5/tcp/50123".parse().unwrap();
-        let listens = [
-            "/ip4/10.0.0.9/tcp/7667".parse().unwrap(),
-            "/ip4/10.0.0.5/tcp/7667".parse().unwrap(),
-        ];
+        let listens =
+            ["/ip4/10.0.0.9/tcp/7667".parse().unwrap(), "/ip4/10.0.0.5/tcp/7667".parse().unwrap()];
         assert_eq!(reachable(&seen, &listens), listens[1..]);
         assert_eq!(reachable(&seen, &listens[..1]), []);
         let both: [Multiaddr; 2] = [

@@ -109,10 +109,7 @@ mod tests {
         assert_eq!(check.check(&address("127.0.0.1"), rejects), None);
         assert_eq!(check.check(&address("192.168.1.2"), |_| Ok(())), None);
         let warning = check.check(&address("10.8.0.2"), rejects).unwrap();
-        assert!(
-            warning.contains("10.8.0.2") && warning.contains("--no-mdns"),
-            "{warning}"
-        );
+        assert!(warning.contains("10.8.0.2") && warning.contains("--no-mdns"), "{warning}");
         assert_eq!(check.check(&address("10.9.0.2"), rejects), None);
     }
 }

@@ -34,10 +34,7 @@ impl OwnAddresses {
 
     /// Our external addresses: configured ones first, then mapped ones, then confirmed observed ones.
     pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.given
-            .iter()
-            .chain(self.mapped.keys())
-            .chain(self.observed.confirmed())
+        self.given.iter().chain(self.mapped.keys()).chain(self.observed.confirmed())
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an

@@ -52,9 +52,7 @@ impl NetworkBehaviour for Upnp {
             FromSwarm::NewListenAddr(new) => {
                 self.all.push((new.listener_id, new.addr.clone()));
                 let is_wanted = |ip| is_mapped(ip, routed(), &self.listen);
-                self.all
-                    .last()
-                    .filter(|it| ip_of(&it.1).is_some_and(is_wanted))
+                self.all.last().filter(|it| ip_of(&it.1).is_some_and(is_wanted))
             }
             FromSwarm::ExpiredListenAddr(old) => {
                 self.all.retain(|(_, address)| address != old.addr);

@@ -53,11 +53,7 @@ mod tests {
     use crate::testing::ms;
 
     fn counts(received: u64, sent: u64) -> ByteCounts {
-        ByteCounts {
-            received,
-            sent,
-            ..ByteCounts::default()
-        }
+        ByteCounts { received, sent, ..ByteCounts::default() }
     }
 
     #[test]

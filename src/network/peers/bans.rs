@@ -158,11 +158,7 @@ impl Bans {
                 self.0.remove(&first);
             }
         }
-        let ban = self.0.entry(key).or_insert(BanEntry {
-            created: unix,
-            until: 0,
-            times: 0,
-        });
+        let ban = self.0.entry(key).or_insert(BanEntry { created: unix, until: 0, times: 0 });
         if ban.until <= unix {
             ban.created = unix;
         }
@@ -191,8 +187,7 @@ impl Bans {
     /// The bans that are active at `unix`.
     pub(crate) fn at(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
         let bans = self.0.iter().filter(|(_, ban)| ban.until > unix);
-        bans.filter_map(|(target, ban)| Some((target.parse().ok()?, *ban)))
-            .collect()
+        bans.filter_map(|(target, ban)| Some((target.parse().ok()?, *ban))).collect()
     }
 
     /// Enforces [`MAX_BANS`] on a list loaded from disk.
@@ -210,10 +205,7 @@ mod tests {
     #[test]
     fn invalid_ban_target_gets_its_own_remedy() {
         let error = "10.0.0.0/33".parse::<BanTarget>().unwrap_err().to_string();
-        assert!(
-            error.contains("a subnet such as") && !error.contains("host:port"),
-            "{error}"
-        );
+        assert!(error.contains("a subnet such as") && !error.contains("host:port"), "{error}");
     }
 
     #[test]
@@ -227,10 +219,7 @@ mod tests {
     /// Decoding a megabyte of Base58 would take minutes.
     #[test]
     fn overlong_ban_target_is_rejected() {
-        let error = "A"
-            .repeat(1 << 20)
-            .parse::<BanTarget>()
-            .expect_err("the input is too long");
+        let error = "A".repeat(1 << 20).parse::<BanTarget>().expect_err("the input is too long");
         assert!(error.input.len() <= 80, "{error}");
         let peer = PeerId::random();
         assert_eq!(peer.to_string().parse(), Ok(BanTarget::Peer(peer)));

@@ -95,10 +95,8 @@ impl ConnectionCounts {
 
     /// Removes and returns the oldest pending inbound connection.
     pub(super) fn drop_oldest_inbound(&mut self) -> Option<ConnectionId> {
-        let inbound = self
-            .pending
-            .iter()
-            .filter(|(_, direction)| **direction == Direction::Inbound);
+        let inbound =
+            self.pending.iter().filter(|(_, direction)| **direction == Direction::Inbound);
         // libp2p numbers the connections in order.
         let oldest = inbound.map(|(id, _)| *id).min()?;
         self.pending.remove(&oldest);
@@ -180,11 +178,7 @@ mod tests {
         let both = (100..110).filter(|at| connect(*at, twice, Direction::Outbound));
         assert_eq!(both.count(), 2);
         counts.ended(&id(0));
-        assert!(
-            counts
-                .check(id(200), &PeerId::random(), Direction::Inbound)
-                .is_ok()
-        );
+        assert!(counts.check(id(200), &PeerId::random(), Direction::Inbound).is_ok());
         counts.set_manual(&twice, true);
         assert!(counts.check(id(201), &twice, Direction::Outbound).is_ok());
         counts.set_manual(&twice, false);
@@ -210,10 +204,9 @@ mod tests {
     #[test]
     fn pending_connections_are_limited_per_direction() {
         let mut counts = ConnectionCounts::default();
-        for (direction, limit) in [
-            (Direction::Inbound, MAX_PENDING_INBOUND),
-            (Direction::Outbound, MAX_PENDING_OUTBOUND),
-        ] {
+        for (direction, limit) in
+            [(Direction::Inbound, MAX_PENDING_INBOUND), (Direction::Outbound, MAX_PENDING_OUTBOUND)]
+        {
             let from = counts.pending.len() * 1_000;
             let begun = (from..from + 100).filter(|at| counts.begin(id(*at), direction).is_ok());
             assert_eq!(number(begun), limit);

@@ -176,9 +176,7 @@ impl ConnectionGate {
 
     /// Whether `peer` is blocked.
     pub(crate) fn is_blocked(&self, peer: &PeerId) -> bool {
-        self.peers
-            .get(peer)
-            .is_some_and(|until| *until > self.now())
+        self.peers.get(peer).is_some_and(|until| *until > self.now())
     }
 
     /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
@@ -238,9 +236,7 @@ impl ConnectionGate {
             same.count() - established >= limit + established.min(MAX_EARNED_PENDING)
         };
         if is_busy(HOST, MAX_PENDING_PER_IP) || is_busy(SUBNET, MAX_PENDING_PER_SUBNET) {
-            return Err(Denied(
-                "its address or subnet has too many unfinished handshakes",
-            ));
+            return Err(Denied("its address or subnet has too many unfinished handshakes"));
         }
         Ok(())
     }
@@ -249,10 +245,7 @@ impl ConnectionGate {
 fn insert_bounded<K: Copy + Eq + std::hash::Hash>(map: &mut HashMap<K, u64>, key: K, until: u64) {
     if map.len() >= MAX_BLOCKED
         && !map.contains_key(&key)
-        && let Some(first) = map
-            .iter()
-            .min_by_key(|entry| *entry.1)
-            .map(|entry| *entry.0)
+        && let Some(first) = map.iter().min_by_key(|entry| *entry.1).map(|entry| *entry.0)
     {
         map.remove(&first);
     }
@@ -273,25 +266,16 @@ impl NetworkBehaviour for ConnectionGate {
             self.check_ip(ip).map_err(ConnectionDenied::new)?;
             self.inbound.insert(connection_id, ip);
         }
-        self.aborts.extend(
-            self.handshakes
-                .take_latest()
-                .map(|handle| (connection_id, handle)),
-        );
-        let begun = self
-            .counts
-            .begin(connection_id, Direction::Inbound)
-            .or_else(|_| {
-                // Denying the newest connection would let idle ones block every join.
-                if let Some(oldest) = self
-                    .counts
-                    .drop_oldest_inbound()
-                    .and_then(|id| self.aborts.get(&id))
-                {
-                    oldest.abort();
-                }
-                self.counts.begin(connection_id, Direction::Inbound)
-            });
+        self.aborts.extend(self.handshakes.take_latest().map(|handle| (connection_id, handle)));
+        let begun = self.counts.begin(connection_id, Direction::Inbound).or_else(|_| {
+            // Denying the newest connection would let idle ones block every join.
+            if let Some(oldest) =
+                self.counts.drop_oldest_inbound().and_then(|id| self.aborts.get(&id))
+            {
+                oldest.abort();
+            }
+            self.counts.begin(connection_id, Direction::Inbound)
+        });
         begun.map_err(ConnectionDenied::new)
     }
 
@@ -342,8 +326,7 @@ impl NetworkBehaviour for ConnectionGate {
                     ConnectedPoint::Listener { .. } => Direction::Inbound,
                     ConnectedPoint::Dialer { .. } => Direction::Outbound,
                 };
-                self.counts
-                    .established(new.connection_id, new.peer_id, direction);
+                self.counts.established(new.connection_id, new.peer_id, direction);
                 return;
             }
             FromSwarm::ConnectionClosed(closed) => closed.connection_id,
@@ -391,13 +374,10 @@ mod tests {
     #[test]
     fn per_ip_limits_apply_only_to_public_addresses() {
         let mut gate = ConnectionGate::default();
-        let same: Vec<_> = (0..6)
-            .map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9"))
-            .collect();
+        let same: Vec<_> = (0..6).map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9")).collect();
         assert_eq!(same, [true, true, true, true, false, false]);
-        let subnet: Vec<_> = (10..20)
-            .map(|i| try_connect(&mut gate, i, &format!("/ip4/9.9.9.{i}")))
-            .collect();
+        let subnet: Vec<_> =
+            (10..20).map(|i| try_connect(&mut gate, i, &format!("/ip4/9.9.9.{i}"))).collect();
         assert_eq!(subnet.iter().filter(|ok| **ok).count(), 4);
         assert!((100..200).all(|i| try_connect(&mut gate, i, "/ip4/192.168.0.7")));
         assert!((200..300).all(|i| try_connect(&mut gate, i, "/ip4/127.0.0.1")));
@@ -410,8 +390,7 @@ mod tests {
         for id in 0..100 {
             assert!(try_connect(&mut gate, id, "/ip4/9.9.9.9"), "{id}");
             let id = ConnectionId::new_unchecked(id);
-            gate.counts
-                .established(id, PeerId::random(), Direction::Inbound);
+            gate.counts.established(id, PeerId::random(), Direction::Inbound);
         }
         let from_host = (100..200).filter(|id| try_connect(&mut gate, *id, "/ip4/9.9.9.9"));
         assert_eq!(from_host.count(), 16);
@@ -430,15 +409,10 @@ mod tests {
         let mut gate = ConnectionGate::default();
         assert!(try_connect(&mut gate, 0, "/ip4/8.8.8.8"));
         let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
-        let taken: Vec<_> = (1..=10_000)
-            .filter(|i| try_connect(&mut gate, *i, &from(*i)))
-            .collect();
+        let taken: Vec<_> =
+            (1..=10_000).filter(|i| try_connect(&mut gate, *i, &from(*i))).collect();
         assert_eq!(taken.len(), 40 * MAX_PENDING_PER_SUBNET);
-        assert_eq!(
-            gate.inbound.len(),
-            1 + taken.len(),
-            "denied connections leave no state"
-        );
+        assert_eq!(gate.inbound.len(), 1 + taken.len(), "denied connections leave no state");
         gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
         assert!(try_connect(&mut gate, 20_000, &from(taken[0])));
         assert!(!try_connect(&mut gate, 20_001, &from(taken[0])));
@@ -488,10 +462,7 @@ mod tests {
             assert!(gate.check_peer(id(at), peer, Direction::Inbound).is_ok());
             gate.counts.established(id(at), *peer, Direction::Inbound);
         }
-        assert!(
-            gate.check_peer(id(999), &manual, Direction::Inbound)
-                .is_err()
-        );
+        assert!(gate.check_peer(id(999), &manual, Direction::Inbound).is_err());
         gate.set_allowed(None);
         assert!(gate.check_ban(&manual).is_ok() && gate.check_ban(&banned).is_err());
     }

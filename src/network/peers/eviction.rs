@@ -62,20 +62,12 @@ mod tests {
     use crate::testing::ms;
 
     fn candidate(peer: usize, ip: IpAddr) -> EvictionCandidate<usize> {
-        EvictionCandidate {
-            peer,
-            ip,
-            since: ms(peer as u64),
-            block: None,
-            transactions: None,
-        }
+        EvictionCandidate { peer, ip, since: ms(peer as u64), block: None, transactions: None }
     }
 
     fn candidates(ips: &[&str]) -> Vec<EvictionCandidate<usize>> {
         let numbered = ips.iter().enumerate();
-        numbered
-            .map(|(peer, ip)| candidate(peer, ip.parse().unwrap()))
-            .collect()
+        numbered.map(|(peer, ip)| candidate(peer, ip.parse().unwrap())).collect()
     }
 
     fn evicted(new_ip: &str, ips: &[&str]) -> Option<usize> {
@@ -97,11 +89,7 @@ mod tests {
                     old.block = Some(ms(peer as u64));
                 }
                 let honest = IpAddr::from([20, (peer / 2) as u8, 0, 1]);
-                let ip = if peer % 2 == 0 {
-                    honest
-                } else {
-                    attacker(peer)
-                };
+                let ip = if peer % 2 == 0 { honest } else { attacker(peer) };
                 if let Some(gone) = evict(ip, held.clone()) {
                     held.retain(|old| old.peer != gone);
                     held.push(candidate(peer, ip));
@@ -115,13 +103,7 @@ mod tests {
     #[test]
     fn one_address_or_subnet_keeps_nobody_else_out() {
         let host = ["9.9.9.9"; 3];
-        for other in [
-            "9.9.9.8",
-            "9.9.8.9",
-            "9.8.9.9",
-            "2001:db8::1",
-            "192.168.0.2",
-        ] {
+        for other in ["9.9.9.8", "9.9.8.9", "9.8.9.9", "2001:db8::1", "192.168.0.2"] {
             assert_eq!(evicted(other, &host), Some(2), "{other}");
         }
         assert_eq!(evicted("9.9.9.9", &host), None);

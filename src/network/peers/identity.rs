@@ -19,9 +19,7 @@ pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
         return Ok(key);
     }
     let key = Keypair::generate_ed25519();
-    let bytes = key
-        .to_protobuf_encoding()
-        .expect("Ed25519 keys can be encoded");
+    let bytes = key.to_protobuf_encoding().expect("Ed25519 keys can be encoded");
     write_atomic(path, &bytes, Readers::Owner).map_err(|source| file_error(path, source))?;
     Ok(key)
 }
@@ -41,10 +39,7 @@ fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(file_error(path, source)),
     };
-    let corrupt = |reason: String| NetworkError::BadIdentity {
-        path: path.into(),
-        reason,
-    };
+    let corrupt = |reason: String| NetworkError::BadIdentity { path: path.into(), reason };
     // libp2p's error message is about unsupported key types and would confuse the user.
     let key = Keypair::from_protobuf_encoding(&bytes)
         .map_err(|_| corrupt("not a libp2p identity key".into()))?;
@@ -55,10 +50,7 @@ fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
 }
 
 fn file_error(path: &Path, source: io::Error) -> NetworkError {
-    NetworkError::File {
-        path: path.into(),
-        source,
-    }
+    NetworkError::File { path: path.into(), source }
 }
 
 /// Removes group and other permissions from the file.
@@ -94,10 +86,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.key");
         fs::write(&path, b"not a key").unwrap();
-        assert!(matches!(
-            load_or_create(&path),
-            Err(NetworkError::BadIdentity { .. })
-        ));
+        assert!(matches!(load_or_create(&path), Err(NetworkError::BadIdentity { .. })));
         // The second input starts like an RSA key, for which libp2p reports a missing cargo
         // feature.
         for content in [&b"not a key"[..], &[8, 0, 18, 1, 0][..]] {

@@ -104,10 +104,7 @@ impl Scores {
             self.scores.remove(&peer);
             return BanAction::Ban;
         }
-        let score = Score {
-            value,
-            updated: now,
-        };
+        let score = Score { value, updated: now };
         self.scores.insert(peer, score);
         BanAction::Tolerate
     }
@@ -131,10 +128,7 @@ mod tests {
         assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
         assert_eq!(scores.punish(0, peer, misbehavior), BanAction::Tolerate);
         assert!((scores.get(600_000, &peer) - 35.0).abs() < 1e-9);
-        assert_eq!(
-            scores.punish(600_000, peer, misbehavior),
-            BanAction::Tolerate
-        );
+        assert_eq!(scores.punish(600_000, peer, misbehavior), BanAction::Tolerate);
         assert_eq!(scores.punish(600_000, peer, misbehavior), BanAction::Ban);
         assert!(scores.get(600_000, &peer).abs() < f64::EPSILON);
     }
@@ -144,11 +138,8 @@ mod tests {
         let mut scores = Scores::default();
         let peer = PeerId::random();
         for minute in 0..600 {
-            let result = scores.punish(
-                minute * 60_000,
-                peer,
-                Misbehavior::Sync(SyncMisbehavior::Silent),
-            );
+            let result =
+                scores.punish(minute * 60_000, peer, Misbehavior::Sync(SyncMisbehavior::Silent));
             assert_eq!(result, BanAction::Tolerate);
         }
     }
@@ -159,11 +150,7 @@ mod tests {
         let bad = PeerId::random();
         scores.punish(0, bad, Misbehavior::BadRequest);
         for _ in 0..2 * MAX_SCORES {
-            scores.punish(
-                0,
-                PeerId::random(),
-                Misbehavior::Sync(SyncMisbehavior::Silent),
-            );
+            scores.punish(0, PeerId::random(), Misbehavior::Sync(SyncMisbehavior::Silent));
         }
         assert_eq!(scores.scores.len(), MAX_SCORES);
         assert!(scores.get(0, &bad) > 30.0);

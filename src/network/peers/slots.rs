@@ -65,9 +65,7 @@ mod tests {
     fn lan_peers_leave_outbound_slots_free() {
         let salt = RandomState::new();
         let limit = MAX_OUTBOUND as usize - SPARE;
-        let mut outbound: Vec<_> = (0..MAX_OUTBOUND)
-            .map(|peer| (peer, NetGroup::Local))
-            .collect();
+        let mut outbound: Vec<_> = (0..MAX_OUTBOUND).map(|peer| (peer, NetGroup::Local)).collect();
         for _ in 0..SPARE {
             let peer =
                 select_surplus(OUTBOUND_TARGET, &salt, &outbound).expect("there is a surplus");

@@ -240,9 +240,7 @@ impl Peer {
     /// The best block that the peer has claimed or that gossip has carried; `None` before the handshake.
     pub(crate) fn best(&self) -> Option<PeerStatus> {
         let status = self.status.as_ref()?;
-        let relayed = self
-            .relayed
-            .filter(|relayed| relayed.work > status.total_work);
+        let relayed = self.relayed.filter(|relayed| relayed.work > status.total_work);
         Some(relayed.unwrap_or(PeerStatus {
             best_hash: status.best_hash,
             best_height: status.best_height,
@@ -252,16 +250,12 @@ impl Peer {
 
     /// The remote address of the first connection.
     pub(crate) fn address(&self) -> Option<&Multiaddr> {
-        self.connections
-            .first()
-            .map(|connection| &connection.address)
+        self.connections.first().map(|connection| &connection.address)
     }
 
     /// Whether the first connection is inbound.
     pub(crate) fn inbound(&self) -> bool {
-        self.connections
-            .first()
-            .is_some_and(|connection| connection.inbound)
+        self.connections.first().is_some_and(|connection| connection.inbound)
     }
 
     fn offender(&self, id: PeerId) -> Offender {
@@ -320,8 +314,7 @@ impl PeerTable {
         self.next_key += 1;
         let key = PeerKey(self.next_key);
         let ip = ip_of(&connection.address);
-        self.peers
-            .insert(id, Peer::new(key, connection, ip, manual));
+        self.peers.insert(id, Peer::new(key, connection, ip, manual));
         self.by_key.insert(key, id);
         true
     }
@@ -351,8 +344,7 @@ impl PeerTable {
     /// The ID of the connected or recently disconnected peer with this key.
     pub(crate) fn by_key_or_recent(&self, key: PeerKey) -> Option<PeerId> {
         let recent = || self.recent.iter().find(|recent| recent.key == key);
-        self.by_key(key)
-            .or_else(|| recent().map(|recent| recent.id))
+        self.by_key(key).or_else(|| recent().map(|recent| recent.id))
     }
 
     pub(crate) fn get(&self, id: &PeerId) -> Option<&Peer> {
@@ -390,9 +382,7 @@ impl PeerTable {
     /// The peers that occupy an inbound slot.
     fn slots(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
         let is_exempt = |peer: &Peer| peer.manual || peer.evicted || peer.lacks_slot;
-        self.peers
-            .iter()
-            .filter(move |(_, peer)| peer.inbound() && !is_exempt(peer))
+        self.peers.iter().filter(move |(_, peer)| peer.inbound() && !is_exempt(peer))
     }
 
     pub(crate) fn used_inbound_slots(&self) -> usize {
@@ -420,10 +410,7 @@ impl PeerTable {
     pub(crate) fn is_optional(&self, id: &PeerId) -> bool {
         let is_discovered = |peer: &Peer| !(peer.inbound() || peer.manual || peer.is_bootnode);
         self.peers.get(id).is_some_and(is_discovered)
-            && self
-                .peers
-                .values()
-                .any(|it| it.manual && it.status.is_some())
+            && self.peers.values().any(|it| it.manual && it.status.is_some())
     }
 
     /// Number of outbound peers.
@@ -462,10 +449,7 @@ mod tests {
         table.connect(id, connection, false);
         let key = table.get(&id).unwrap().key;
         assert!(table.disconnect(&id, link).is_some());
-        assert_eq!(
-            (table.by_key(key), table.by_key_or_recent(key)),
-            (None, Some(id))
-        );
+        assert_eq!((table.by_key(key), table.by_key_or_recent(key)), (None, Some(id)));
         let offender = table.offender(&id).unwrap();
         assert_eq!(offender.ip, Some([203, 0, 113, 5].into()));
         assert!(!offender.is_ban_exempt);

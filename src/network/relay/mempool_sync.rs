@@ -71,9 +71,7 @@ impl Peer {
 
     /// Since when the peer has waited for its turn, if it could take one now.
     fn waiting_since(&mut self, now: Duration) -> Option<Duration> {
-        let first_page = self
-            .due
-            .filter(|due| *due <= now && self.comparisons.available(now) > 0);
+        let first_page = self.due.filter(|due| *due <= now && self.comparisons.available(now) > 0);
         let since = self.next.map(|(since, _)| since).or(first_page);
         since.filter(|_| self.stall_at.is_none() && self.pages.available(now) > 0)
     }
@@ -228,11 +226,7 @@ impl MempoolSync {
         peer.pages.charge(1);
         peer.first_request.get_or_insert(now);
         peer.stall_at = Some(now + STALL_TIMEOUT);
-        Some(PageRequest {
-            peer: key,
-            after,
-            has_gap,
-        })
+        Some(PageRequest { peer: key, after, has_gap })
     }
 }
 
@@ -375,10 +369,7 @@ mod tests {
         for key in 0..=100 {
             sync.on_status(ms(key), PeerKey(key), key == 100, Some(2));
         }
-        assert_eq!(
-            [(); 3].map(|()| turn(&mut sync, 100)),
-            [Some(0), Some(100), None]
-        );
+        assert_eq!([(); 3].map(|()| turn(&mut sync, 100)), [Some(0), Some(100), None]);
     }
 
     #[test]

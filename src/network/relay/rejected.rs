@@ -109,11 +109,7 @@ mod tests {
     }
 
     fn reject(rejected: &mut Rejected, number: usize, error: RejectError, conflict: Option<usize>) {
-        let rejection = Rejection {
-            txid: txid(number),
-            error,
-            conflict: conflict.map(txid),
-        };
+        let rejection = Rejection { txid: txid(number), error, conflict: conflict.map(txid) };
         rejected.insert(&rejection, TIP, |_| true);
     }
 
@@ -157,18 +153,8 @@ mod tests {
     #[test]
     fn block_lifts_a_chain_limit_but_no_size_limit() {
         let (mut rejected, found, limit) = (Rejected::default(), 26, 25);
-        reject(
-            &mut rejected,
-            1,
-            RejectError::TooLongChain { found, limit },
-            None,
-        );
-        reject(
-            &mut rejected,
-            2,
-            RejectError::TooLarge { found, limit },
-            None,
-        );
+        reject(&mut rejected, 1, RejectError::TooLongChain { found, limit }, None);
+        reject(&mut rejected, 2, RejectError::TooLarge { found, limit }, None);
         let at = |tip| [1, 2].map(|number| rejected.contains(&txid(number), tip, |_| false));
         assert_eq!([at(TIP), at(NEXT_TIP)], [[true, true], [false, true]]);
     }

@@ -31,10 +31,7 @@ pub(crate) struct Codec {
 
 impl Codec {
     pub(crate) fn new(protocol: Protocol) -> Self {
-        Self {
-            protocol,
-            response_bytes: ReceivedBytes::default(),
-        }
+        Self { protocol, response_bytes: ReceivedBytes::default() }
     }
 
     fn deadline(&self) -> Deadline {
@@ -43,11 +40,7 @@ impl Codec {
 }
 
 fn version_of(id: &StreamProtocol) -> Version {
-    if id.as_ref().ends_with(Version::V2.suffix()) {
-        Version::V2
-    } else {
-        Version::V1
-    }
+    if id.as_ref().ends_with(Version::V2.suffix()) { Version::V2 } else { Version::V1 }
 }
 
 /// Fills `buffer`, and counts the bytes as they arrive.
@@ -233,9 +226,7 @@ mod tests {
             let frame: Vec<u8> = (0..length).map(|i| i as u8).collect();
             let mut stream = Cursor::new(Vec::new());
             let chunks = frame.chunks(STEP + 7).map(<[u8]>::to_vec).collect();
-            write_frame(&mut stream, chunks, 5 * STEP, deadline())
-                .await
-                .unwrap();
+            write_frame(&mut stream, chunks, 5 * STEP, deadline()).await.unwrap();
             stream.set_position(0);
             assert_eq!(read(&mut stream, 5 * STEP).await.unwrap(), frame);
         }

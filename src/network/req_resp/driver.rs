@@ -104,14 +104,8 @@ impl RequestServer {
         let is_proven = peer.is_some_and(|peer| self.requests.budget.is_proven(peer.key));
         let size = query.size(max_block_size(ctx), in_memory.as_deref(), is_proven);
         let address = peer.and_then(Peer::address);
-        let group = address
-            .and_then(NetGroup::of_address)
-            .unwrap_or(NetGroup::Local);
-        let queued = QueuedRequest {
-            peer: id,
-            query,
-            channel,
-        };
+        let group = address.and_then(NetGroup::of_address).unwrap_or(NetGroup::Local);
+        let queued = QueuedRequest { peer: id, query, channel };
         if self.requests.enqueue(request, group, size, queued) {
             self.serve_next(ctx, compact);
         }
@@ -141,11 +135,7 @@ impl RequestServer {
         queued: QueuedRequest,
         budget: usize,
     ) {
-        let QueuedRequest {
-            peer,
-            query,
-            channel,
-        } = queued;
+        let QueuedRequest { peer, query, channel } = queued;
         let protocol = query.protocol();
         let in_memory = in_memory_block(ctx, compact, &query);
         let reader = ctx.chain.reader().clone();
@@ -157,9 +147,9 @@ impl RequestServer {
                 _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
                     Ok(Response::RateLimited)
                 }
-                Query::Headers(HeadersRequest { locator, stop }) => Ok(Response::Headers(
-                    reader.headers_after(&locator, &stop, MAX_HEADERS),
-                )),
+                Query::Headers(HeadersRequest { locator, stop }) => {
+                    Ok(Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS)))
+                }
                 Query::Blocks(hashes, version) => {
                     block_responses::build(&reader, &hashes, version, budget)
                 }
@@ -347,14 +337,9 @@ mod tests {
         };
         peers.connect(id, connection, false);
         let peer = peers.get_mut(&id).expect("the peer is connected");
-        let request = Request::Blocks {
-            hashes: vec![BlockHash::default(); MAX_BLOCKS],
-            compact: false,
-        };
-        assert!(
-            !admit(peer, Duration::ZERO, &request),
-            "no requests before the handshake"
-        );
+        let request =
+            Request::Blocks { hashes: vec![BlockHash::default(); MAX_BLOCKS], compact: false };
+        assert!(!admit(peer, Duration::ZERO, &request), "no requests before the handshake");
         peer.status = Some(Status {
             chain_id: ChainId::from_bytes([0; 32]),
             genesis: BlockHash::default(),

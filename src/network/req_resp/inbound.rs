@@ -140,8 +140,7 @@ impl InboundRequests {
         key: PeerKey,
     ) {
         let ticket = None;
-        self.open
-            .insert((protocol, id), OpenRequest { peer, key, ticket });
+        self.open.insert((protocol, id), OpenRequest { peer, key, ticket });
     }
 
     /// Holds a request until its block is reconstructed.

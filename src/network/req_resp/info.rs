@@ -68,9 +68,8 @@ impl request_response::Codec for Codec {
     {
         let uncounted = ReceivedBytes::default();
         let frame = read_frame(io, MAX_RESPONSE, Deadline::after(TIMEOUT), &uncounted).await?;
-        let (time, text) = frame
-            .split_first_chunk()
-            .ok_or_else(|| invalid("the response is too short"))?;
+        let (time, text) =
+            frame.split_first_chunk().ok_or_else(|| invalid("the response is too short"))?;
         let spec = ChainSpec::from_toml(str::from_utf8(text).map_err(invalid)?);
         Ok(Info {
             time: u64::from_be_bytes(*time),
@@ -129,14 +128,7 @@ mod tests {
         quarry_chain::testing::solve(&mut header);
         spec.genesis.nonce = header.nonce;
         let text = spec.to_toml();
-        assert_eq!(
-            read(text.as_bytes()).unwrap(),
-            Info {
-                time: 7,
-                spec,
-                is_paced: false
-            }
-        );
+        assert_eq!(read(text.as_bytes()).unwrap(), Info { time: 7, spec, is_paced: false });
         let error = read((text + &"\n".repeat(MAX_RESPONSE)).as_bytes()).unwrap_err();
         assert!(error.to_string().contains("exceeds the limit"), "{error}");
     }
@@ -145,10 +137,7 @@ mod tests {
     fn deepest_nesting_is_an_error() {
         for open in ["[", "{a="] {
             let text = format!("a={}", open.repeat((MAX_RESPONSE - 10) / open.len()));
-            assert_eq!(
-                read(text.as_bytes()).unwrap_err().kind(),
-                io::ErrorKind::InvalidData
-            );
+            assert_eq!(read(text.as_bytes()).unwrap_err().kind(), io::ErrorKind::InvalidData);
         }
     }
 

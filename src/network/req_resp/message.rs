@@ -32,11 +32,7 @@ pub(crate) struct Envelope {
 
 impl Envelope {
     pub(crate) fn new(request: Request, version: Version) -> Self {
-        Self {
-            request,
-            version,
-            response_bytes: ReceivedBytes::default(),
-        }
+        Self { request, version, response_bytes: ReceivedBytes::default() }
     }
 }
 

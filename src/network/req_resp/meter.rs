@@ -12,9 +12,7 @@ use crate::sync::Progress;
 
 /// The slowest link whose download is not given to another peer as well. With a lower rate, a peer
 /// could delay a block for less effort.
-const SLOWEST_LINK: MinRate = MinRate {
-    kbit_per_second: 64,
-};
+const SLOWEST_LINK: MinRate = MinRate { kbit_per_second: 64 };
 /// How far received bytes can extend a deadline. A download that stops is noticed after this long.
 const MAX_CREDIT: Duration = Duration::from_secs(4);
 /// Longest round trip that is added to a deadline, since a peer can delay its pings at will. This is
@@ -47,12 +45,7 @@ pub(crate) struct ResponseMeter {
 
 impl ResponseMeter {
     pub(crate) fn new(now: Duration, counter: ReceivedBytes) -> Self {
-        Self {
-            counter,
-            received: 0,
-            requested_at: now,
-            due: now + STALL_TIMEOUT,
-        }
+        Self { counter, received: 0, requested_at: now, due: now + STALL_TIMEOUT }
     }
 
     /// The bytes that had arrived at the last [`Self::update`].
@@ -73,10 +66,7 @@ impl ResponseMeter {
         }
         let until = self.due + round_trip.min(MAX_ROUND_TRIP);
         let until = until.min(self.requested_at + MAX_EXCLUSIVE);
-        (now < until).then_some(Progress {
-            until,
-            is_receiving: total >= MIN_PAYLOAD,
-        })
+        (now < until).then_some(Progress { until, is_receiving: total >= MIN_PAYLOAD })
     }
 }
 

@@ -23,11 +23,8 @@ impl Upload {
     /// Blocking.
     pub(crate) fn of(query: &Query, reader: &ChainReader) -> Self {
         let first_recent = reader.tip().height.saturating_sub(RECENT_BLOCKS);
-        let is_old = |hash: &_| {
-            reader
-                .header_info(hash)
-                .is_some_and(|info| info.height < first_recent)
-        };
+        let is_old =
+            |hash: &_| reader.header_info(hash).is_some_and(|info| info.height < first_recent);
         match query {
             Query::Blocks(hashes, _) if hashes.iter().any(is_old) => Self::OldBlocks,
             Query::CompactBlock(hash) if is_old(hash) => Self::OldBlocks,
@@ -44,10 +41,7 @@ pub(crate) struct UploadBudget {
 
 impl Default for UploadBudget {
     fn default() -> Self {
-        Self {
-            recent: chain_quota(),
-            old_blocks: old_blocks_quota(),
-        }
+        Self { recent: chain_quota(), old_blocks: old_blocks_quota() }
     }
 }
 
@@ -62,8 +56,7 @@ impl UploadBudget {
     /// Returns the kinds whose quota is not used up.
     pub(crate) fn available(&mut self, now: Duration) -> Vec<Upload> {
         let all = [Upload::Recent, Upload::OldBlocks].into_iter();
-        all.filter(|upload| self.quota(*upload).available(now) > 0)
-            .collect()
+        all.filter(|upload| self.quota(*upload).available(now) > 0).collect()
     }
 
     pub(crate) fn charge(&mut self, upload: Upload, bytes: usize) {
@@ -86,17 +79,11 @@ mod tests {
             let hashes = indexes.iter().map(|at| blocks[*at].hash()).collect();
             Upload::of(&Query::Blocks(hashes, Version::V2), chain.reader())
         };
-        assert_eq!(
-            [of(&[289, 1]), of(&[289, 0])],
-            [Upload::Recent, Upload::OldBlocks]
-        );
+        assert_eq!([of(&[289, 1]), of(&[289, 0])], [Upload::Recent, Upload::OldBlocks]);
 
         let mut budget = UploadBudget::default();
         budget.charge(Upload::OldBlocks, 17 << 30);
-        assert_eq!(
-            budget.available(Duration::from_secs(5_000)),
-            [Upload::Recent]
-        );
+        assert_eq!(budget.available(Duration::from_secs(5_000)), [Upload::Recent]);
         assert_eq!(budget.available(Duration::from_secs(6_000)).len(), 2);
     }
 }

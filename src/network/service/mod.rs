@@ -162,8 +162,7 @@ impl Service {
         self.deliver_effects();
         // Only now, so that sync has learned of a reconstructed block before it could request it.
         let compact = &self.compact.machine;
-        self.sync
-            .set_reconstructions(&mut self.ctx, compact.reconstructions());
+        self.sync.set_reconstructions(&mut self.ctx, compact.reconstructions());
         self.server.serve_deferred(&mut self.ctx, compact);
         self.deliver_effects();
     }
@@ -181,11 +180,7 @@ impl Service {
                     self.bans.drop_incompatible(ctx, dialer, peer, reason)
                 }
                 Effect::Sync(event) => self.sync.handle(ctx, *event),
-                Effect::CompactBlock {
-                    peer,
-                    compact,
-                    relayed,
-                } => {
+                Effect::CompactBlock { peer, compact, relayed } => {
                     if ctx.peers.by_key(peer).is_some_and(|id| ctx.is_allowed(&id)) {
                         self.compact.machine.refill_quota(peer);
                     }
@@ -217,8 +212,7 @@ impl Service {
                 ..
             } => {
                 let manual =
-                    self.dialing
-                        .on_connected(ctx, &mut self.discovery, peer, id, &endpoint);
+                    self.dialing.on_connected(ctx, &mut self.discovery, peer, id, &endpoint);
                 self.connections.on_connected(
                     ctx,
                     &self.dialing.dialer,
@@ -228,12 +222,7 @@ impl Service {
                     manual,
                 );
             }
-            SwarmEvent::ConnectionClosed {
-                peer_id,
-                connection_id,
-                cause,
-                ..
-            } => {
+            SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 self.connections.on_closed(connection_id);
                 let dialer = &mut self.dialing.dialer;
                 if let Some(peer) =
@@ -242,13 +231,8 @@ impl Service {
                     self.on_peer_disconnected(peer_id, &peer);
                 }
             }
-            SwarmEvent::OutgoingConnectionError {
-                connection_id,
-                peer_id,
-                error,
-            } => {
-                self.dialing
-                    .on_dial_error(ctx, &mut self.discovery, connection_id, peer_id, error)
+            SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
+                self.dialing.on_dial_error(ctx, &mut self.discovery, connection_id, peer_id, error)
             }
             SwarmEvent::NewListenAddr { address, .. } => {
                 log::info!(%address, "listening");
@@ -262,8 +246,7 @@ impl Service {
                 log::info!(%address, "no longer listening");
                 let addresses = &mut self.discovery.own_addresses;
                 self.diagnoser.port_mapping.end(ctx, addresses, &address);
-                self.connections
-                    .on_address_lost(ctx, &mut self.dialing.dialer, &address);
+                self.connections.on_address_lost(ctx, &mut self.dialing.dialer, &address);
                 self.publish_status();
             }
             SwarmEvent::ListenerClosed { reason, .. } => {
@@ -273,14 +256,9 @@ impl Service {
             SwarmEvent::ListenerError { error, .. } => {
                 log::warn!(%error, "listener error");
             }
-            SwarmEvent::IncomingConnectionError {
-                error,
-                send_back_addr,
-                ..
-            } => {
+            SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
                 log::debug!(%error, "inbound connection failed");
-                self.connections
-                    .explain_failed_handshake(ctx, &send_back_addr, &error);
+                self.connections.explain_failed_handshake(ctx, &send_back_addr, &error);
             }
             // The remaining events are intermediate steps whose outcomes are handled above.
             _ => {}
@@ -291,8 +269,7 @@ impl Service {
     fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
         let (now, key) = (self.ctx.now(), peer.key);
         self.dialing.dialer.ended(now, &id, peer.end(now));
-        self.sync
-            .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
+        self.sync.handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
         self.server.requests.drop_deferred(id);
         self.drive_compact(|machine, now| machine.remove_peer(now, key));
         self.apply_effects();
@@ -341,12 +318,10 @@ impl Service {
             }
             BehaviourEvent::Info(_) => {}
             BehaviourEvent::DuplicateId(addresses) => {
-                self.dialing
-                    .on_own_id_announced(ctx, &self.discovery, &addresses)
+                self.dialing.on_own_id_announced(ctx, &self.discovery, &addresses)
             }
             BehaviourEvent::Kademlia(peer) => {
-                self.discovery
-                    .on_kademlia_peer(ctx, &mut self.dialing.dialer, peer)
+                self.discovery.on_kademlia_peer(ctx, &mut self.dialing.dialer, peer)
             }
             BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, V1, event),
             BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, V1, event),
@@ -371,40 +346,27 @@ impl Service {
         let (ctx, compact) = (&mut self.ctx, &self.compact.machine);
         match event {
             RequestEvent::Message { peer, message, .. } => match message {
-                Message::Request {
-                    request_id,
-                    request: Ok(request),
-                    channel,
-                } => self.on_request(peer, request_id, request, channel),
-                Message::Request {
-                    request: Err(reason),
-                    ..
-                } => {
+                Message::Request { request_id, request: Ok(request), channel } => {
+                    self.on_request(peer, request_id, request, channel)
+                }
+                Message::Request { request: Err(reason), .. } => {
                     log::debug!(%peer, reason, "malformed request");
                     ctx.penalize(peer, Misbehavior::BadRequest);
                 }
-                Message::Response {
-                    request_id,
-                    response,
-                } => {
+                Message::Response { request_id, response } => {
                     if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
                         self.on_response(peer, purpose, version, response);
                     }
                 }
             },
-            RequestEvent::OutboundFailure {
-                peer,
-                request_id,
-                error,
-                ..
-            } => {
+            RequestEvent::OutboundFailure { peer, request_id, error, .. } => {
                 if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
                     self.on_request_failed(peer, purpose, &error);
                 }
             }
-            RequestEvent::InboundFailure { request_id, .. } => self
-                .server
-                .finish(ctx, compact, protocol, request_id, false),
+            RequestEvent::InboundFailure { request_id, .. } => {
+                self.server.finish(ctx, compact, protocol, request_id, false)
+            }
             RequestEvent::ResponseSent { request_id, .. } => {
                 self.server.finish(ctx, compact, protocol, request_id, true)
             }
@@ -456,8 +418,7 @@ impl Service {
             Request::BlockTransactions(request) => Query::BlockTransactions(request),
             Request::Mempool(request) => Query::Mempool(request),
         };
-        self.server
-            .serve(ctx, &self.compact.machine, id, request_id, query, channel);
+        self.server.serve(ctx, &self.compact.machine, id, request_id, query, channel);
     }
 
     fn on_response(
@@ -489,12 +450,11 @@ impl Service {
                 let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
                 self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
             }
-            (Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _), response) => self
-                .mempool_sync
-                .on_response(ctx, peer, key, purpose, response),
+            (Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _), response) => {
+                self.mempool_sync.on_response(ctx, peer, key, purpose, response)
+            }
             (Outgoing::Addresses, Response::Addresses(list)) => {
-                self.discovery
-                    .on_addresses(ctx, &mut self.dialing.dialer, peer, &list)
+                self.discovery.on_addresses(ctx, &mut self.dialing.dialer, peer, &list)
             }
             (Outgoing::Addresses, _) => discovery::on_rate_limited(ctx, &peer),
         }
@@ -536,8 +496,7 @@ impl Service {
             Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _) => {
                 // After `ConnectionClosed`, the peer may still have another connection.
                 let is_closed = matches!(error, OutboundFailure::ConnectionClosed);
-                self.mempool_sync
-                    .on_failed(ctx.now(), key, is_timeout || is_closed);
+                self.mempool_sync.on_failed(ctx.now(), key, is_timeout || is_closed);
             }
             Outgoing::Addresses => {}
             Outgoing::BlockTransactions(fill) => {
@@ -579,35 +538,24 @@ impl Service {
                 }
                 self.server.serve_next(ctx, &self.compact.machine);
             }
-            TaskResult::GossipBlockValidated {
-                source,
-                hash,
-                result,
-                has,
-                snapshot,
-            } => {
+            TaskResult::GossipBlockValidated { source, hash, result, has, snapshot } => {
                 relay::blocks::on_block_validated(ctx, source, result);
                 self.blocks.on_submitted(ctx, source, has, snapshot);
                 if result == BlockValidationResult::Accepted
                     && let Some(peer) = source.and_then(|id| ctx.peers.get(&id))
                 {
                     let (block, peer) = (hash, peer.key);
-                    self.compact
-                        .machine
-                        .on_accepted(ReconstructionId { block, peer });
+                    self.compact.machine.on_accepted(ReconstructionId { block, peer });
                 }
                 self.compact.machine.forget(&hash);
             }
-            TaskResult::GossipHeaderSubmitted {
-                source,
-                has,
-                snapshot,
-            } => self.blocks.on_submitted(ctx, source, has, snapshot),
+            TaskResult::GossipHeaderSubmitted { source, has, snapshot } => {
+                self.blocks.on_submitted(ctx, source, has, snapshot)
+            }
             TaskResult::CompactMatched { fill, matches } => {
                 let senders = self.compact.machine.senders_of(fill.block);
-                let has_trusted_sender = senders
-                    .filter_map(|key| ctx.peers.by_key(key))
-                    .any(|id| ctx.is_trusted(&id));
+                let has_trusted_sender =
+                    senders.filter_map(|key| ctx.peers.by_key(key)).any(|id| ctx.is_trusted(&id));
                 let is_downloading =
                     has_trusted_sender || self.sync.is_downloading_in_full(&fill.block);
                 self.drive_compact(|machine, now| {
@@ -622,8 +570,7 @@ impl Service {
             }
             TaskResult::MempoolPageValidated(source, key, page) => {
                 let relay = &mut self.transactions;
-                self.mempool_sync
-                    .on_page_validated(ctx, relay, source, key, page);
+                self.mempool_sync.on_page_validated(ctx, relay, source, key, page);
             }
             TaskResult::OwnTransactions(own) => {
                 let others = ctx.peers.iter().filter(|(_, peer)| !peer.is_basic);
@@ -631,8 +578,7 @@ impl Service {
                 self.transactions.rebroadcast_own(&own, &others);
             }
             TaskResult::Resolved { target, addresses } => {
-                self.dialing
-                    .on_resolved(ctx, &mut self.discovery, target, addresses)
+                self.dialing.on_resolved(ctx, &mut self.discovery, target, addresses)
             }
             TaskResult::DiskChecked(disk) => {
                 self.diagnoser.low_disk_space = disk.and_then(|it| it.1)
@@ -672,14 +618,9 @@ impl Service {
         match event {
             Ok(published) => match &*published.event {
                 NodeEvent::Chain(event) => self.on_chain_event(event),
-                NodeEvent::Mempool(MempoolEvent::Added {
-                    tx,
-                    txid,
-                    relay: true,
-                    ..
-                }) => self
-                    .transactions
-                    .on_added(&mut self.ctx, txid, Arc::clone(tx)),
+                NodeEvent::Mempool(MempoolEvent::Added { tx, txid, relay: true, .. }) => {
+                    self.transactions.on_added(&mut self.ctx, txid, Arc::clone(tx))
+                }
                 // Other transactions from peers were relayed with their batch, and peer events are
                 // our own.
                 NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
@@ -720,10 +661,8 @@ impl Service {
 
     /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
     fn on_command(&mut self, command: Command) {
-        self.discovery.is_save_due |= matches!(
-            command,
-            Command::Ban(..) | Command::Unban(..) | Command::ClearBans(_)
-        );
+        self.discovery.is_save_due |=
+            matches!(command, Command::Ban(..) | Command::Unban(..) | Command::ClearBans(_));
         let ctx = &mut self.ctx;
         let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
         match command {
@@ -785,8 +724,7 @@ impl Service {
     }
 
     fn set_allowed(&mut self, peers: Option<Vec<AllowedPeer>>) {
-        self.allowed
-            .set(&mut self.ctx, &mut self.dialing.dialer, peers);
+        self.allowed.set(&mut self.ctx, &mut self.dialing.dialer, peers);
     }
 
     fn drive_compact<A: IntoIterator<Item = CompactAction>>(
@@ -799,8 +737,7 @@ impl Service {
     /// Starts a comparison of mempools that is due, and reports the end of the first one.
     fn sync_mempool(&mut self) {
         if self.mempool_sync.has_work(&self.ctx) && !self.awaits_blocks() {
-            self.mempool_sync
-                .request_page(&mut self.ctx, &self.transactions);
+            self.mempool_sync.request_page(&mut self.ctx, &self.transactions);
         }
         let lacks_mempool = self.mempool_sync.schedule.lacks_mempool();
         if lacks_mempool != self.reporter.published_chains().lacks_mempool {
@@ -819,8 +756,7 @@ impl Service {
         let mut chains = self.sync.chains(&self.ctx);
         chains.lacks_mempool = self.mempool_sync.schedule.lacks_mempool();
         self.diagnoser.on_chains(&self.ctx, chains);
-        self.reporter
-            .publish(&self.ctx, &self.discovery, &self.sync, chains);
+        self.reporter.publish(&self.ctx, &self.discovery, &self.sync, chains);
     }
 
     /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
@@ -852,13 +788,7 @@ fn log_validated(event: &SyncEvent) {
     if let SyncEvent::BlocksValidated { results, snapshot } = event {
         let (blocks, tip) = (results.len(), snapshot.tip_height);
         log::debug!(blocks, tip, "blocks validated");
-    } else if let SyncEvent::HeadersValidated {
-        peer,
-        result,
-        snapshot,
-        ..
-    } = event
-    {
+    } else if let SyncEvent::HeadersValidated { peer, result, snapshot, .. } = event {
         let best = snapshot.best_header_height;
         log::debug!(?peer, verdict = ?result, best, "headers validated");
     }

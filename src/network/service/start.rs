@@ -49,16 +49,12 @@ impl Validated {
     /// This must change nothing, because [`check_config`] calls it too.
     fn new(config: &Config) -> Result<Self, NetworkError> {
         let Controls { allowed, links } = &config.controls;
-        let invalid = |part, error: ControlError| NetworkError::Setup {
-            part,
-            reason: error.to_string(),
-        };
+        let invalid =
+            |part, error: ControlError| NetworkError::Setup { part, reason: error.to_string() };
         check_length(allowed.as_deref().unwrap_or_default())
             .map_err(|error| invalid("--allow-peer", error))?;
         let shaper = Shaper::new(config.quic);
-        shaper
-            .set(links.clone(), None)
-            .map_err(|error| invalid("--link", error))?;
+        shaper.set(links.clone(), None).map_err(|error| invalid("--link", error))?;
         let key_file = config.network_key_file.as_deref();
         let network_key = key_file.map(NetworkKey::load).transpose()?;
         check_quic(config.quic, network_key.as_ref())?;
@@ -69,12 +65,7 @@ impl Validated {
         for address in &config.bootnodes {
             routes.push((Source::Bootnode, Route::parse(address)?));
         }
-        Ok(Self {
-            shaper,
-            network_key,
-            routes,
-            external: external_addresses(&config.external)?,
-        })
+        Ok(Self { shaper, network_key, routes, external: external_addresses(&config.external)? })
     }
 }
 
@@ -97,12 +88,7 @@ pub fn start(
     mempool: MempoolHandle,
     cancel: CancellationToken,
 ) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
-    let Validated {
-        shaper,
-        network_key,
-        routes,
-        external,
-    } = Validated::new(&config)?;
+    let Validated { shaper, network_key, routes, external } = Validated::new(&config)?;
     let allowed = config.controls.allowed.clone();
     let key = load_or_create_identity(&config.identity_file)?;
     let book = PeerStore::load(&config.peers_file);
@@ -134,21 +120,16 @@ pub fn start(
         dialer.add(source, route, Duration::ZERO);
     }
     for (peer, addresses) in known {
-        let route = Route::Addresses {
-            addresses,
-            peer: Some(peer),
-        };
+        let route = Route::Addresses { addresses, peer: Some(peer) };
         dialer.add(Source::Known, route, Duration::ZERO);
     }
     for address in &config.listen {
         let by_quic = config.quic.then(|| quic_address(*address));
         for address in [socket_address(*address)].into_iter().chain(by_quic) {
-            swarm
-                .listen_on(address.clone())
-                .map_err(|error| NetworkError::Listen {
-                    address: address.to_string(),
-                    reason: short_reason(&error),
-                })?;
+            swarm.listen_on(address.clone()).map_err(|error| NetworkError::Listen {
+                address: address.to_string(),
+                reason: short_reason(&error),
+            })?;
         }
     }
     for address in &external {
@@ -160,9 +141,7 @@ pub fn start(
         part: "the random number generator",
         reason: error.to_string(),
     })?;
-    let address_salt = salt
-        .iter()
-        .fold(0, |all: u64, byte| all.rotate_left(8) ^ u64::from(*byte));
+    let address_salt = salt.iter().fold(0, |all: u64, byte| all.rotate_left(8) ^ u64::from(*byte));
     let local_peer_id = *swarm.local_peer_id();
     let (commands, received) = mpsc::channel(COMMAND_BUFFER);
     let (status, watched) = watch::channel(NetworkStatus {
@@ -181,10 +160,8 @@ pub fn start(
         rejection: None,
     };
     let is_connecting = startup.expects_peers || config.mdns;
-    let (peer_chains, known_chains) = watch::channel(PeerChains {
-        is_connecting,
-        ..PeerChains::default()
-    });
+    let (peer_chains, known_chains) =
+        watch::channel(PeerChains { is_connecting, ..PeerChains::default() });
     let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
         chain_id: id,
@@ -242,10 +219,7 @@ pub fn start(
 fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
     let mut all = Vec::new();
     for text in texts {
-        let refused = |reason: String| NetworkError::External {
-            input: text.clone(),
-            reason,
-        };
+        let refused = |reason: String| NetworkError::External { input: text.clone(), reason };
         match Route::parse_with(text, None).map_err(refused)? {
             route if route.peer().is_some() => {
                 return Err(refused("peer IDs are not allowed".into()));
@@ -290,21 +264,16 @@ pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
 /// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] if binding fails for another reason.
 pub fn check_free(address: SocketAddr, quic: bool) -> Result<(), NetworkError> {
     let by_udp = || {
-        if quic {
-            UdpSocket::bind(address).map(drop)
-        } else {
-            Ok(())
-        }
+        if quic { UdpSocket::bind(address).map(drop) } else { Ok(()) }
     };
     match TcpListener::bind(address).and_then(|_| by_udp()) {
         Ok(()) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::AddrInUse => Err(NetworkError::PortBusy {
-            address: address.to_string(),
-        }),
-        Err(error) => Err(NetworkError::Listen {
-            address: address.to_string(),
-            reason: error.to_string(),
-        }),
+        Err(error) if error.kind() == ErrorKind::AddrInUse => {
+            Err(NetworkError::PortBusy { address: address.to_string() })
+        }
+        Err(error) => {
+            Err(NetworkError::Listen { address: address.to_string(), reason: error.to_string() })
+        }
     }
 }
 

@@ -29,9 +29,7 @@ impl Service {
     pub(super) fn hasten(&self, tick: Pin<&mut Sleep>) {
         let now = self.ctx.now();
         // The clocks are read one after the other, so the same deadline can differ a little.
-        let left = tick
-            .deadline()
-            .saturating_duration_since(Instant::now() + TICK / 2);
+        let left = tick.deadline().saturating_duration_since(Instant::now() + TICK / 2);
         let to_multiple = TICK - Duration::from_millis(millis(now) % millis(TICK));
         if left <= to_multiple {
             return;
@@ -80,8 +78,7 @@ impl Service {
         self.drive_compact(CompactBlocks::tick);
         self.apply_effects();
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
-        self.status
-            .search(&mut self.ctx, !self.compact.machine.is_empty());
+        self.status.search(&mut self.ctx, !self.compact.machine.is_empty());
         self.status.send_due(&mut self.ctx, &self.sync);
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
@@ -95,9 +92,7 @@ impl Service {
     /// Extends the stall timeouts of the requests whose responses are arriving.
     fn report_progress(&mut self, now: Duration) {
         let (arriving, arrivals) = self.ctx.measure_responses();
-        self.sync
-            .machine
-            .on_traffic(now, self.reporter.received_bytes(), arrivals);
+        self.sync.machine.on_traffic(now, self.reporter.received_bytes(), arrivals);
         for (purpose, progress) in arriving {
             match purpose {
                 Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
@@ -129,8 +124,7 @@ impl Service {
             discovery::request_addresses(ctx, now);
             self.discovery.kademlia_tick(ctx, now);
         }
-        self.diagnoser
-            .update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
+        self.diagnoser.update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
         self.publish_status();
         if self.sync_log_timer.fire(now) {
             reporter::log_sync(self.sync.progress(&self.ctx));

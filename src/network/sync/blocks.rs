@@ -85,12 +85,8 @@ impl BlockSync {
     /// Whether a connected peer has the missing blocks, and there has been recent progress.
     pub(super) fn is_active(&self, shared: &Shared) -> bool {
         let is_recent = |at: Duration| shared.now < at.saturating_add(PROGRESS_TIMEOUT);
-        let is_offered = |first| {
-            shared
-                .peers
-                .values()
-                .any(|it| it.claim.best().best_height >= first)
-        };
+        let is_offered =
+            |first| shared.peers.values().any(|it| it.claim.best().best_height >= first);
         self.progress_at.is_some_and(is_recent)
             && self.downloads.first_height().is_some_and(is_offered)
     }
@@ -153,10 +149,7 @@ impl BlockSync {
         let open = self.downloads.open_count();
         let share = open.div_ceil(usable.len().max(1)).clamp(1, MAX_BLOCKS);
         for (.., key) in usable {
-            let active = self
-                .requests
-                .values()
-                .filter(|it| it.deadline != Deadline::Stalled);
+            let active = self.requests.values().filter(|it| it.deadline != Deadline::Stalled);
             if shared.may_request() && active.count() < self.downlink.max_requests() {
                 self.request(shared, key, share);
             }
@@ -193,11 +186,7 @@ impl BlockSync {
         self.requests.insert(request, open);
         shared.requests.insert(request, key);
         log::debug!(peer = key.0, request = request.0, first = %hashes[0], count = hashes.len(), "requesting blocks");
-        shared.actions.push(SyncAction::RequestBlocks {
-            peer: key,
-            request,
-            hashes,
-        });
+        shared.actions.push(SyncAction::RequestBlocks { peer: key, request, hashes });
     }
 
     /// Extends the deadline of a request whose response is arriving.
@@ -268,8 +257,7 @@ impl BlockSync {
             }
             if was_awaited && let Some(peer) = shared.peers.get_mut(&request.peer) {
                 peer.back_off(shared.now);
-                peer.claim
-                    .on_block_missing(shared.now, shared.snapshot.goal);
+                peer.claim.on_block_missing(shared.now, shared.snapshot.goal);
             }
         }
     }
@@ -294,8 +282,7 @@ impl BlockSync {
         };
         peer.blocks.requests -= 1;
         if failure == RequestFailure::Timeout {
-            peer.blocks
-                .adapt_request_size(now.saturating_sub(request.sent_at));
+            peer.blocks.adapt_request_size(now.saturating_sub(request.sent_at));
         }
         if failed {
             peer.blocks.is_unreliable |= request.has_received;
@@ -361,8 +348,7 @@ impl BlockSync {
             }
             (peer.stalls, peer.blocks.empty, peer.blocks.delivered_at) = (0, 0, Some(now));
             peer.claim.on_block_delivered();
-            peer.blocks
-                .adapt_request_size(now.saturating_sub(request.sent_at));
+            peer.blocks.adapt_request_size(now.saturating_sub(request.sent_at));
         }
         if has_unsolicited {
             peer.back_off(now);
@@ -383,10 +369,7 @@ impl BlockSync {
                 Accepted => (None, None),
                 Mutated => (Some(now), Some(SyncMisbehavior::MutatedBlock)),
                 OurFault => (Some(now + STALL_TIMEOUT), None),
-                Invalid => (
-                    Some(now + 2 * STALL_TIMEOUT),
-                    Some(SyncMisbehavior::InvalidBlock),
-                ),
+                Invalid => (Some(now + 2 * STALL_TIMEOUT), Some(SyncMisbehavior::InvalidBlock)),
                 UnknownParent | Future => (Some(now + 2 * STALL_TIMEOUT), None),
             };
             let sender = self.downloads.validated(hash, retry_at);

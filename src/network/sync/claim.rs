@@ -96,18 +96,14 @@ impl Claim {
     /// The best chain that the peer is believed to have.
     pub(super) fn best(&self) -> PeerStatus {
         let is_refuted = self.doubts.refuted_until.is_some();
-        let proven = self
-            .proven
-            .filter(|it| is_refuted || it.work >= self.status.work);
+        let proven = self.proven.filter(|it| is_refuted || it.work >= self.status.work);
         proven.unwrap_or(self.status)
     }
 
     /// The tips that the peer has claimed or proven.
     pub(super) fn tips(&self) -> impl Iterator<Item = BlockHash> {
         let proven = self.proven.map(|proven| proven.best_hash);
-        [Some(self.status.best_hash), proven, self.latest]
-            .into_iter()
-            .flatten()
+        [Some(self.status.best_hash), proven, self.latest].into_iter().flatten()
     }
 
     /// Whether the claim has more work than the sync target, and is neither proven nor refuted.
@@ -316,8 +312,6 @@ impl Claim {
             doubts.withheld = doubts.withheld.saturating_add(1);
         }
         doubts.refuted_until.take_if(|until| now >= *until);
-        doubts
-            .invalid_chain
-            .take_if(|(until, _)| now >= *until && !awaits_headers);
+        doubts.invalid_chain.take_if(|(until, _)| now >= *until && !awaits_headers);
     }
 }

@@ -16,9 +16,7 @@ const REQUEST_RATE: f64 = 32_000.0;
 const RATE_TIME: Duration = Duration::from_secs(2);
 const PEAK_TIME: Duration = Duration::from_secs(60);
 /// The rate at which responses keep the link busy.
-const BUSY_RATE: MinRate = MinRate {
-    kbit_per_second: 32,
-};
+const BUSY_RATE: MinRate = MinRate { kbit_per_second: 32 };
 /// The bytes that may pass while TCP repairs a loss, which is twice a router's usual queue, and the
 /// most seconds that are allowed for them.
 const RECOVERY_BYTES: f64 = 256_000.0;
@@ -44,10 +42,7 @@ pub(super) struct Downlink {
 
 impl Downlink {
     pub(super) fn sample(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
-        let (before, old) = self
-            .sampled
-            .replace((now, received))
-            .unwrap_or((now, received));
+        let (before, old) = self.sampled.replace((now, received)).unwrap_or((now, received));
         let decay = |time| (-now.saturating_sub(before).div_duration_f64(time)).exp();
         let new = received.saturating_sub(old) as f64;
         self.rate = self.rate * decay(RATE_TIME) + new / RATE_TIME.as_secs_f64();
@@ -62,9 +57,7 @@ impl Downlink {
 
     /// The block requests that may be in flight. There is no limit without samples.
     pub(super) fn max_requests(&self) -> usize {
-        self.sampled.map_or(usize::MAX, |_| {
-            MIN_REQUESTS + (self.rate / REQUEST_RATE) as usize
-        })
+        self.sampled.map_or(usize::MAX, |_| MIN_REQUESTS + (self.rate / REQUEST_RATE) as usize)
     }
 
     /// Whether responses are arriving.

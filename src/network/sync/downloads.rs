@@ -36,10 +36,7 @@ enum Stage {
     /// Requested from this peer, which has not stalled.
     Requested(PeerKey),
     /// Downloaded, and waiting to be submitted in order.
-    Ready {
-        block: Box<PreparedBlock>,
-        bytes: usize,
-    },
+    Ready { block: Box<PreparedBlock>, bytes: usize },
     /// Submitted to the chain.
     Validating { bytes: usize },
 }
@@ -133,9 +130,7 @@ impl Downloads {
         let may_come = |peer: &BlockSource| {
             peer.is_responsive && peer.height >= *height && !first.tried.contains(&peer.key)
         };
-        first
-            .is_absent()
-            .then(|| (first.hash, sources.iter().any(may_come)))
+        first.is_absent().then(|| (first.hash, sources.iter().any(may_come)))
     }
 
     /// Height of the first missing block.
@@ -159,8 +154,7 @@ impl Downloads {
         }
         for (height, hash) in added.into_iter().chain(listed.copied()) {
             let wanted = self.detached.remove(&hash);
-            self.wanted
-                .insert(height, wanted.unwrap_or_else(|| Wanted::new(hash)));
+            self.wanted.insert(height, wanted.unwrap_or_else(|| Wanted::new(hash)));
             self.heights.insert(hash, height);
         }
     }
@@ -208,8 +202,7 @@ impl Downloads {
     /// Makes `hash` available to other peers because the request to `peer` has stalled. A late
     /// response is still accepted. Returns whether the block was still assigned to `peer`.
     pub(super) fn reopen(&mut self, hash: &BlockHash, peer: PeerKey) -> bool {
-        self.get_mut(hash)
-            .is_some_and(|wanted| wanted.give_up_on(peer))
+        self.get_mut(hash).is_some_and(|wanted| wanted.give_up_on(peer))
     }
 
     /// Records the end of a request to `peer` for `hash`. If it `failed`, other peers are
@@ -292,9 +285,7 @@ impl Downloads {
     /// Number of blocks that are not assigned to a peer.
     pub(super) fn open_count(&self) -> usize {
         let wanted = self.wanted.values();
-        wanted
-            .filter(|wanted| matches!(wanted.stage, Stage::Open { .. }))
-            .count()
+        wanted.filter(|wanted| matches!(wanted.stage, Stage::Open { .. })).count()
     }
 
     /// Estimated block size, in bytes.
@@ -334,9 +325,7 @@ impl Downloads {
         if validating + ready < BACKLOG_BYTES {
             return WINDOW_BYTES;
         }
-        BACKLOG_WINDOW_BYTES
-            .saturating_sub(validating)
-            .max(2 * self.average)
+        BACKLOG_WINDOW_BYTES.saturating_sub(validating).max(2 * self.average)
     }
 
     /// Selects the blocks to request from `peer` now, in chain order.
@@ -388,9 +377,7 @@ impl Downloads {
                 && !sources.iter().any(is_usable)
             {
                 wanted.failed.clear();
-                wanted.stage = Stage::Open {
-                    not_before: now + retry_after(wanted.attempts),
-                };
+                wanted.stage = Stage::Open { not_before: now + retry_after(wanted.attempts) };
                 wanted.attempts = wanted.attempts.saturating_add(1);
             }
         }
@@ -422,9 +409,7 @@ impl Wanted {
     const fn new(hash: BlockHash) -> Self {
         Self {
             hash,
-            stage: Stage::Open {
-                not_before: Duration::ZERO,
-            },
+            stage: Stage::Open { not_before: Duration::ZERO },
             requested: Vec::new(),
             failed: Vec::new(),
             tried: Vec::new(),
@@ -441,9 +426,7 @@ impl Wanted {
     fn give_up_on(&mut self, peer: PeerKey) -> bool {
         let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
         if was_awaited {
-            self.stage = Stage::Open {
-                not_before: Duration::ZERO,
-            };
+            self.stage = Stage::Open { not_before: Duration::ZERO };
         }
         was_awaited
     }
@@ -517,10 +500,7 @@ mod tests {
             download(&block, 1 << 20)
         }));
         let missing = Vec::from_iter((1..).zip(response.iter().map(|it| it.block.hash())));
-        let mut downloads = Downloads {
-            average: 1 << 20,
-            ..Downloads::default()
-        };
+        let mut downloads = Downloads { average: 1 << 20, ..Downloads::default() };
         downloads.set_missing(&missing);
         let requested = |it: &Downloads| it.choose(Duration::ZERO, PeerKey(1), 60, 60).len();
         assert_eq!(requested(&downloads), 32);

@@ -107,9 +107,7 @@ impl HeaderSync {
                     || is_in_ibd && peer.claim.sent_work().is_some())
         });
         let tip = shared.snapshot.tip_height;
-        let presyncs = claims
-            .clone()
-            .filter_map(|it| it.1.headers.presync_heights());
+        let presyncs = claims.clone().filter_map(|it| it.1.headers.presync_heights());
         let fork = presyncs.map(|heights| heights.start).fold(tip, u32::min);
         let ends = claims.map(|(_, peer)| peer.claim.status());
         Some(BetterChain::new(ends.max_by_key(|it| it.work)?, fork, tip))
@@ -198,17 +196,8 @@ impl HeaderSync {
         peer.headers.next = Next::IfBetter;
         peer.headers.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
         shared.requests.insert(request, key);
-        log::debug!(
-            peer = key.0,
-            request = request.0,
-            ?next,
-            "requesting headers"
-        );
-        shared.actions.push(SyncAction::RequestHeaders {
-            peer: key,
-            request,
-            locator,
-        });
+        log::debug!(peer = key.0, request = request.0, ?next, "requesting headers");
+        shared.actions.push(SyncAction::RequestHeaders { peer: key, request, locator });
     }
 
     pub(super) fn on_response(shared: &mut Shared, key: PeerKey, headers: Vec<BlockHeader>) {
@@ -225,18 +214,12 @@ impl HeaderSync {
             return peer.claim.found_on_invalid(now, last.unwrap_or(tip));
         }
         let Some(last) = last else {
-            if peer
-                .claim
-                .settle(now, &shared.snapshot, presync.as_deref(), presync.is_some())
-            {
+            if peer.claim.settle(now, &shared.snapshot, presync.as_deref(), presync.is_some()) {
                 shared.penalize(key, SyncMisbehavior::FalseClaim);
             }
             return;
         };
-        if headers
-            .windows(2)
-            .any(|it| it[1].prev_block != it[0].hash())
-        {
+        if headers.windows(2).any(|it| it[1].prev_block != it[0].hash()) {
             peer.claim.refute(now, None);
             peer.back_off(now);
             return shared.penalize(key, SyncMisbehavior::DiscontinuousHeaders);
@@ -258,10 +241,7 @@ impl HeaderSync {
     /// Records that a peer's headers up to `chain` were stored. `known` is the most work that a
     /// sync target has had.
     pub(super) fn on_stored(&mut self, peer: &mut Peer, chain: PeerStatus, known: Work) {
-        let is_proven = peer
-            .claim
-            .requested()
-            .is_some_and(|it| chain.work >= it.work);
+        let is_proven = peer.claim.requested().is_some_and(|it| chain.work >= it.work);
         if is_proven || chain.work > known {
             self.unproven_requests = 0;
         }
@@ -277,11 +257,8 @@ impl HeaderSync {
         let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
-        let Stage::Validating {
-            last,
-            is_full,
-            presync_heights,
-        } = std::mem::take(&mut peer.headers.stage)
+        let Stage::Validating { last, is_full, presync_heights } =
+            std::mem::take(&mut peer.headers.stage)
         else {
             return;
         };
@@ -303,10 +280,7 @@ impl HeaderSync {
                 if goes_on {
                     peer.headers.next = Next::After(presync.as_ref().map_or(last, |it| it.next()));
                     peer.headers.presync = presync;
-                } else if peer
-                    .claim
-                    .settle(now, snapshot, presync.as_deref(), was_long)
-                {
+                } else if peer.claim.settle(now, snapshot, presync.as_deref(), was_long) {
                     shared.penalize(key, SyncMisbehavior::FalseClaim);
                 }
                 return;
@@ -320,10 +294,9 @@ impl HeaderSync {
                 peer.headers.unconnected = 0;
                 (SyncMisbehavior::UnconnectedHeaders, None)
             }
-            HeadersValidationResult::Invalid => (
-                SyncMisbehavior::InvalidHeaders,
-                Some(Obstacle::InvalidBlock),
-            ),
+            HeadersValidationResult::Invalid => {
+                (SyncMisbehavior::InvalidHeaders, Some(Obstacle::InvalidBlock))
+            }
             HeadersValidationResult::OtherChain => (SyncMisbehavior::FalseClaim, None),
             HeadersValidationResult::OnInvalid => return peer.claim.found_on_invalid(now, last),
             HeadersValidationResult::Future => return peer.claim.found_in_future(now),

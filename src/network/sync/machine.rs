@@ -96,13 +96,7 @@ impl Sync {
                 self.blocks.on_response(shared, request, response)
             }
             SyncEvent::RequestFailed { request, failure } => self.on_failed(request, failure),
-            SyncEvent::HeadersValidated {
-                peer,
-                result,
-                presync,
-                has,
-                snapshot,
-            } => {
+            SyncEvent::HeadersValidated { peer, result, presync, has, snapshot } => {
                 if let Some((chain, peer)) = has.zip(shared.peers.get_mut(&peer)) {
                     let known = self.blocks.begun.max(shared.snapshot.goal_work);
                     self.headers.on_stored(peer, chain, known);
@@ -160,12 +154,7 @@ impl Sync {
         let Some(key) = shared.requests.remove(&request) else {
             return;
         };
-        log::debug!(
-            peer = key.0,
-            request = request.0,
-            ?failure,
-            "request failed"
-        );
+        log::debug!(peer = key.0, request = request.0, ?failure, "request failed");
         if self.blocks.has_request(request) {
             self.blocks.on_failed(shared, request, failure);
         } else {
@@ -309,10 +298,7 @@ impl Sync {
         let mut tips: Vec<_> = claims.flat_map(|claim| claim.tips()).collect();
         tips.sort_unstable();
         tips.dedup();
-        CandidateTips {
-            had: tips,
-            stuck: self.blocks.unavailable.blocks(self.shared.now),
-        }
+        CandidateTips { had: tips, stuck: self.blocks.unavailable.blocks(self.shared.now) }
     }
 
     /// What keeps us from following a peer's chain, assuming that it has more work than ours.

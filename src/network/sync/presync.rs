@@ -153,19 +153,12 @@ impl HeadersPresync {
                     }
                     if enough_now {
                         self.end = self.start.clone();
-                        self.pass = Pass::Redownload {
-                            matched: 0,
-                            held: VecDeque::new(),
-                            enough: false,
-                        };
+                        self.pass =
+                            Pass::Redownload { matched: 0, held: VecDeque::new(), enough: false };
                         return Ok(Vec::new());
                     }
                 }
-                Pass::Redownload {
-                    matched,
-                    held,
-                    enough,
-                } => {
+                Pass::Redownload { matched, held, enough } => {
                     // There are no commitments beyond the header that ended the presync pass.
                     if let Some(bit) = commitment.filter(|_| !*enough) {
                         if self.commitments.get(*matched) != Some(bit) {
@@ -283,15 +276,9 @@ pub(crate) fn check_work(
         work = work.checked_add(own).unwrap_or(work);
     }
     if work > min_work {
-        return Ok(CheckedHeaders {
-            store: headers,
-            presync: None,
-        });
+        return Ok(CheckedHeaders { store: headers, presync: None });
     }
     let mut presync = Box::new(HeadersPresync::new(Arc::clone(spec), salt, min_work, start));
     presync.process(&headers, now)?;
-    Ok(CheckedHeaders {
-        store: Vec::new(),
-        presync: Some(presync),
-    })
+    Ok(CheckedHeaders { store: Vec::new(), presync: Some(presync) })
 }

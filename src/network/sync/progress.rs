@@ -68,17 +68,11 @@ impl SyncProgress {
             |it: PeerStatus| is_far(it.work, it.best_height.saturating_sub(tip.height));
         let undelivered = (knows_better || peers.undelivered.is_some_and(is_claimed))
             && state == SyncStage::Synced;
-        let known = if state == SyncStage::Synced {
-            tip.height
-        } else {
-            best.height
-        };
+        let known = if state == SyncStage::Synced { tip.height } else { best.height };
         Self {
             state,
             height,
-            target: claim
-                .or(peers.download)
-                .map_or(known, |it| it.end.best_height),
+            target: claim.or(peers.download).map_or(known, |it| it.end.best_height),
             connecting: peers.is_connecting,
             undelivered,
         }
@@ -155,11 +149,7 @@ mod tests {
             best_height,
             work: format!("{work:x}").parse().unwrap(),
         };
-        Some(BetterChain {
-            end,
-            height,
-            replaced: 0,
-        })
+        Some(BetterChain { end, height, replaced: 0 })
     }
 
     #[test]
@@ -173,11 +163,7 @@ mod tests {
             (better(0, 900, 42), false),
         ] {
             for (download, claim) in [(better, None), (None, better)] {
-                let peers = PeerChains {
-                    download,
-                    claim,
-                    ..PeerChains::default()
-                };
+                let peers = PeerChains { download, claim, ..PeerChains::default() };
                 let progress = SyncProgress::of(chain.reader(), peers, Work::ZERO);
                 assert_eq!(
                     [progress.is_behind(), progress.pauses_mining()],
@@ -211,22 +197,13 @@ mod tests {
     #[test]
     fn stall_ends_with_a_peer_or_a_block_on_another_chain() {
         let chain = TestChain::new();
-        let headers = TestChain::new()
-            .extend(20)
-            .iter()
-            .map(|it| it.header)
-            .collect();
+        let headers = TestChain::new().extend(20).iter().map(|it| it.header).collect();
         chain.handle().submit_headers_blocking(headers).unwrap();
         let stalled = SyncProgress::with(None, chain.reader());
         assert!(stalled.state == SyncStage::Stalled && !stalled.pauses_mining());
-        let peers = PeerChains {
-            has_other_chain: true,
-            ..PeerChains::default()
-        };
+        let peers = PeerChains { has_other_chain: true, ..PeerChains::default() };
         let with_peer = SyncProgress::of(chain.reader(), peers, Work::ZERO);
-        chain
-            .submit(&chain.block_on(chain.reader().tip().hash, Vec::new(), 77))
-            .unwrap();
+        chain.submit(&chain.block_on(chain.reader().tip().hash, Vec::new(), 77)).unwrap();
         for progress in [with_peer, SyncProgress::with(None, chain.reader())] {
             assert!(!progress.is_behind() && progress.undelivered);
             assert_eq!(progress.height, progress.target);

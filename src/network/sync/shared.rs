@@ -67,9 +67,7 @@ impl HeaderPeer {
     /// The heights that the presync has covered, while one runs.
     pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
         match &self.stage {
-            Stage::Validating {
-                presync_heights, ..
-            } => presync_heights.clone(),
+            Stage::Validating { presync_heights, .. } => presync_heights.clone(),
             Stage::Idle | Stage::Requested(_) => self.presync.as_ref().map(|it| it.heights()),
         }
     }
@@ -77,10 +75,8 @@ impl HeaderPeer {
     /// Whether the peer occupies a header download slot. A presync does not, because its chain may
     /// be arbitrarily long and worthless.
     pub(super) fn uses_slot(&self) -> bool {
-        !matches!(
-            self.stage,
-            Stage::Idle | Stage::Requested(Deadline::Stalled)
-        ) && self.presync_heights().is_none()
+        !matches!(self.stage, Stage::Idle | Stage::Requested(Deadline::Stalled))
+            && self.presync_heights().is_none()
     }
 
     #[cfg(test)]
@@ -132,10 +128,7 @@ pub(super) struct BlockPeer {
 
 impl BlockPeer {
     fn new() -> Self {
-        Self {
-            request_bytes: INITIAL_REQUEST_BYTES,
-            ..Self::default()
-        }
+        Self { request_bytes: INITIAL_REQUEST_BYTES, ..Self::default() }
     }
 
     pub(super) const fn on_new_tip(&mut self) {
@@ -221,7 +214,6 @@ impl Shared {
     }
 
     pub(super) fn penalize(&mut self, peer: PeerKey, misbehavior: SyncMisbehavior) {
-        self.actions
-            .push(SyncAction::Misbehaved { peer, misbehavior });
+        self.actions.push(SyncAction::Misbehaved { peer, misbehavior });
     }
 }

@@ -105,20 +105,11 @@ pub(crate) enum SyncEvent {
     /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
     UnknownParent { peer: PeerKey },
     /// A headers response arrived.
-    HeadersReceived {
-        request: RequestId,
-        headers: Vec<BlockHeader>,
-    },
+    HeadersReceived { request: RequestId, headers: Vec<BlockHeader> },
     /// A blocks response arrived.
-    BlocksReceived {
-        request: RequestId,
-        response: BlocksResponse,
-    },
+    BlocksReceived { request: RequestId, response: BlocksResponse },
     /// A request failed.
-    RequestFailed {
-        request: RequestId,
-        failure: RequestFailure,
-    },
+    RequestFailed { request: RequestId, failure: RequestFailure },
     /// Header validation has finished.
     HeadersValidated {
         peer: PeerKey,
@@ -192,11 +183,7 @@ pub(crate) enum BlockValidationResult {
 #[derive(Debug)]
 pub(crate) enum SyncAction {
     /// Request headers from a peer.
-    RequestHeaders {
-        peer: PeerKey,
-        request: RequestId,
-        locator: Vec<BlockHash>,
-    },
+    RequestHeaders { peer: PeerKey, request: RequestId, locator: Vec<BlockHash> },
     /// Request blocks from a peer.
     RequestBlocks {
         peer: PeerKey,
@@ -219,10 +206,7 @@ pub(crate) enum SyncAction {
     /// Submit blocks to the chain in order, after the blocks of all earlier actions.
     ValidateBlocks(Vec<PreparedBlock>),
     /// Penalize a peer.
-    Misbehaved {
-        peer: PeerKey,
-        misbehavior: SyncMisbehavior,
-    },
+    Misbehaved { peer: PeerKey, misbehavior: SyncMisbehavior },
 }
 
 /// A protocol violation detected during sync.
@@ -264,11 +248,7 @@ pub(crate) struct BetterChain {
 
 impl BetterChain {
     pub(super) const fn new(end: PeerStatus, height: u32, tip: u32) -> Self {
-        Self {
-            end,
-            height,
-            replaced: tip.saturating_sub(height),
-        }
+        Self { end, height, replaced: tip.saturating_sub(height) }
     }
 }
 

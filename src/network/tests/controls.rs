@@ -20,33 +20,24 @@ fn only_allowed_peers_connect_until_the_restriction_is_lifted() {
     let [a, b, c] = &nodes;
     link_in_line(&nodes);
     // Neither a manual peer nor a list on one end alone makes a link.
-    a.runtime
-        .block_on(a.network.add_peer(&c.address()))
-        .unwrap();
+    a.runtime.block_on(a.network.add_peer(&c.address())).unwrap();
     c.allow(&[a.address(), b.id(), c.id()]);
     a.mine(3, 0);
     follow(&nodes, a);
     sleep(ms(1_000));
     assert!(a.has_exactly(&[b]) && b.has_exactly(&[a, c]) && c.has_exactly(&[b]));
     let listed = c.network.controls().allowed.unwrap();
-    assert_eq!(
-        listed.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        [a.address(), b.id()]
-    );
+    assert_eq!(listed.iter().map(ToString::to_string).collect::<Vec<_>>(), [a.address(), b.id()]);
 
     let ban = BanTarget::Peer(b.id().parse().unwrap());
     assert!(!a.runtime.block_on(a.network.ban(ban, u64::MAX)));
 
-    a.runtime
-        .block_on(a.network.set_allowed_peers(None))
-        .unwrap();
+    a.runtime.block_on(a.network.set_allowed_peers(None)).unwrap();
     assert_eq!(a.network.controls().allowed, None);
     until("the third link exists", || a.has_exactly(&[b, c]));
     a.allow(&[]);
     assert!(a.peers().is_empty());
-    until("both peers notice", || {
-        b.has_exactly(&[c]) && c.has_exactly(&[b])
-    });
+    until("both peers notice", || b.has_exactly(&[c]) && c.has_exactly(&[b]));
 }
 
 /// Idle nodes with allowed peers tick slowly, and omit a status that a response has replaced.
@@ -84,9 +75,7 @@ fn line_converges_after_each_cut_and_heal() {
         let (winner, loser) = if round % 2 == 0 { (a, d) } else { (d, a) };
         loser.mine(length, 1);
         winner.mine(length + 1, 2);
-        until("each side agrees", || {
-            a.tip() == b.tip() && c.tip() == d.tip()
-        });
+        until("each side agrees", || a.tip() == b.tip() && c.tip() == d.tip());
         assert_ne!(b.tip(), c.tip());
         let mut heals = [(b, [a.id(), c.address()]), (c, [b.id(), d.address()])];
         heals.rotate_left(round / 3);
@@ -105,9 +94,7 @@ fn hub_has_all_allowed_peers_in_its_mesh() {
     for leaf in &leaves {
         leaf.allow(&[hub.address()]);
     }
-    until("all leaves are linked", || {
-        hub.peers().len() == leaves.len()
-    });
+    until("all leaves are linked", || hub.peers().len() == leaves.len());
     leaves[0].mine(1, 0);
     follow(&leaves, &leaves[0]);
     let mesh = || hub.network.status().borrow().metrics.mesh_blocks;

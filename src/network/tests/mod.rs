@@ -38,9 +38,7 @@ impl Node {
 
     /// Starts an ordinary node with manual peers.
     fn with_peers(peers: &[&Self]) -> Self {
-        Self::start(None, |config| {
-            config.peers = peers.iter().map(|peer| peer.address()).collect()
-        })
+        Self::start(None, |config| config.peers = peers.iter().map(|peer| peer.address()).collect())
     }
 
     fn start(allowed: Option<Vec<AllowedPeer>>, change: impl FnOnce(&mut Config)) -> Self {
@@ -58,10 +56,7 @@ impl Node {
         let mut config = Config::new(dir.path(), vec![([127, 0, 0, 1], 0).into()]);
         config.mdns = false;
         change(&mut config);
-        config.controls = Controls {
-            allowed,
-            links: Vec::new(),
-        };
+        config.controls = Controls { allowed, links: Vec::new() };
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().unwrap();
         let (network, _) = {
@@ -69,16 +64,8 @@ impl Node {
             let cancel = CancellationToken::new();
             start(config, handle, mempool.handle().clone(), cancel).unwrap()
         };
-        until("the node listens", || {
-            !network.listen_addresses().is_empty()
-        });
-        Self {
-            network,
-            runtime,
-            _mempool: mempool,
-            chain,
-            dir,
-        }
+        until("the node listens", || !network.listen_addresses().is_empty());
+        Self { network, runtime, _mempool: mempool, chain, dir }
     }
 
     fn id(&self) -> String {
@@ -137,7 +124,5 @@ fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 fn follow(nodes: &[Node], leader: &Node) {
-    until("all nodes follow", || {
-        nodes.iter().all(|node| node.tip() == leader.tip())
-    });
+    until("all nodes follow", || nodes.iter().all(|node| node.tip() == leader.tip()));
 }

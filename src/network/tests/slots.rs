@@ -32,11 +32,7 @@ fn both_sides_name_a_full_node_until_a_slot_is_free() {
         neighbour.mine(1, 1);
         let link = Node::start(None, |config| {
             config.peers = vec![neighbour.address()];
-            let list = if is_bootnode {
-                &mut config.bootnodes
-            } else {
-                &mut config.peers
-            };
+            let list = if is_bootnode { &mut config.bootnodes } else { &mut config.peers };
             list.push(hub.address());
         });
         until("the site knows why it is apart", || {
@@ -63,14 +59,9 @@ fn new_node_gets_the_spec_from_a_full_node_and_waits_for_its_chain() {
     assert_eq!(fetched.unwrap().spec.chain_id(), spec.chain_id());
 
     let new = Node::with_peers(&[&hub]);
-    until("the new node waits", || {
-        new.warns("(it is full), so mining waits")
-    });
+    until("the new node waits", || new.warns("(it is full), so mining waits"));
     // The remedy of `full`: a manual peer needs no slot.
-    assert_eq!(
-        hub.runtime.block_on(hub.network.add_peer(&new.address())),
-        Ok(true)
-    );
+    assert_eq!(hub.runtime.block_on(hub.network.add_peer(&new.address())), Ok(true));
     let new = [new];
     follow(&new, &hub);
     until("the condition ends", || !has_condition(&new[0], "rejected"));
@@ -86,9 +77,7 @@ fn peers_of_one_hub_leave_the_slots_of_a_second_to_its_own_peers() {
     assert_eq!(first.runtime.block_on(added), Ok(true));
     let class: Vec<_> = (0..4).map(|_| Node::with_peers(&[&first])).collect();
     follow(&class, &first);
-    until("the class has discovered the second hub", || {
-        second.peers().len() >= 3
-    });
+    until("the class has discovered the second hub", || second.peers().len() >= 3);
     let others: Vec<_> = (0..3).map(|_| Node::with_peers(&[&second])).collect();
     let has = |hub: &Node, node: &Node| hub.peers().iter().any(|it| it.peer_id == node.id());
     until("each node has its own hub", || {
@@ -102,19 +91,13 @@ fn second_connection_of_a_peer_takes_nobodys_slot() {
         config.inbound_slots = 3;
         config.listen.push(([127, 0, 0, 1], 0).into());
     });
-    until("both ports are open", || {
-        hub.network.listen_addresses().len() == 2
-    });
+    until("both ports are open", || hub.network.listen_addresses().len() == 2);
     let addresses = hub.network.listen_addresses();
-    let addresses = addresses
-        .iter()
-        .map(|it| it.split("/p2p/").next().unwrap().to_owned());
+    let addresses = addresses.iter().map(|it| it.split("/p2p/").next().unwrap().to_owned());
     let mut homes = Vec::new();
     for count in 1..=3 {
         assert!(!has_condition(&hub, "full"));
-        homes.push(Node::start(None, |config| {
-            config.peers = addresses.clone().collect()
-        }));
+        homes.push(Node::start(None, |config| config.peers = addresses.clone().collect()));
         until("the home connects", || hub.peers().len() == count);
         assert!(!has_condition(&homes[count - 1], "rejected"));
     }

@@ -15,21 +15,14 @@ fn valid_part_of_a_chain_that_ends_in_the_future_is_fetched_and_the_clock_is_nam
     a.mine(20, 0);
     let last_valid = a.tip();
     a.chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
-    let late = a.chain.block_with(last_valid, Vec::new(), 0, |block| {
-        block.header.time += MONTH
-    });
+    let late = a.chain.block_with(last_valid, Vec::new(), 0, |block| block.header.time += MONTH);
     a.chain.submit(&late).unwrap();
     a.mine(3, 0);
 
     let b = Node::with_peers(&[&a]);
     until("the valid part is fetched", || b.tip() == last_valid);
     until("the clock is named", || b.warns("check the clock"));
-    assert!(
-        b.network
-            .diagnosis()
-            .stuck
-            .is_some_and(|cause| cause.contains("future"))
-    );
+    assert!(b.network.diagnosis().stuck.is_some_and(|cause| cause.contains("future")));
     assert_eq!(b.peers()[0].score, 0.0);
 
     b.chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
@@ -84,14 +77,10 @@ fn peer_that_moves_soon_after_it_has_connected_is_no_duplicate() {
     let hub = Node::with_peers(&[]);
     let port: u16 = hub.address().split('/').nth(4).unwrap().parse().unwrap();
     let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let before = Node::start(None, |config| {
-        config.peers = vec![proxy.local_addr().unwrap().to_string()]
-    });
+    let before =
+        Node::start(None, |config| config.peers = vec![proxy.local_addr().unwrap().to_string()]);
     // The hub's end stays open when the peer has gone, as it does after a move.
-    let sockets = [
-        proxy.accept().unwrap().0,
-        TcpStream::connect(("127.0.0.1", port)).unwrap(),
-    ];
+    let sockets = [proxy.accept().unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap()];
     for (from, to) in [(0, 1), (1, 0)] {
         let [mut from, mut to] = [from, to].map(|at| sockets[at].try_clone().unwrap());
         std::thread::spawn(move || std::io::copy(&mut from, &mut to));
@@ -117,16 +106,12 @@ fn own_address_is_dropped_as_a_peer() {
     let address = node.address();
     let (without_id, _) = address.split_once("/p2p/").unwrap();
     for address in [without_id, &address] {
-        node.runtime
-            .block_on(node.network.add_peer(address))
-            .unwrap();
+        node.runtime.block_on(node.network.add_peer(address)).unwrap();
     }
     until("both entries are dropped", || {
         node.runtime.block_on(node.network.added_peers()).is_empty()
     });
-    until("no peer is awaited", || {
-        node.network.diagnosis().has_only_itself
-    });
+    until("no peer is awaited", || node.network.diagnosis().has_only_itself);
     assert!(node.network.warnings().is_empty());
 }
 
@@ -134,9 +119,7 @@ fn own_address_is_dropped_as_a_peer() {
 fn unreachable_peer_is_reported_with_its_real_cause() {
     let cause = |address: std::net::SocketAddr| {
         let node = Node::start(None, |config| config.peers = vec![address.to_string()]);
-        until("the failure is reported", || {
-            node.warns("cannot be reached")
-        });
+        until("the failure is reported", || node.warns("cannot be reached"));
         node.network.diagnosis().alone.unwrap()
     };
     // The port stays ours, but nothing listens on it.
@@ -160,17 +143,13 @@ fn unreachable_peer_is_reported_with_its_real_cause() {
 fn isolation_that_the_user_has_chosen_is_explained_but_no_warning() {
     let node = Node::with_peers(&[]);
     let cause = || node.network.diagnosis().alone.unwrap_or_default();
-    until("the lack of peers is explained", || {
-        cause().contains("--peer")
-    });
+    until("the lack of peers is explained", || cause().contains("--peer"));
     assert!(node.network.warnings().is_empty());
     node.allow(&[]);
     until("the list is named", || cause().contains("allowed peers"));
     assert!(node.network.warnings().is_empty());
     node.runtime.block_on(node.network.set_active(false));
-    until("the method is named", || {
-        cause().contains("setnetworkactive")
-    });
+    until("the method is named", || cause().contains("setnetworkactive"));
     assert!(node.network.warnings().is_empty());
 }
 
@@ -180,9 +159,7 @@ fn nodes_that_dial_each_other_at_once_connect() {
     for _ in 0..5 {
         a.allow(&[b.address()]);
         b.allow(&[a.address()]);
-        until("they connect", || {
-            a.has_exactly(&[&b]) && b.has_exactly(&[&a])
-        });
+        until("they connect", || a.has_exactly(&[&b]) && b.has_exactly(&[&a]));
         let listen_port = a.address().split("/p2p/").next().unwrap().to_owned();
         // The first condition can be met by the previous round's connection, which is closing.
         until("b lists a", || {
@@ -203,9 +180,7 @@ fn nodes_that_dial_each_other_at_once_connect() {
 fn peer_heights_follow_each_block_in_both_directions() {
     let a = Node::with_peers(&[]);
     let b = Node::with_peers(&[&a]);
-    until("they connect", || {
-        a.has_exactly(&[&b]) && b.has_exactly(&[&a])
-    });
+    until("they connect", || a.has_exactly(&[&b]) && b.has_exactly(&[&a]));
     // Regular polls alone, one per 30 s, would exceed the timeout.
     let start = Instant::now();
     for height in 1..=8 {
@@ -225,9 +200,7 @@ fn bans_follow_the_mock_clock() {
     assert!(a.runtime.block_on(a.network.ban(target, now + 100)));
     let bans = || a.runtime.block_on(a.network.bans());
     assert_eq!((bans()[0].created, bans()[0].until), (now, now + 100));
-    b.runtime
-        .block_on(b.network.add_peer(&a.address()))
-        .unwrap();
+    b.runtime.block_on(b.network.add_peer(&a.address())).unwrap();
     until("the ban keeps the peer out", || {
         b.network.warnings().len() == 1 && b.warns("closes the connection")
     });
@@ -236,10 +209,7 @@ fn bans_follow_the_mock_clock() {
     a.chain.clock.store(now + 101, Ordering::Relaxed);
     assert!(bans().is_empty());
     a.chain.clock.store(now, Ordering::Relaxed);
-    assert!(
-        bans().is_empty(),
-        "setting the clock back does not revive a ban"
-    );
+    assert!(bans().is_empty(), "setting the clock back does not revive a ban");
     until("the peer connects", || a.has_exactly(&[&b]));
 }
 
@@ -247,9 +217,7 @@ fn bans_follow_the_mock_clock() {
 fn both_nodes_report_the_offset_of_a_wrong_clock_until_it_is_corrected() {
     let fast = Node::with_peers(&[]);
     fast.chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
-    let late = fast.chain.block_with(fast.tip(), Vec::new(), 0, |block| {
-        block.header.time += MONTH
-    });
+    let late = fast.chain.block_with(fast.tip(), Vec::new(), 0, |block| block.header.time += MONTH);
     fast.chain.submit(&late).unwrap();
     let right = Node::with_peers(&[&fast]);
     until("both warn", || {
@@ -268,9 +236,7 @@ fn recent_blocks_are_downloaded_in_batches() {
     let a = Node::with_peers(&[]);
     a.mine(BLOCKS, 0);
     let chain = TestChain::new();
-    chain
-        .clock
-        .store(a.chain.reader().tip().header.time.into(), Ordering::Relaxed);
+    chain.clock.store(a.chain.reader().tip().header.time.into(), Ordering::Relaxed);
     let b = Node::over(chain, None, |config| config.peers = vec![a.address()]);
     until("the sync ends", || b.tip() == a.tip());
     // In unit tests, a batch has three blocks.
@@ -284,21 +250,12 @@ fn download_of_a_long_fork_names_the_peer_and_the_blocks_at_stake() {
     a.mine(300, 1);
     b.mine(299, 2);
     a.shape("*,bandwidth=80kbit");
-    b.runtime
-        .block_on(b.network.add_peer(&a.address()))
-        .unwrap();
-    until("the loser warns", || {
-        b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks")
-    });
-    assert!(
-        b.warns("the chains differ after block 0"),
-        "the chains share only the genesis block"
-    );
+    b.runtime.block_on(b.network.add_peer(&a.address())).unwrap();
+    until("the loser warns", || b.warns("from 127.0.0.1:") && b.warns("is replacing 299 blocks"));
+    assert!(b.warns("the chains differ after block 0"), "the chains share only the genesis block");
     assert!(b.network.sync_progress(b.chain.reader()).pauses_mining());
     a.network.set_links(Vec::new(), None).unwrap();
-    until("the warning ends", || {
-        b.tip() == a.tip() && !b.warns("is replacing")
-    });
+    until("the warning ends", || b.tip() == a.tip() && !b.warns("is replacing"));
 }
 
 #[test]
@@ -307,13 +264,10 @@ fn wait_at_the_start_ends_if_the_peer_is_absent_or_the_node_has_a_chain() {
     let rejected = Node::with_peers(&[&closed]);
     rejected.mine(1, 0);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let alone = Node::start(None, |config| {
-        config.peers = vec![silent.local_addr().unwrap().to_string()]
-    });
+    let alone =
+        Node::start(None, |config| config.peers = vec![silent.local_addr().unwrap().to_string()]);
     for node in [rejected, alone] {
-        until("the wait ends", || {
-            !node.network.sync_progress(node.chain.reader()).connecting
-        });
+        until("the wait ends", || !node.network.sync_progress(node.chain.reader()).connecting);
     }
 }
 

@@ -110,13 +110,9 @@ async fn respond_with_higher_tips(address: String, spec: ChainSpec) {
 #[test]
 fn better_chain_that_only_the_poll_reveals_is_counted() {
     // The poll interval follows the target spacing.
-    let spec = ChainSpec {
-        target_spacing: 5,
-        ..ChainSpec::regtest()
-    };
+    let spec = ChainSpec { target_spacing: 5, ..ChainSpec::regtest() };
     let node = Node::over(TestChain::with_spec(spec.clone()), None, |_| {});
     assert_eq!(node.poll_discoveries(), 0);
-    node.runtime
-        .spawn(respond_with_higher_tips(node.address(), spec));
+    node.runtime.spawn(respond_with_higher_tips(node.address(), spec));
     until("the poll is counted", || node.poll_discoveries() > 0);
 }

@@ -83,10 +83,7 @@ impl Bandwidth {
         });
         Counted {
             inner: connection,
-            counters: Counters {
-                peer: counter,
-                total: Arc::clone(&self.total),
-            },
+            counters: Counters { peer: counter, total: Arc::clone(&self.total) },
         }
     }
 }
@@ -123,10 +120,7 @@ pub(crate) struct Counted {
 
 impl Counted {
     fn counted(&self, inner: SubstreamBox) -> CountedStream {
-        CountedStream {
-            inner,
-            counters: self.counters.clone(),
-        }
+        CountedStream { inner, counters: self.counters.clone() }
     }
 }
 
@@ -265,10 +259,7 @@ mod tests {
         assert_eq!(received.expect("in-memory I/O cannot fail"), 5);
         for connection in [&mut second, &mut other] {
             let mut stream = stream(connection).await;
-            stream
-                .write_all(&[1; 3])
-                .await
-                .expect("in-memory I/O cannot fail");
+            stream.write_all(&[1; 3]).await.expect("in-memory I/O cannot fail");
         }
         let counts = |counts: ByteCounts| (counts.received, counts.sent);
         assert_eq!(counts(bandwidth.of(&a)), (5, 3), "both connections");

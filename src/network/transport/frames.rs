@@ -33,11 +33,7 @@ impl Header {
     }
 
     pub(super) const fn body(self) -> usize {
-        if self.kind == DATA {
-            self.length as usize
-        } else {
-            0
-        }
+        if self.kind == DATA { self.length as usize } else { 0 }
     }
 
     /// Whether Yamux resets the stream, and ignores the rest of this frame.

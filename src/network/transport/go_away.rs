@@ -23,11 +23,7 @@ pub(crate) struct CloseOnGoAway<C> {
 
 impl<C> CloseOnGoAway<C> {
     pub(super) fn new(inner: C) -> Self {
-        Self {
-            inner,
-            frames: FrameParser::default(),
-            go_away_sent: false,
-        }
+        Self { inner, frames: FrameParser::default(), go_away_sent: false }
     }
 }
 
@@ -55,8 +51,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for CloseOnGoAway<C> {
         let count = ready!(Pin::new(&mut self.inner).poll_write(context, bytes))?;
         let this = &mut *self;
         let written = bytes.get(..count).unwrap_or(bytes);
-        this.frames
-            .feed(written, |header| this.go_away_sent |= header.is_error());
+        this.frames.feed(written, |header| this.go_away_sent |= header.is_error());
         Poll::Ready(Ok(count))
     }
 
@@ -101,10 +96,7 @@ mod tests {
             let mut io = CloseOnGoAway::new(Vec::new());
             for bytes in all.chunks(chunk) {
                 let passed = io.inner.len();
-                assert!(
-                    !io.go_away_sent,
-                    "after {passed} bytes in chunks of {chunk}"
-                );
+                assert!(!io.go_away_sent, "after {passed} bytes in chunks of {chunk}");
                 write(&mut io, bytes);
             }
             assert!(io.go_away_sent);

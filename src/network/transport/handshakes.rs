@@ -21,10 +21,7 @@ pub(crate) struct Handshakes(Arc<Mutex<Option<AbortHandle>>>);
 
 impl Handshakes {
     pub(crate) fn watch<T: 'static>(&self, inner: Boxed<T>) -> Watched<T> {
-        Watched {
-            inner,
-            handshakes: self.clone(),
-        }
+        Watched { inner, handshakes: self.clone() }
     }
 
     pub(crate) fn take_latest(&self) -> Option<AbortHandle> {
@@ -72,9 +69,7 @@ impl<T: 'static> Transport for Watched<T> {
             let (handshake, handle) = abortable(handshake);
             *lock(&self.handshakes.0) = Some(handle);
             let dropped = |_| Err(io::Error::other("too many unfinished handshakes"));
-            handshake
-                .map(move |result| result.unwrap_or_else(dropped))
-                .boxed()
+            handshake.map(move |result| result.unwrap_or_else(dropped)).boxed()
         }))
     }
 }

@@ -130,15 +130,8 @@ mod tests {
         create_network_key(&path).unwrap();
         let network_key = NetworkKey::load(&path).unwrap();
         let identity = Keypair::generate_ed25519();
-        let build = |key, quic| {
-            build(
-                &identity,
-                key,
-                quic,
-                Bandwidth::default(),
-                Shaper::new(quic),
-            )
-        };
+        let build =
+            |key, quic| build(&identity, key, quic, Bandwidth::default(), Shaper::new(quic));
         let refused = build(Some(&network_key), true);
         assert!(matches!(refused, Err(NetworkError::QuicInClosedNetwork)));
         assert!(build(Some(&network_key), false).is_ok() && build(None, true).is_ok());

@@ -135,9 +135,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
             return Poll::Ready(closed);
         }
         let timeout = self.close_timeout;
-        let deadline = self
-            .close_deadline
-            .get_or_insert_with(|| Box::pin(sleep(timeout)));
+        let deadline = self.close_deadline.get_or_insert_with(|| Box::pin(sleep(timeout)));
         // Report a normal local close; the caller then drops the connection.
         deadline.as_mut().poll(context).map(Ok)
     }
@@ -212,11 +210,7 @@ mod tests {
 
     impl Silent {
         fn once_read<T>(&self, result: T) -> Poll<io::Result<T>> {
-            if self.reads {
-                Poll::Ready(Ok(result))
-            } else {
-                Poll::Pending
-            }
+            if self.reads { Poll::Ready(Ok(result)) } else { Poll::Pending }
         }
     }
 
@@ -250,10 +244,7 @@ mod tests {
 
     fn muxer(socket: Silent, close_timeout: Duration) -> Muxer<Silent> {
         let link = Shaper::new(false).link(PeerId::random());
-        Muxer {
-            close_timeout,
-            ..Yamux::new(Config::default(), link).start(socket, Mode::Client)
-        }
+        Muxer { close_timeout, ..Yamux::new(Config::default(), link).start(socket, Mode::Client) }
     }
 
     #[tokio::test]

@@ -79,15 +79,8 @@ impl NetworkKey {
     /// [`NetworkKeyError`]. A file that other users can access is rejected, unless it is a pod's
     /// Secret. Symbolic links are followed, and the mode of their target counts.
     pub(crate) fn load(path: &Path) -> Result<Self, NetworkKeyError> {
-        let failed = |source| NetworkKeyError::Io {
-            action: "read",
-            path: path.into(),
-            source,
-        };
-        let malformed = |what| NetworkKeyError::Malformed {
-            path: path.into(),
-            what,
-        };
+        let failed = |source| NetworkKeyError::Io { action: "read", path: path.into(), source };
+        let malformed = |what| NetworkKeyError::Malformed { path: path.into(), what };
         // Check before opening, because opening a FIFO blocks until it has a writer.
         if !fs::metadata(path).map_err(failed)?.is_file() {
             return Err(NetworkKeyError::NotAFile(path.into()));
@@ -109,9 +102,7 @@ impl NetworkKey {
         let mut key = Zeroizing::new([0; 32]);
         let is_whole = hex::decode_to_slice(digits, &mut key[..]).is_ok();
         if !is_whole || lines.any(|line| !line.trim().is_empty()) {
-            return Err(malformed(
-                "64 hexadecimal digits in the third and last line",
-            ));
+            return Err(malformed("64 hexadecimal digits in the third and last line"));
         }
         Ok(Self(key))
     }
@@ -135,11 +126,7 @@ pub fn check_network_key(path: &Path) -> Result<(), NetworkKeyError> {
 /// # Errors
 /// [`NetworkKeyError`]. An existing file is never overwritten.
 pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
-    let failed = |source| NetworkKeyError::Io {
-        action: "write",
-        path: path.into(),
-        source,
-    };
+    let failed = |source| NetworkKeyError::Io { action: "write", path: path.into(), source };
     let mut key = Zeroizing::new([0; 32]);
     getrandom::fill(&mut key[..]).map_err(|error| failed(io::Error::other(error.to_string())))?;
     let mut digits = Zeroizing::new([0; 64]);
@@ -201,10 +188,7 @@ mod tests {
         ] {
             fs::write(&path, &bad).unwrap();
             let error = NetworkKey::load(&path).unwrap_err();
-            assert!(
-                matches!(error, NetworkKeyError::Malformed { .. }),
-                "{error}"
-            );
+            assert!(matches!(error, NetworkKeyError::Malformed { .. }), "{error}");
             assert!(!format!("{error} {error:?}").contains(&digits[1..]));
         }
     }
@@ -219,20 +203,14 @@ mod tests {
         assert_eq!(mode & 0o7777, 0o600);
         let link = dir.path().join("link");
         std::os::unix::fs::symlink(&path, &link).unwrap();
-        assert_eq!(
-            *NetworkKey::load(&link).unwrap().0,
-            *NetworkKey::load(&path).unwrap().0
-        );
+        assert_eq!(*NetworkKey::load(&link).unwrap().0, *NetworkKey::load(&path).unwrap().0);
         let error = NetworkKey::load(dir.path()).unwrap_err();
         assert!(matches!(error, NetworkKeyError::NotAFile(_)));
         for mode in [0o644, 0o640, 0o440, 0o602] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             for path in [&path, &link] {
                 let error = NetworkKey::load(path).unwrap_err();
-                assert!(
-                    matches!(error, NetworkKeyError::WrongMode { .. }),
-                    "{error}"
-                );
+                assert!(matches!(error, NetworkKeyError::WrongMode { .. }), "{error}");
             }
         }
     }

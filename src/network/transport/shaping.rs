@@ -58,10 +58,7 @@ pub(crate) struct Shaper {
 impl Shaper {
     /// Starts without rules. A node with QUIC accepts none, since QUIC bypasses the shaper.
     pub(crate) fn new(with_quic: bool) -> Self {
-        Self {
-            rules: watch::Sender::default(),
-            with_quic,
-        }
+        Self { rules: watch::Sender::default(), with_quic }
     }
 
     /// Replaces all rules. Data that is already queued keeps its delay. `seed` seeds the jitter,
@@ -156,9 +153,7 @@ impl Link {
         let mut hasher = DefaultHasher::new();
         (self.seed, self.peer, self.samples).hash(&mut hasher);
         let fraction = hasher.finish() as f64 / u64::MAX as f64;
-        let Shape {
-            latency, jitter, ..
-        } = self.shape;
+        let Shape { latency, jitter, .. } = self.shape;
         (latency + jitter.mul_f64(2.0 * fraction)).saturating_sub(jitter)
     }
 }
@@ -183,13 +178,7 @@ pub(crate) struct Shaped<C> {
 
 impl<C> Shaped<C> {
     pub(super) const fn new(inner: C, link: Link) -> Self {
-        Self {
-            inner,
-            link,
-            queue: VecDeque::new(),
-            queued: 0,
-            timer: None,
-        }
+        Self { inner, link, queue: VecDeque::new(), queued: 0, timer: None }
     }
 }
 
@@ -310,11 +299,7 @@ mod tests {
         assert_eq!(link.schedule(now, 50_000) - now, ms(630));
         assert!(link.is_saturated(now) && !link.is_saturated(now + ms(180)));
         let later = now + ms(10_000);
-        assert_eq!(
-            link.schedule(later, 125) - later,
-            ms(201),
-            "idle time earns no credit"
-        );
+        assert_eq!(link.schedule(later, 125) - later, ms(201), "idle time earns no credit");
     }
 
     #[test]
@@ -343,11 +328,7 @@ mod tests {
         shaped.flush().await.unwrap();
         assert_eq!(shaped.inner, data);
         shaped.write_all(&[1]).await.unwrap();
-        assert_eq!(
-            shaped.inner.len(),
-            data.len() + 1,
-            "an unshaped link queues nothing"
-        );
+        assert_eq!(shaped.inner.len(), data.len() + 1, "an unshaped link queues nothing");
     }
 
     #[tokio::test]

@@ -107,12 +107,7 @@ pub(crate) struct Backpressure<C> {
 
 impl<C> Backpressure<C> {
     pub(super) fn new(inner: C, unread: Unread) -> Self {
-        Self {
-            inner,
-            frames: FrameParser::default(),
-            unread,
-            is_write_blocked: false,
-        }
+        Self { inner, frames: FrameParser::default(), unread, is_write_blocked: false }
     }
 }
 
@@ -181,12 +176,7 @@ mod tests {
     }
 
     fn frames_read(socket: &mut Socket, size: usize, most: usize) -> usize {
-        let mut read = |bytes| {
-            socket
-                .read_exact(&mut vec![0; bytes])
-                .now_or_never()
-                .is_some()
-        };
+        let mut read = |bytes| socket.read_exact(&mut vec![0; bytes]).now_or_never().is_some();
         (0..most).take_while(|_| read(12) && read(size)).count()
     }
 

@@ -19,11 +19,7 @@ pub(super) fn decode_request(bytes: &[u8]) -> Result<u32, WireError> {
 }
 
 pub(super) fn encode_response(list: &[PeerAddress]) -> Vec<u8> {
-    proto::AddressesResponse {
-        addresses: list.to_vec(),
-        rate_limited: false,
-    }
-    .encode_to_vec()
+    proto::AddressesResponse { addresses: list.to_vec(), rate_limited: false }.encode_to_vec()
 }
 
 /// Returns `None` if the peer rate-limited the request.
@@ -63,11 +59,7 @@ mod tests {
         list.push(largest());
         assert!(decode_response(&encode_response(&list)).is_err());
         for (peer, address) in [(MAX_PEER_ID_BYTES + 1, 1), (1, MAX_ADDRESS_BYTES + 1)] {
-            let one = PeerAddress {
-                peer: vec![1; peer],
-                address: vec![2; address],
-                last_seen: 0,
-            };
+            let one = PeerAddress { peer: vec![1; peer], address: vec![2; address], last_seen: 0 };
             assert!(decode_response(&encode_response(&[one])).is_err());
         }
     }

@@ -133,18 +133,9 @@ mod tests {
     #[test]
     fn overflowing_indexes_are_rejected() {
         let bytes = |gaps: Vec<u32>| {
-            proto::BlockTransactionsRequest {
-                block: vec![3; 32],
-                gaps,
-            }
-            .encode_to_vec()
+            proto::BlockTransactionsRequest { block: vec![3; 32], gaps }.encode_to_vec()
         };
-        for gaps in [
-            vec![],
-            vec![u32::MAX],
-            vec![7, u32::MAX - 7],
-            vec![1 << 31; 2],
-        ] {
+        for gaps in [vec![], vec![u32::MAX], vec![7, u32::MAX - 7], vec![1 << 31; 2]] {
             assert!(Request::decode(Protocol::BlockTransactions, &bytes(gaps)).is_err());
         }
         assert!(Request::decode(Protocol::BlockTransactions, &bytes(vec![u32::MAX - 1])).is_ok());

@@ -34,22 +34,14 @@ pub(super) fn check_limit(
     limit: usize,
 ) -> Result<(), WireError> {
     if found > limit {
-        return Err(WireError::TooLarge {
-            field,
-            limit,
-            found,
-        });
+        return Err(WireError::TooLarge { field, limit, found });
     }
     Ok(())
 }
 
 /// Checks that a field, such as a hash, has exactly 32 bytes.
 pub(super) fn array32(field: &'static str, bytes: &[u8]) -> Result<[u8; 32], WireError> {
-    bytes.try_into().map_err(|_| WireError::Length {
-        field,
-        expected: 32,
-        found: bytes.len(),
-    })
+    bytes.try_into().map_err(|_| WireError::Length { field, expected: 32, found: bytes.len() })
 }
 
 /// Concatenates items of `N` bytes into one field.
@@ -75,11 +67,7 @@ pub(super) fn chunks<'a, const N: usize>(
 ) -> Result<&'a [[u8; N]], WireError> {
     match bytes.as_chunks() {
         (items, []) => Ok(items),
-        (_, rest) => Err(WireError::Length {
-            field,
-            expected: N,
-            found: rest.len(),
-        }),
+        (_, rest) => Err(WireError::Length { field, expected: N, found: rest.len() }),
     }
 }
 

@@ -111,11 +111,7 @@ impl BlockGossip {
         // Unknown or duplicate fields would let an attacker create many distinct messages with the
         // same content.
         check_canonical(&message, bytes)?;
-        let forms = (
-            &message.block[..],
-            &message.header[..],
-            &message.coinbase[..],
-        );
+        let forms = (&message.block[..], &message.header[..], &message.coinbase[..]);
         let is_plain = message.short_ids.is_empty() && message.nonce == 0;
         match forms {
             (block @ [_, ..], [], []) if is_plain => {
@@ -185,11 +181,7 @@ pub fn decode_transaction_batch(bytes: &[u8]) -> Result<Vec<Transaction>, WireEr
     if message.transactions.is_empty() {
         return Err(WireError::Missing("transactions"));
     }
-    message
-        .transactions
-        .iter()
-        .map(|bytes| consensus("transaction", bytes))
-        .collect()
+    message.transactions.iter().map(|bytes| consensus("transaction", bytes)).collect()
 }
 
 #[cfg(test)]
@@ -325,19 +317,13 @@ mod tests {
             assert!(BlockGossip::decode(&good).is_ok());
             for tail in [unknown, &good, &[0x0a, 0x00], &[0x12, 0x00], &[0x22, 0x00]] {
                 let padded = [good.as_slice(), tail].concat();
-                assert!(matches!(
-                    BlockGossip::decode(&padded),
-                    Err(WireError::NotCanonical)
-                ));
+                assert!(matches!(BlockGossip::decode(&padded), Err(WireError::NotCanonical)));
             }
         }
         assert!(decode_transaction_batch(&batch).is_ok());
         for tail in [unknown, &[0x10, 0x03], &[0x10, 0x00]] {
             let padded = [batch.as_slice(), tail].concat();
-            assert!(matches!(
-                decode_transaction_batch(&padded),
-                Err(WireError::NotCanonical)
-            ));
+            assert!(matches!(decode_transaction_batch(&padded), Err(WireError::NotCanonical)));
         }
         let header = announcements()[2].encode();
         let mut long = vec![header[0], header[1] | 0x80, 0x00];

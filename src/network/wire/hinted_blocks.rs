@@ -90,10 +90,8 @@ impl HintedBlocks {
 
     /// Like [`Self::decode`], for a version 1 response.
     pub(crate) fn decode_unhinted(bytes: &[u8]) -> Result<Option<Self>, WireError> {
-        Ok(decode_version_1(bytes)?.map(|blocks| Self {
-            blocks: pair(blocks, Vec::new()),
-            ..Self::default()
-        }))
+        Ok(decode_version_1(bytes)?
+            .map(|blocks| Self { blocks: pair(blocks, Vec::new()), ..Self::default() }))
     }
 }
 
@@ -122,10 +120,7 @@ pub(super) fn decode_version_1(bytes: &[u8]) -> Result<Option<Vec<Vec<u8>>>, Wir
 
 fn pair(blocks: Vec<Vec<u8>>, hints: Vec<Vec<u8>>) -> Vec<HintedBlock> {
     let mut hints = hints.into_iter();
-    let with_hints = |block| HintedBlock {
-        block,
-        hints: hints.next().unwrap_or_default(),
-    };
+    let with_hints = |block| HintedBlock { block, hints: hints.next().unwrap_or_default() };
     blocks.into_iter().map(with_hints).collect()
 }
 
@@ -146,14 +141,10 @@ mod tests {
 
     /// A response with blocks and hints of the given lengths.
     fn response(sizes: &[(usize, usize)]) -> HintedBlocks {
-        let blocks = sizes.iter().map(|(block, hints)| HintedBlock {
-            block: vec![7; *block],
-            hints: vec![9; *hints],
-        });
-        HintedBlocks {
-            blocks: blocks.collect(),
-            ..HintedBlocks::default()
-        }
+        let blocks = sizes
+            .iter()
+            .map(|(block, hints)| HintedBlock { block: vec![7; *block], hints: vec![9; *hints] });
+        HintedBlocks { blocks: blocks.collect(), ..HintedBlocks::default() }
     }
 
     fn encode(response: &HintedBlocks) -> Vec<u8> {

@@ -179,11 +179,8 @@ mod tests {
                 }
             }
         }
-        let odd = proto::MempoolRequest {
-            after: vec![7; 31],
-            ..Default::default()
-        }
-        .encode_to_vec();
+        let odd =
+            proto::MempoolRequest { after: vec![7; 31], ..Default::default() }.encode_to_vec();
         assert!(Request::decode(Protocol::Mempool, &odd).is_err());
     }
 

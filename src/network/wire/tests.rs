@@ -90,11 +90,7 @@ fn status_fields_have_fixed_bytes() {
         (Some(0), true, "4208 0000000000000000 5001"),
     ] {
         let text = format!("{STATUS} {fields}");
-        let status = Status {
-            mempool_digest,
-            is_optional,
-            ..status()
-        };
+        let status = Status { mempool_digest, is_optional, ..status() };
         pin_request(Request::Status(status.clone()), &text);
         pin_response(Protocol::Status, Response::Status(status), &text);
     }
@@ -129,10 +125,8 @@ fn blocks_requests_have_fixed_bytes() {
 
 #[test]
 fn hints_have_fixed_bytes() {
-    let block = |block: &[u8], hints: &[u8]| HintedBlock {
-        block: block.to_vec(),
-        hints: hints.to_vec(),
-    };
+    let block =
+        |block: &[u8], hints: &[u8]| HintedBlock { block: block.to_vec(), hints: hints.to_vec() };
     let response = HintedBlocks {
         blocks: vec![block(&[7], &[]), block(&[7, 7], &[9]), block(&[7], &[])],
         is_unmetered: true,
@@ -149,10 +143,7 @@ fn hints_have_fixed_bytes() {
 fn compact_block_response_has_fixed_bytes() {
     let (compact, text) = compact_block();
     let encoded = bytes(&format!("2a9901 {text}"));
-    let response = HintedBlocks {
-        compact: Some(Box::new(compact)),
-        ..HintedBlocks::default()
-    };
+    let response = HintedBlocks { compact: Some(Box::new(compact)), ..HintedBlocks::default() };
     assert_eq!(response.clone().into_pieces().concat(), encoded);
     assert_eq!(HintedBlocks::decode(&encoded).unwrap(), Some(response));
     let beside_block = HintedBlocks::decode(&bytes("0a01 07 2a01 00")).unwrap();
@@ -164,20 +155,13 @@ fn compact_block_response_has_fixed_bytes() {
 #[test]
 fn mempool_requests_have_fixed_bytes() {
     let after = Some([5; 32]);
-    let filter = MempoolFilter {
-        buckets: vec![DIGEST],
-        min_fee_rate: 1_000,
-        min_age: 20,
-        max_age: 300,
-    };
+    let filter =
+        MempoolFilter { buckets: vec![DIGEST], min_fee_rate: 1_000, min_age: 20, max_age: 300 };
     let txids = vec![Txid::from_bytes([6; 32])];
     for (request, text) in [
         (MempoolRequest::Page(None), String::new()),
         (MempoolRequest::Page(after), format!("0a20 {FIVES}")),
-        (
-            MempoolRequest::Ids(after, filter),
-            format!("0a20 {FIVES} {FILTER}"),
-        ),
+        (MempoolRequest::Ids(after, filter), format!("0a20 {FIVES} {FILTER}")),
         (MempoolRequest::Transactions(txids), format!("1a20 {SIXES}")),
     ] {
         pin_request(Request::Mempool(request), &text);
@@ -208,11 +192,8 @@ fn mempool_responses_have_fixed_bytes() {
 #[test]
 fn address_messages_have_fixed_bytes() {
     pin_request(Request::Addresses(64), "0840");
-    let response = Response::Addresses(vec![PeerAddress {
-        peer: vec![1],
-        address: vec![2],
-        last_seen: 300,
-    }]);
+    let response =
+        Response::Addresses(vec![PeerAddress { peer: vec![1], address: vec![2], last_seen: 300 }]);
     pin_response(Protocol::Addresses, response, "0a09 0a0101 120102 18ac02");
 }
 
@@ -241,10 +222,7 @@ fn fields_without_meaning_are_ignored() {
     ] {
         let plain = read_request(protocol, message);
         assert!(plain.is_some());
-        assert_eq!(
-            read_request(protocol, &format!("{message} {ignored}")),
-            plain
-        );
+        assert_eq!(read_request(protocol, &format!("{message} {ignored}")), plain);
     }
     for (message, ignored) in [(STATUS, "5001 4801 7801"), ("3801 4801", "4201 00")] {
         let plain = read_response(Protocol::Status, message);

@@ -7,13 +7,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 /// The IDs of the flags that configure the CPU miner without setting its rate.
-const MINER_FLAGS: [&str; 5] = [
-    "mining_address",
-    "threads",
-    "cpu_share",
-    "miner_nice",
-    "miner_kernel",
-];
+const MINER_FLAGS: [&str; 5] =
+    ["mining_address", "threads", "cpu_share", "miner_nice", "miner_kernel"];
 
 /// The strongest request for mining among the flags of [`NodeSettings`](super::settings::NodeSettings).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -197,8 +197,7 @@ impl Config {
             (None, None) => Ok(None),
             (Some(name), Some(password)) if !password.is_empty() => {
                 let user = RpcUser::with_public_password(name, password);
-                user.map(Some)
-                    .map_err(|error| io::Error::other(format!("--rpc-user: {error}")))
+                user.map(Some).map_err(|error| io::Error::other(format!("--rpc-user: {error}")))
             }
             _ => Err(io::Error::other(
                 "give both --rpc-user and a non-empty --rpc-password, or neither",

@@ -216,27 +216,16 @@ pub(crate) fn bind_unless(
         (Service::P2p, ip) => ip,
         (_, ip) => quarry_core::os::pod::listen_ip(ip),
     };
-    let failed = |address, source| PortError::Other {
-        service: name,
-        address,
-        flag,
-        source,
-    };
+    let failed = |address, source| PortError::Other { service: name, address, flag, source };
     if let Some(port) = at.port {
         let address = SocketAddr::new(ip, port);
         return try_bind(address, None).map_err(|source| match source.kind() {
-            io::ErrorKind::AddrInUse => PortError::Busy {
-                service: name,
-                address,
-                flag,
-            },
+            io::ErrorKind::AddrInUse => PortError::Busy { service: name, address, flag },
             _ => failed(address, source),
         });
     }
     let default = service.default_port();
-    let first = default
-        .checked_add(offset)
-        .ok_or(PortError::Offset { offset, default })?;
+    let first = default.checked_add(offset).ok_or(PortError::Offset { offset, default })?;
     let last = first.saturating_add(STEPS);
     let others = DEFAULT_PORTS.map(|port| port.saturating_add(offset));
     for port in first..=last {
@@ -254,23 +243,14 @@ pub(crate) fn bind_unless(
             Ok(bound) => return Ok(bound),
         }
     }
-    Err(PortError::NoneFree {
-        service: name,
-        first,
-        last,
-        flag,
-    })
+    Err(PortError::NoneFree { service: name, first, last, flag })
 }
 
 fn try_bind(address: SocketAddr, instead_of: Option<u16>) -> io::Result<Bound> {
     let listener = TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
-    Ok(Bound {
-        listener,
-        address,
-        instead_of,
-    })
+    Ok(Bound { listener, address, instead_of })
 }
 
 #[cfg(test)]
@@ -292,10 +272,7 @@ mod tests {
         assert_eq!(read(" localhost:18443\r"), read("127.0.0.1:18443"));
         assert_eq!(read("LocalHost"), read("127.0.0.1"));
         for bad in ["", "localhost:x", "1.2.3:4", "70000", "1.2.3.4:70000"] {
-            assert!(
-                read(bad).unwrap_err().to_string().contains("IP:PORT"),
-                "{bad}"
-            );
+            assert!(read(bad).unwrap_err().to_string().contains("IP:PORT"), "{bad}");
         }
     }
 
@@ -303,15 +280,9 @@ mod tests {
     fn an_explicit_busy_port_is_an_error_that_names_it() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = taken.local_addr().unwrap();
-        let at = ListenAt {
-            ip: Some(address.ip()),
-            port: Some(address.port()),
-        };
+        let at = ListenAt { ip: Some(address.ip()), port: Some(address.port()) };
         let error = bind(Service::Rpc, at, 0).unwrap_err().to_string();
-        assert!(
-            error.contains(&address.to_string()) && error.contains("--rpc-listen"),
-            "{error}"
-        );
+        assert!(error.contains(&address.to_string()) && error.contains("--rpc-listen"), "{error}");
     }
 
     #[test]
@@ -334,10 +305,7 @@ mod tests {
         // An offset that no other test uses, and that stays below the ephemeral port range.
         let offset = 22_000;
         let first = 7667 + offset;
-        let at = ListenAt {
-            ip: Some(Ipv4Addr::LOCALHOST.into()),
-            port: None,
-        };
+        let at = ListenAt { ip: Some(Ipv4Addr::LOCALHOST.into()), port: None };
         let is_busy = |address: SocketAddr| address.port() == first;
         let bound = bind_unless(Service::P2p, at, offset, is_busy).unwrap();
         assert_eq!(bound.instead_of, Some(first));

@@ -259,11 +259,10 @@ impl NodeSettings {
     /// the line `chain` is invalid, because a command would then address another node.
     pub fn read_valid_lines(path: &Path) -> Option<Self> {
         let parse = |text: &str| {
-            text.lines()
-                .try_fold(Self::default(), |all, line| match parse(line) {
-                    Err(reason) if line.trim_start().starts_with("chain") => Err(reason),
-                    one => Ok(all.or(one.unwrap_or_default())),
-                })
+            text.lines().try_fold(Self::default(), |all, line| match parse(line) {
+                Err(reason) if line.trim_start().starts_with("chain") => Err(reason),
+                one => Ok(all.or(one.unwrap_or_default())),
+            })
         };
         Self::read_with(path, parse).ok()
     }
@@ -272,27 +271,19 @@ impl NodeSettings {
         path: &Path,
         parse: fn(&str) -> Result<Self, String>,
     ) -> Result<Self, SettingsError> {
-        let text = read_small_file(path).map_err(|source| SettingsError::Unreadable {
-            path: path.to_owned(),
-            source,
-        })?;
-        let mut settings = parse(&text).map_err(|reason| SettingsError::Wrong {
-            path: path.to_owned(),
-            reason,
-        })?;
+        let text = read_small_file(path)
+            .map_err(|source| SettingsError::Unreadable { path: path.to_owned(), source })?;
+        let mut settings = parse(&text)
+            .map_err(|reason| SettingsError::Wrong { path: path.to_owned(), reason })?;
         let path = path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        settings
-            .chain
-            .take_if(|chain| input::clean(chain).is_empty());
+        settings.chain.take_if(|chain| input::clean(chain).is_empty());
         let base = path.with_file_name("");
         let beside = |file: &Path| base.join(input::expand_home(file, &base));
         settings.network_key_file = settings.network_key_file.as_deref().map(beside);
-        settings.chain = settings
-            .chain
-            .map(|chain| match chain_choice(&chain, &base) {
-                name if name == "dev" || name == "regtest" => name,
-                file => base.join(file).to_string_lossy().into_owned(),
-            });
+        settings.chain = settings.chain.map(|chain| match chain_choice(&chain, &base) {
+            name if name == "dev" || name == "regtest" => name,
+            file => base.join(file).to_string_lossy().into_owned(),
+        });
         Ok(settings)
     }
 
@@ -344,10 +335,7 @@ impl NodeSettings {
 
     /// Returns the allowed peers and link shapes with which the network starts.
     pub(crate) fn controls(&self) -> Controls {
-        Controls {
-            allowed: self.allow_peer.clone(),
-            links: self.link.clone().unwrap_or_default(),
-        }
+        Controls { allowed: self.allow_peer.clone(), links: self.link.clone().unwrap_or_default() }
     }
 
     /// Returns the number of test accounts to fund.
@@ -374,9 +362,7 @@ impl NodeSettings {
             ("--rpc-user", self.rpc_user.is_some()),
             ("--rpc-password", self.rpc_password.is_some()),
         ];
-        flags
-            .into_iter()
-            .find_map(|(flag, is_used)| is_used.then_some(flag))
+        flags.into_iter().find_map(|(flag, is_used)| is_used.then_some(flag))
     }
 
     /// Returns the highest fee that a wallet transaction may pay.
@@ -425,10 +411,7 @@ mod tests {
 
     #[test]
     fn higher_priority_source_wins() {
-        let flags = NodeSettings {
-            port_offset: Some(10),
-            ..NodeSettings::default()
-        };
+        let flags = NodeSettings { port_offset: Some(10), ..NodeSettings::default() };
         let file: NodeSettings =
             toml::from_str("port-offset = 5\nno-mine = true\nrpc-listen = \"0.0.0.0\"").unwrap();
         let both = flags.or(file);
@@ -440,12 +423,7 @@ mod tests {
             ("listen = [\"0.0.0.0:5\", \"::\"]", vec!["0.0.0.0:5", "::"]),
         ] {
             let settings: NodeSettings = toml::from_str(text).unwrap();
-            let read: Vec<_> = settings
-                .listen
-                .unwrap()
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            let read: Vec<_> = settings.listen.unwrap().iter().map(ToString::to_string).collect();
             assert_eq!(read, addresses);
         }
         for text in ["peer = \"a:1\"", "peer = [\"a:1\"]"] {
@@ -456,10 +434,7 @@ mod tests {
 
     #[test]
     fn list_of_empty_strings_counts_as_unset() {
-        let empty = NodeSettings {
-            peer: Some(vec![String::new()]),
-            ..NodeSettings::default()
-        };
+        let empty = NodeSettings { peer: Some(vec![String::new()]), ..NodeSettings::default() };
         let file: NodeSettings = toml::from_str("peer = \"a:1\"").unwrap();
         assert_eq!(empty.clone().or(file).peer, Some(vec!["a:1".to_owned()]));
         assert_eq!(empty.or(NodeSettings::default()).peer, None);
@@ -487,10 +462,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let path = tmp.path().join("quarry.toml");
         for (text, named) in [
-            (
-                "prot-offset = 5",
-                "(`prot-offset = 5`): unknown key; keys are",
-            ),
+            ("prot-offset = 5", "(`prot-offset = 5`): unknown key; keys are"),
             ("threads = 0", "from 1 to 1024"),
             ("threads = 100000", "from 1 to 1024"),
             ("cpu-share = 25", "such as 0.25"),
@@ -506,10 +478,7 @@ mod tests {
         ] {
             fs::write(&path, text).unwrap();
             let error = NodeSettings::read(&path).unwrap_err().to_string();
-            assert!(
-                error.contains("quarry.toml") && error.contains(named),
-                "{error}"
-            );
+            assert!(error.contains("quarry.toml") && error.contains(named), "{error}");
         }
     }
 
@@ -526,15 +495,9 @@ mod tests {
             ("\u{feff}peer = 'a:1, b:2,'\r\n", "peer = ['a:1', 'b:2']"),
             ("chain = ''", ""),
             ("rpc-listen = 9000", "rpc-listen = '9000'"),
-            (
-                "listen = [9000, 'localhost, ::1']",
-                "listen = ['9000', '127.0.0.1', '::1']",
-            ),
+            ("listen = [9000, 'localhost, ::1']", "listen = ['9000', '127.0.0.1', '::1']"),
             ("chain = 'Regtest '", "chain = 'regtest'"),
-            (
-                "network-key-file = '~/key'",
-                &format!("network-key-file = {key:?}"),
-            ),
+            ("network-key-file = '~/key'", &format!("network-key-file = {key:?}")),
         ] {
             assert_eq!(read(written), read(clean), "{written}");
         }

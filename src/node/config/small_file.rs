@@ -30,10 +30,7 @@ mod tests {
         let file = dir.path().join("file");
         let longest = "a".repeat(64 << 10);
         fs::write(&file, &longest).expect("write the file");
-        assert_eq!(
-            read_small_file(&file).expect("within the size limit"),
-            longest
-        );
+        assert_eq!(read_small_file(&file).expect("within the size limit"), longest);
         fs::write(&file, longest + "a").expect("write the file");
         let error = read_small_file(&file).unwrap_err().to_string();
         assert!(error.contains("64 KiB"), "{error}");

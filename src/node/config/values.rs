@@ -70,8 +70,7 @@ pub(super) fn list<'de, const DELIMITER: char, D: Deserializer<'de>, T: FromStr<
 }
 
 pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
-    text.parse()
-        .map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
+    text.parse().map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
 }
 
 // The list parsers below accept empty entries, as `$ONE,$OTHER` can produce. `NodeSettings::or`
@@ -108,10 +107,7 @@ pub(super) fn host_name(text: &str) -> Result<String, String> {
 
 /// A TOML value that is either one string or an array of strings.
 #[derive(Deserialize)]
-#[serde(
-    untagged,
-    expecting = "expected a string, or an array of strings such as [\"host:port\"]"
-)]
+#[serde(untagged, expecting = "expected a string, or an array of strings such as [\"host:port\"]")]
 enum Texts {
     One(String),
     Many(Vec<String>),
@@ -137,10 +133,7 @@ impl FromStr for AccountCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let count = text
-            .parse()
-            .ok()
-            .filter(|count| *count <= MAX_TEST_ACCOUNTS);
+        let count = text.parse().ok().filter(|count| *count <= MAX_TEST_ACCOUNTS);
         count
             .map(Self)
             .ok_or_else(|| format!("expected a number of accounts from 0 to {MAX_TEST_ACCOUNTS}"))

@@ -36,11 +36,7 @@ impl DataDir {
     /// node if there is one, running or dead, and otherwise this one.
     pub fn in_use_for(&self, spec: &ChainSpec) -> Self {
         let ephemeral = self.ephemeral(spec);
-        if is_directory(ephemeral.path()) {
-            ephemeral
-        } else {
-            self.clone()
-        }
+        if is_directory(ephemeral.path()) { ephemeral } else { self.clone() }
     }
 
     /// Returns true if an ephemeral node of network `spec` is running.
@@ -72,14 +68,12 @@ impl DataDir {
     /// Lists the entries that may be network directories, including those of ephemeral nodes.
     pub fn networks(&self) -> impl Iterator<Item = NetworkDir> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        entries
-            .map(|entry| entry.path())
-            .map(|path| match path.file_stem() {
-                Some(name) if path.extension() == Some(EXTENSION.as_ref()) && is_locked(&path) => {
-                    NetworkDir(path.join(name))
-                }
-                _ => NetworkDir(path),
-            })
+        entries.map(|entry| entry.path()).map(|path| match path.file_stem() {
+            Some(name) if path.extension() == Some(EXTENSION.as_ref()) && is_locked(&path) => {
+                NetworkDir(path.join(name))
+            }
+            _ => NetworkDir(path),
+        })
     }
 }
 
@@ -105,12 +99,7 @@ impl Ephemeral {
         let path = dir.path().to_owned();
         let missing = path.ancestors().skip(1).take_while(|dir| !dir.exists());
         let created = missing.map(Path::to_owned).collect();
-        Ok(Self {
-            _lock: lock(&path)?,
-            log: dir.network(spec).log_file(),
-            path,
-            created,
-        })
+        Ok(Self { _lock: lock(&path)?, log: dir.network(spec).log_file(), path, created })
     }
 
     /// Creates and locks the directory that [`DataDir::ephemeral`] returns, and empties it of

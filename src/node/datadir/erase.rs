@@ -106,11 +106,7 @@ fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    let removed = if is_directory(path) {
-        fs::remove_dir_all(path)
-    } else {
-        fs::remove_file(path)
-    };
+    let removed = if is_directory(path) { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

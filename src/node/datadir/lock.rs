@@ -53,8 +53,7 @@ impl NetworkDir {
         // A node releases the lock while it restores a snapshot, and has another ID in a container.
         let responding = || Some(Client::find(self.path()).ok()?.node().pid);
         let node = self.recorded_pid().filter(is_holder).or_else(responding);
-        node.map(Occupant::Node)
-            .or(is_locked.then_some(Occupant::Process))
+        node.map(Occupant::Node).or(is_locked.then_some(Occupant::Process))
     }
 
     /// Returns the process ID in `node.json`. That process may no longer be running.

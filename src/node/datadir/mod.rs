@@ -117,11 +117,7 @@ impl DataDir {
     /// # Errors
     /// Any I/O error.
     pub fn write_spec(&self, spec: &ChainSpec) -> io::Result<()> {
-        write_atomic(
-            &self.spec_file(),
-            spec.to_toml().as_bytes(),
-            Readers::AsUsual,
-        )
+        write_atomic(&self.spec_file(), spec.to_toml().as_bytes(), Readers::AsUsual)
     }
 
     /// Returns the subdirectory of the network `spec`.
@@ -169,9 +165,7 @@ pub fn chain_choice(typed: &str, base: &Path) -> String {
     let text = input::clean(typed);
     match text.to_ascii_lowercase().as_str() {
         name @ ("dev" | "regtest") => name.to_owned(),
-        _ => input::expand_home(Path::new(text), base)
-            .to_string_lossy()
-            .into_owned(),
+        _ => input::expand_home(Path::new(text), base).to_string_lossy().into_owned(),
     }
 }
 
@@ -182,14 +176,10 @@ fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
     } else {
         read_small_file(path)
     };
-    let text = text.map_err(|source| ChainChoiceError::Unreadable {
-        path: path.to_owned(),
-        source,
-    })?;
-    ChainSpec::from_own_toml(&text).map_err(|source| ChainChoiceError::Damaged {
-        path: path.to_owned(),
-        source,
-    })
+    let text =
+        text.map_err(|source| ChainChoiceError::Unreadable { path: path.to_owned(), source })?;
+    ChainSpec::from_own_toml(&text)
+        .map_err(|source| ChainChoiceError::Damaged { path: path.to_owned(), source })
 }
 
 /// The subdirectory of a data directory that holds one network's database and node files.
@@ -237,11 +227,7 @@ impl NetworkDir {
 
     /// Returns the directories that a link or a mount may put on different disks.
     pub fn storage_dirs(&self) -> Vec<PathBuf> {
-        self.database()
-            .ancestors()
-            .take(3)
-            .map(Path::to_owned)
-            .collect()
+        self.database().ancestors().take(3).map(Path::to_owned).collect()
     }
 
     /// Fails if the database is behind a broken link, which would pass for a missing chain.
@@ -312,10 +298,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
         let error = dir.chain(Some("testnet")).unwrap_err().to_string();
-        assert!(
-            error.contains("'testnet'") && error.contains("regtest"),
-            "{error}"
-        );
+        assert!(error.contains("'testnet'") && error.contains("regtest"), "{error}");
         fs::write(dir.spec_file(), "name = 5").unwrap();
         let error = dir.chain(None).unwrap_err().to_string();
         assert!(error.contains("network.toml is invalid"), "{error}");

@@ -79,16 +79,10 @@ impl OfflineChain {
     /// [`OpenError`].
     pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
         let time = SettableClock::default();
-        let options = ChainOptions {
-            clock: time.clock(),
-            ..ChainOptions::default()
-        };
+        let options = ChainOptions { clock: time.clock(), ..ChainOptions::default() };
         let open = open::open(dir, spec, options)?;
         mock_time::resume(&time, open.0.reader());
-        Ok(Self {
-            open: Some(open),
-            time,
-        })
+        Ok(Self { open: Some(open), time })
     }
 
     /// Returns the mock time that a chain from the future needs, or 0 for the system clock.
@@ -97,10 +91,7 @@ impl OfflineChain {
     }
 
     pub(crate) fn chain(&self) -> &ChainHandle {
-        let (chain, _) = self
-            .open
-            .as_ref()
-            .expect("the chain stays open until close or drop");
+        let (chain, _) = self.open.as_ref().expect("the chain stays open until close or drop");
         chain
     }
 
@@ -204,10 +195,7 @@ impl OfflineChain {
     ) -> Result<Vec<BlockHash>, GenerateError> {
         let never = AtomicBool::new(false);
         let clock = self.time.clock();
-        let wanted = GenerateOptions {
-            more,
-            ..GenerateOptions::new(payout, count)
-        };
+        let wanted = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
         quarry_miner::generate_blocking(self.chain(), mempool, &wanted, &clock, &never)
     }
 

@@ -52,11 +52,7 @@ impl OfflineWallets {
         }
         let wallets = WalletService::new(datadir.path()).with_max_tx_fee(max_tx_fee);
         let context = RpcContext::offline(handle, mempool, wallets, clock, network.database());
-        Ok(Self {
-            rpc: InProcess::new(context)?,
-            mempool: thread,
-            chain,
-        })
+        Ok(Self { rpc: InProcess::new(context)?, mempool: thread, chain })
     }
 
     /// Calls an RPC method on the wallet `wallet`.
@@ -72,10 +68,7 @@ impl OfflineWallets {
 
     /// Whether the mempool has a transaction.
     fn has_pending(&self) -> bool {
-        self.mempool
-            .0
-            .info_blocking()
-            .is_some_and(|info| info.count > 0)
+        self.mempool.0.info_blocking().is_some_and(|info| info.count > 0)
     }
 
     /// Like [`OfflineChain::mine`], but the blocks include the mempool's transactions.
@@ -102,12 +95,7 @@ impl OfflineWallets {
         payout: PubkeyHash,
         cancel: &AtomicBool,
     ) -> Result<Option<BlockHash>, GenerateError> {
-        let RpcContext {
-            chain,
-            mempool,
-            clock,
-            ..
-        } = &*self.rpc.context;
+        let RpcContext { chain, mempool, clock, .. } = &*self.rpc.context;
         for txid in txids {
             // The saved mempool may fill a block. Without the priority, only more blocks are needed.
             let _ = mempool.prioritise_blocking(*txid, (MAX_MONEY / 1000).cast_signed());

@@ -94,10 +94,7 @@ pub(crate) fn open(
     spec: &ChainSpec,
     options: ChainOptions,
 ) -> Result<(ChainHandle, ChainWriter), OpenError> {
-    dir.create().map_err(|source| OpenError::Folder {
-        path: dir.path().to_owned(),
-        source,
-    })?;
+    dir.create().map_err(|source| OpenError::Folder { path: dir.path().to_owned(), source })?;
     check_unfinished(dir)?;
     let _no_restore = dir.finish_restore(spec)?;
     if dir.has_lost_database() {

@@ -85,10 +85,7 @@ fn parent(path: &Path) -> &Path {
 }
 
 fn process(pid: &Option<u32>) -> String {
-    pid.map_or_else(
-        || "another quarry process".to_owned(),
-        |pid| format!("process {pid}"),
-    )
+    pid.map_or_else(|| "another quarry process".to_owned(), |pid| format!("process {pid}"))
 }
 
 /// The result of a successful reindex.
@@ -177,9 +174,7 @@ pub fn reindex(
     progress: &mut quarry_chain::Progress<'_>,
 ) -> Result<Rebuilt, RebuildError> {
     let (old, new) = (dir.database(), dir.rebuild());
-    dir.finish_restore(spec)
-        .map_err(io::Error::other)
-        .map_err(io_error(&old))?;
+    dir.finish_restore(spec).map_err(io::Error::other).map_err(io_error(&old))?;
     if !old.exists() {
         return finish_swap(dir);
     }
@@ -224,10 +219,7 @@ pub fn reindex(
     if !keep {
         remove_all(&aside)?;
     }
-    Ok(Rebuilt {
-        reindexed: Some(reindexed),
-        kept: keep.then_some(aside),
-    })
+    Ok(Rebuilt { reindexed: Some(reindexed), kept: keep.then_some(aside) })
 }
 
 /// Completes a swap that was interrupted between its two renames. The old database is kept, because
@@ -239,10 +231,7 @@ fn finish_swap(dir: &NetworkDir) -> Result<Rebuilt, RebuildError> {
     }
     fs::rename(&new, &old).map_err(io_error(&new))?;
     sync(dir.path())?;
-    Ok(Rebuilt {
-        reindexed: None,
-        kept: dir.last_backup().map(|(_, path)| path),
-    })
+    Ok(Rebuilt { reindexed: None, kept: dir.last_backup().map(|(_, path)| path) })
 }
 
 fn build(
@@ -251,11 +240,8 @@ fn build(
     salvage: bool,
     progress: &mut quarry_chain::Progress<'_>,
 ) -> Result<Reindexed, RebuildError> {
-    let source = if salvage {
-        link_files(&dir.database(), &dir.salvage())?
-    } else {
-        dir.database()
-    };
+    let source =
+        if salvage { link_files(&dir.database(), &dir.salvage())? } else { dir.database() };
     let target = dir.rebuild();
     let mut result = quarry_chain::reindex(&source, salvage, &target, spec, progress);
     if let Err(ReindexError::Target(error)) = &result
@@ -277,10 +263,9 @@ fn build(
             Err(RebuildError::NothingLeft("no blocks were found".to_owned()))
         }
         Ok(Outcome::Done(reindexed)) => Ok(reindexed),
-        Ok(Outcome::Stopped) => Err(RebuildError::Io {
-            path: target,
-            source: io::ErrorKind::Interrupted.into(),
-        }),
+        Ok(Outcome::Stopped) => {
+            Err(RebuildError::Io { path: target, source: io::ErrorKind::Interrupted.into() })
+        }
         Err(ReindexError::Source(ChainError::Storage(StorageError::Database(error)))) => {
             Err(if salvage {
                 RebuildError::NothingLeft(error.to_string())
@@ -329,10 +314,7 @@ fn is_link_or_mount(path: &Path) -> io::Result<bool> {
 fn lock(dir: &NetworkDir) -> Result<DatabaseLock, RebuildError> {
     let path = dir.database();
     let lock = DatabaseLock::acquire(&path).map_err(io_error(&path))?;
-    lock.ok_or_else(|| RebuildError::InUse {
-        path: dir.path().to_owned(),
-        pid: lock_holder(&path),
-    })
+    lock.ok_or_else(|| RebuildError::InUse { path: dir.path().to_owned(), pid: lock_holder(&path) })
 }
 
 /// Checks that there is disk space to complete a second database, of which the directory `begun`
@@ -344,11 +326,7 @@ pub(crate) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildE
     if needed <= free {
         Ok(())
     } else {
-        Err(RebuildError::NoSpace {
-            path: path.to_owned(),
-            needed,
-            free,
-        })
+        Err(RebuildError::NoSpace { path: path.to_owned(), needed, free })
     }
 }
 
@@ -356,10 +334,7 @@ pub(crate) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildE
 /// is unreadable.
 pub(crate) fn dir_size(path: &Path) -> u64 {
     let files = fs::read_dir(path).into_iter().flatten().flatten();
-    files
-        .filter_map(|file| file.metadata().ok())
-        .map(|found| found.len())
-        .sum()
+    files.filter_map(|file| file.metadata().ok()).map(|found| found.len()).sum()
 }
 
 pub(crate) fn remove_all(path: &Path) -> Result<(), RebuildError> {
@@ -371,14 +346,9 @@ pub(crate) fn remove_all(path: &Path) -> Result<(), RebuildError> {
 
 /// Fsyncs a directory, to make renames in it durable.
 fn sync(path: &Path) -> Result<(), RebuildError> {
-    File::open(path)
-        .and_then(|dir| dir.sync_all())
-        .map_err(io_error(path))
+    File::open(path).and_then(|dir| dir.sync_all()).map_err(io_error(path))
 }
 
 fn io_error(path: &Path) -> impl Fn(io::Error) -> RebuildError {
-    move |source| RebuildError::Io {
-        path: path.to_owned(),
-        source,
-    }
+    move |source| RebuildError::Io { path: path.to_owned(), source }
 }

@@ -30,15 +30,10 @@ impl DataDir {
     pub fn reset_chain(&self, spec: &ChainSpec, forgets_ids: bool) -> Result<(), Box<dyn Error>> {
         let network = self.network(spec);
         let database = network.database();
-        if network
-            .stored_spec()
-            .is_ok_and(|it| it.chain_id() != spec.chain_id())
-        {
-            return Err(format!(
-                "{} belongs to another network of that name",
-                database.display()
-            )
-            .into());
+        if network.stored_spec().is_ok_and(|it| it.chain_id() != spec.chain_id()) {
+            return Err(
+                format!("{} belongs to another network of that name", database.display()).into()
+            );
         }
         let no_restore = network.finish_restore(spec)?;
         create_private_dir_all(&database)?;

@@ -39,10 +39,7 @@ impl NetworkDir {
     pub(super) fn finish_restore(&self, spec: &ChainSpec) -> Result<Lock, OpenError> {
         let snapshots = self.snapshots();
         let finish = |lock| snapshots.finish_restore(&lock, spec).map(|()| lock);
-        snapshots
-            .lock()
-            .and_then(finish)
-            .map_err(|error| self.unfinished_restore(error))
+        snapshots.lock().and_then(finish).map_err(|error| self.unfinished_restore(error))
     }
 
     /// Fails if a pending restore cannot be finished from its snapshot. Changes nothing.

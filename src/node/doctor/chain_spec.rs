@@ -116,11 +116,7 @@ fn write_spec(
     let show = quarry(&format!("--chain {database} chain show"));
     let file = dir.spec_file();
     let write = format!("{show} > {}", shell_word(&file));
-    Some(if file.exists() {
-        format!("{} && {write}", move_aside_command(&file))
-    } else {
-        write
-    })
+    Some(if file.exists() { format!("{} && {write}", move_aside_command(&file)) } else { write })
 }
 
 fn names(chains: &[NetworkDir]) -> String {

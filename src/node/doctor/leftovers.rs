@@ -123,9 +123,8 @@ mod tests {
         says(format!("rm -r {}", shell_word(&backup_path)));
         fs::create_dir(network.rebuild()).expect("the directory is writable");
         let advised = advice();
-        let swap = advised
-            .iter()
-            .find(|(what, _)| what.contains(&*network.rebuild().to_string_lossy()));
+        let swap =
+            advised.iter().find(|(what, _)| what.contains(&*network.rebuild().to_string_lossy()));
         let fix = swap.and_then(|(_, fix)| fix.as_deref());
         assert_eq!(fix, Some("quarry reindex"), "{advised:?}");
     }

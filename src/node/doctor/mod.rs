@@ -88,12 +88,7 @@ impl DoctorReport {
     }
 
     fn add(&mut self, level: Level, what: String, why: &str, fix: Option<String>) {
-        self.findings.push(Finding {
-            level,
-            what,
-            why: why.to_owned(),
-            mend: fix,
-        });
+        self.findings.push(Finding { level, what, why: why.to_owned(), mend: fix });
     }
 }
 
@@ -126,10 +121,7 @@ pub fn examine(
             return found;
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let what = format!(
-                "{} does not exist yet; is the path correct?",
-                path.display()
-            );
+            let what = format!("{} does not exist yet; is the path correct?", path.display());
             found.note(
                 what,
                 "the first command that needs the data directory creates it",
@@ -186,16 +178,9 @@ fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
     use std::os::unix::fs::PermissionsExt;
 
     let mode = it.permissions().mode() & 0o777;
-    let forbidden = if quarry_core::os::pod::is_fs_group_dir(it) {
-        0o002
-    } else {
-        0o022
-    };
+    let forbidden = if quarry_core::os::pod::is_fs_group_dir(it) { 0o002 } else { 0o022 };
     if mode & forbidden != 0 {
-        let what = format!(
-            "{} is writable by other users (mode {mode:03o})",
-            path.display()
-        );
+        let what = format!("{} is writable by other users (mode {mode:03o})", path.display());
         let why = "they could replace the wallet or the chain database; if its file system has fixed modes, as exFAT does, move it elsewhere instead";
         found.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
     }
@@ -204,9 +189,7 @@ fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
 /// Checks the disks of `dirs`. Returns false if no node can run on them.
 fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
     if let Some((free, low)) = Condition::of_disks(dirs) {
-        found
-            .facts
-            .push(("Free space", format!("{} MiB", free >> 20)));
+        found.facts.push(("Free space", format!("{} MiB", free >> 20)));
         if let Some(low) = low {
             found.problem(&low.name, &low.to_string(), None);
         }
@@ -215,11 +198,7 @@ fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
     let Some(error) = errors.find(|it| it.kind() == io::ErrorKind::Unsupported) else {
         return true;
     };
-    found.problem(
-        error.to_string(),
-        "the node cannot store a chain there",
-        None,
-    );
+    found.problem(error.to_string(), "the node cannot store a chain there", None);
     false
 }
 
@@ -231,17 +210,10 @@ fn check_network(
     progress: &mut dyn FnMut(&str),
 ) {
     let id = spec.chain_id();
-    found.facts.push((
-        "Network",
-        format!("{} (chain id {})", spec.name, id.short()),
-    ));
+    found.facts.push(("Network", format!("{} (chain id {})", spec.name, id.short())));
     if !dir.path().exists() {
         let what = format!("no chain for network '{}' yet", spec.name);
-        found.note(
-            what,
-            "the node creates it on first start",
-            Some(quarry("up")),
-        );
+        found.note(what, "the node creates it on first start", Some(quarry("up")));
         return;
     }
     found.is_used = check_node(found, dir);
@@ -286,17 +258,14 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
             format!(
                 "{} and .cookie are left over from a node that was killed{}",
                 dir.node_file().display(),
-                dir.recorded_pid()
-                    .map_or_else(String::new, |pid| format!(" (process {pid})"))
+                dir.recorded_pid().map_or_else(String::new, |pid| format!(" (process {pid})"))
             ),
             "commands ignore these files, and the node replaces them at its next start",
             None,
         ),
         Err(error) => {
             let why = "a process that has the database open may be starting, stopping or suspended, or in another container";
-            let remove = occupant
-                .is_none()
-                .then(|| format!("rm {}", shell_word(&dir.node_file())));
+            let remove = occupant.is_none().then(|| format!("rm {}", shell_word(&dir.node_file())));
             found.note(error.to_string(), why, remove);
         }
     }
@@ -331,11 +300,7 @@ fn check_database(
         }
         Err(error) if found.is_used => {
             let what = format!("cannot inspect the database while it is in use: {error}");
-            found.note(
-                what,
-                "stop the node for a complete check",
-                Some(quarry("stop")),
-            );
+            found.note(what, "stop the node for a complete check", Some(quarry("stop")));
             return;
         }
         Err(error) => {
@@ -346,24 +311,14 @@ fn check_database(
     };
     found.has_chain = true;
     if let Some(stats) = &inspection.stats {
-        found.facts.push((
-            "Chain",
-            format!("height {}, tip {}", stats.height, stats.tip),
-        ));
-        let total = Amount::from_units(stats.total).map_or_else(
-            |_| format!("{} satoshis", stats.total),
-            |total| total.to_string(),
-        );
-        found.facts.push((
-            "Coins",
-            format!("{} UTXOs, total value {total}", stats.coins),
-        ));
+        found.facts.push(("Chain", format!("height {}, tip {}", stats.height, stats.tip)));
+        let total = Amount::from_units(stats.total)
+            .map_or_else(|_| format!("{} satoshis", stats.total), |total| total.to_string());
+        found.facts.push(("Coins", format!("{} UTXOs, total value {total}", stats.coins)));
     }
     let rows: u64 = inspection.columns.iter().map(|(_, scan)| scan.rows).sum();
     if !inspection.columns.is_empty() {
-        found
-            .facts
-            .push(("Database", format!("{rows} entries read")));
+        found.facts.push(("Database", format!("{rows} entries read")));
     }
     if let Some(what) = &inspection.contradiction {
         found.problem(what.clone(), UNUSABLE, Some(quarry("reindex")));
@@ -404,11 +359,7 @@ fn fix_for(
         // start over.
         ChainError::OtherNetwork { .. } if chain_spec::is_built_in(spec) => {
             let (path, backup_path) = (dir.database(), dir.next_backup_path());
-            Some(format!(
-                "mv {} {}",
-                shell_word(&path),
-                shell_word(&backup_path)
-            ))
+            Some(format!("mv {} {}", shell_word(&path), shell_word(&backup_path)))
         }
         // No repair applies. For example, the data is intact but the user selected another chain
         // spec.

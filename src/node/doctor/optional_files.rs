@@ -83,9 +83,6 @@ mod tests {
         }
         let found = look();
         let of_log = |what: &str| what.contains("wallet.json.sent: 1");
-        assert!(
-            found.iter().any(|finding| of_log(&finding.what)),
-            "{found:?}"
-        );
+        assert!(found.iter().any(|finding| of_log(&finding.what)), "{found:?}");
     }
 }

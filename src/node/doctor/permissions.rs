@@ -18,8 +18,7 @@ pub fn other_owner(dir: &DataDir) -> Option<u32> {
     let owner = owner_of(dir.path()).filter(|it| ![0, geteuid().as_raw()].contains(it))?;
     let databases = dir.networks().map(|network| network.database());
     let mut data = databases.chain([dir.wallet_file()]);
-    data.any(|path| owner_of(&path) == Some(owner))
-        .then_some(owner)
+    data.any(|path| owner_of(&path) == Some(owner)).then_some(owner)
 }
 
 fn owner_of(path: &Path) -> Option<u32> {
@@ -35,9 +34,7 @@ pub(super) fn is_allowed(found: &mut DoctorReport, dir: &DataDir, doctor: &str) 
     let why = "commands that need it fail, possibly with a misleading error";
     if user == 0
         && let Some(owner) = other_owner(dir)
-        && let Some(path) = find(dir.path(), &|path, it| {
-            (it.uid() == 0).then(|| path.to_owned())
-        })
+        && let Some(path) = find(dir.path(), &|path, it| (it.uid() == 0).then(|| path.to_owned()))
     {
         let what = format!("{} belongs to root, not to user {owner}", path.display());
         found.problem(what, why, Some(chown(owner)));

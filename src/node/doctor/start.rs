@@ -138,11 +138,7 @@ fn report_reindex(
         None => found.problem(
             "a reindex was interrupted",
             "the chain is unusable until the reindex finishes; it resumes where it stopped",
-            Some(quarry(if is_broken(dir, spec) {
-                "reindex --salvage"
-            } else {
-                "reindex"
-            })),
+            Some(quarry(if is_broken(dir, spec) { "reindex --salvage" } else { "reindex" })),
         ),
     }
 }

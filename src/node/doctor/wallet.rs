@@ -27,21 +27,14 @@ pub(super) fn check_all(
     spec: Option<&ChainSpec>,
     quarry: &dyn Fn(&str) -> String,
 ) -> bool {
-    let from_backup = |name: &str| {
-        quarry(&format!(
-            "rpc restorewallet {} BACKUP",
-            shell_word(Path::new(name))
-        ))
-    };
+    let from_backup =
+        |name: &str| quarry(&format!("rpc restorewallet {} BACKUP", shell_word(Path::new(name))));
     let file = dir.wallet_file();
     let mut is_default_broken = false;
     match Wallet::open(&file) {
         Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
         opened => {
-            let restore = Restore {
-                phrase: quarry("restore-wallet"),
-                backup: from_backup(""),
-            };
+            let restore = Restore { phrase: quarry("restore-wallet"), backup: from_backup("") };
             let protection = check_wallet(found, dir, opened, &file, spec, &restore);
             is_default_broken = protection.is_none();
             if let Some(protection) = protection {
@@ -55,16 +48,12 @@ pub(super) fn check_all(
         quarry(&format!("--wallet {name} {command}"))
     };
     let files = entries(&wallets_dir(dir.path()));
-    let named = files
-        .iter()
-        .filter_map(|file| Some((wallet_name(file)?, file)));
+    let named = files.iter().filter_map(|file| Some((wallet_name(file)?, file)));
     let named: Vec<_> = named.collect();
     let mut healthy = Vec::new();
     for (name, file) in &named {
-        let restore = Restore {
-            phrase: of_wallet(name, "restore-wallet"),
-            backup: from_backup(name),
-        };
+        let restore =
+            Restore { phrase: of_wallet(name, "restore-wallet"), backup: from_backup(name) };
         let protection = check_wallet(found, dir, Wallet::open(file), file, spec, &restore);
         healthy.extend(protection.map(|protection| (name, protection)));
     }
@@ -125,19 +114,11 @@ fn check_wallet(
         && !coin_types.is_empty()
         && !coin_types.contains(&spec.coin_type)
     {
-        let what = format!(
-            "{} has no address for network '{}'",
-            file.display(),
-            spec.name
-        );
+        let what = format!("{} has no address for network '{}'", file.display(), spec.name);
         let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
         found.note(what, why, None);
     }
-    Some(if wallet.is_encrypted() {
-        "encrypted"
-    } else {
-        "without passphrase"
-    })
+    Some(if wallet.is_encrypted() { "encrypted" } else { "without passphrase" })
 }
 
 /// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
@@ -145,10 +126,7 @@ fn check_wallet(
 fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Option<String>) {
     // A copy usually has the wrong mode on all its files.
     let files = three_files(wallet).into_iter().filter(|it| it.is_file());
-    let close = Some(format!(
-        "chmod 600 {}",
-        files.map(|it| shell_word(&it)).join(" ")
-    ));
+    let close = Some(format!("chmod 600 {}", files.map(|it| shell_word(&it)).join(" ")));
     let replace = |target: &Path, source: &str| {
         let (aside, file) = (move_aside_command(target), shell_word(target));
         format!("{aside} && cp {source} {file} && chmod 600 {file}")
@@ -162,10 +140,9 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Op
             "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
             close,
         ),
-        WalletError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
-            "the wallet cannot be opened unless this file is accessible",
-            close,
-        ),
+        WalletError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
+            ("the wallet cannot be opened unless this file is accessible", close)
+        }
         WalletError::Symlink { path } if path.is_file() => (
             "a wallet's files must be regular files; the fix replaces the link with a copy of its target",
             Some(replace(path, &shell_word(&backup_path(path)))),
@@ -185,14 +162,7 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Op
                 "the wallet cannot be used; if you have a backup, move only this file away, start the node, and run `{}`; otherwise the recovery phrase restores everything except imported keys",
                 restore.backup
             );
-            return (
-                why,
-                Some(format!(
-                    "{} && {}",
-                    move_aside_command(wallet),
-                    restore.phrase
-                )),
-            );
+            return (why, Some(format!("{} && {}", move_aside_command(wallet), restore.phrase)));
         }
     };
     (why.to_owned(), fix)
@@ -242,9 +212,7 @@ mod tests {
             let whole = fs::read(file).expect("the path exists");
             fs::write(file, &whole[1..]).expect("the directory is writable");
             let found = diagnose_chain(&dir, "dev", None);
-            let [damaged] = of_file(&found, file)[..] else {
-                panic!("{found:?}")
-            };
+            let [damaged] = of_file(&found, file)[..] else { panic!("{found:?}") };
             assert_eq!(damaged.level, Level::Problem);
             let fix = format!("{} && {restore}", move_aside_command(file));
             assert_eq!(damaged.mend, Some(fix));
@@ -268,9 +236,7 @@ mod tests {
         let here = ChainSpec::dev().coin_type;
         wallet.draw(here + 1).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
-        let levels = of_file(&found, wallet.path())
-            .into_iter()
-            .map(|one| one.level);
+        let levels = of_file(&found, wallet.path()).into_iter().map(|one| one.level);
         assert_eq!(levels.collect::<Vec<_>>(), [Level::Note], "{found:?}");
         wallet.draw(here).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
@@ -289,9 +255,7 @@ mod tests {
         let file = dir.wallet_file();
         std::os::unix::fs::symlink("elsewhere", &file).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
-        let fix = of_file(&found, &file)
-            .first()
-            .and_then(|one| one.mend.clone());
+        let fix = of_file(&found, &file).first().and_then(|one| one.mend.clone());
         let fix = fix.expect("a command");
         let mut shell = std::process::Command::new("sh");
         let done = shell.args(["-c", &fix]).status().expect("run sh");

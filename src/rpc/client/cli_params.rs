@@ -96,16 +96,10 @@ mod tests {
         let params = positional_params("getblock", &texts(&["00", "1"]));
         assert_eq!(params, Ok(json!(["00", 1])));
         let params = positional_params("sendtoaddress", &texts(&["123", "0.1"]));
-        assert_eq!(
-            params.map(|params| params.to_string()),
-            Ok(r#"["123",0.1]"#.to_owned())
-        );
+        assert_eq!(params.map(|params| params.to_string()), Ok(r#"["123",0.1]"#.to_owned()));
         let params = named_params("getblock", &texts(&["00", "verbosity=true"]));
         assert_eq!(params, Ok(json!({ "verbosity": true, "args": ["00"] })));
-        assert_eq!(
-            positional_params("no-such-method", &texts(&["1", "x"])),
-            Ok(json!([1, "x"]))
-        );
+        assert_eq!(positional_params("no-such-method", &texts(&["1", "x"])), Ok(json!([1, "x"])));
         assert!(positional_params("getblockhash", &texts(&["five"])).is_err());
         let twice = texts(&["", r#"{"A":1,"A":2}"#]);
         assert!(positional_params("sendmany", &twice).is_err());

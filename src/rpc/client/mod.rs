@@ -173,10 +173,7 @@ impl Client {
     /// # Security
     /// The password and responses are not encrypted; see [`Client::is_loopback`].
     pub fn remote(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
-        let invalid = |reason: String| ClientError::NoAddress {
-            host: host.to_owned(),
-            reason,
-        };
+        let invalid = |reason: String| ClientError::NoAddress { host: host.to_owned(), reason };
         let found = host.to_socket_addrs();
         let found: Vec<SocketAddr> = found.map_err(|error| invalid(error.to_string()))?.collect();
         // A host name may resolve to both IPv4 and IPv6 while the node listens on only one.
@@ -193,13 +190,7 @@ impl Client {
             authorization: basic(&Zeroizing::new(format!("{user}:{password}"))),
             path: "/".to_owned(),
             file: None,
-            node: NodeFile {
-                pid: 0,
-                rpc,
-                explorer: None,
-                p2p: Vec::new(),
-                mining_address: None,
-            },
+            node: NodeFile { pid: 0, rpc, explorer: None, p2p: Vec::new(), mining_address: None },
         })
     }
 
@@ -308,11 +299,7 @@ impl Client {
                 None => ClientError::UnknownUser(self.address()),
             });
         }
-        let body = response
-            .body_mut()
-            .with_config()
-            .limit(MAX_RESPONSE_BYTES)
-            .read_to_string();
+        let body = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_to_string();
         let body = body.map_err(|error| self.failure(error))?;
         serde_json::from_str(&body).map_err(|_| {
             let text = truncate(body.trim(), 200);
@@ -349,10 +336,7 @@ impl Client {
     }
 
     fn bad_response(&self, reason: String) -> ClientError {
-        ClientError::BadAnswer {
-            address: self.address(),
-            reason,
-        }
+        ClientError::BadAnswer { address: self.address(), reason }
     }
 
     fn failure(&self, error: ureq::Error) -> ClientError {

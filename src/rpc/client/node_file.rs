@@ -132,26 +132,17 @@ mod tests {
         fs::create_dir(&first).expect("writable directory");
         fs::create_dir(&copy).expect("writable directory");
         node().write(&first).expect("writable directory");
-        assert_eq!(
-            NodeFile::read(&first).expect("valid node file"),
-            Some(node())
-        );
+        assert_eq!(NodeFile::read(&first).expect("valid node file"), Some(node()));
         fs::copy(first.join(NODE_FILE), copy.join(NODE_FILE)).expect("writable directory");
         assert_eq!(NodeFile::read(&copy).expect("valid node file"), None);
         if cfg!(unix) {
             // Like a Docker volume, which has a different path outside its container.
             fs::rename(&first, &moved).expect("writable directory");
-            assert_eq!(
-                NodeFile::read(&moved).expect("valid node file"),
-                Some(node())
-            );
+            assert_eq!(NodeFile::read(&moved).expect("valid node file"), Some(node()));
         }
         let old = serde_json::to_vec(&node()).expect("serializable");
         fs::write(copy.join(NODE_FILE), old).expect("writable directory");
-        assert_eq!(
-            NodeFile::read(&copy).expect("valid node file"),
-            Some(node())
-        );
+        assert_eq!(NodeFile::read(&copy).expect("valid node file"), Some(node()));
     }
 
     #[test]

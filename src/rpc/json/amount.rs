@@ -11,9 +11,7 @@ const MAX_EXPONENT: i32 = 40;
 /// Formats an amount as a JSON number of coins with eight decimals.
 pub(crate) fn amount(amount: Amount) -> Value {
     let text = amount.to_decimal_string8();
-    let number: Number = text
-        .parse()
-        .expect("a decimal string is a valid JSON number");
+    let number: Number = text.parse().expect("a decimal string is a valid JSON number");
     Value::Number(number)
 }
 

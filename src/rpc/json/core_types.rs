@@ -29,8 +29,7 @@ pub(crate) fn difficulty(bits: CompactTarget) -> f64 {
 
 /// The expanded target in hex.
 pub(crate) fn target(bits: CompactTarget) -> String {
-    bits.to_target()
-        .map_or_else(|_| String::new(), |target| target.to_string())
+    bits.to_target().map_or_else(|_| String::new(), |target| target.to_string())
 }
 
 /// A block's confirmation count, including the block itself; -1 if it is not on the active chain.
@@ -69,10 +68,7 @@ pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetB
 pub(crate) fn block<T>(header: GetBlockHeader, block: &Block, tx: Vec<T>) -> GetBlock<T> {
     let size = block.encoded_len();
     GetBlock {
-        header: GetBlockHeader {
-            tx_count: block.transactions.len(),
-            ..header
-        },
+        header: GetBlockHeader { tx_count: block.transactions.len(), ..header },
         strippedsize: size,
         size,
         weight: size * WEIGHT,
@@ -137,39 +133,23 @@ pub(crate) struct TxView<'a> {
 
 /// Renders a transaction without the coins that it spends.
 pub(crate) fn decoded(tx: &Transaction, version: u8) -> DecodedTransaction {
-    let view = TxView {
-        tx,
-        txid: tx.txid(),
-        spent: None,
-        with_prevouts: false,
-    };
+    let view = TxView { tx, txid: tx.txid(), spent: None, with_prevouts: false };
     transaction(&view, version)
 }
 
 /// The decoded transaction, without the fields that describe its block.
 fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
-    let TxView {
-        tx,
-        txid,
-        spent,
-        with_prevouts,
-    } = *rendered;
+    let TxView { tx, txid, spent, with_prevouts } = *rendered;
     let size = tx.encoded_len();
     let inputs = tx.inputs.iter().enumerate().map(|(index, txin)| {
-        let coin = spent
-            .and_then(|spent| spent.get(index))
-            .filter(|_| with_prevouts);
+        let coin = spent.and_then(|spent| spent.get(index)).filter(|_| with_prevouts);
         input(tx, txin, coin, version)
     });
-    let outputs = tx
-        .outputs
-        .iter()
-        .enumerate()
-        .map(|(n, output)| DecodedOutput {
-            value: output_value(output),
-            n,
-            script_pubkey: script_pubkey(&output.script_pubkey, version),
-        });
+    let outputs = tx.outputs.iter().enumerate().map(|(n, output)| DecodedOutput {
+        value: output_value(output),
+        n,
+        script_pubkey: script_pubkey(&output.script_pubkey, version),
+    });
     DecodedTransaction {
         txid,
         hash: txid,
@@ -220,18 +200,12 @@ pub(crate) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
 fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> DecodedInput {
     let script = HEXLOWER.encode(input.script_sig.as_bytes());
     if tx.is_coinbase() {
-        return DecodedInput::Coinbase {
-            coinbase: script,
-            sequence: input.sequence,
-        };
+        return DecodedInput::Coinbase { coinbase: script, sequence: input.sequence };
     }
     DecodedInput::Spend {
         txid: input.previous_output.txid,
         vout: input.previous_output.vout,
-        script_sig: ScriptSig {
-            asm: asm(input.script_sig.as_bytes(), true),
-            hex: script,
-        },
+        script_sig: ScriptSig { asm: asm(input.script_sig.as_bytes(), true), hex: script },
         prevout: coin.map(|coin| Prevout {
             generated: coin.is_coinbase,
             height: coin.height,

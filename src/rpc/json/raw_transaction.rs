@@ -94,9 +94,7 @@ pub(crate) fn inputs(
         (false, _) => SEQUENCE_LOCKED,
     };
     let inputs = args.list(INPUTS.name).unwrap_or_default().iter();
-    let inputs: Vec<TxIn> = inputs
-        .map(|value| input(value, sequence))
-        .collect::<Result<_, _>>()?;
+    let inputs: Vec<TxIn> = inputs.map(|value| input(value, sequence)).collect::<Result<_, _>>()?;
     let is_final = |input: &TxIn| input.sequence > SEQUENCE_REPLACEABLE;
     if replaceable == Some(true) && !inputs.is_empty() && inputs.iter().all(is_final) {
         return Err(RpcError::invalid_parameter(
@@ -112,9 +110,7 @@ pub(crate) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
         None => Ok(VERSION),
         Some(1) => Ok(1),
         Some(2) => Ok(2),
-        Some(_) => Err(RpcError::invalid_parameter(
-            "Invalid parameter, version out of range(1~2)",
-        )),
+        Some(_) => Err(RpcError::invalid_parameter("Invalid parameter, version out of range(1~2)")),
     }
 }
 
@@ -125,11 +121,7 @@ fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
         None | Some(Value::Null) => sequence,
         Some(value) => whole(value, "sequence number")?,
     };
-    Ok(TxIn {
-        previous_output,
-        script_sig: Script::default(),
-        sequence,
-    })
+    Ok(TxIn { previous_output, script_sig: Script::default(), sequence })
 }
 
 /// Parses the outpoint of an input, with the errors of Bitcoin Core's `AddInputs`.
@@ -216,10 +208,7 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
                 let message = format!("Invalid parameter, duplicated address: {name}");
                 return Err(RpcError::invalid_parameter(message));
             }
-            Ok(TxOut {
-                value: output_amount(value)?.into(),
-                script_pubkey: Script::p2pkh(&to),
-            })
+            Ok(TxOut { value: output_amount(value)?.into(), script_pubkey: Script::p2pkh(&to) })
         })
         .collect()
 }
@@ -278,9 +267,7 @@ fn without_inputs(hex_text: &str) -> Option<Transaction> {
 /// -26 if the transaction is too large.
 pub(crate) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcError> {
     let scripts = tx.inputs.iter().map(|input| input.script_sig.len());
-    let missing: usize = scripts
-        .map(|len| MIN_SCRIPT_SIG_BYTES.saturating_sub(len))
-        .sum();
+    let missing: usize = scripts.map(|len| MIN_SCRIPT_SIG_BYTES.saturating_sub(len)).sum();
     let (size, most) = (tx.encoded_len() + missing, spec.max_tx_size());
     if u32::try_from(size).is_ok_and(|size| size <= most) {
         return Ok(());

@@ -89,9 +89,7 @@ pub(crate) fn range_of(value: &Value) -> Result<(u32, u32), RpcError> {
         return Err(wrong("Range must be specified as end or as [begin,end]"));
     };
     if first > last {
-        return Err(wrong(
-            "Range specified as [begin,end] must not have begin after end",
-        ));
+        return Err(wrong("Range specified as [begin,end] must not have begin after end"));
     }
     if last >= 1 << 31 {
         return Err(wrong("Range is too large"));

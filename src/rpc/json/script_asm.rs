@@ -44,10 +44,7 @@ mod tests {
     #[test]
     fn asm_matches_bitcoin_core() {
         let output = Script::p2pkh(&PubkeyHash::from_bytes([0xab; 20]));
-        let expected = format!(
-            "OP_DUP OP_HASH160 {} OP_EQUALVERIFY OP_CHECKSIG",
-            "ab".repeat(20)
-        );
+        let expected = format!("OP_DUP OP_HASH160 {} OP_EQUALVERIFY OP_CHECKSIG", "ab".repeat(20));
         assert_eq!(asm(output.as_bytes(), false), expected);
         assert_eq!(asm(&[4, 0xff, 0xff, 0x00, 0x1d, 1, 4], true), "486604799 4");
         assert_eq!(asm(&[5, 0x30, 1, 2, 3, 1], true), "30010203[ALL]");

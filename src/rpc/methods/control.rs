@@ -98,10 +98,7 @@ pub(crate) static METHODS: &[Method] = &[
         run: uptime,
     },
     ECHO,
-    Method {
-        name: "echojson",
-        ..ECHO
-    },
+    Method { name: "echojson", ..ECHO },
     Method {
         name: "getzmqnotifications",
         params: &[],
@@ -112,16 +109,8 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "logging",
         params: &[
-            optional(
-                "include",
-                Kind::List,
-                "Categories to enable debug logging for, or \"all\"",
-            ),
-            optional(
-                "exclude",
-                Kind::List,
-                "Categories to reset to the `--log-level` setting",
-            ),
+            optional("include", Kind::List, "Categories to enable debug logging for, or \"all\""),
+            optional("exclude", Kind::List, "Categories to reset to the `--log-level` setting"),
         ],
         description: "Gets and sets the logging categories that log at debug level.",
         result: "{\"<category>\": true|false, ...} (object)",
@@ -148,19 +137,11 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn help(call: &Call<'_>) -> RpcResult {
-    let Some(name) = call
-        .args
-        .text("command")
-        .map(trim)
-        .filter(|name| !name.is_empty())
-    else {
+    let Some(name) = call.args.text("command").map(trim).filter(|name| !name.is_empty()) else {
         return Ok(json!(overview()));
     };
     match find(name) {
-        Some(method) => Ok(json!(of_network(
-            method.help().trim_end(),
-            call.context.spec()
-        ))),
+        Some(method) => Ok(json!(of_network(method.help().trim_end(), call.context.spec()))),
         // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
             let rendered = excerpt(name);
@@ -173,10 +154,7 @@ fn help(call: &Call<'_>) -> RpcResult {
 
 /// Replaces the regtest address and genesis hash in the examples with this network's.
 fn of_network(text: &str, spec: &ChainSpec) -> String {
-    let (address, block) = (
-        SAMPLE_ADDRESS.trim_matches('"'),
-        SAMPLE_BLOCK.trim_matches('"'),
-    );
+    let (address, block) = (SAMPLE_ADDRESS.trim_matches('"'), SAMPLE_BLOCK.trim_matches('"'));
     let first = spec.genesis_block().hash().to_string();
     let text = text.replace(block, &first);
     match Address::parse(address, ChainSpec::regtest().address_version) {
@@ -249,9 +227,7 @@ macro_rules! log_categories {
         }
     };
 }
-log_categories!(
-    "chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc"
-);
+log_categories!("chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc");
 
 fn logging(call: &Call<'_>) -> RpcResult {
     for (list, debug) in [("include", true), ("exclude", false)] {
@@ -286,9 +262,7 @@ fn mockscheduler(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::new(code::MISC_ERROR, message));
     }
     let elapsed = Duration::from_secs(seconds.unsigned_abs());
-    call.context
-        .wallet
-        .advance_timers(&call.wallet_context(), elapsed);
+    call.context.wallet.advance_timers(&call.wallet_context(), elapsed);
     Ok(Value::Null)
 }
 

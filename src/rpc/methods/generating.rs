@@ -67,11 +67,7 @@ pub(crate) static METHODS: &[Method] = &[
         name: "generatetoaddress",
         params: &[
             required("nblocks", Kind::Integer, "The number of blocks to mine"),
-            required(
-                "address",
-                Kind::Text,
-                "The address that receives the block rewards",
-            ),
+            required("address", Kind::Text, "The address that receives the block rewards"),
             MAXTRIES,
             MORE,
         ],
@@ -138,14 +134,7 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let throttle = throttle(context)?;
     let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_throttled(
-            &context.chain,
-            mempool,
-            &wanted,
-            &context.clock,
-            cancel,
-            throttle,
-        )
+        generate_throttled(&context.chain, mempool, &wanted, &context.clock, cancel, throttle)
     })?;
     Ok(json!(found))
 }
@@ -155,9 +144,7 @@ fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
     let Some(miner) = &context.miner else {
         return Ok(None);
     };
-    miner
-        .throttle()
-        .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
+    miner.throttle().map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
 }
 
 /// Blocks are backdated only on the real clock.
@@ -170,23 +157,19 @@ pub(super) fn dating(context: &RpcContext) -> Dating {
 
 fn generateblock(call: &Call<'_>) -> RpcResult {
     let (text, spec) = (call.args.required_text("output")?, call.context.spec());
-    let payout = match (
-        Address::parse(trim(text), spec.address_version),
-        Descriptor::parse(text, spec),
-    ) {
-        (Ok(address), _) => address.pubkey_hash(),
-        (Err(_), Ok(descriptor)) => payout_of(&descriptor)?,
-        (Err(error), Err(_)) => {
-            let message = format!("Error: Invalid address or descriptor ({error})");
-            return Err(RpcError::not_found(message));
-        }
-    };
+    let payout =
+        match (Address::parse(trim(text), spec.address_version), Descriptor::parse(text, spec)) {
+            (Ok(address), _) => address.pubkey_hash(),
+            (Err(_), Ok(descriptor)) => payout_of(&descriptor)?,
+            (Err(error), Err(_)) => {
+                let message = format!("Error: Invalid address or descriptor ({error})");
+                return Err(RpcError::not_found(message));
+            }
+        };
     let texts = call.args.required_texts("transactions")?;
     let submit = call.args.boolean("submit").unwrap_or(true);
-    let transactions = texts
-        .into_iter()
-        .map(|text| transaction(call, text))
-        .collect::<Result<_, _>>()?;
+    let transactions =
+        texts.into_iter().map(|text| transaction(call, text)).collect::<Result<_, _>>()?;
     let context = call.context;
     let throttle = throttle(context)?;
     let block = until_cancelled(call, |cancel| {
@@ -205,9 +188,7 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
         return Ok(json!(GenerateBlock { hash, hex }));
     }
     // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
-    context
-        .chain
-        .submit_prepared_blocking(PreparedBlock::mined(block))?;
+    context.chain.submit_prepared_blocking(PreparedBlock::mined(block))?;
     Ok(json!(GenerateBlock { hash, hex: None }))
 }
 
@@ -256,11 +237,7 @@ fn until_cancelled<T>(
     let flag = Arc::new(SetOnWake::default());
     let mut cancelled = pin!(call.cancelled.cancelled());
     let waker = Waker::from(Arc::clone(&flag));
-    if cancelled
-        .as_mut()
-        .poll(&mut Context::from_waker(&waker))
-        .is_ready()
-    {
+    if cancelled.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
         waker.wake();
     }
     let found = mine(&flag.0);

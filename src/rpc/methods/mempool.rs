@@ -239,9 +239,7 @@ fn getrawmempool(call: &Call<'_>) -> RpcResult {
 fn getorphantxs(call: &Call<'_>) -> RpcResult {
     let verbosity: i64 = call.args.integer("verbosity")?.unwrap_or(0);
     if !(0..=2).contains(&verbosity) {
-        return Err(RpcError::invalid_parameter(format!(
-            "Invalid verbosity value {verbosity}"
-        )));
+        return Err(RpcError::invalid_parameter(format!("Invalid verbosity value {verbosity}")));
     }
     let orphans = call.context.mempool.orphans_blocking();
     let peers = match &call.context.network {
@@ -277,13 +275,9 @@ fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> RpcResult
         return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
     }
     let unbroadcast = call.context.mempool.with_unbroadcast(HashSet::clone);
-    let members = entries
-        .iter()
-        .map(|entry| (entry.txid, describe(entry, &unbroadcast)));
+    let members = entries.iter().map(|entry| (entry.txid, describe(entry, &unbroadcast)));
     let mut serializer = serde_json::Serializer::new(Vec::new());
-    serializer
-        .collect_map(members)
-        .map_err(RpcError::internal)?;
+    serializer.collect_map(members).map_err(RpcError::internal)?;
     call.raw_result(String::from_utf8(serializer.into_inner()).map_err(RpcError::internal)?)
 }
 
@@ -317,9 +311,7 @@ fn not_in_mempool() -> RpcError {
 fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     let list = call.args.list("outputs").unwrap_or_default();
     if list.is_empty() {
-        return Err(RpcError::invalid_parameter(
-            "Invalid parameter, outputs are missing",
-        ));
+        return Err(RpcError::invalid_parameter("Invalid parameter, outputs are missing"));
     }
     let outpoints: Vec<OutPoint> = list.iter().map(outpoint).collect::<Result<_, _>>()?;
     let options = call.args.options("options")?;
@@ -345,9 +337,7 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
             txid: outpoint.txid,
             vout: outpoint.vout,
             spendingtxid: spender.as_ref().map(|tx| tx.txid()),
-            spendingtx: spender
-                .filter(|_| with_hex)
-                .map(|tx| hex::encode(tx.to_bytes())),
+            spendingtx: spender.filter(|_| with_hex).map(|tx| hex::encode(tx.to_bytes())),
             blockhash,
         });
     }
@@ -359,9 +349,9 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
     match value.get("vout").and_then(Value::as_i64) {
         Some(vout) => match u32::try_from(vout) {
             Ok(vout) => Ok(OutPoint { txid, vout }),
-            Err(_) => Err(RpcError::invalid_parameter(
-                "Invalid parameter, vout cannot be negative",
-            )),
+            Err(_) => {
+                Err(RpcError::invalid_parameter("Invalid parameter, vout cannot be negative"))
+            }
         },
         None => Err(RpcError::wrong_type(
             "JSON value of type null is not of expected type number: each output must be \
@@ -372,11 +362,7 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
 
 fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    if call
-        .args
-        .amount("dummy")?
-        .is_some_and(|dummy| dummy != Amount::ZERO)
-    {
+    if call.args.amount("dummy")?.is_some_and(|dummy| dummy != Amount::ZERO) {
         return Err(RpcError::invalid_parameter(
             "Priority is no longer supported, dummy argument to prioritisetransaction must be 0.",
         ));
@@ -412,10 +398,9 @@ fn savemempool(call: &Call<'_>) -> RpcResult {
             }
             Ok(result)
         }
-        Err(error) => Err(RpcError::new(
-            code::MISC_ERROR,
-            format!("Unable to dump mempool to disk: {error}"),
-        )),
+        Err(error) => {
+            Err(RpcError::new(code::MISC_ERROR, format!("Unable to dump mempool to disk: {error}")))
+        }
     }
 }
 
@@ -435,10 +420,9 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
             "{skipped} of the file's transactions did not enter the mempool, because they are \
              confirmed, expired or rejected"
         )] })),
-        Err(error) => Err(RpcError::new(
-            code::MISC_ERROR,
-            format!("Unable to import mempool file: {error}"),
-        )),
+        Err(error) => {
+            Err(RpcError::new(code::MISC_ERROR, format!("Unable to import mempool file: {error}")))
+        }
     }
 }
 

@@ -25,8 +25,7 @@ const MAX_RECIPIENTS: usize = 1000;
 static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
     let branches = [Branch::External, Branch::Change].into_iter();
     let keys = branches.flat_map(|branch| test_keys(branch, MAX_TEST_ACCOUNTS));
-    keys.map(|key| (key.public_key().pubkey_hash(), key))
-        .collect()
+    keys.map(|key| (key.public_key().pubkey_hash(), key)).collect()
 });
 
 const PAYOUT: Param = optional(
@@ -39,17 +38,9 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "faucet",
         params: &[
-            required(
-                "address",
-                Kind::Any,
-                "The address to pay, or an array of addresses",
-            ),
-            optional(
-                "amount",
-                Kind::Amount,
-                "The amount for each address, in coins",
-            )
-            .with_default("1"),
+            required("address", Kind::Any, "The address to pay, or an array of addresses"),
+            optional("amount", Kind::Amount, "The amount for each address, in coins")
+                .with_default("1"),
         ],
         description: "Quarry: pays an address and confirms the payment in a block of its own (regtest only). If the faucet has too few mature coins, it first mines empty blocks: 100 on a fresh chain. It uses no wallet.",
         result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
@@ -81,10 +72,7 @@ pub(crate) static METHODS: &[Method] = &[
     },
     Method {
         name: "setautomine",
-        params: &[
-            required("enabled", Kind::Boolean, "Whether to mine automatically"),
-            PAYOUT,
-        ],
+        params: &[required("enabled", Kind::Boolean, "Whether to mine automatically"), PAYOUT],
         description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed. If its block cannot be mined, the call fails with the txid and the cause, and the node keeps trying.",
         result: "null",
         run: setautomine,
@@ -112,11 +100,7 @@ pub(crate) fn with_automine(
     context: &RpcContext,
     handle: impl FnOnce() -> Vec<RpcResult>,
 ) -> Vec<RpcResult> {
-    let Some(miner) = context
-        .miner
-        .as_ref()
-        .filter(|miner| miner.auto_mining().automine)
-    else {
+    let Some(miner) = context.miner.as_ref().filter(|miner| miner.auto_mining().automine) else {
         return handle();
     };
     let mempool = &context.mempool;
@@ -150,11 +134,7 @@ fn sent_txids(result: &Value, has_changed: bool) -> Vec<Txid> {
 /// Returns the miner and its tools, or an error on another network.
 fn tools<'a>(call: &Call<'a>) -> Result<(&'a MinerHandle, Regtest), RpcError> {
     let context = call.context;
-    let Some(miner) = context
-        .miner
-        .as_ref()
-        .filter(|_| context.mock_time.is_some())
-    else {
+    let Some(miner) = context.miner.as_ref().filter(|_| context.mock_time.is_some()) else {
         let message = "This method works only on regtest; start the node with --chain regtest";
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
@@ -177,10 +157,7 @@ fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
 fn setautomine(call: &Call<'_>) -> RpcResult {
     let (miner, tools) = tools(call)?;
     let automine = call.args.boolean("enabled").unwrap_or_default();
-    miner.set_auto_mining(AutoMining {
-        automine,
-        ..settings(call, miner)?
-    });
+    miner.set_auto_mining(AutoMining { automine, ..settings(call, miner)? });
     tools.mine_each_transaction()?;
     Ok(Value::Null)
 }
@@ -197,10 +174,7 @@ fn setblocktime(call: &Call<'_>) -> RpcResult {
             return Err(RpcError::invalid_parameter(message));
         }
     };
-    miner.set_auto_mining(AutoMining {
-        block_time,
-        ..settings(call, miner)?
-    });
+    miner.set_auto_mining(AutoMining { block_time, ..settings(call, miner)? });
     // No timed block may appear after a call that stops them has returned.
     tools.wait_for_turn();
     Ok(Value::Null)
@@ -251,19 +225,14 @@ fn reorg(call: &Call<'_>) -> RpcResult {
 
 fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
     let list = call.args.list(name).unwrap_or_default();
-    list.iter()
-        .map(|value| Arguments::txid_in(name, value))
-        .collect()
+    list.iter().map(|value| Arguments::txid_in(name, value)).collect()
 }
 
 /// Looks for a key in all loaded wallets. Locked and watch-only wallets have none to offer.
 fn wallet_key(context: &RpcContext, hash: &PubkeyHash) -> Option<SecretKey> {
     context.wallet.names().iter().find_map(|name| {
         let wallet = context.wallet.select(Some(name)).ok()?;
-        wallet
-            .with_keys(|wallet| wallet.secret_key_for(hash))
-            .ok()?
-            .ok()?
+        wallet.with_keys(|wallet| wallet.secret_key_for(hash)).ok()?.ok()?
     })
 }
 

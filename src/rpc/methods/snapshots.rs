@@ -9,12 +9,9 @@ use crate::ClockChange;
 use crate::error::{RpcError, code};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
-const NAME: Param = required(
-    "name",
-    Kind::Text,
-    "The snapshot's name: letters, digits, '.', '_' and '-'",
-)
-.with_example(r#""funded""#);
+const NAME: Param =
+    required("name", Kind::Text, "The snapshot's name: letters, digits, '.', '_' and '-'")
+        .with_example(r#""funded""#);
 
 const CLOCK: Param = optional(
     "clock",
@@ -102,9 +99,8 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
         (ClockChange::Keep, mock_time(call))
     };
     let forgets_ids = call.args.boolean(FORGET_IDS.name).unwrap_or(false);
-    let mut snapshot = snapshots
-        .begin_restore(&lock, name, call.context.spec(), forgets_ids)
-        .map_err(failure)?;
+    let mut snapshot =
+        snapshots.begin_restore(&lock, name, call.context.spec(), forgets_ids).map_err(failure)?;
     snapshot.compare_clock(restored_time);
     // The rest of a batch must not run on the old state.
     call.cancelled.cancel();
@@ -145,10 +141,7 @@ fn savesnapshot(call: &Call<'_>) -> RpcResult {
     let name = trim(call.args.required_text("name")?);
     let saved = call.context.mempool.save_blocking();
     let (_, warning) = saved.map_err(|reason| {
-        RpcError::new(
-            code::MISC_ERROR,
-            format!("cannot save the mempool: {reason}"),
-        )
+        RpcError::new(code::MISC_ERROR, format!("cannot save the mempool: {reason}"))
     })?;
     let saved = snapshots(call).save(name, call.context.reader(), mock_time(call));
     let mut snapshot = saved.map_err(failure)?;

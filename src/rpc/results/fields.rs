@@ -21,9 +21,7 @@ impl Serialize for DecimalAmount {
 impl<'de> Deserialize<'de> for DecimalAmount {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = Number::deserialize(deserializer)?;
-        parse_amount(number.as_str())
-            .map(Self)
-            .map_err(D::Error::custom)
+        parse_amount(number.as_str()).map(Self).map_err(D::Error::custom)
     }
 }
 
@@ -68,10 +66,7 @@ mod tests {
     #[test]
     fn invalid_amounts_are_rejected() {
         for text in ["-1", "0.000000001", "21000001", "null", r#""1""#] {
-            assert!(
-                serde_json::from_str::<DecimalAmount>(text).is_err(),
-                "{text}"
-            );
+            assert!(serde_json::from_str::<DecimalAmount>(text).is_err(), "{text}");
         }
     }
 }

@@ -67,9 +67,7 @@ impl<'a> Arguments<'a> {
         let mut values = values.into_iter();
         let fields = params.iter();
         let fields = fields.map(|param| Field::new(param, values.next()));
-        Ok(Self {
-            fields: fields.collect::<Result<_, _>>()?,
-        })
+        Ok(Self { fields: fields.collect::<Result<_, _>>()? })
     }
 
     /// Binds the members of an options object. Unknown keys are rejected, because silently ignoring
@@ -94,10 +92,9 @@ impl<'a> Arguments<'a> {
             fields.push(Field::new(option, value)?);
         }
         match given.keys().next() {
-            Some(unknown) => Err(RpcError::wrong_type(format!(
-                "Unexpected key {}",
-                excerpt(unknown)
-            ))),
+            Some(unknown) => {
+                Err(RpcError::wrong_type(format!("Unexpected key {}", excerpt(unknown))))
+            }
             None => Ok(Self { fields }),
         }
     }
@@ -194,26 +191,23 @@ impl<'a> Arguments<'a> {
             None => {
                 // Bitcoin Core clamps out-of-range levels instead of rejecting them.
                 let level: Option<i64> = self.integer(name)?;
-                Ok(level.map_or(default, |level| {
-                    u8::try_from(level.clamp(0, 255)).unwrap_or(u8::MAX)
-                }))
+                Ok(level
+                    .map_or(default, |level| u8::try_from(level.clamp(0, 255)).unwrap_or(u8::MAX)))
             }
         }
     }
 
     /// An optional amount.
     pub(crate) fn amount(&self, name: &str) -> Result<Option<Amount>, RpcError> {
-        self.any(name)
-            .map(|value| amount_of(name, value))
-            .transpose()
+        self.any(name).map(|value| amount_of(name, value)).transpose()
     }
 
     /// A required amount greater than zero.
     pub(crate) fn positive_amount(&self, name: &str) -> Result<Amount, RpcError> {
         match self.amount(name)? {
-            Some(Amount::ZERO) => Err(RpcError::wrong_type(format!(
-                "Invalid {name}: must be at least 0.00000001"
-            ))),
+            Some(Amount::ZERO) => {
+                Err(RpcError::wrong_type(format!("Invalid {name}: must be at least 0.00000001")))
+            }
             Some(amount) => Ok(amount),
             None => Err(absent(name)),
         }
@@ -238,9 +232,7 @@ impl<'a> Arguments<'a> {
     pub(crate) fn txid_in(name: &str, value: &Value) -> Result<Txid, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
-            None => Err(RpcError::wrong_type(format!(
-                "{name}: transaction id must be a string"
-            ))),
+            None => Err(RpcError::wrong_type(format!("{name}: transaction id must be a string"))),
         }
     }
 
@@ -248,9 +240,7 @@ impl<'a> Arguments<'a> {
     pub(crate) fn block_hash_in(name: &str, value: &Value) -> Result<BlockHash, RpcError> {
         match value.as_str() {
             Some(text) => hash(name, text),
-            None => Err(RpcError::wrong_type(format!(
-                "{name}: block hash must be a string"
-            ))),
+            None => Err(RpcError::wrong_type(format!("{name}: block hash must be a string"))),
         }
     }
 
@@ -273,11 +263,7 @@ impl<'a> Arguments<'a> {
 impl<'a> Field<'a> {
     fn new(param: &'a Param, value: Option<Value>) -> Result<Self, RpcError> {
         let options = Arguments::of_object(param, value.as_ref())?;
-        Ok(Self {
-            param,
-            value,
-            options,
-        })
+        Ok(Self { param, value, options })
     }
 }
 
@@ -337,16 +323,11 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
         None => Vec::new(),
         Some(Value::Array(values)) => values,
         Some(_) => {
-            return Err(RpcError::invalid_parameter(
-                "Parameter args must be an array",
-            ));
+            return Err(RpcError::invalid_parameter("Parameter args must be an array"));
         }
     };
     for (index, param) in params.iter().enumerate() {
-        let value = match (
-            take(&mut named, param)?,
-            take_options(params, &mut named, param)?,
-        ) {
+        let value = match (take(&mut named, param)?, take_options(params, &mut named, param)?) {
             (Some(_), Some((option, _))) => {
                 let name = param.name;
                 let message = format!("Parameter {name} conflicts with parameter {option}");
@@ -383,10 +364,7 @@ fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
     if wrong.is_empty() {
         return Ok(());
     }
-    Err(RpcError::wrong_type(format!(
-        "Wrong type passed:\n{{\n{}\n}}",
-        wrong.join(",\n")
-    )))
+    Err(RpcError::wrong_type(format!("Wrong type passed:\n{{\n{}\n}}", wrong.join(",\n"))))
 }
 
 fn wrong_type(number: usize, Param { name, kind, .. }: &Param, value: &Value) -> String {

@@ -215,11 +215,8 @@ impl Method {
         for param in self.params {
             let quote = if param.kind == Kind::Text { "\"" } else { "" };
             let rendered = format!("{quote}{}{quote}", param.name);
-            line += &if param.required {
-                format!(" {rendered}")
-            } else {
-                format!(" ( {rendered} )")
-            };
+            line +=
+                &if param.required { format!(" {rendered}") } else { format!(" ( {rendered} )") };
         }
         line
     }
@@ -234,10 +231,7 @@ impl Method {
     pub(crate) fn examples(&self) -> [String; 2] {
         let params = self.sample_params();
         let plain = |text: &&str| match text.trim_matches('"') {
-            bare if bare
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'.') =>
-            {
+            bare if bare.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.') => {
                 bare.to_owned()
             }
             bare => format!("'{bare}'"),

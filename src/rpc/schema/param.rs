@@ -150,35 +150,23 @@ pub(crate) const fn required(name: &'static str, kind: Kind, description: &'stat
 
 /// Declares an optional parameter.
 pub(crate) const fn optional(name: &'static str, kind: Kind, description: &'static str) -> Param {
-    Param {
-        required: false,
-        ..required(name, kind, description)
-    }
+    Param { required: false, ..required(name, kind, description) }
 }
 
 impl Param {
     /// Sets the documented default, as JSON.
     pub(crate) const fn with_default(self, default: &'static str) -> Self {
-        Self {
-            default: Some(default),
-            ..self
-        }
+        Self { default: Some(default), ..self }
     }
 
     /// Sets an alternative name.
     pub(crate) const fn with_alias(self, alias: &'static str) -> Self {
-        Self {
-            alias: Some(alias),
-            ..self
-        }
+        Self { alias: Some(alias), ..self }
     }
 
     /// Sets the example value, as JSON.
     pub(crate) const fn with_example(self, example: &'static str) -> Self {
-        Self {
-            example: Some(example),
-            ..self
-        }
+        Self { example: Some(example), ..self }
     }
 
     /// Declares the members of an options object, all optional. Unknown keys and wrong types are
@@ -189,10 +177,7 @@ impl Param {
 
     /// Also accepts a boolean, which sets no option, in place of the options object.
     pub(crate) const fn or_boolean(self) -> Self {
-        Self {
-            allows_boolean: true,
-            ..self
-        }
+        Self { allows_boolean: true, ..self }
     }
 
     /// Whether the value has an accepted JSON type. `null` stands for an omitted argument.

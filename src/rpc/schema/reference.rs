@@ -101,9 +101,7 @@ pub fn reference() -> String {
 
 /// The table row of a parameter. For an option, `prefix` is the parent parameter's name and a dot.
 fn row(prefix: &str, param: &Param) -> String {
-    let alias = param
-        .alias
-        .map_or_else(String::new, |alias| format!(" or `{alias}`"));
+    let alias = param.alias.map_or_else(String::new, |alias| format!(" or `{alias}`"));
     let (name, type_summary, description) = (param.name, param.type_summary(), param.description);
     format!("| `{prefix}{name}`{alias} | {type_summary} | {description} |\n")
 }
@@ -120,10 +118,6 @@ fn section(method: &Method) -> String {
         }
     }
     let [example, _] = method.examples();
-    let _ = writeln!(
-        text,
-        "\n```text\n{}\n```\n\n```console\n$ {example}\n```",
-        method.result
-    );
+    let _ = writeln!(text, "\n```text\n{}\n```\n\n```console\n$ {example}\n```", method.result);
     text
 }

@@ -27,9 +27,7 @@ pub(crate) fn schema(text: &str) -> Option<Value> {
     let mut alternatives = vec![parser.value()?];
     let mut rest = parser.rest;
     loop {
-        let found = SEPARATORS
-            .iter()
-            .filter_map(|mark| Some((rest.find(mark)?, mark.len())));
+        let found = SEPARATORS.iter().filter_map(|mark| Some((rest.find(mark)?, mark.len())));
         let Some(after) = found.min().and_then(|(at, length)| rest.get(at + length..)) else {
             return Some(one_of(alternatives));
         };
@@ -99,18 +97,13 @@ impl<'a> Parser<'a> {
         if let Some(rest) = self.rest.strip_prefix(" (") {
             self.rest = rest;
             let description = self.until(')')?;
-            schema
-                .as_object_mut()?
-                .insert("description".into(), json!(description));
+            schema.as_object_mut()?.insert("description".into(), json!(description));
         }
         Some(schema)
     }
 
     fn single(&mut self) -> Option<Value> {
-        if ["true|false", "true", "false"]
-            .iter()
-            .any(|word| self.consume_word(word))
-        {
+        if ["true|false", "true", "false"].iter().any(|word| self.consume_word(word)) {
             return Some(json!({ "type": "boolean" }));
         }
         if self.consume_word("null") {
@@ -196,26 +189,10 @@ mod tests {
         );
         let either = schema("null, or \"str\" (string) the reason, or [n, ...]\ntrue|false")
             .expect("valid notation");
-        let types: Vec<&Value> = either["anyOf"]
-            .as_array()
-            .expect("array")
-            .iter()
-            .map(|one| &one["type"])
-            .collect();
-        assert_eq!(
-            types,
-            [
-                &json!("null"),
-                &json!("string"),
-                &json!("array"),
-                &json!("boolean")
-            ]
-        );
-        for with_words in [
-            "n, or nothing",
-            "n\nnone of it, or what comes",
-            "n not null",
-        ] {
+        let types: Vec<&Value> =
+            either["anyOf"].as_array().expect("array").iter().map(|one| &one["type"]).collect();
+        assert_eq!(types, [&json!("null"), &json!("string"), &json!("array"), &json!("boolean")]);
+        for with_words in ["n, or nothing", "n\nnone of it, or what comes", "n not null"] {
             assert_eq!(schema(with_words), Some(json!({ "type": "number" })));
         }
         let text = concat!(
@@ -231,16 +208,9 @@ mod tests {
         );
         assert_eq!(nested["properties"]["c"]["description"], json!("of it"));
         assert_eq!(nested["properties"]["d"]["anyOf"][1]["type"], json!("null"));
-        for wrong in [
-            "",
-            "an object",
-            "{\"a\" n}",
-            "[n",
-            "{\"a\": n",
-            "\"open",
-            "n (open",
-            "{a: n}",
-        ] {
+        for wrong in
+            ["", "an object", "{\"a\" n}", "[n", "{\"a\": n", "\"open", "n (open", "{a: n}"]
+        {
             assert_eq!(schema(wrong), None, "{wrong}");
         }
     }

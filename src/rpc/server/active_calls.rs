@@ -32,19 +32,14 @@ impl ActiveCalls {
         let number = calls.next;
         calls.next += 1;
         calls.running.insert(number, (method, Instant::now()));
-        ActiveCall {
-            calls: self.clone(),
-            number,
-        }
+        ActiveCall { calls: self.clone(), number }
     }
 
     /// The method name and elapsed time of each call, oldest first.
     pub(crate) fn list(&self) -> Vec<(&'static str, Duration)> {
         let calls = lock(&self.0);
         let running = calls.running.values();
-        running
-            .map(|(method, begun)| (*method, begun.elapsed()))
-            .collect()
+        running.map(|(method, begun)| (*method, begun.elapsed())).collect()
     }
 }
 

@@ -53,9 +53,7 @@ pub struct Cookie {
 
 impl std::fmt::Debug for Cookie {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cookie")
-            .field("path", &self.path)
-            .finish_non_exhaustive()
+        f.debug_struct("Cookie").field("path", &self.path).finish_non_exhaustive()
     }
 }
 
@@ -96,9 +94,7 @@ impl Cookie {
     pub(crate) fn read(dir: &Path) -> io::Result<Zeroizing<String>> {
         use std::io::Read;
         let mut text = Zeroizing::new(String::new());
-        File::open(dir.join(COOKIE_FILE))?
-            .take(MAX_LEN)
-            .read_to_string(&mut text)?;
+        File::open(dir.join(COOKIE_FILE))?.take(MAX_LEN).read_to_string(&mut text)?;
         let end = text.trim_end().len();
         text.truncate(end);
         Ok(text)
@@ -133,19 +129,12 @@ mod tests {
         let text = Cookie::read(dir.path()).expect("just written");
         assert_eq!(text.len(), "__cookie__:".len() + 64);
         assert!(cookie.accepts(text.as_bytes()));
-        for wrong in [
-            "",
-            "__cookie__:",
-            &text[..text.len() - 1],
-            &format!("{}0", &*text),
-            &text[1..],
-        ] {
+        for wrong in
+            ["", "__cookie__:", &text[..text.len() - 1], &format!("{}0", &*text), &text[1..]]
+        {
             assert!(!cookie.accepts(wrong.as_bytes()), "{wrong}");
         }
-        assert!(
-            !format!("{cookie:?}").contains(&text[11..]),
-            "no secret in debug output"
-        );
+        assert!(!format!("{cookie:?}").contains(&text[11..]), "no secret in debug output");
     }
 
     #[test]
@@ -170,30 +159,18 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join(COOKIE_FILE);
         let cookie = Cookie::create(dir.path()).expect("empty directory");
-        let mode = fs::metadata(&path)
-            .expect("just written")
-            .permissions()
-            .mode();
+        let mode = fs::metadata(&path).expect("just written").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         cookie.remove();
 
         let victim = dir.path().join("victim");
         fs::write(&victim, "untouched").expect("writable directory");
         symlink(&victim, &path).expect("symlink created");
-        assert!(matches!(
-            Cookie::create(dir.path()),
-            Err(CookieError::Symlink(_))
-        ));
-        assert_eq!(
-            fs::read_to_string(&victim).expect("file exists"),
-            "untouched"
-        );
+        assert!(matches!(Cookie::create(dir.path()), Err(CookieError::Symlink(_))));
+        assert_eq!(fs::read_to_string(&victim).expect("file exists"), "untouched");
         fs::remove_file(&path).expect("symlink removed");
         fs::create_dir(&path).expect("directory created");
-        assert!(matches!(
-            Cookie::create(dir.path()),
-            Err(CookieError::NotAFile(_))
-        ));
+        assert!(matches!(Cookie::create(dir.path()), Err(CookieError::NotAFile(_))));
     }
     /// A regular file in place of the directory makes the write fail even for root.
     ///
@@ -203,13 +180,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let place = dir.path().join("taken");
         fs::write(&place, "").expect("writable directory");
-        let error = Cookie::create(&place)
-            .map(drop)
-            .expect_err("path is not a directory");
+        let error = Cookie::create(&place).map(drop).expect_err("path is not a directory");
         let text = error.to_string();
-        assert!(
-            matches!(error, CookieError::Io { .. }) && text.contains("taken"),
-            "{text}"
-        );
+        assert!(matches!(error, CookieError::Io { .. }) && text.contains("taken"), "{text}");
     }
 }

@@ -96,17 +96,9 @@ mod tests {
             Some(message.rsplit(' ').next()?.to_owned())
         };
         assert_eq!(name(r#"{"a":1,"a":2}"#).as_deref(), Some("a"));
-        assert_eq!(
-            name(r#"{"a":[0,{"b":1.5,"c":{},"b":null}]}"#).as_deref(),
-            Some("b")
-        );
+        assert_eq!(name(r#"{"a":[0,{"b":1.5,"c":{},"b":null}]}"#).as_deref(), Some("b"));
         assert_eq!(name(r#"{"\u0061":1,"a":2}"#).as_deref(), Some("a"));
-        for fine in [
-            r#"[{"a":1},{"a":"a"}]"#,
-            r#"{"a":{"a":true}}"#,
-            "5",
-            "{\"a\"",
-        ] {
+        for fine in [r#"[{"a":1},{"a":"a"}]"#, r#"{"a":{"a":true}}"#, "5", "{\"a\""] {
             assert_eq!(name(fine), None);
         }
     }

@@ -17,10 +17,7 @@ impl LongPolls {
     /// Takes the same argument as the server's [`limits`].
     pub fn new(connections: Option<usize>) -> Self {
         let limit = limits(connections).connections * 3 / 4;
-        Self {
-            free: Semaphore::new(limit),
-            limit,
-        }
+        Self { free: Semaphore::new(limit), limit }
     }
 
     /// Lets long polls occupy every connection.

@@ -90,9 +90,7 @@ struct Server {
 
 /// Returns the server's limits, lowered to `connections` if given.
 pub fn limits(connections: Option<usize>) -> Limits {
-    Limits {
-        connections: connections.map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)),
-    }
+    Limits { connections: connections.map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)) }
 }
 
 /// Returns the application that handles JSON-RPC requests until `cancel` fires.
@@ -112,10 +110,7 @@ pub fn router(
         delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
         cancel,
     });
-    Router::new()
-        .fallback(handle)
-        .layer(DefaultBodyLimit::max(MAX_BODY))
-        .with_state(server)
+    Router::new().fallback(handle).layer(DefaultBodyLimit::max(MAX_BODY)).with_state(server)
 }
 
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {
@@ -138,18 +133,13 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         Err((status, text)) => return plain(status, text),
     };
     if head.method != Method::POST {
-        let response = plain(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "JSON-RPC accepts only POST requests",
-        );
+        let response = plain(StatusCode::METHOD_NOT_ALLOWED, "JSON-RPC accepts only POST requests");
         return ([(ALLOW, "POST")], response).into_response();
     }
     let Some(secrecy) = authenticate(&server, &head.headers) else {
         let Ok(_turn) = server.delayed_rejections.try_acquire() else {
-            let response = plain(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "too many failed authentication attempts",
-            );
+            let response =
+                plain(StatusCode::SERVICE_UNAVAILABLE, "too many failed authentication attempts");
             return ([(CONNECTION, "close")], response).into_response();
         };
         sleep(AUTH_DELAY).await;
@@ -171,28 +161,19 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         return too_large();
     }
     let Some(permit) = server.permits.acquire_many(permits_for(length)).await else {
-        return plain(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "work queue full; retry later",
-        );
+        return plain(StatusCode::SERVICE_UNAVAILABLE, "work queue full; retry later");
     };
     // The extractor enforces the router's `DefaultBodyLimit`.
     let body = Bytes::from_request(Request::from_parts(head, body), &());
     let body = match timeout(BODY_TIMEOUT, body).await {
         Err(_) => {
-            return plain(
-                StatusCode::REQUEST_TIMEOUT,
-                "timed out reading the request body",
-            );
+            return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body");
         }
         Ok(Err(BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)))) => {
             return too_large();
         }
         Ok(Err(_)) => {
-            return plain(
-                StatusCode::BAD_REQUEST,
-                "the request body is incomplete or malformed",
-            );
+            return plain(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed");
         }
         Ok(Ok(body)) => body,
     };
@@ -217,10 +198,7 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
     };
     let text = "invalid wallet name: expected percent-encoded UTF-8";
     let name = percent_decode_str(name).decode_utf8();
-    Ok(Some(
-        name.map_err(|_| (StatusCode::BAD_REQUEST, text))?
-            .into_owned(),
-    ))
+    Ok(Some(name.map_err(|_| (StatusCode::BAD_REQUEST, text))?.into_owned()))
 }
 
 /// Runs the request, on a blocking thread unless it is instant. A client disconnect drops this future,
@@ -304,19 +282,11 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
 /// CSRF defence: a cross-origin page can POST forms and plain text without a CORS preflight, but
 /// not JSON.
 fn is_json(headers: &HeaderMap) -> bool {
-    let value = headers
-        .get(CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
-    let kind = value
-        .and_then(|value| value.split(';').next())
-        .unwrap_or_default();
-    [
-        "application/json",
-        "application/json-rpc",
-        "application/jsonrequest",
-    ]
-    .iter()
-    .any(|json| kind.trim().eq_ignore_ascii_case(json))
+    let value = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let kind = value.and_then(|value| value.split(';').next()).unwrap_or_default();
+    ["application/json", "application/json-rpc", "application/jsonrequest"]
+        .iter()
+        .any(|json| kind.trim().eq_ignore_ascii_case(json))
 }
 
 fn announced_length(headers: &HeaderMap) -> Option<usize> {

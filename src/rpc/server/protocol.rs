@@ -53,8 +53,7 @@ impl Reply {
     /// The response body, which holds the reservation until it has been sent.
     pub(crate) fn into_bytes(self) -> Option<Bytes> {
         let reservation = self.reservation;
-        self.body
-            .map(|text| response_budget::body(text, reservation))
+        self.body.map(|text| response_budget::body(text, reservation))
     }
 }
 
@@ -175,10 +174,7 @@ impl<'de> Visitor<'de> for BatchVisitor {
 
 fn parse_error(error: &serde_json::Error) -> Reply {
     let error = RpcError::new(code::PARSE_ERROR, format!("Parse error: {error}"));
-    reply(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        version_one(&Value::Null, Err(error)),
-    )
+    reply(StatusCode::INTERNAL_SERVER_ERROR, version_one(&Value::Null, Err(error)))
 }
 
 fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Completed>) -> Reply {
@@ -210,10 +206,7 @@ fn batch(
     if count > MAX_BATCH {
         let message = format!("Batch too large: {count} requests, maximum is {MAX_BATCH}");
         let error = RpcError::new(code::INVALID_REQUEST, message);
-        return reply(
-            StatusCode::BAD_REQUEST,
-            version_one(&Value::Null, Err(error)),
-        );
+        return reply(StatusCode::BAD_REQUEST, version_one(&Value::Null, Err(error)));
     }
     let mut requests = requests.into_iter().map(parse_request).peekable();
     let mut responses = String::new();
@@ -239,10 +232,7 @@ fn batch(
         return no_content();
     }
     responses.push(']');
-    Reply {
-        reservation: Some(reservation),
-        ..reply(StatusCode::OK, responses)
-    }
+    Reply { reservation: Some(reservation), ..reply(StatusCode::OK, responses) }
 }
 
 fn parse_request(request: Value) -> Request {
@@ -275,11 +265,7 @@ fn parse_request(request: Value) -> Request {
         Some(_) => return invalid(version, id, "Method must be a string"),
     };
     let params = fields.remove("params").unwrap_or_default();
-    Request {
-        version,
-        id,
-        call: Ok((method, params)),
-    }
+    Request { version, id, call: Ok((method, params)) }
 }
 
 fn id_of(fields: &mut Map<String, Value>) -> Value {
@@ -317,9 +303,7 @@ fn execute(scope: &RequestScope<'_>, requests: Vec<Request>) -> Vec<Completed> {
         Err(error) => Err(error.clone()),
     });
     let heads = heads.into_iter().zip(responses);
-    heads
-        .map(|((version, id), response)| (version, id, response))
-        .collect()
+    heads.map(|((version, id), response)| (version, id, response)).collect()
 }
 
 fn bind(
@@ -411,20 +395,12 @@ fn version_one_status(error: &RpcError) -> StatusCode {
 }
 
 fn no_content() -> Reply {
-    Reply {
-        status: StatusCode::NO_CONTENT,
-        body: None,
-        reservation: None,
-    }
+    Reply { status: StatusCode::NO_CONTENT, body: None, reservation: None }
 }
 
 fn reply(status: StatusCode, mut text: String) -> Reply {
     text.push('\n');
-    Reply {
-        status,
-        body: Some(text),
-        reservation: None,
-    }
+    Reply { status, body: Some(text), reservation: None }
 }
 
 #[cfg(test)]
@@ -455,10 +431,7 @@ mod tests {
     /// Covers scenario R5.
     #[test]
     fn batch_stops_at_its_response_size_limit() {
-        let budget = Arc::new(ResponseBudget {
-            per_batch: 100,
-            ..ResponseBudget::default()
-        });
+        let budget = Arc::new(ResponseBudget { per_batch: 100, ..ResponseBudget::default() });
         assert_eq!(run_batch(&budget).0, [true, true, false, false, false]);
     }
 
@@ -467,24 +440,13 @@ mod tests {
     /// Covers scenario R5.
     #[test]
     fn unsent_responses_count_against_the_shared_budget() {
-        let budget = Arc::new(ResponseBudget {
-            total: 300,
-            guaranteed: 100,
-            ..ResponseBudget::default()
-        });
+        let budget =
+            Arc::new(ResponseBudget { total: 300, guaranteed: 100, ..ResponseBudget::default() });
         let (run, first) = run_batch(&budget);
         assert_eq!(run, [true; 5]);
         let (run, second) = run_batch(&budget);
-        assert_eq!(
-            run,
-            [true, true, false, false, false],
-            "limited to the guaranteed size"
-        );
+        assert_eq!(run, [true, true, false, false, false], "limited to the guaranteed size");
         drop((first, second));
-        assert_eq!(
-            run_batch(&budget).0,
-            [true; 5],
-            "sent responses release their budget"
-        );
+        assert_eq!(run_batch(&budget).0, [true; 5], "sent responses release their budget");
     }
 }

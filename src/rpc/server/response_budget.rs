@@ -43,10 +43,7 @@ pub(crate) struct Reservation {
 impl Reservation {
     /// Creates an empty reservation.
     pub(crate) fn new(budget: &Arc<ResponseBudget>) -> Self {
-        Self {
-            budget: Arc::clone(budget),
-            bytes: 0,
-        }
+        Self { budget: Arc::clone(budget), bytes: 0 }
     }
 
     /// Grows the reservation to `length` bytes.
@@ -75,10 +72,7 @@ impl Drop for Reservation {
 
 /// Wraps a response body so that its reservation is held until the body has been sent.
 pub(crate) fn body(text: String, reservation: Option<Reservation>) -> Bytes {
-    Bytes::from_owner(ReservedBody {
-        text,
-        _reservation: reservation,
-    })
+    Bytes::from_owner(ReservedBody { text, _reservation: reservation })
 }
 
 struct ReservedBody {

@@ -39,9 +39,7 @@ pub struct RpcUser {
 /// Omits the salt and hash, which would let a reader of the log brute-force the password.
 impl fmt::Debug for RpcUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RpcUser")
-            .field("name", &self.name)
-            .finish_non_exhaustive()
+        f.debug_struct("RpcUser").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
@@ -77,10 +75,7 @@ impl RpcUser {
 
     /// Creates the user of `--rpc-password`.
     pub fn with_public_password(name: &str, password: &str) -> Result<Self, NewUserError> {
-        Ok(Self {
-            secrecy: Secrecy::Public,
-            ..Self::with_password(name, password)?
-        })
+        Ok(Self { secrecy: Secrecy::Public, ..Self::with_password(name, password)? })
     }
 
     fn with_password(name: &str, password: &str) -> Result<Self, NewUserError> {
@@ -88,15 +83,8 @@ impl RpcUser {
             return Err(NewUserError::Name);
         }
         let salt = hex::encode(random::<SALT_LEN>()?.as_slice());
-        let hash = hasher(&salt, input::secret(password).as_bytes())
-            .finalize()
-            .into_bytes();
-        Ok(Self {
-            name: name.to_owned(),
-            hash: hash.into(),
-            salt,
-            secrecy: Secrecy::Secret,
-        })
+        let hash = hasher(&salt, input::secret(password).as_bytes()).finalize().into_bytes();
+        Ok(Self { name: name.to_owned(), hash: hash.into(), salt, secrecy: Secrecy::Secret })
     }
 
     /// Checks `user:password` credentials. The hash comparison is constant-time.
@@ -105,11 +93,7 @@ impl RpcUser {
             return false;
         };
         let (name, password) = (&given[..at], &given[at + 1..]);
-        let matches = |password| {
-            hasher(&self.salt, password)
-                .verify_slice(&self.hash)
-                .is_ok()
-        };
+        let matches = |password| hasher(&self.salt, password).verify_slice(&self.hash).is_ok();
         let visible = str::from_utf8(password).map(|it| input::secret(it).as_bytes());
         name == self.name.as_bytes() && (matches(password) || visible.is_ok_and(matches))
     }
@@ -151,9 +135,7 @@ impl FromStr for RpcUser {
 
 fn is_name(name: &str) -> bool {
     (1..=64).contains(&name.len())
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && byte != b':')
+        && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':')
 }
 
 fn hasher(salt: &str, password: &[u8]) -> Hmac<Sha256> {
@@ -169,10 +151,7 @@ pub(crate) fn basic_credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if !scheme.eq_ignore_ascii_case(b"basic") {
         return None;
     }
-    STANDARD
-        .decode(encoded.trim_ascii())
-        .ok()
-        .map(Zeroizing::new)
+    STANDARD.decode(encoded.trim_ascii()).ok().map(Zeroizing::new)
 }
 
 #[cfg(test)]
@@ -190,18 +169,11 @@ mod tests {
         let salt = "0123456789abcdef0123456789abcdef";
         // printf %s secret | openssl dgst -sha256 -hmac 0123456789abcdef0123456789abcdef
         let hash = "0ad814968caefdecab8a6c0c55414688fdcad02f100ee7ac5def2352aaff36e5";
-        let user: RpcUser = format!("alice:{salt}${hash}")
-            .parse()
-            .expect("valid rpcauth value");
+        let user: RpcUser = format!("alice:{salt}${hash}").parse().expect("valid rpcauth value");
         assert!(user.accepts(b"alice:secret"));
-        for wrong in [
-            &b"alice:Secret"[..],
-            b"alice:",
-            b"alice",
-            b"bob:secret",
-            b"",
-            b"alice:secret ",
-        ] {
+        for wrong in
+            [&b"alice:Secret"[..], b"alice:", b"alice", b"bob:secret", b"", b"alice:secret "]
+        {
             assert!(!user.accepts(wrong));
         }
     }
@@ -213,14 +185,9 @@ mod tests {
             let found = basic_credentials(header.as_bytes()).map(|found| found.to_vec());
             assert_eq!(found.as_deref(), Some(&b"user:secret"[..]));
         }
-        for wrong in [
-            &b""[..],
-            b"Basic",
-            b"Basic !!!",
-            b"Bearer x",
-            encoded.as_bytes(),
-            b"\xff \xff",
-        ] {
+        for wrong in
+            [&b""[..], b"Basic", b"Basic !!!", b"Bearer x", encoded.as_bytes(), b"\xff \xff"]
+        {
             assert!(basic_credentials(wrong).is_none());
         }
     }
@@ -237,14 +204,7 @@ mod tests {
         for name in ["", "a:b", "a b", &"x".repeat(65)] {
             assert_eq!(RpcUser::generate(name).err(), Some(NewUserError::Name));
         }
-        for wrong in [
-            "bob",
-            "bob:salt",
-            "bob:salt$",
-            "bob:salt$00",
-            "bob:$00",
-            ":salt$00",
-        ] {
+        for wrong in ["bob", "bob:salt", "bob:salt$", "bob:salt$00", "bob:$00", ":salt$00"] {
             assert_eq!(wrong.parse::<RpcUser>(), Err(UserError), "{wrong}");
         }
     }

@@ -19,10 +19,7 @@ const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 fn assert_cancelled(node: &Node, name: &str, params: &Value) {
     node.call(name, params.clone());
     let permits = PermitPool::new(1, Duration::from_secs(20));
-    let permit = node
-        .runtime
-        .block_on(permits.acquire())
-        .expect("free permit");
+    let permit = node.runtime.block_on(permits.acquire()).expect("free permit");
     let gone = CancellationToken::new();
     gone.cancel();
     let method = methods::find(name).expect("known method");
@@ -64,10 +61,7 @@ fn signing_stops_on_disconnect_and_rejects_oversized_transactions() {
     });
     let made = |count: usize| {
         let inputs = vec![coin.clone(); count];
-        node.call(
-            "createrawtransaction",
-            json!([inputs, { EXTERNAL_ADDRESS: 1 }]),
-        )
+        node.call("createrawtransaction", json!([inputs, { EXTERNAL_ADDRESS: 1 }]))
     };
     let keys = json!([key(1).to_wif(0xef).as_str()]);
     let name = "signrawtransactionwithkey";
@@ -77,9 +71,8 @@ fn signing_stops_on_disconnect_and_rejects_oversized_transactions() {
     let many = made(24_000);
     assert_eq!(node.code(name, json!([many, keys, [coin]])), -26);
     assert_eq!(node.code("combinerawtransaction", json!([[many]])), -26);
-    let inputs: Vec<Value> = (0..10_000)
-        .map(|vout| json!({ "txid": "11".repeat(32), "vout": vout }))
-        .collect();
+    let inputs: Vec<Value> =
+        (0..10_000).map(|vout| json!({ "txid": "11".repeat(32), "vout": vout })).collect();
     let psbt = node.call("createpsbt", json!([inputs, { EXTERNAL_ADDRESS: 1 }]));
     assert_eq!(node.code("finalizepsbt", json!([psbt])), -26);
 }

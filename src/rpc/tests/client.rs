@@ -12,19 +12,9 @@ use super::Node;
 fn a_running_node_is_found_and_called() {
     let node = Node::new();
     let client = Client::find(node.dir.path()).expect("running node");
-    assert_eq!(
-        client
-            .get::<u32>("getblockcount", json!([]))
-            .expect("a number"),
-        0
-    );
-    let error = client
-        .call("getblockhash", json!([5]))
-        .expect_err("there is no block 5");
-    assert_eq!(
-        (error.code(), error.to_string().contains("out of range")),
-        (Some(-8), true)
-    );
+    assert_eq!(client.get::<u32>("getblockcount", json!([])).expect("a number"), 0);
+    let error = client.call("getblockhash", json!([5])).expect_err("there is no block 5");
+    assert_eq!((error.code(), error.to_string().contains("out of range")), (Some(-8), true));
     assert!(matches!(
         client.get::<u32>("getbestblockhash", json!([])),
         Err(ClientError::BadAnswer { .. })
@@ -48,25 +38,14 @@ fn client_distinguishes_missing_stale_and_foreign_nodes() {
     fs::remove_file(empty.path().join(".cookie")).expect("writable directory");
 
     // A different cookie, as if another node were listening at the address.
-    let theirs = NodeFile::read(node.dir.path())
-        .expect("readable")
-        .expect("written at startup");
+    let theirs = NodeFile::read(node.dir.path()).expect("readable").expect("written at startup");
     theirs.write(empty.path()).expect("writable directory");
-    assert!(
-        matches!(Client::find(empty.path()), Err(ClientError::Stale { .. })),
-        "no cookie"
-    );
+    assert!(matches!(Client::find(empty.path()), Err(ClientError::Stale { .. })), "no cookie");
     let _cookie = Cookie::create(empty.path()).expect("no existing cookie");
-    assert!(matches!(
-        Client::find(empty.path()),
-        Err(ClientError::Unauthorized(_))
-    ));
+    assert!(matches!(Client::find(empty.path()), Err(ClientError::Unauthorized(_))));
 
     // The `node.json` of a killed node whose port another node now uses.
-    let dead = NodeFile {
-        pid: u32::MAX,
-        ..theirs.clone()
-    };
+    let dead = NodeFile { pid: u32::MAX, ..theirs.clone() };
     dead.write(empty.path()).expect("writable directory");
     assert!(matches!(Client::find(empty.path()), Err(error) if error.is_offline()));
 
@@ -75,12 +54,7 @@ fn client_distinguishes_missing_stale_and_foreign_nodes() {
     let free = std::net::TcpListener::bind("127.0.0.1:0")
         .and_then(|listener| listener.local_addr())
         .expect("a free port");
-    NodeFile {
-        rpc: free,
-        ..theirs
-    }
-    .write(&dir)
-    .expect("writable directory");
+    NodeFile { rpc: free, ..theirs }.write(&dir).expect("writable directory");
     assert!(
         matches!(Client::find(&dir), Err(ClientError::Stale { address, .. }) if address == free)
     );
@@ -93,10 +67,7 @@ fn client_distinguishes_missing_stale_and_foreign_nodes() {
         match Client::find(&dir) {
             Err(error @ ClientError::File { .. }) if error.is_offline() => {
                 let text = error.to_string();
-                assert!(
-                    text.contains("node.json") && text.contains("recreates"),
-                    "{text}"
-                );
+                assert!(text.contains("node.json") && text.contains("recreates"), "{text}");
             }
             other => panic!("{damage}: {:?}", other.err()),
         }

@@ -26,32 +26,14 @@ fn errors_use_bitcoin_core_wording() {
     let coin = node.wallet_call("", "listunspent", json!([]))[0].clone();
     let coin = json!({ "txid": coin["txid"], "vout": coin["vout"] });
     let unknown = "00".repeat(32);
-    let raw = node.call(
-        "createrawtransaction",
-        json!([[coin], { EXTERNAL_ADDRESS: 60 }]),
-    );
+    let raw = node.call("createrawtransaction", json!([[coin], { EXTERNAL_ADDRESS: 60 }]));
     let orphan = json!([[{ "txid": "11".repeat(32), "vout": 1 }], { EXTERNAL_ADDRESS: 1 }]);
     let orphan = node.call("createrawtransaction", orphan);
     let contradiction = json!({ "txid": unknown, "vout": 0, "sequence": u32::MAX - 1 });
     for (method, params, code, expected) in [
-        (
-            "sendtoaddress",
-            json!([EXTERNAL_ADDRESS, 60]),
-            -6,
-            "Insufficient funds",
-        ),
-        (
-            "sendtoaddress",
-            json!(["foo", 1]),
-            -5,
-            "Invalid Bitcoin address: foo",
-        ),
-        (
-            "sendmany",
-            json!(["", { "foo": 1 }]),
-            -5,
-            "Invalid Bitcoin address",
-        ),
+        ("sendtoaddress", json!([EXTERNAL_ADDRESS, 60]), -6, "Insufficient funds"),
+        ("sendtoaddress", json!(["foo", 1]), -5, "Invalid Bitcoin address: foo"),
+        ("sendmany", json!(["", { "foo": 1 }]), -5, "Invalid Bitcoin address"),
         (
             "sendmany",
             json!(["", { EXTERNAL_ADDRESS: 1 }, 1, "", [mine]]),
@@ -64,12 +46,7 @@ fn errors_use_bitcoin_core_wording() {
             -8,
             "invalid value type: bool",
         ),
-        (
-            "send",
-            json!([{ EXTERNAL_ADDRESS: 60 }]),
-            -4,
-            "Insufficient funds",
-        ),
+        ("send", json!([{ EXTERNAL_ADDRESS: 60 }]), -4, "Insufficient funds"),
         (
             "fundrawtransaction",
             json!([raw, { "add_inputs": false }]),
@@ -82,12 +59,7 @@ fn errors_use_bitcoin_core_wording() {
             -5,
             "Change address must be a valid bitcoin address",
         ),
-        (
-            "createrawtransaction",
-            json!([[], { "foo": 1 }]),
-            -5,
-            "Invalid Bitcoin address",
-        ),
+        ("createrawtransaction", json!([[], { "foo": 1 }]), -5, "Invalid Bitcoin address"),
         (
             "createrawtransaction",
             json!([[{ "txid": unknown, "vout": -1 }], {}]),
@@ -118,12 +90,7 @@ fn errors_use_bitcoin_core_wording() {
             -3,
             "Missing vout",
         ),
-        (
-            "sendrawtransaction",
-            json!([orphan]),
-            -25,
-            "bad-txns-inputs-missingorspent",
-        ),
+        ("sendrawtransaction", json!([orphan]), -25, "bad-txns-inputs-missingorspent"),
         (
             "sendrawtransaction",
             json!([orphan, 1]),
@@ -149,30 +116,15 @@ fn errors_use_bitcoin_core_wording() {
             -4,
             "address_filter parameter was invalid",
         ),
-        (
-            "rescanblockchain",
-            json!([1, 0]),
-            -8,
-            "stop_height must be greater than start_height",
-        ),
+        ("rescanblockchain", json!([1, 0]), -8, "stop_height must be greater than start_height"),
         (
             "sendtoaddress",
             json!({ "address": EXTERNAL_ADDRESS, "amount": 0.001, "fee_rate": 100_000 }),
             -6,
             "Fee exceeds maximum configured by user",
         ),
-        (
-            "setlabel",
-            json!(["foo", "label"]),
-            -5,
-            "Invalid Bitcoin address",
-        ),
-        (
-            "generateblock",
-            json!(["1234", []]),
-            -5,
-            "Invalid address or descriptor",
-        ),
+        ("setlabel", json!(["foo", "label"]), -5, "Invalid Bitcoin address"),
+        ("generateblock", json!(["1234", []]), -5, "Invalid address or descriptor"),
     ] {
         assert_rejected(&node, method, params, code, expected);
     }
@@ -234,10 +186,7 @@ fn results_have_the_fields_that_clients_require() {
     let mine = node.mine_to_wallet("", 3);
     let txid = node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 1]));
     let info = node.wallet_call("", "getwalletinfo", json!([]));
-    assert_eq!(
-        info["balance"],
-        node.wallet_call("", "getbalance", json!([]))
-    );
+    assert_eq!(info["balance"], node.wallet_call("", "getbalance", json!([])));
     assert_eq!(info["immature_balance"].to_string(), "0.00000000");
     assert_eq!(info["unconfirmed_balance"].to_string(), "0.00000000");
 

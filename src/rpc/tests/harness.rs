@@ -35,11 +35,7 @@ fn no_op_compatibility_methods_succeed() {
         ("keypoolrefill", Value::Null),
         ("syncwithvalidationinterfacequeue", Value::Null),
     ] {
-        assert_eq!(
-            node.wallet_call("", method, json!([])),
-            response,
-            "{method}"
-        );
+        assert_eq!(node.wallet_call("", method, json!([])), response, "{method}");
     }
     assert_eq!(node.code("setnetworkactive", json!([false])), -31);
     let parts = node.wallet_call("", "logging", json!([["all"], ["network"]]));
@@ -53,10 +49,7 @@ fn getorphantxs_lists_an_orphan_until_its_parent_arrives() {
     let node = Node::new();
     let block = &node.chain.extend(2)[0];
     let parent = pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN)]);
-    let coin = OutPoint {
-        txid: parent.txid(),
-        vout: 0,
-    };
+    let coin = OutPoint { txid: parent.txid(), vout: 0 };
     let child = pay(2, &[coin], &[(3, 50 * COIN)]);
     let mempool = node._mempool.handle();
     let peer = TxSource::Peer("peer".into());
@@ -68,21 +61,11 @@ fn getorphantxs_lists_an_orphan_until_its_parent_arrives() {
     assert_eq!(list(1)[0]["from"], json!([]));
     assert_eq!(list(2)[0]["hex"], json!(hex::encode(child.to_bytes())));
     assert_eq!(node.code("getorphantxs", json!([3])), -8);
-    node.call(
-        "sendrawtransaction",
-        json!([hex::encode(parent.to_bytes())]),
-    );
-    let unconfirmed = || {
-        node.call("getrawmempool", json!([]))
-            .as_array()
-            .map(Vec::len)
-    };
+    node.call("sendrawtransaction", json!([hex::encode(parent.to_bytes())]));
+    let unconfirmed = || node.call("getrawmempool", json!([])).as_array().map(Vec::len);
     let begun = Instant::now();
     while unconfirmed() != Some(2) {
-        assert!(
-            begun.elapsed() < Duration::from_secs(60),
-            "the orphan was not accepted"
-        );
+        assert!(begun.elapsed() < Duration::from_secs(60), "the orphan was not accepted");
     }
     assert_eq!(list(0), json!([]));
 }

@@ -29,10 +29,7 @@ fn bad_credentials_get_a_delayed_401() {
     let node = Node::new();
     let base = "Host: localhost\r\nContent-Type: application/json\r\n";
     let right = node.authorization();
-    assert_eq!(
-        exchange(node.address, &request("POST /", &format!("{base}{right}"))).status,
-        200
-    );
+    assert_eq!(exchange(node.address, &request("POST /", &format!("{base}{right}"))).status, 200);
     for wrong in [
         "",
         "Authorization: Basic eDp5\r\n",
@@ -43,11 +40,7 @@ fn bad_credentials_get_a_delayed_401() {
         let start = Instant::now();
         let response = exchange(node.address, &request("POST /", &format!("{base}{wrong}")));
         assert_eq!(response.status, 401, "{wrong}");
-        assert!(
-            response
-                .head
-                .contains("www-authenticate: basic realm=\"jsonrpc\"")
-        );
+        assert!(response.head.contains("www-authenticate: basic realm=\"jsonrpc\""));
         assert!(start.elapsed() >= Duration::from_millis(250));
     }
 }
@@ -60,10 +53,8 @@ fn bad_credentials_get_a_delayed_401() {
 fn failed_logins_do_not_block_authenticated_clients() {
     let node = Node::new();
     let wrong = request("POST /", "Host: localhost\r\n");
-    let right = format!(
-        "Host: localhost\r\nContent-Type: application/json\r\n{}",
-        node.authorization()
-    );
+    let right =
+        format!("Host: localhost\r\nContent-Type: application/json\r\n{}", node.authorization());
     std::thread::scope(|scope| {
         let attempt = || scope.spawn(|| exchange(node.address, &wrong).status);
         let attempts: Vec<_> = (0..60).map(|_| attempt()).collect();
@@ -95,11 +86,7 @@ fn rpcauth_user_authenticates_by_password() {
         assert_eq!(status(wrong.to_owned()), 401, "{wrong}");
     }
     assert_eq!(status(format!("Alice:{}", *password)), 401);
-    assert_eq!(
-        node.call("getblockcount", serde_json::json!([])),
-        0,
-        "the cookie still works"
-    );
+    assert_eq!(node.call("getblockcount", serde_json::json!([])), 0, "the cookie still works");
 }
 
 /// Covers scenario R2.
@@ -119,10 +106,7 @@ fn cross_origin_browser_requests_are_rejected() {
         ("", 200),
         ("Host: 127.0.0.1:1\r\nOrigin: http://127.0.0.1:1\r\n", 200),
     ] {
-        let response = exchange(
-            node.address,
-            &request("POST /", &format!("{headers}{good}")),
-        );
+        let response = exchange(node.address, &request("POST /", &format!("{headers}{good}")));
         assert_eq!(response.status, status, "{headers}");
     }
 }
@@ -143,11 +127,7 @@ fn wrong_http_methods_paths_and_content_types_are_rejected() {
         ("POST /openrpc.json", json, 404),
         ("POST /", "Content-Type: text/plain\r\n", 200),
         ("POST /", "", 200),
-        (
-            "POST /",
-            "Origin: http://localhost\r\nContent-Type: text/plain\r\n",
-            415,
-        ),
+        ("POST /", "Origin: http://localhost\r\nContent-Type: text/plain\r\n", 415),
         (
             "POST /",
             "Referer: http://evil.example/\r\nContent-Type: application/x-www-form-urlencoded\r\n",
@@ -180,9 +160,7 @@ fn minimal_http_clients_are_served() {
         line.expect("response")
     };
     for _ in 0..2 {
-        (&stream)
-            .write_all(request.as_bytes())
-            .expect("socket write");
+        (&stream).write_all(request.as_bytes()).expect("socket write");
         assert_eq!(line(), "HTTP/1.1 200 OK");
         let mut head = Vec::new();
         while head.last().is_none_or(|last: &String| !last.is_empty()) {
@@ -216,10 +194,7 @@ fn oversized_bodies_and_headers_are_rejected_while_streaming() {
     // Bytes beyond `Content-Length` are not part of the body.
     let lying = format!("{head}Content-Length: 2\r\n\r\n{BODY}");
     let response = exchange(node.address, lying.as_bytes());
-    assert_eq!(
-        response.status, 500,
-        "the two-byte body is invalid JSON: {response:?}"
-    );
+    assert_eq!(response.status, 500, "the two-byte body is invalid JSON: {response:?}");
 
     let long = format!("{head}X-Long: {}\r\n\r\n", "a".repeat(20_000));
     assert_eq!(exchange(node.address, long.as_bytes()).status, 431);
@@ -249,12 +224,8 @@ fn disconnects_mid_request_are_harmless() {
     for end in 0..=whole.len() {
         let mut stream = send(&whole.as_bytes()[..end]);
         // Connections that the server has not closed yet would add up to its limit.
-        stream
-            .shutdown(std::net::Shutdown::Write)
-            .expect("the socket is connected");
-        stream
-            .read_to_end(&mut Vec::new())
-            .expect("the server closes the connection");
+        stream.shutdown(std::net::Shutdown::Write).expect("the socket is connected");
+        stream.read_to_end(&mut Vec::new()).expect("the server closes the connection");
     }
     // This client does not wait for its response.
     drop(send(whole.as_bytes()));
@@ -303,10 +274,7 @@ fn waiting_calls_release_their_permits() {
         };
         let begun = Instant::now();
         while !all_wait() {
-            assert!(
-                begun.elapsed() < Duration::from_secs(60),
-                "waiting calls block each other"
-            );
+            assert!(begun.elapsed() < Duration::from_secs(60), "waiting calls block each other");
         }
         node.chain.extend(1);
         for response in unconfirmed {
@@ -331,9 +299,8 @@ fn idle_connections_are_evicted_without_leaking_slots() {
         stream.set_read_timeout(limit).expect("a timeout above 0");
         stream
     };
-    let idle: Vec<TcpStream> = (0..1_000)
-        .filter_map(|_| TcpStream::connect(node.address).ok())
-        .collect();
+    let idle: Vec<TcpStream> =
+        (0..1_000).filter_map(|_| TcpStream::connect(node.address).ok()).collect();
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 0);
     let is_open = |stream: &&TcpStream| {
         stream.set_nonblocking(true).expect("an open socket");

@@ -17,20 +17,13 @@ fn hex(tx: &Transaction) -> Value {
 }
 
 fn output(tx: &Transaction, vout: u32) -> OutPoint {
-    OutPoint {
-        txid: tx.txid(),
-        vout,
-    }
+    OutPoint { txid: tx.txid(), vout }
 }
 
 /// A parent with two outputs, and a child that spends the first.
 fn family(node: &Node) -> (Transaction, Transaction) {
     let blocks = node.chain.extend(3);
-    let parent = pay(
-        1,
-        &[coinbase_coin(&blocks[0])],
-        &[(2, 25 * COIN), (2, 25 * COIN - 500)],
-    );
+    let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 25 * COIN), (2, 25 * COIN - 500)]);
     let child = pay(2, &[output(&parent, 0)], &[(3, 25 * COIN - 1_000)]);
     (parent, child)
 }
@@ -65,10 +58,7 @@ fn testmempoolaccept_validates_packages() {
 fn submitted_package_has_ancestors_and_descendants() {
     let node = Node::new();
     let (parent, child) = family(&node);
-    assert_eq!(
-        node.code("submitpackage", json!([[hex(&child), hex(&parent)]])),
-        -25
-    );
+    assert_eq!(node.code("submitpackage", json!([[hex(&child), hex(&parent)]])), -25);
     let response = node.call("submitpackage", json!([[hex(&parent), hex(&child)]]));
     assert_eq!(response["package_msg"], "success", "{response}");
     let (parent, child) = (json!(parent.txid()), json!(child.txid()));
@@ -77,23 +67,11 @@ fn submitted_package_has_ancestors_and_descendants() {
     assert_eq!(result["fees"]["base"].to_string(), "0.00001000");
     assert_eq!(response["replaced-transactions"], json!([]));
 
-    assert_eq!(
-        node.call("getmempoolancestors", json!([child])),
-        json!([parent])
-    );
-    assert_eq!(
-        node.call("getmempooldescendants", json!([parent])),
-        json!([child])
-    );
+    assert_eq!(node.call("getmempoolancestors", json!([child])), json!([parent]));
+    assert_eq!(node.call("getmempooldescendants", json!([parent])), json!([child]));
     let verbose = node.call("getmempooldescendants", json!([parent, true]));
-    assert_eq!(
-        verbose[child.as_str().expect("txid")]["depends"],
-        json!([parent])
-    );
-    assert_eq!(
-        node.code("getmempoolancestors", json!(["00".repeat(32)])),
-        -5
-    );
+    assert_eq!(verbose[child.as_str().expect("txid")]["depends"], json!([parent]));
+    assert_eq!(node.code("getmempoolancestors", json!(["00".repeat(32)])), -5);
 
     let spent = json!([[{ "txid": parent, "vout": 0 }, { "txid": parent, "vout": 1 }]]);
     let spenders = node.call("gettxspendingprevout", spent);
@@ -114,18 +92,12 @@ fn fee_deltas_are_reported_separately_from_base_fees() {
     let node = Node::new();
     let (parent, _) = family(&node);
     let txid = json!(parent.txid());
-    assert_eq!(
-        node.call("prioritisetransaction", json!([txid, 0, -700])),
-        true
-    );
+    assert_eq!(node.call("prioritisetransaction", json!([txid, 0, -700])), true);
     let listed = node.call("getprioritisedtransactions", json!([]));
     let line = &listed[txid.as_str().expect("txid")];
     assert_eq!(*line, json!({ "fee_delta": -700, "in_mempool": false }));
     // The modified fee would be negative, so raise it. The mempool's minimum fee is zero.
-    node.call(
-        "prioritisetransaction",
-        json!({ "txid": txid, "fee_delta": 300 }),
-    );
+    node.call("prioritisetransaction", json!({ "txid": txid, "fee_delta": 300 }));
     node.call("sendrawtransaction", json!([hex(&parent)]));
     let entry = node.call("getmempoolentry", json!([txid]));
     assert_eq!(entry["fees"]["base"].to_string(), "0.00000500");
@@ -171,14 +143,10 @@ fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
         node.chain.submit(&block).expect("valid block");
         block.hash()
     };
-    let (coin, with_hex) = (
-        output(&parent, 0),
-        json!({ "mempool_only": false, "return_spending_tx": true }),
-    );
-    let (mempool_only, anywhere) = (
-        json!({ "mempool_only": true }),
-        json!({ "mempool_only": false }),
-    );
+    let (coin, with_hex) =
+        (output(&parent, 0), json!({ "mempool_only": false, "return_spending_tx": true }));
+    let (mempool_only, anywhere) =
+        (json!({ "mempool_only": true }), json!({ "mempool_only": false }));
     let funded = mine(node.chain.reader().tip().hash, &[&parent], 0);
     for unspent in [coin, output(&parent, 2), output(&child, 0)] {
         assert_eq!(spender(&node, unspent, &with_hex), json!({}));
@@ -214,10 +182,7 @@ fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
     node.call("invalidateblock", json!([first]));
     assert_eq!(spender(&node, coin, &anywhere), unconfirmed);
     let reward = spender(&node, parent.inputs[0].previous_output, &anywhere);
-    assert_eq!(
-        reward,
-        json!({ "spendingtxid": parent.txid(), "blockhash": funded })
-    );
+    assert_eq!(reward, json!({ "spendingtxid": parent.txid(), "blockhash": funded }));
 }
 
 /// Saves a mempool with the local transaction `present` and a fee delta for it and for `absent`.
@@ -247,14 +212,8 @@ fn importmempool_applies_the_metadata_that_its_options_select() {
             "apply_fee_delta_priority": with_deltas,
             "apply_unbroadcast_set": with_unbroadcast,
         });
-        assert_eq!(
-            node.call("importmempool", json!([file, options])),
-            json!({})
-        );
-        assert_eq!(
-            node.call("getrawmempool", json!([])),
-            json!([parent.txid()])
-        );
+        assert_eq!(node.call("importmempool", json!([file, options])), json!({}));
+        assert_eq!(node.call("getrawmempool", json!([])), json!([parent.txid()]));
         let listed = node.call("getprioritisedtransactions", json!([]));
         let deltas =
             [&parent, &child].map(|tx| listed[tx.txid().to_string()]["fee_delta"].as_i64());
@@ -270,19 +229,12 @@ fn importmempool_warns_of_transactions_that_it_skips() {
     let node = Node::new();
     let (parent, child) = family(&node);
     let file = mempool_file(&node, &parent, &child);
-    let conflict = pay(
-        1,
-        &[parent.inputs[0].previous_output],
-        &[(4, 50 * COIN - 9_000)],
-    );
+    let conflict = pay(1, &[parent.inputs[0].previous_output], &[(4, 50 * COIN - 9_000)]);
     node.call("sendrawtransaction", json!([hex(&conflict)]));
     let result = node.call("importmempool", json!([file]));
     assert_as_described("importmempool", &result);
     let warning = result["warnings"][0].as_str().expect("a warning");
-    assert!(
-        warning.starts_with("1 of the file's transactions"),
-        "{warning}"
-    );
+    assert!(warning.starts_with("1 of the file's transactions"), "{warning}");
 }
 
 #[test]
@@ -346,17 +298,10 @@ fn batched_submissions_get_individual_responses() {
     assert_eq!(responses[0]["result"], json!(parent.txid()));
     assert_eq!(responses[1]["result"], json!(child.txid()));
     assert_eq!(responses[2]["error"]["code"], -22);
-    assert_eq!(
-        responses[3]["result"],
-        json!(child.txid()),
-        "already in the mempool"
-    );
+    assert_eq!(responses[3]["result"], json!(child.txid()), "already in the mempool");
     assert_eq!(responses[4]["error"]["code"], -26);
     assert_eq!(responses[5]["result"].as_array().expect("array").len(), 2);
     assert_eq!(responses[6]["error"]["code"], -3);
-    let ids: Vec<_> = responses
-        .iter()
-        .map(|response| response["id"].to_string())
-        .collect();
+    let ids: Vec<_> = responses.iter().map(|response| response["id"].to_string()).collect();
     assert_eq!(ids, ["1", "2", "3", "4", "5", "6", "7"]);
 }

@@ -92,10 +92,7 @@ impl Node {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let start_miner = || {
-            let config = MinerConfig {
-                enabled: false,
-                ..quarry_miner::testing::paid(1)
-            };
+            let config = MinerConfig { enabled: false, ..quarry_miner::testing::paid(1) };
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
             quarry_miner::spawn(config, handle, mempool, chain.as_clock())
                 .expect("the miner starts")
@@ -115,15 +112,10 @@ impl Node {
                 chain.dir.path().to_owned(),
             )
         });
-        let listener = runtime
-            .block_on(TcpListener::bind("127.0.0.1:0"))
-            .expect("a free port");
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a free port");
         let address = listener.local_addr().expect("bound listener");
         let inside = runtime.enter();
-        let config = RpcConfig {
-            allowed_hosts: vec!["node".to_owned()],
-            users,
-        };
+        let config = RpcConfig { allowed_hosts: vec!["node".to_owned()], users };
         let app = super::router(Arc::clone(&context), cookie, config, stop.clone());
         let server = quarry_http::serve("rpc", listener, app, super::limits(None), stop.clone());
         NodeFile {
@@ -152,10 +144,7 @@ impl Node {
     /// A valid `Authorization` header line.
     pub(crate) fn authorization(&self) -> String {
         let text = Cookie::read(self.dir.path()).expect("cookie written at startup");
-        format!(
-            "Authorization: Basic {}\r\n",
-            STANDARD.encode(text.as_bytes())
-        )
+        format!("Authorization: Basic {}\r\n", STANDARD.encode(text.as_bytes()))
     }
 
     /// POSTs a body to `/` with valid headers.

@@ -21,18 +21,10 @@ fn unsupported_parameter_values_are_rejected() {
             json!({ "address": EXTERNAL_ADDRESS, "amount": 1, "avoid_reuse": true }),
             -4,
         ),
-        (
-            "createwallet",
-            json!({ "wallet_name": "a", "avoid_reuse": true }),
-            -4,
-        ),
+        ("createwallet", json!({ "wallet_name": "a", "avoid_reuse": true }), -4),
         ("loadwallet", json!(["", false]), -8),
         ("unloadwallet", json!(["", false]), -8),
-        (
-            "importaddress",
-            json!([EXTERNAL_ADDRESS, "", true, true]),
-            -5,
-        ),
+        ("importaddress", json!([EXTERNAL_ADDRESS, "", true, true]), -5),
         ("estimatesmartfee", json!([6, "quick"]), -8),
         ("estimatesmartfee", json!([6, 1]), -3),
         ("sendrawtransaction", json!(["00", null, "x"]), -3),
@@ -47,19 +39,13 @@ fn unsupported_parameter_values_are_rejected() {
         assert_eq!(node.code(method, params.clone()), code, "{method} {params}");
     }
     assert_eq!(node.call("listwallets", json!([])), json!([""]));
-    assert_eq!(
-        node.call("estimatesmartfee", json!([6, "ECONOMICAL"]))["blocks"],
-        json!(6)
-    );
+    assert_eq!(node.call("estimatesmartfee", json!([6, "ECONOMICAL"]))["blocks"], json!(6));
 }
 
 #[test]
 fn maxtries_limits_nonce_attempts() {
     let node = Node::new();
-    assert_eq!(
-        node.call("generatetoaddress", json!([5, EXTERNAL_ADDRESS, 0])),
-        json!([])
-    );
+    assert_eq!(node.call("generatetoaddress", json!([5, EXTERNAL_ADDRESS, 0])), json!([]));
     // With sixteen block versions tried per nonce, nearly every nonce yields a block.
     let found = node.call("generatetoaddress", json!([1_000, EXTERNAL_ADDRESS, 200]));
     let found = found.as_array().expect("array").len();
@@ -115,10 +101,7 @@ fn negative_confirmation_limits_match_nothing_or_are_rejected() {
         listed.as_array().map(Vec::len)
     };
     let all = count(-5, 9_999_999);
-    assert!(
-        all > count(1, 9_999_999),
-        "unconfirmed coins have zero confirmations"
-    );
+    assert!(all > count(1, 9_999_999), "unconfirmed coins have zero confirmations");
     assert_eq!((count(0, 0), count(-5, -1)), (Some(2), Some(0)));
     let young = json!({ "outputs": { EXTERNAL_ADDRESS: 1 }, "options": { "maxconf": 0 } });
     let made = node.wallet_call("", "send", young);
@@ -126,11 +109,9 @@ fn negative_confirmation_limits_match_nothing_or_are_rejected() {
     let spent = node.call("getmempoolentry", json!([made["txid"]]));
     let inputs = rendered["vin"].as_array().map(Vec::len);
     assert_eq!((inputs, &spent["ancestorcount"]), (Some(1), &json!(2)));
-    for options in [
-        json!({ "minconf": -1 }),
-        json!({ "maxconf": -1 }),
-        json!({ "minconf": 2, "maxconf": 1 }),
-    ] {
+    for options in
+        [json!({ "minconf": -1 }), json!({ "maxconf": -1 }), json!({ "minconf": 2, "maxconf": 1 })]
+    {
         let send = json!({ "outputs": { EXTERNAL_ADDRESS: 1 }, "options": options });
         assert_eq!(node.wallet_error_code("", "send", send), -8, "{options}");
         let all = json!({ "recipients": [EXTERNAL_ADDRESS], "options": options });
@@ -150,20 +131,14 @@ fn send_does_not_broadcast_with_psbt_or_without_add_to_wallet() {
         assert_eq!(node.call("getrawmempool", json!([])), json!([]));
         let done = node.call("finalizepsbt", json!([made["psbt"]]));
         assert_eq!(done["hex"], made["hex"]);
-        assert_eq!(
-            node.wallet_call("", "listlockunspent", json!([])),
-            json!([])
-        );
+        assert_eq!(node.wallet_call("", "listlockunspent", json!([])), json!([]));
     }
     let options = json!({ "add_to_wallet": false, "lock_unspents": true });
     let params = json!({ "outputs": { EXTERNAL_ADDRESS: 1 }, "options": options });
     let made = node.wallet_call("", "send", params);
     let kept = node.wallet_call("", "listlockunspent", json!([]));
     assert_eq!(kept.as_array().map(Vec::len), Some(1));
-    assert_eq!(
-        node.call("sendrawtransaction", json!([made["hex"]])),
-        made["txid"]
-    );
+    assert_eq!(node.call("sendrawtransaction", json!([made["hex"]])), made["txid"]);
     let kept = node.wallet_call("", "listlockunspent", json!([]));
     assert_eq!(kept, json!([]), "the coin is spent");
 }
@@ -207,11 +182,7 @@ fn persistent_coin_locks_survive_a_reload() {
         node.call("loadwallet", json!(["shop"]));
         node.wallet_call("shop", "listlockunspent", json!([]))
     };
-    assert_eq!(
-        again(),
-        json!([point(0)]),
-        "the other lock was not persistent"
-    );
+    assert_eq!(again(), json!([point(0)]), "the other lock was not persistent");
     let left = node.wallet_call("shop", "listunspent", json!([]));
     assert_eq!(left.as_array().map(Vec::len), Some(2));
     node.wallet_call("shop", "lockunspent", json!([true, [point(0)]]));
@@ -272,36 +243,18 @@ fn scantxoutset_finds_utxos_by_descriptor() {
         .expect("array")
         .iter()
         .map(|one| one["desc"].as_str().expect("string"));
-    let receive = texts
-        .find(|text| text.contains("/0/*"))
-        .expect("receive descriptor");
+    let receive = texts.find(|text| text.contains("/0/*")).expect("receive descriptor");
     let scan = |objects: Value| node.wallet_call("", "scantxoutset", json!(["start", objects]));
     let found = scan(json!([receive]));
-    assert_eq!(
-        found["unspents"].as_array().map(Vec::len),
-        Some(3),
-        "{found}"
-    );
+    assert_eq!(found["unspents"].as_array().map(Vec::len), Some(3), "{found}");
     assert_eq!(found["total_amount"].to_string(), "150.00000000");
     assert_eq!(found["height"], json!(3));
     let address = mine.as_str().expect("string");
     let by_address = scan(json!([{ "desc": format!("addr({address})") }]));
-    assert_eq!(
-        by_address["unspents"][0]["txid"],
-        found["unspents"][0]["txid"]
-    );
-    assert_eq!(
-        scan(json!([{ "desc": receive, "range": [5, 9] }]))["unspents"],
-        json!([])
-    );
-    assert_eq!(
-        node.wallet_call("", "scantxoutset", json!(["status"])),
-        Value::Null
-    );
-    assert_eq!(
-        node.wallet_call("", "scantxoutset", json!(["abort"])),
-        json!(false)
-    );
+    assert_eq!(by_address["unspents"][0]["txid"], found["unspents"][0]["txid"]);
+    assert_eq!(scan(json!([{ "desc": receive, "range": [5, 9] }]))["unspents"], json!([]));
+    assert_eq!(node.wallet_call("", "scantxoutset", json!(["status"])), Value::Null);
+    assert_eq!(node.wallet_call("", "scantxoutset", json!(["abort"])), json!(false));
     for (params, code) in [
         (json!(["start"]), -1),
         (json!(["begin"]), -8),
@@ -327,16 +280,10 @@ fn submitheader_requires_a_known_parent() {
     let response = node.request("submitheader", json!([hex(&orphan)]));
     let message = response["error"]["message"].as_str().expect("a message");
     assert!(message.contains("previous header"), "{message}");
-    assert_eq!(
-        node.call("submitheader", json!([hex(&first.header)])),
-        Value::Null
-    );
+    assert_eq!(node.call("submitheader", json!([hex(&first.header)])), Value::Null);
     let second = node.chain.block_on(first.hash(), Vec::new(), 2);
     for block in [&second, &first] {
-        assert_eq!(
-            node.call("submitheader", json!([hex(&block.header)])),
-            Value::Null
-        );
+        assert_eq!(node.call("submitheader", json!([hex(&block.header)])), Value::Null);
     }
     let info = node.call("getblockchaininfo", json!([]));
     assert_eq!((&info["blocks"], &info["headers"]), (&json!(1), &json!(3)));
@@ -352,10 +299,7 @@ fn submitheader_requires_a_known_parent() {
     assert_eq!(info["initialblockdownload"], json!(true));
     let mut bad = first.header;
     bad.time = 0;
-    assert_eq!(
-        node.code("submitheader", json!([hex::encode(bad.to_bytes())])),
-        -25
-    );
+    assert_eq!(node.code("submitheader", json!([hex::encode(bad.to_bytes())])), -25);
     assert_eq!(node.code("submitheader", json!(["00"])), -22);
     // `maxburnamount` is accepted, although no output on this chain is unspendable.
     let tx = pay(1, &[coinbase_coin(&node.chain.extend(2)[0])], &[(2, COIN)]);

@@ -17,10 +17,7 @@ fn version_one_responses_match_bitcoin_core() {
     let node = Node::new();
     let response = node.post(r#"{"method":"getblockcount","id":"a"}"#);
     assert_eq!(response.status, 200);
-    assert_eq!(
-        parsed(&response.body),
-        json!({ "result": 0, "error": null, "id": "a" })
-    );
+    assert_eq!(parsed(&response.body), json!({ "result": 0, "error": null, "id": "a" }));
     for (body, status, code) in [
         (r#"{"method":"nonsense","id":1}"#, 404, -32601),
         (r#"{"method":5,"id":1}"#, 400, -32600),
@@ -28,17 +25,9 @@ fn version_one_responses_match_bitcoin_core() {
         (r#"{"jsonrpc":"3.0","method":"uptime","id":1}"#, 400, -32600),
         (r#"{"jsonrpc":2,"method":"uptime","id":1}"#, 400, -32600),
         ("5", 400, -32600),
-        (
-            r#"{"method":"getblockhash","params":"x","id":1}"#,
-            400,
-            -32600,
-        ),
+        (r#"{"method":"getblockhash","params":"x","id":1}"#, 400, -32600),
         (r#"{"method":"getblockhash","params":[99],"id":1}"#, 500, -8),
-        (
-            r#"{"method":"sendmany","params":["",{"A":1,"A":2}],"id":1}"#,
-            500,
-            -8,
-        ),
+        (r#"{"method":"sendmany","params":["",{"A":1,"A":2}],"id":1}"#, 500, -8),
         ("", 500, -32700),
         ("{", 500, -32700),
         (r#"{"method":NaN}"#, 500, -32700),
@@ -51,10 +40,7 @@ fn version_one_responses_match_bitcoin_core() {
         );
     }
     assert_eq!(node.post(b"\"\xff\"").status, 500);
-    assert_eq!(
-        parsed(&node.post("[".repeat(100_000)).body)["error"]["code"],
-        json!(-32700)
-    );
+    assert_eq!(parsed(&node.post("[".repeat(100_000)).body)["error"]["code"], json!(-32700));
 }
 
 #[test]
@@ -63,10 +49,7 @@ fn version_two_errors_use_status_200_and_notifications_get_no_body() {
     let response = node.post(r#"{"jsonrpc":"2.0","method":"nonsense","id":null}"#);
     assert_eq!(response.status, 200);
     let body = parsed(&response.body);
-    assert_eq!(
-        (body.get("result"), &body["error"]["code"]),
-        (None, &json!(-32601))
-    );
+    assert_eq!((body.get("result"), &body["error"]["code"]), (None, &json!(-32601)));
     let response = node.post(r#"{"jsonrpc":"2.0","method":"getblockcount"}"#);
     assert_eq!((response.status, response.body.as_str()), (204, ""));
 }
@@ -87,10 +70,7 @@ fn batches_run_in_order_and_within_limits() {
     let responses = parsed(&response.body);
     let responses = responses.as_array().expect("array");
     assert_eq!(responses.len(), 4);
-    assert_eq!(
-        responses[0],
-        json!({ "jsonrpc": "2.0", "result": 0, "id": 1 })
-    );
+    assert_eq!(responses[0], json!({ "jsonrpc": "2.0", "result": 0, "id": 1 }));
     assert_eq!(responses[1]["error"]["code"], json!(-32601));
     assert_eq!(responses[2]["error"]["code"], json!(-32600));
 
@@ -100,10 +80,7 @@ fn batches_run_in_order_and_within_limits() {
     let empty = node.post("[]");
     assert_eq!((empty.status, empty.body.trim_end()), (200, "[]"));
     let too_long = node.post(Value::Array(vec![json!(1); MAX_BATCH + 1]).to_string());
-    assert_eq!(
-        (too_long.status, &parsed(&too_long.body)["error"]["code"]),
-        (400, &json!(-32600))
-    );
+    assert_eq!((too_long.status, &parsed(&too_long.body)["error"]["code"]), (400, &json!(-32600)));
 }
 
 /// Indexers request block hashes in batches of 50,000.
@@ -119,11 +96,7 @@ fn indexer_sized_batch_is_accepted() {
     let responses = parsed(&response.body);
     let responses = responses.as_array().expect("array");
     assert_eq!(responses.len(), 50_000);
-    assert!(
-        responses
-            .iter()
-            .all(|response| response["result"] == genesis)
-    );
+    assert!(responses.iter().all(|response| response["result"] == genesis));
 }
 
 /// Elements beyond the limit are parsed and counted, but not stored.
@@ -136,15 +109,9 @@ fn oversized_batch_is_counted_but_not_stored() {
     let long = format!("[{}1]", "1,".repeat(count - 1));
     let response = node.post(&long);
     assert_eq!(response.status, 400);
-    assert!(
-        response.body.contains(&format!("{count} requests")),
-        "{response:?}"
-    );
+    assert!(response.body.contains(&format!("{count} requests")), "{response:?}");
     let broken = node.post(format!("{long}]"));
-    assert_eq!(
-        (broken.status, &parsed(&broken.body)["error"]["code"]),
-        (500, &json!(-32700))
-    );
+    assert_eq!((broken.status, &parsed(&broken.body)["error"]["code"]), (500, &json!(-32700)));
 }
 
 /// The rest of a batch is skipped on shutdown. A client disconnect cancels the same token.
@@ -170,10 +137,7 @@ fn named_and_positional_parameters_are_bound_and_checked() {
         node.call("getblock", json!({ "args": [genesis], "verbosity": 1 }))["hash"],
         genesis
     );
-    assert_eq!(
-        node.call("getblock", json!([genesis, null]))["hash"],
-        genesis
-    );
+    assert_eq!(node.call("getblock", json!([genesis, null]))["hash"], genesis);
     for (method, params, code) in [
         ("getblockhash", json!({ "hight": 0 }), -8),
         ("getblockhash", json!({ "args": [0], "height": 0 }), -8),
@@ -224,10 +188,7 @@ fn junk_arguments_never_cause_an_internal_error() {
                 continue;
             }
             for position in 0..method.params.len().max(1) {
-                let options = method
-                    .params
-                    .get(position)
-                    .map(|param| junk_options(param, &junk));
+                let options = method.params.get(position).map(|param| junk_options(param, &junk));
                 let whole = junk.iter().map(|value| ((*value).to_owned(), false));
                 for (value, is_wrong) in whole.chain(options.into_iter().flatten()) {
                     // The other arguments are well-typed, with a real address and a short timeout.
@@ -236,10 +197,7 @@ fn junk_arguments_never_cause_an_internal_error() {
                         "timeout" => "1".to_owned(),
                         _ => sample(param.kind).to_owned(),
                     };
-                    let waits = method
-                        .params
-                        .iter()
-                        .position(|param| param.name == "timeout");
+                    let waits = method.params.iter().position(|param| param.name == "timeout");
                     if waits == Some(position) && ["null", "-0"].contains(&value.as_str()) {
                         continue;
                     }
@@ -305,10 +263,8 @@ fn options_objects_declare_their_members() {
     let methods = by_category().into_iter().flat_map(|(_, methods)| methods);
     let params = methods.flat_map(|method| method.params);
     let objects = params.filter(|param| param.kind == Kind::Object);
-    let mut without: Vec<&str> = objects
-        .filter(|param| param.options.is_empty())
-        .map(|param| param.name)
-        .collect();
+    let mut without: Vec<&str> =
+        objects.filter(|param| param.options.is_empty()).map(|param| param.name).collect();
     without.sort_unstable();
     assert_eq!(without, ["amounts", "template_request"]);
 }
@@ -336,17 +292,10 @@ fn every_method_has_a_help() {
         assert_eq!(overview.matches(&format!("== {category} ==")).count(), 1);
         for method in methods {
             names.push(method.name);
-            assert!(
-                method.params.is_sorted_by_key(|param| !param.required),
-                "{}",
-                method.name
-            );
+            assert!(method.params.is_sorted_by_key(|param| !param.required), "{}", method.name);
             let help = node.call("help", json!([method.name]));
             let help = help.as_str().expect("string");
-            assert!(
-                help.starts_with(method.name) && help.contains("Result:"),
-                "{help}"
-            );
+            assert!(help.starts_with(method.name) && help.contains("Result:"), "{help}");
             for text in method.params.iter().flat_map(|param| {
                 let sample = param.required.then(|| param.sample());
                 param.default.into_iter().chain(sample)
@@ -389,10 +338,6 @@ fn every_method_has_a_help() {
         "getminingstatus",
         "walletpassphrase",
     ] {
-        assert_eq!(
-            names.iter().filter(|found| **found == name).count(),
-            1,
-            "{name}"
-        );
+        assert_eq!(names.iter().filter(|found| **found == name).count(), 1, "{name}");
     }
 }

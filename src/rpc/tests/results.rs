@@ -41,11 +41,7 @@ fn of<T: JsonSchema + DeserializeOwned>() -> ResultType {
 
 /// Each method that has a result struct, with all types that its result can have.
 fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
-    let blocks = vec![
-        of::<String>(),
-        of::<GetBlock>(),
-        of::<GetBlock<GetRawTransaction>>(),
-    ];
+    let blocks = vec![of::<String>(), of::<GetBlock>(), of::<GetBlock<GetRawTransaction>>()];
     vec![
         ("faucet", vec![of::<Faucet>()]),
         ("generateblock", vec![of::<GenerateBlock>()]),
@@ -54,10 +50,7 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ("getbalances", vec![of::<GetBalances>()]),
         ("getblock", blocks),
         ("getblockchaininfo", vec![of::<GetBlockchainInfo>()]),
-        (
-            "getblockheader",
-            vec![of::<String>(), of::<GetBlockHeader>()],
-        ),
+        ("getblockheader", vec![of::<String>(), of::<GetBlockHeader>()]),
         ("getlinks", vec![of::<Vec<LinkEntry>>()]),
         ("getmempoolinfo", vec![of::<GetMempoolInfo>()]),
         ("getmininginfo", vec![of::<GetMiningInfo>()]),
@@ -66,10 +59,7 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ("getnodeinfo", vec![of::<GetNodeInfo>()]),
         ("getpayment", vec![of::<PaymentEntry>()]),
         ("getpeerinfo", vec![of::<Vec<PeerEntry>>()]),
-        (
-            "getrawtransaction",
-            vec![of::<String>(), of::<GetRawTransaction>()],
-        ),
+        ("getrawtransaction", vec![of::<String>(), of::<GetRawTransaction>()]),
         ("gettxout", vec![of::<GetTxOut>()]),
         ("gettxspendingprevout", vec![of::<Vec<SpenderEntry>>()]),
         ("getwalletbalance", vec![of::<GetWalletBalance>()]),
@@ -81,10 +71,7 @@ fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
         ("reorg", vec![of::<Reorg>()]),
         ("scantxoutset", vec![of::<bool>(), of::<ScanTxOutSet>()]),
         ("sendfrom", vec![of::<SendFrom>()]),
-        (
-            "signrawtransactionwithwallet",
-            vec![of::<SignRawTransaction>()],
-        ),
+        ("signrawtransactionwithwallet", vec![of::<SignRawTransaction>()]),
         ("testmempoolaccept", vec![of::<Vec<MempoolAcceptEntry>>()]),
     ]
 }
@@ -139,10 +126,7 @@ impl Outline {
 /// Lists the keys, types and optional marks on which a description and the structs disagree.
 fn differences(method: &str, description: &str, types: &[ResultType]) -> Vec<String> {
     let (mut documented, mut derived) = (Outline::default(), Outline::default());
-    documented.add(
-        method,
-        &result::schema(description).expect("valid notation"),
-    );
+    documented.add(method, &result::schema(description).expect("valid notation"));
     for one in types {
         derived.add(method, &one.schema);
     }
@@ -150,10 +134,7 @@ fn differences(method: &str, description: &str, types: &[ResultType]) -> Vec<Str
         let mut undescribed = documented.undescribed.iter();
         !undescribed.any(|start| line.starts_with(start))
     };
-    let undocumented = derived
-        .lines
-        .difference(&documented.lines)
-        .filter(is_described);
+    let undocumented = derived.lines.difference(&documented.lines).filter(is_described);
     let unknown = documented.lines.difference(&derived.lines);
     let undocumented = undocumented.map(|line| format!("only the struct has {line}"));
     let unknown = unknown.map(|line| format!("only the description has {line}"));
@@ -295,10 +276,7 @@ fn results_of_a_payment_round_trip() {
 
     let sent: SendFrom = round_trip(node, "sendfrom", json!([own, other, 0.5]));
     let unspent: Vec<UnspentEntry> = round_trip(node, "listunspent", json!([0]));
-    assert_eq!(
-        (unspent[0].amount, unspent[0].ancestorcount),
-        (sent.change, Some(1))
-    );
+    assert_eq!((unspent[0].amount, unspent[0].ancestorcount), (sent.change, Some(1)));
     let spenders: Vec<SpenderEntry> = round_trip(node, "gettxspendingprevout", json!([coin]));
     assert_eq!(spenders[0].spendingtxid, Some(sent.txid));
     round_trip::<GetBalances>(node, "getbalances", json!([]));
@@ -312,10 +290,7 @@ fn results_of_a_payment_round_trip() {
     round_trip::<GetBlock<GetRawTransaction>>(node, "getblock", json!([hash, 3]));
     let mined: GetRawTransaction =
         round_trip(node, "getrawtransaction", json!([sent.txid, 2, hash]));
-    assert_eq!(
-        (mined.decoded.fee, mined.blockhash),
-        (Some(sent.fee), Some(hash))
-    );
+    assert_eq!((mined.decoded.fee, mined.blockhash), (Some(sent.fee), Some(hash)));
 
     let reorg: Reorg = round_trip(node, "reorg", json!([1, [], [sent.txid]]));
     assert_eq!(reorg.double_spends[0].txid, sent.txid);
@@ -323,16 +298,10 @@ fn results_of_a_payment_round_trip() {
 
 #[test]
 fn output_above_the_maximum_supply_round_trips() {
-    let coin = OutPoint {
-        txid: Txid::from_bytes([1; 32]),
-        vout: 0,
-    };
+    let coin = OutPoint { txid: Txid::from_bytes([1; 32]), vout: 0 };
     let mut tx = pay(1, &[coin], &[(2, COIN)]);
     tx.outputs[0].value = UncheckedAmount(1 << 60);
     let params = json!([hex::encode(tx.to_bytes())]);
     let decoded: DecodedTransaction = round_trip(&Node::new(), "decoderawtransaction", params);
-    assert_eq!(
-        decoded.vout[0].value,
-        OutputValue::TooLarge((1_u64 << 60).to_string())
-    );
+    assert_eq!(decoded.vout[0].value, OutputValue::TooLarge((1_u64 << 60).to_string()));
 }

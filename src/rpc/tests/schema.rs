@@ -86,10 +86,7 @@ fn every_example_can_be_called() {
         let mut named: Map<String, Value> = params
             .iter()
             .map(|param| {
-                (
-                    param["name"].as_str().expect("a name").to_owned(),
-                    param["value"].clone(),
-                )
+                (param["name"].as_str().expect("a name").to_owned(), param["value"].clone())
             })
             .collect();
         let mut parameters = method["params"].as_array().expect("array").iter();

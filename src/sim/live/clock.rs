@@ -18,11 +18,7 @@ pub(super) struct Clock {
 impl Clock {
     /// Lets time pass from the simulated time `reached` at the real time `now`.
     pub(super) const fn new(pace: Pace, now: Instant, reached: f64) -> Self {
-        Self {
-            pace,
-            anchor: (now, reached),
-            has_lagged: false,
-        }
+        Self { pace, anchor: (now, reached), has_lagged: false }
     }
 
     pub(super) const fn pace(&self) -> Pace {
@@ -61,14 +57,8 @@ mod tests {
         let after = |seconds| start + Duration::from_secs(seconds);
         let (speed, paused) = (60.0, false);
         let mut clock = Clock::new(Pace { speed, paused }, start, 5.0);
-        assert_eq!(
-            (clock.due(after(1), 5.0), clock.has_lagged()),
-            (65.0, false)
-        );
-        assert_eq!(
-            (clock.due(after(9), 65.0), clock.has_lagged()),
-            (185.0, true)
-        );
+        assert_eq!((clock.due(after(1), 5.0), clock.has_lagged()), (65.0, false));
+        assert_eq!((clock.due(after(9), 65.0), clock.has_lagged()), (185.0, true));
         assert_eq!(clock.due(after(10), 185.0), 245.0);
         let paused = true;
         let mut clock = Clock::new(Pace { speed, paused }, start, 5.0);

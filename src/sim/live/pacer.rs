@@ -163,10 +163,7 @@ impl<'a> Pacer<'a> {
             Ok(outcome) => outcome,
             Err(error) => return drop(reply.send(Err(error))),
         };
-        let waits = matches!(
-            action,
-            Action::Heal { .. } | Action::Add {} | Action::Start { .. }
-        );
+        let waits = matches!(action, Action::Heal { .. } | Action::Add {} | Action::Start { .. });
         if waits {
             self.simulator.begin_catch_up();
         }
@@ -241,11 +238,7 @@ impl Backend for Pacer<'_> {
         if self.now() >= self.due || self.budget == 0 || Instant::now() >= self.next_tick {
             self.tick()?;
         }
-        let limit = if self.budget == 0 || self.would_block {
-            0.0
-        } else {
-            self.due
-        };
+        let limit = if self.budget == 0 || self.would_block { 0.0 } else { self.due };
         self.advance(deadline.min(limit))
     }
 

@@ -92,8 +92,7 @@ impl<'a> Publisher<'a> {
                 return self.take_census(simulator);
             }
             Event::Caption {
-                status: Some(LessonStatus::Pending | LessonStatus::Differs),
-                ..
+                status: Some(LessonStatus::Pending | LessonStatus::Differs), ..
             } if self.pace.speed > 1.0 => {
                 let due = self.report.take().map(|(due, _)| due);
                 let due = due.unwrap_or_else(|| Instant::now() + REPORT_DELAY);

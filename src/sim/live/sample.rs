@@ -33,24 +33,15 @@ impl Sample {
         let peers = (0..).zip(spread.clone()).filter_map(|(turn, node)| {
             let mut peers = simulator.peers(node);
             // Low and high numbers in turn keep the halves of a cut about equal.
-            if turn % 2 == 0 {
-                peers.last()
-            } else {
-                peers.next()
-            }
+            if turn % 2 == 0 { peers.last() } else { peers.next() }
         });
         let groups = config.groups.iter().map(|group| &group.nodes);
         let named = (1..=count).filter(|node| {
             config.group_of(*node).is_none() && config.nodes[node - 1].name != default_name(*node)
         });
         let ends = groups.flat_map(|nodes| [*nodes.start(), *nodes.end()]);
-        let mut sample = Self {
-            nodes: attackers
-                .iter()
-                .copied()
-                .take(MAX_LISTED_NODES / 2)
-                .collect(),
-        };
+        let mut sample =
+            Self { nodes: attackers.iter().copied().take(MAX_LISTED_NODES / 2).collect() };
         for node in spread.chain(named).chain(ends).chain(peers) {
             sample.add(node);
         }
@@ -73,9 +64,7 @@ impl Sample {
             | Event::Tip { node, .. }
             | Event::Reorg { node, .. }
             | Event::Mempool { node, .. }
-            | Event::BlockSeen {
-                node, mined: false, ..
-            } => self.nodes.contains(node),
+            | Event::BlockSeen { node, mined: false, .. } => self.nodes.contains(node),
             Event::Link { a, b, .. } | Event::Connection { a, b, .. } => {
                 self.nodes.contains(a) && self.nodes.contains(b)
             }

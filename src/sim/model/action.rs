@@ -354,10 +354,7 @@ pub struct Outcome {
 
 impl Outcome {
     pub fn done(text: impl Into<String>) -> Self {
-        Self {
-            done: text.into(),
-            ..Self::default()
-        }
+        Self { done: text.into(), ..Self::default() }
     }
 
     pub fn link((a, b): Edge, is_up: bool, shape: LinkShape) -> Self {
@@ -386,11 +383,7 @@ impl Outcome {
     }
 
     pub fn mining(is_on: bool) -> Self {
-        Self::done(if is_on {
-            "mining is on"
-        } else {
-            "mining is paused"
-        })
+        Self::done(if is_on { "mining is on" } else { "mining is paused" })
     }
 
     pub fn traffic(rate: TrafficRate) -> Self {
@@ -405,17 +398,11 @@ impl Outcome {
             format::count(blocks.len(), "block"),
             format::tail(&tip)
         );
-        Self {
-            blocks,
-            ..Self::done(done)
-        }
+        Self { blocks, ..Self::done(done) }
     }
 
     pub fn paid(txid: Txid, from: usize, to: usize, amount: Amount) -> Self {
-        Self {
-            txid: Some(txid),
-            ..Self::done(format!("node {from} paid {amount} to node {to}"))
-        }
+        Self { txid: Some(txid), ..Self::done(format!("node {from} paid {amount} to node {to}")) }
     }
 }
 
@@ -445,22 +432,10 @@ mod tests {
         for (text, cause) in [
             (r#"{"action":"speed","speed":0}"#, "from 0.001 to"),
             (r#"{"action":"heal","now":true}"#, "unknown field `now`"),
-            (
-                r#"{"action":"link","a":1,"b":2,"loss":1}"#,
-                "unknown field `loss`",
-            ),
-            (
-                r#"{"action":"link","a":1,"b":2,"latency":"-1s"}"#,
-                "invalid duration",
-            ),
-            (
-                r#"{"action":"traffic","rate":"NaN"}"#,
-                "transactions per second",
-            ),
-            (
-                r#"{"action":"pay","from":1,"to":2,"amount":0}"#,
-                "must be positive",
-            ),
+            (r#"{"action":"link","a":1,"b":2,"loss":1}"#, "unknown field `loss`"),
+            (r#"{"action":"link","a":1,"b":2,"latency":"-1s"}"#, "invalid duration"),
+            (r#"{"action":"traffic","rate":"NaN"}"#, "transactions per second"),
+            (r#"{"action":"pay","from":1,"to":2,"amount":0}"#, "must be positive"),
         ] {
             let error = serde_json::from_str::<Action>(text).unwrap_err();
             assert!(error.to_string().contains(cause), "{error}");

@@ -65,26 +65,18 @@ fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
     let usual = side
         .iter()
         .min_by_key(|view| Reverse((view.height, counts[&(view.tip, &view.mempool)])))?;
-    let other = side
-        .iter()
-        .find(|view| view.tip != usual.tip || view.mempool != usual.mempool)?;
+    let other = side.iter().find(|view| view.tip != usual.tip || view.mempool != usual.mempool)?;
     let (node, reference) = (other.node, usual.node);
     if other.tip == usual.tip {
-        let lacking = format::count(
-            usual.mempool.difference(&other.mempool).count(),
-            "transaction",
-        );
+        let lacking =
+            format::count(usual.mempool.difference(&other.mempool).count(), "transaction");
         let extra = other.mempool.difference(&usual.mempool).count();
         return Some(format!(
             "the mempool of node {node} lacks {lacking} of node {reference}, and has {extra} that node {reference} lacks"
         ));
     }
     let describe = |view: &NodeView<Tx>| {
-        format!(
-            "tip {} at height {}",
-            format::tail(&view.tip.to_string()),
-            view.height
-        )
+        format!("tip {} at height {}", format::tail(&view.tip.to_string()), view.height)
     };
     let advice = if other.height == usual.height {
         "; if their branches have equal work, mine a block"
@@ -102,30 +94,16 @@ fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
 mod tests {
     use super::*;
 
-    const WAIT: Wait = Wait {
-        timeout: None,
-        nodes: Some(3),
-    };
+    const WAIT: Wait = Wait { timeout: None, nodes: Some(3) };
 
     fn view(node: usize, height: u32, tip: u8, mempool: &[u8]) -> NodeView<u8> {
-        let (tip, mempool) = (
-            BlockHash::from_bytes([tip; 32]),
-            mempool.iter().copied().collect(),
-        );
-        NodeView {
-            node,
-            height,
-            tip,
-            mempool,
-        }
+        let (tip, mempool) = (BlockHash::from_bytes([tip; 32]), mempool.iter().copied().collect());
+        NodeView { node, height, tip, mempool }
     }
 
     #[test]
     fn sides_may_differ_from_each_other_but_all_expected_nodes_must_run() {
-        let sides = [
-            vec![view(1, 5, 1, &[7]), view(2, 5, 1, &[7])],
-            vec![view(3, 9, 2, &[])],
-        ];
+        let sides = [vec![view(1, 5, 1, &[7]), view(2, 5, 1, &[7])], vec![view(3, 9, 2, &[])]];
         assert_eq!(WAIT.obstacle(&sides), None);
         assert_eq!(
             WAIT.obstacle(&sides[..1]).unwrap(),
@@ -138,11 +116,7 @@ mod tests {
         for (first, start, end) in [
             (view(1, 4, 2, &[7]), "node 1 has tip", "at height 5"),
             (view(1, 5, 2, &[7]), "node 1 has tip", "mine a block"),
-            (
-                view(1, 5, 1, &[8]),
-                "the mempool of node 1 lacks 1 ",
-                "has 1 that node 2 lacks",
-            ),
+            (view(1, 5, 1, &[8]), "the mempool of node 1 lacks 1 ", "has 1 that node 2 lacks"),
         ] {
             let side = vec![first, view(2, 5, 1, &[7]), view(3, 5, 1, &[7])];
             let text = WAIT.obstacle(&[side]).unwrap();

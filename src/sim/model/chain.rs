@@ -92,10 +92,7 @@ pub(crate) fn find_nonce(
     // The midstate saves a third of the work, which a browser does before a lesson's first step.
     let midstate = Sha256::new_with_prefix(&header.to_array()[..HEADER_LEN - size_of::<u32>()]);
     nonces.find(|nonce| {
-        let first = midstate
-            .clone()
-            .chain_update(nonce.to_le_bytes())
-            .finalize();
+        let first = midstate.clone().chain_update(nonce.to_le_bytes()).finalize();
         target.is_met_by(&BlockHash::from_bytes(sha256(&first)))
     })
 }
@@ -134,9 +131,8 @@ pub fn lab_chain(
     }
     let target = (spec.genesis.bits.to_target()).expect("the constants are valid targets");
     let header = spec.genesis_block().header;
-    spec.genesis.nonce = NONCES.get(header.hash(), || {
-        find_nonce(&header, target, 0..u32::MAX).unwrap_or_default()
-    });
+    spec.genesis.nonce =
+        NONCES.get(header.hash(), || find_nonce(&header, target, 0..u32::MAX).unwrap_or_default());
     // Reading the spec back applies the checks that every node will apply.
     ChainSpec::from_toml(&spec.to_toml())
         .map_err(|error| LabError::invalid(format!("invalid chain parameters: {error}")))

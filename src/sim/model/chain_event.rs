@@ -34,11 +34,7 @@ pub enum ChainEvent {
     /// A node has received a block that is sampled or contains a payment.
     Received { block: BlockId, node: usize },
     /// A node's tip has changed, and it has disconnected this many blocks.
-    Tip {
-        block: BlockId,
-        node: usize,
-        disconnected: u32,
-    },
+    Tip { block: BlockId, node: usize, disconnected: u32 },
     /// An attacker with links has validated a better public block. It does not switch to it.
     Learned { block: BlockId, node: usize },
     /// A block that extends the only tip has become the tip of every running node.
@@ -80,8 +76,5 @@ pub(crate) fn simulated_coinbase(seed: u64, block: BlockId) -> Txid {
 
 /// The outpoint, as `txid:vout`, that a simulated payment and its rivals spend.
 pub(crate) fn simulated_outpoint(seed: u64, coin: usize) -> String {
-    format!(
-        "{}:0",
-        Txid::from_bytes(simulated_bytes(seed, 3, coin as u64))
-    )
+    format!("{}:0", Txid::from_bytes(simulated_bytes(seed, 3, coin as u64)))
 }

@@ -60,12 +60,7 @@ pub(super) fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash
         }
     }
     let blocks = events.filter_map(|(index, event)| match event {
-        Event::Block {
-            hash,
-            parent,
-            height,
-            ..
-        } => Some((*height, index, hash, parent)),
+        Event::Block { hash, parent, height, .. } => Some((*height, index, hash, parent)),
         _ => None,
     });
     // A syncing node can report a block before its parent, so the order of the log will not do.
@@ -106,10 +101,7 @@ pub(super) fn compact(records: &mut Vec<Numbered>, older: usize, mut blocks: Has
         } else if free.is_none() {
             // The marker takes the position of the newest dropped record.
             free = Some(number);
-            let marker = Record {
-                t: record.t,
-                event: Event::Truncated,
-            };
+            let marker = Record { t: record.t, event: Event::Truncated };
             kept.push((number, Arc::new(marker)));
         }
     }

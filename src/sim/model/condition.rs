@@ -34,9 +34,7 @@ fn sentences<'a>(
     nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>,
     text: impl Fn(&NodeCondition) -> String,
 ) -> Vec<String> {
-    let each = nodes
-        .into_iter()
-        .flat_map(|(node, list)| list.iter().map(move |it| (node, it)));
+    let each = nodes.into_iter().flat_map(|(node, list)| list.iter().map(move |it| (node, it)));
     let groups = each.map(|(node, it)| (text(it), node)).unique();
     let groups = groups.into_group_map().into_iter();
     groups
@@ -52,9 +50,7 @@ pub fn brief<'a>(nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>) 
 
 /// Like [`brief`], with each cause and remedy.
 pub fn in_full<'a>(nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>) -> Vec<String> {
-    sentences(nodes, |it| {
-        format!("{}: {}; {}", it.name, it.cause, it.remedy)
-    })
+    sentences(nodes, |it| format!("{}: {}; {}", it.name, it.cause, it.remedy))
 }
 
 #[cfg(test)]

@@ -90,8 +90,7 @@ pub struct Model {
 impl Model {
     /// The γ that the settings fix, unless it follows from the delays.
     pub(crate) fn known_gamma(&self) -> Option<f64> {
-        self.gamma
-            .or((self.ties == TieRule::Uniform).then_some(0.5))
+        self.gamma.or((self.ties == TieRule::Uniform).then_some(0.5))
     }
 }
 
@@ -165,12 +164,8 @@ pub struct LabConfig {
 
 impl LabConfig {
     pub(crate) fn group_of(&self, node: usize) -> Option<&NodeGroup> {
-        let next = self
-            .groups
-            .partition_point(|group| *group.nodes.end() < node);
-        self.groups
-            .get(next)
-            .filter(|group| group.nodes.contains(&node))
+        let next = self.groups.partition_point(|group| *group.nodes.end() < node);
+        self.groups.get(next).filter(|group| group.nodes.contains(&node))
     }
 
     /// Returns the mean block interval, or `None` if the nodes have no miners.
@@ -219,7 +214,5 @@ pub fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError>
         return Ok(shares.iter().map(|share| share.0 / sum).collect());
     }
     let sum = (sum * 100.0).round() / 100.0;
-    Err(LabError::invalid(format!(
-        "the hash shares add up to {sum}, not 100"
-    )))
+    Err(LabError::invalid(format!("the hash shares add up to {sum}, not 100")))
 }

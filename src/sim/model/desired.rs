@@ -96,11 +96,8 @@ impl DesiredState {
     /// Validates the configuration and returns its initial desired state.
     pub fn initial(config: &LabConfig) -> Result<Self, LabError> {
         check_config(config)?;
-        let percents: Vec<_> = config
-            .nodes
-            .iter()
-            .map(|node| Percent(node.share * 100.0))
-            .collect();
+        let percents: Vec<_> =
+            config.nodes.iter().map(|node| Percent(node.share * 100.0)).collect();
         let mut desired = Self::new(config, fractions(&percents, config.nodes.len())?)?;
         for (edge, settings) in &config.links {
             desired.set_link(*edge, *settings)?;
@@ -152,11 +149,7 @@ impl DesiredState {
         if let Some(placement) = &self.placement {
             shape.latency += placement.latency(edge);
         }
-        Link {
-            shape,
-            up: true,
-            in_topology: true,
-        }
+        Link { shape, up: true, in_topology: true }
     }
 
     /// Multiplies the hash rate of one node, or of all nodes. Returns the new total.
@@ -165,10 +158,7 @@ impl DesiredState {
         factor: f64,
         node: Option<&NodeRef>,
     ) -> Result<f64, LabError> {
-        let index = node
-            .map(|node| self.resolve(node))
-            .transpose()?
-            .map(|node| node - 1);
+        let index = node.map(|node| self.resolve(node)).transpose()?.map(|node| node - 1);
         if index.is_some_and(|index| self.students.contains(index + 1)) {
             return Err(LabError::invalid(
                 "all students have the same hash rate; change that of a teacher's node, or of all",
@@ -223,10 +213,7 @@ impl DesiredState {
             let mut given = fractions(shares, shares.len())?.into_iter();
             let is_teachers = (1..=nodes).map(|node| !self.students.contains(node));
             let share = |is_teachers: bool| is_teachers.then(|| given.next()).flatten();
-            is_teachers
-                .map(share)
-                .map(Option::unwrap_or_default)
-                .collect()
+            is_teachers.map(share).map(Option::unwrap_or_default).collect()
         } else {
             self.fractions(shares)?
         };
@@ -318,10 +305,7 @@ impl DesiredState {
     ) -> Result<Link, LabError> {
         let backend = self.backend;
         let changed = |link: Link| {
-            let (shape, up) = (
-                settings.applied_to(link.shape),
-                settings.up.unwrap_or(link.up),
-            );
+            let (shape, up) = (settings.applied_to(link.shape), settings.up.unwrap_or(link.up));
             check_shape(shape, backend).map(|()| Link { shape, up, ..link })
         };
         if let Some(link) = self.links.get_mut(&(a, b)) {
@@ -333,10 +317,7 @@ impl DesiredState {
             )));
         }
         check_link_count(self.links.len() + 1, backend)?;
-        let link = changed(Link {
-            in_topology: false,
-            ..self.new_link((a, b))
-        })?;
+        let link = changed(Link { in_topology: false, ..self.new_link((a, b)) })?;
         self.links.insert((a, b), link);
         Ok(link)
     }
@@ -433,12 +414,8 @@ impl DesiredState {
             0 => 1.0,
             _ => self.students.teacher_shares(&self.shares).sum(),
         };
-        self.shares = self
-            .shares
-            .iter()
-            .map(|old| old * (1.0 - share))
-            .chain([share * own])
-            .collect();
+        self.shares =
+            self.shares.iter().map(|old| old * (1.0 - share)).chain([share * own]).collect();
         self.students.rebalance(&mut self.shares);
         if let Some(first) = self.groups.first_mut() {
             first.push(number);
@@ -462,11 +439,7 @@ impl DesiredState {
     pub fn add_student(&mut self, name: &str) -> Result<usize, LabError> {
         let number = self.names.len() + 1;
         check_node_count(number, self.backend)?;
-        let present = self
-            .students
-            .nodes
-            .iter()
-            .filter(|(_, own)| !own.is_removed);
+        let present = self.students.nodes.iter().filter(|(_, own)| !own.is_removed);
         let (earlier, hosts) = (Vec::from_iter(present.map(|(node, _)| *node)), self.hosts());
         let others = [earlier.last(), earlier.get(earlier.len() / 2)];
         let host = &hosts[earlier.len() % hosts.len()];
@@ -547,37 +520,26 @@ impl DesiredState {
         let is_new = |(edge, link): &(&Edge, &Link)| {
             before.is_none_or(|before| before.links.get(edge) != Some(link))
         };
-        let links = self
-            .links
-            .iter()
-            .filter(is_new)
-            .map(|(&(a, b), link)| Event::Link {
-                a,
-                b,
-                latency_ms: millis(link.shape.latency),
-                jitter_ms: millis(link.shape.jitter),
-                bandwidth: link.shape.bandwidth,
-                up: link.up,
-            });
+        let links = self.links.iter().filter(is_new).map(|(&(a, b), link)| Event::Link {
+            a,
+            b,
+            latency_ms: millis(link.shape.latency),
+            jitter_ms: millis(link.shape.jitter),
+            bandwidth: link.shape.bandwidth,
+            up: link.up,
+        });
         let students = (self.students).events_since(before.map(|before| &before.students));
         let mut events: Vec<_> = students.chain(links).collect();
         if before.is_some_and(|before| before.groups != self.groups) {
-            events.push(Event::Partition {
-                groups: self.groups.clone(),
-            });
+            events.push(Event::Partition { groups: self.groups.clone() });
         }
         if before
             .is_none_or(|before| (&before.shares, before.mining) != (&self.shares, self.mining))
         {
-            events.push(Event::Shares {
-                shares: self.shares.clone(),
-                mining: self.mining,
-            });
+            events.push(Event::Shares { shares: self.shares.clone(), mining: self.mining });
         }
         if before.map_or(1.0, |before| before.hash_rate) != self.hash_rate {
-            events.push(Event::HashRate {
-                factor: self.hash_rate,
-            });
+            events.push(Event::HashRate { factor: self.hash_rate });
         }
         events
     }
@@ -593,10 +555,7 @@ mod tests {
     use crate::model::names::default_name;
 
     fn ring(nodes: usize) -> DesiredState {
-        let node = |number| LabNodeConfig {
-            name: default_name(number),
-            share: 1.0 / nodes as f64,
-        };
+        let node = |number| LabNodeConfig { name: default_name(number), share: 1.0 / nodes as f64 };
         let config = LabConfig {
             backend: BackendKind::Nodes,
             model: Model::default(),
@@ -626,9 +585,7 @@ mod tests {
     fn heal_restores_the_topology_after_a_cut_and_a_link_failure() {
         let mut desired = ring(4);
         let intact = desired.clone();
-        desired
-            .cut(&[vec![NodeRef("Marble".into()), 1.into()]])
-            .unwrap();
+        desired.cut(&[vec![NodeRef("Marble".into()), 1.into()]]).unwrap();
         assert_eq!(desired.groups, [[1, 2], [3, 4]]);
         let down = LinkChange {
             a: 4.into(),
@@ -674,11 +631,6 @@ mod tests {
         assert_eq!(desired.add_node(None).unwrap(), 4);
         desired.heal(true);
         assert_eq!(open(&desired), [(1, 2), (1, 4), (2, 3), (3, 4)]);
-        assert!(
-            desired
-                .shares
-                .iter()
-                .all(|share| (share - 0.25).abs() < 1e-9)
-        );
+        assert!(desired.shares.iter().all(|share| (share - 0.25).abs() < 1e-9));
     }
 }

@@ -161,11 +161,7 @@ pub(crate) fn check_hash_rate(total: f64, backend: BackendKind) -> Result<(), La
              {least} to {most} times"
         )
     };
-    check(
-        backend,
-        |limits| limits.hash_rates.contains(&total),
-        explain,
-    )
+    check(backend, |limits| limits.hash_rates.contains(&total), explain)
 }
 
 /// Checks the values of a configuration that do not depend on its topology.

@@ -37,14 +37,9 @@ impl Load {
         let block_time = block_time?.as_secs_f64();
         let (slow, probes) = (self.slow_probes, self.probes);
         if f64::from(slow) > MAX_SLOW_PROBES * f64::from(probes) {
-            return Some(format!(
-                "a miner was behind its hash rate in {slow} of {probes} checks"
-            ));
+            return Some(format!("a miner was behind its hash rate in {slow} of {probes} checks"));
         }
-        let lag = self
-            .lags
-            .quantile(0.95)
-            .filter(|lag| *lag > MAX_LAG * block_time)?;
+        let lag = self.lags.quantile(0.95).filter(|lag| *lag > MAX_LAG * block_time)?;
         Some(format!(
             "one event in twenty took over {:.0} ms to reach the lab, which is {:.0} % of the \
              block time",

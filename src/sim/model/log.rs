@@ -176,10 +176,8 @@ impl Log {
         mut condition: impl FnMut(&ObservedState) -> bool,
     ) -> bool {
         let inner = lock(&self.0.inner);
-        let waited = self
-            .0
-            .changed
-            .wait_timeout_while(inner, timeout, |inner| !condition(&inner.observed));
+        let waited =
+            self.0.changed.wait_timeout_while(inner, timeout, |inner| !condition(&inner.observed));
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
@@ -192,17 +190,10 @@ impl Log {
     /// Returns at most `limit` records from a sequence number on, and the number at which to continue.
     pub fn since(&self, position: u64, limit: usize) -> (Vec<Arc<Record>>, u64) {
         let inner = lock(&self.0.inner);
-        let rest = &inner.records[inner
-            .records
-            .partition_point(|(number, _)| *number < position)..];
-        let records = rest
-            .iter()
-            .take(limit)
-            .map(|(_, record)| Arc::clone(record));
-        (
-            records.collect(),
-            rest.get(limit).map_or(inner.next, |(number, _)| *number),
-        )
+        let rest =
+            &inner.records[inner.records.partition_point(|(number, _)| *number < position)..];
+        let records = rest.iter().take(limit).map(|(_, record)| Arc::clone(record));
+        (records.collect(), rest.get(limit).map_or(inner.next, |(number, _)| *number))
     }
 
     /// Returns a reader that starts at the first record.
@@ -225,12 +216,7 @@ impl Log {
         let whole_from = records.get(older).map_or(next, |(number, _)| *number);
         let blocks = ancestors(&records, older);
         compact(&mut records, older, blocks);
-        Reader {
-            next,
-            taken: records.into(),
-            whole_from,
-            ..self.subscribe()
-        }
+        Reader { next, taken: records.into(), whole_from, ..self.subscribe() }
     }
 
     /// Returns a reader that continues at another reader's [`Reader::position`], unless records
@@ -239,14 +225,8 @@ impl Log {
         let inner = lock(&self.0.inner);
         let behind = usize::try_from(inner.next.checked_sub(position)?).ok()?;
         let first = inner.records.len().checked_sub(behind)?;
-        let is_whole = inner
-            .records
-            .get(first)
-            .is_none_or(|(number, _)| *number == position);
-        (is_whole && behind <= max_behind).then(|| Reader {
-            next: position,
-            ..self.subscribe()
-        })
+        let is_whole = inner.records.get(first).is_none_or(|(number, _)| *number == position);
+        (is_whole && behind <= max_behind).then(|| Reader { next: position, ..self.subscribe() })
     }
 }
 
@@ -269,13 +249,9 @@ impl Reader {
         }
         let shared = &self.log.0;
         let is_read = |inner: &mut Inner| inner.next == self.next;
-        let waited = shared
-            .changed
-            .wait_timeout_while(lock(&shared.inner), timeout, is_read);
+        let waited = shared.changed.wait_timeout_while(lock(&shared.inner), timeout, is_read);
         let (inner, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let first = inner
-            .records
-            .partition_point(|(number, _)| *number < self.next);
+        let first = inner.records.partition_point(|(number, _)| *number < self.next);
         for (number, record) in inner.records[first..].iter().take(BATCH) {
             self.taken.push_back((*number, Arc::clone(record)));
             self.next = number + 1;
@@ -368,10 +344,7 @@ mod tests {
         assert_eq!(block_heights(log.subscribe_recent(100)).len(), 50);
         mine_on(&log, 2, 50, hash_of(1, 49));
         (51..=55).for_each(|height| mine(&log, 1, height));
-        assert_eq!(
-            block_heights(log.subscribe_recent(4)),
-            [49, 50, 50, 51, 52, 53, 54, 55]
-        );
+        assert_eq!(block_heights(log.subscribe_recent(4)), [49, 50, 50, 51, 52, 53, 54, 55]);
     }
 
     #[test]
@@ -430,14 +403,8 @@ mod tests {
                 reason: None,
             });
         }
-        log.push(Event::Connection {
-            a: 1,
-            b: 2,
-            connected: true,
-        });
-        log.push(Event::Partition {
-            groups: vec![vec![1], vec![2]],
-        });
+        log.push(Event::Connection { a: 1, b: 2, connected: true });
+        log.push(Event::Partition { groups: vec![vec![1], vec![2]] });
         mine(&log, 2, 1);
         for height in 2..5_000 {
             mine(&log, 1, height);
@@ -454,9 +421,6 @@ mod tests {
             |is: fn(&Event) -> bool| records.iter().filter(|record| is(&record.event)).count();
         assert_eq!(count(|event| *event == Event::Truncated), 1);
         // Node 2 is still at its first block.
-        assert_eq!(
-            count(|event| matches!(event, Event::Block { height: 1, .. })),
-            1
-        );
+        assert_eq!(count(|event| matches!(event, Event::Block { height: 1, .. })), 1);
     }
 }

@@ -13,10 +13,7 @@ pub(crate) struct Memo<K, V> {
 
 impl<K: Eq + Hash, V: Clone> Memo<K, V> {
     pub(crate) const fn new(capacity: usize) -> Self {
-        Self {
-            capacity,
-            results: OnceLock::new(),
-        }
+        Self { capacity, results: OnceLock::new() }
     }
 
     /// The result of `compute` must depend only on `key`. Other threads do not wait for it.

@@ -60,10 +60,7 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
         return Ok(());
     };
     let name = truncate(name, 2 * MAX_STUDENT_NAME_LENGTH);
-    Err(LabError::invalid(format!(
-        "node name {} {fault}",
-        quoted(name)
-    )))
+    Err(LabError::invalid(format!("node name {} {fault}", quoted(name))))
 }
 
 /// The names of a lab's nodes and groups, which are valid and all different. As a slice, it has the
@@ -104,10 +101,7 @@ impl NodeNames {
     fn register(&mut self, name: &str, nodes: RangeInclusive<usize>) -> Result<(), LabError> {
         check_name(name)?;
         let Entry::Vacant(entry) = self.index.entry(name.to_ascii_lowercase()) else {
-            return Err(LabError::invalid(format!(
-                "node name {} is used twice",
-                quoted(name)
-            )));
+            return Err(LabError::invalid(format!("node name {} is used twice", quoted(name))));
         };
         entry.insert(nodes);
         Ok(())
@@ -147,8 +141,7 @@ impl NodeNames {
     pub fn rename(&mut self, node: usize, wanted: &str) -> Result<(), LabError> {
         let name = self.free_variant(wanted, Some(node));
         check_name(&name)?;
-        self.index
-            .remove(&self.names[node - 1].to_ascii_lowercase());
+        self.index.remove(&self.names[node - 1].to_ascii_lowercase());
         self.index.insert(name.to_ascii_lowercase(), node..=node);
         self.names[node - 1] = name;
         Ok(())
@@ -178,11 +171,7 @@ impl NodeNames {
             ))),
             _ => {
                 let groups = self.groups.iter().map(|group| &group.name);
-                Err(unknown(
-                    node,
-                    count,
-                    groups.chain(&self.names).map(String::as_str),
-                ))
+                Err(unknown(node, count, groups.chain(&self.names).map(String::as_str)))
             }
         }
     }
@@ -236,9 +225,7 @@ pub fn resolve<'a>(
     let count = names.len();
     let by_number = (node.0.parse().ok()).filter(|number| (1..=count).contains(number));
     let by_name = |wanted: &str| {
-        let index = names
-            .clone()
-            .position(|name| name.eq_ignore_ascii_case(wanted));
+        let index = names.clone().position(|name| name.eq_ignore_ascii_case(wanted));
         index.map(|index| index + 1)
     };
     by_number.or_else(|| by_name(&node.0)).ok_or_else(|| {
@@ -279,19 +266,13 @@ mod tests {
     #[test]
     fn only_large_networks_are_listed_in_part() {
         let odd = |last| Vec::from_iter((1..last).step_by(2));
-        assert_eq!(
-            format_groups(&[odd(14), vec![2]]),
-            "1, 3, 5, 7, 9, 11, 13 | 2"
-        );
+        assert_eq!(format_groups(&[odd(14), vec![2]]), "1, 3, 5, 7, 9, 11, 13 | 2");
         assert_eq!(
             format_groups(&[odd(1_000), (1_001..=9_000).collect()]),
             "1, 3, 5, 7, 9 and 495 more | 1001-9000"
         );
         let singles = Vec::from_iter((1..=300).map(|node| vec![node]));
-        assert_eq!(
-            format_groups(&singles),
-            "1 | 2 | 3 | 4 | 5 | 295 more groups"
-        );
+        assert_eq!(format_groups(&singles), "1 | 2 | 3 | 4 | 5 | 295 more groups");
     }
 
     #[test]

@@ -61,16 +61,12 @@ impl ObservedState {
 
     /// Returns the nodes that are up, with their numbers.
     pub fn running(&self) -> impl Iterator<Item = (usize, &ObservedNode)> {
-        (1..)
-            .zip(&self.nodes)
-            .filter(|(_, node)| node.state == NodeState::Up)
+        (1..).zip(&self.nodes).filter(|(_, node)| node.state == NodeState::Up)
     }
 
     /// Returns the sets of running nodes that can reach each other.
     pub fn components(&self) -> Vec<Vec<usize>> {
-        let edges = self
-            .running()
-            .flat_map(|(a, node)| node.peers.iter().map(move |b| (a, *b)));
+        let edges = self.running().flat_map(|(a, node)| node.peers.iter().map(move |b| (a, *b)));
         components(self.running().map(|(number, _)| number), edges)
     }
 
@@ -98,14 +94,7 @@ impl ObservedState {
     pub fn apply(&mut self, event: &Event) {
         match event {
             Event::Lab { attached, .. } => self.attached = *attached,
-            Event::Node {
-                node,
-                name,
-                color,
-                state,
-                explorer,
-                reason,
-            } => {
+            Event::Node { node, name, color, state, explorer, reason } => {
                 // A reader that has missed events may meet a node before lower-numbered ones.
                 while self.nodes.len() < *node {
                     self.nodes.push(ObservedNode {
@@ -131,11 +120,7 @@ impl ObservedState {
                     node.reason.clone_from(reason);
                 });
             }
-            Event::Diagnosis {
-                node,
-                version,
-                conditions,
-            } => self.update(*node, |node| {
+            Event::Diagnosis { node, version, conditions } => self.update(*node, |node| {
                 node.version.clone_from(version);
                 node.conditions.clone_from(conditions);
             }),
@@ -153,12 +138,12 @@ impl ObservedState {
             Event::Tip { node, hash, height } => {
                 self.update(*node, |node| (node.tip, node.height) = (*hash, *height));
             }
-            Event::BlockSeen {
-                node, mined: true, ..
-            } => self.update(*node, |node| node.blocks_found += 1),
-            Event::Balance {
-                node, confirmed, ..
-            } => self.update(*node, |node| node.balance = confirmed.parse().ok()),
+            Event::BlockSeen { node, mined: true, .. } => {
+                self.update(*node, |node| node.blocks_found += 1)
+            }
+            Event::Balance { node, confirmed, .. } => {
+                self.update(*node, |node| node.balance = confirmed.parse().ok())
+            }
             Event::Student { node, removed, .. } => {
                 if *removed {
                     self.students.remove(node);

@@ -9,14 +9,8 @@ use std::task::{Context, Poll, Waker};
 /// Returns to the caller of [`poll`] once.
 pub(crate) async fn yield_now() {
     let mut has_yielded = false;
-    poll_fn(|_| {
-        if replace(&mut has_yielded, true) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
+    poll_fn(|_| if replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending })
+        .await;
 }
 
 /// Runs a future until it yields or ends.

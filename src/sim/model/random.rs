@@ -32,10 +32,7 @@ impl Random {
     /// Creates the stream of `seed` for one purpose. Streams of different purposes are independent.
     pub fn new(seed: u64, purpose: &str) -> Self {
         let key = SipHasher13::new().hash(purpose.as_bytes());
-        Self {
-            hasher: SipHasher13::new_with_keys(seed, key),
-            counter: 0,
-        }
+        Self { hasher: SipHasher13::new_with_keys(seed, key), counter: 0 }
     }
 
     /// Returns a number that is uniform in `[0, 1)`.

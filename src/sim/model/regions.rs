@@ -10,14 +10,8 @@ use super::values::NodeBandwidth;
 /// The table of a scenario that gives a node a region, and names no table.
 pub(crate) const DEFAULT_TABLE: &str = "internet-2019";
 
-const NAMES: [&str; 6] = [
-    "north-america",
-    "europe",
-    "south-america",
-    "asia-pacific",
-    "japan",
-    "australia",
-];
+const NAMES: [&str; 6] =
+    ["north-america", "europe", "south-america", "asia-pacific", "japan", "australia"];
 
 /// The names of the built-in tables. Those of SimBlock apply its round-trip times one way, as it does.
 pub(crate) const TABLES: &str =
@@ -179,15 +173,8 @@ mod tests {
         let mut given = vec![None; 10_001];
         given[0] = Some(5);
         let placement = Placement::new(built_in("Internet-2015").unwrap(), &given, 1);
-        let count = |region| {
-            (2..=10_001)
-                .filter(|node| placement.index(*node) == region)
-                .count()
-        };
-        assert_eq!(
-            [0, 1, 2, 3, 4, 5].map(count),
-            [3869, 5159, 113, 574, 119, 166]
-        );
+        let count = |region| (2..=10_001).filter(|node| placement.index(*node) == region).count();
+        assert_eq!([0, 1, 2, 3, 4, 5].map(count), [3869, 5159, 113, 574, 119, 166]);
         let in_europe = (2..).find(|node| placement.region(*node).name == "europe");
         let latency = placement.latency((1, in_europe.unwrap()));
         assert_eq!(latency, Duration::from_millis(175));
@@ -197,22 +184,11 @@ mod tests {
     fn latency_is_half_a_round_trip_unless_the_name_asks_for_simblock() {
         let across_the_atlantic = |name: &str| {
             let name = name.trim_matches('"');
-            (
-                built_in(name).unwrap()[0].latencies[1].as_micros(),
-                is_simblock(name),
-            )
+            (built_in(name).unwrap()[0].latencies[1].as_micros(), is_simblock(name))
         };
         assert_eq!(
-            TABLES
-                .split(", ")
-                .map(across_the_atlantic)
-                .collect::<Vec<_>>(),
-            [
-                (62_000, false),
-                (59_500, false),
-                (124_000, true),
-                (119_000, true)
-            ]
+            TABLES.split(", ").map(across_the_atlantic).collect::<Vec<_>>(),
+            [(62_000, false), (59_500, false), (124_000, true), (119_000, true)]
         );
     }
 
@@ -233,10 +209,7 @@ mod tests {
             assert!(placement.is_random);
             counts[placement.index(1)] += 1;
         }
-        assert!(
-            counts.iter().all(|it| (150..250).contains(it)),
-            "{counts:?}"
-        );
+        assert!(counts.iter().all(|it| (150..250).contains(it)), "{counts:?}");
     }
 
     #[test]

@@ -48,18 +48,15 @@ pub(crate) fn shown_header(headings: &[String], delimiter: u8) -> String {
 
 /// Whether a cell says that there is no value, as people, R, pandas, Julia and databases write that.
 pub(crate) fn is_missing(cell: &str) -> bool {
-    const MARKS: [&str; 13] = [
-        "", "-", "–", "—", "NA", "N/A", "<NA>", "NaN", "NaT", "None", "NULL", "\\N", "missing",
-    ];
+    const MARKS: [&str; 13] =
+        ["", "-", "–", "—", "NA", "N/A", "<NA>", "NaN", "NaT", "None", "NULL", "\\N", "missing"];
     MARKS.iter().any(|mark| mark.eq_ignore_ascii_case(cell))
 }
 
 /// Whether a cell is a spreadsheet's error in any language, such as `#N/A`, `#WERT!` or `#####`.
 pub(crate) fn is_error(cell: &str) -> bool {
     clean(cell).strip_prefix('#').is_some_and(|name| {
-        let is_code = name
-            .chars()
-            .all(|c| c.is_uppercase() || "/!?¡¿._0".contains(c));
+        let is_code = name.chars().all(|c| c.is_uppercase() || "/!?¡¿._0".contains(c));
         is_code && name.contains(char::is_uppercase)
             || name.len() > 1 && name.chars().all(|c| c == '#')
     })
@@ -74,11 +71,7 @@ pub(crate) fn is_comment(row: &StringRecord) -> bool {
 
 fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
     let mut builder = ReaderBuilder::new();
-    builder
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text)
+    builder.delimiter(delimiter).has_headers(false).flexible(true).from_reader(text)
 }
 
 /// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
@@ -126,10 +119,7 @@ pub fn number(text: &str, mark: char) -> Option<f64> {
     if !fraction.is_empty() {
         digits = format!("{digits}.{fraction}");
     }
-    digits
-        .parse()
-        .ok()
-        .filter(|number: &f64| number.is_finite())
+    digits.parse().ok().filter(|number: &f64| number.is_finite())
 }
 
 /// Reads a whole number, to which a spreadsheet may have added decimals or a thousands separator.
@@ -141,14 +131,9 @@ pub fn whole(cell: &str) -> Option<usize> {
         return (value.fract() == 0.0).then_some(value as usize);
     }
     let mut endings = [".0", ",0", ".00", ",00"].into_iter();
-    let digits = endings
-        .find_map(|zeros| cell.strip_suffix(zeros))
-        .unwrap_or(cell);
+    let digits = endings.find_map(|zeros| cell.strip_suffix(zeros)).unwrap_or(cell);
     let is_short = digits.chars().count() <= MAX_GROUPED && !digits.contains(['e', 'E', '-']);
-    digits
-        .parse()
-        .ok()
-        .or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
+    digits.parse().ok().or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
 }
 
 /// Returns the decimal mark of some cells, each of which comes with its position. A number such as

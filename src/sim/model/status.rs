@@ -70,10 +70,7 @@ pub struct SimulationStatus {
 
 impl SimulationStatus {
     pub const fn pace(&self) -> Pace {
-        Pace {
-            speed: self.speed,
-            paused: self.paused,
-        }
+        Pace { speed: self.speed, paused: self.paused }
     }
 }
 

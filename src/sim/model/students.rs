@@ -135,14 +135,9 @@ mod tests {
     use super::*;
 
     fn students(mining: &[bool]) -> Students {
-        let node = |is_mining: &bool| StudentNode {
-            is_mining: *is_mining,
-            ..StudentNode::default()
-        };
-        Students {
-            nodes: (3..).zip(mining.iter().map(node)).collect(),
-            ..Students::default()
-        }
+        let node =
+            |is_mining: &bool| StudentNode { is_mining: *is_mining, ..StudentNode::default() };
+        Students { nodes: (3..).zip(mining.iter().map(node)).collect(), ..Students::default() }
     }
 
     fn percents(shares: &[f64]) -> Vec<f64> {

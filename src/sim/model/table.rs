@@ -23,12 +23,7 @@ pub struct Table<'a> {
 
 impl<'a> Table<'a> {
     pub(crate) const fn empty(delimiter: u8, line: u64, headings: Vec<String>) -> Self {
-        Self {
-            text: Cow::Borrowed(""),
-            delimiter,
-            line,
-            headings,
-        }
+        Self { text: Cow::Borrowed(""), delimiter, line, headings }
     }
 
     /// Finds the header, which is the first row that has the required columns, and returns their indexes.
@@ -43,13 +38,7 @@ impl<'a> Table<'a> {
             let remedy = "give each row a line of its own, and close every quotation mark";
             return Err((line, format!("the row has more than {limit}; {remedy}")));
         }
-        Ok((
-            Self {
-                text: text.into(),
-                ..table
-            },
-            columns,
-        ))
+        Ok((Self { text: text.into(), ..table }, columns))
     }
 
     /// The same without the rows.
@@ -62,10 +51,8 @@ impl<'a> Table<'a> {
         let start = &text[..text.floor_char_boundary(MAX_ROW_BYTES as usize)];
         for delimiter in delimiters(text) {
             for (line, row) in rows(start, delimiter).take(MAX_HEADER_ROW) {
-                let headings: Vec<_> = row
-                    .iter()
-                    .map(|cell| clean(cell.trim_start_matches('#')).to_owned())
-                    .collect();
+                let headings: Vec<_> =
+                    row.iter().map(|cell| clean(cell.trim_start_matches('#')).to_owned()).collect();
                 let found = required.map(|names| columns_named(&headings, names));
                 error = if found.iter().all(Vec::is_empty) {
                     continue;
@@ -80,10 +67,7 @@ impl<'a> Table<'a> {
             }
         }
         let header = required.map(|names| names[0]).join(",");
-        Err((
-            error.0,
-            format!("{}; expected a header such as {header:?}", error.1),
-        ))
+        Err((error.0, format!("{}; expected a header such as {header:?}", error.1)))
     }
 
     /// The rows above the header that are not comments.
@@ -99,9 +83,7 @@ impl<'a> Table<'a> {
         is_data: impl Fn(&StringRecord) -> bool,
     ) -> impl Iterator<Item = Result<(u64, StringRecord), LineError>> {
         let below = rows(&self.text, self.delimiter).filter(|(line, _)| *line > self.line);
-        let mut rows = below
-            .filter(move |(_, row)| !is_comment(row) || is_data(row))
-            .peekable();
+        let mut rows = below.filter(move |(_, row)| !is_comment(row) || is_data(row)).peekable();
         std::iter::from_fn(move || {
             let (line, row) = rows.next()?;
             let mut beyond = row.iter().skip(self.headings.len());
@@ -128,9 +110,5 @@ pub(crate) fn columns_named(headings: &[String], names: &[&str]) -> Vec<usize> {
         let is_named = |at: &usize| plain(&headings[*at]) == plain(name);
         (0..headings.len()).filter(is_named).collect()
     };
-    names
-        .iter()
-        .map(columns)
-        .find(|columns| !columns.is_empty())
-        .unwrap_or_default()
+    names.iter().map(columns).find(|columns| !columns.is_empty()).unwrap_or_default()
 }

@@ -53,11 +53,7 @@ pub enum Topology {
 impl Topology {
     /// Returns the default: a mesh while that is cheap, and a random graph otherwise.
     pub const fn default_for(nodes: usize) -> Self {
-        if nodes <= 16 {
-            Self::Mesh
-        } else {
-            Self::Random(8)
-        }
+        if nodes <= 16 { Self::Mesh } else { Self::Random(8) }
     }
 
     /// Returns the number of links among `nodes` nodes without building them, or the reason why
@@ -83,20 +79,16 @@ impl Topology {
         self.link_count(nodes)?;
         let line = (1..nodes).map(|a| (a, a + 1));
         Ok(match self {
-            Self::Mesh => (1..=nodes)
-                .flat_map(|a| (a + 1..=nodes).map(move |b| (a, b)))
-                .collect(),
+            Self::Mesh => (1..=nodes).flat_map(|a| (a + 1..=nodes).map(move |b| (a, b))).collect(),
             Self::Line => line.collect(),
             Self::Ring => sorted(line.chain((nodes > 2).then_some((1, nodes)))),
             Self::Star => (2..=nodes).map(|b| (1, b)).collect(),
-            Self::Random(degree) => RANDOM_GRAPHS.get((nodes, *degree, seed), || {
-                random_regular(nodes, *degree, seed)
-            }),
+            Self::Random(degree) => {
+                RANDOM_GRAPHS.get((nodes, *degree, seed), || random_regular(nodes, *degree, seed))
+            }
             Self::Edges(edges) => {
                 let exists = |node: &usize| (1..=nodes).contains(node);
-                if let Some((a, b)) = edges
-                    .iter()
-                    .find(|(a, b)| a == b || !exists(a) || !exists(b))
+                if let Some((a, b)) = edges.iter().find(|(a, b)| a == b || !exists(a) || !exists(b))
                 {
                     return Err(format!(
                         "cannot link {a} and {b}: a link joins two different nodes from 1 to {nodes}"
@@ -118,9 +110,7 @@ impl Topology {
                 let mut random = Random::new(seed, &format!("node {number}"));
                 let mut others: Vec<_> = (1..number).collect();
                 let picks = 0..others.len().min(*degree);
-                picks
-                    .map(|_| others.swap_remove(random.below(others.len())))
-                    .collect()
+                picks.map(|_| others.swap_remove(random.below(others.len()))).collect()
             }
         }
     }
@@ -145,10 +135,7 @@ struct EdgeSet {
 
 impl EdgeSet {
     fn new(nodes: usize, degree: usize) -> Self {
-        Self {
-            rows: vec![0; (nodes + 1) * (degree + 1)],
-            row_length: degree + 1,
-        }
+        Self { rows: vec![0; (nodes + 1) * (degree + 1)], row_length: degree + 1 }
     }
 
     /// Returns where the higher neighbours of `node` are. Their number is just before them.
@@ -205,9 +192,7 @@ impl EdgeSet {
 fn random_regular(nodes: usize, degree: usize, seed: u64) -> Vec<Edge> {
     let near = (1..=degree / 2)
         .flat_map(|step| (0..nodes).map(move |a| edge(a + 1, (a + step) % nodes + 1)));
-    let opposite = (1..=nodes / 2)
-        .map(|a| (a, a + nodes / 2))
-        .filter(|_| degree % 2 == 1);
+    let opposite = (1..=nodes / 2).map(|a| (a, a + nodes / 2)).filter(|_| degree % 2 == 1);
     let mut graph = EdgeSet::new(nodes, degree);
     near.chain(opposite).for_each(|edge| graph.insert(edge));
     let mut random = Random::new(seed, "topology");
@@ -302,9 +287,7 @@ impl FromStr for Topology {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim().to_ascii_lowercase();
-        let degree = text
-            .strip_prefix("random:")
-            .and_then(|degree| degree.trim().parse().ok());
+        let degree = text.strip_prefix("random:").and_then(|degree| degree.trim().parse().ok());
         match (text.as_str(), degree) {
             ("mesh", _) => Ok(Self::Mesh),
             ("ring", _) => Ok(Self::Ring),
@@ -359,9 +342,7 @@ mod tests {
 
     #[test]
     fn link_count_is_the_number_of_edges() {
-        for name in [
-            "mesh", "ring", "line", "star", "random:0", "random:3", "random:4",
-        ] {
+        for name in ["mesh", "ring", "line", "star", "random:0", "random:3", "random:4"] {
             let topology: Topology = name.parse().unwrap();
             for nodes in 1..12 {
                 let built = topology.edges(nodes, 1).map(|edges| edges.len());
@@ -397,9 +378,6 @@ mod tests {
 
     #[test]
     fn components_ignore_edges_through_missing_nodes() {
-        assert_eq!(
-            components([1, 3, 4], [(1, 2), (2, 3), (4, 3)]),
-            [vec![1], vec![3, 4]]
-        );
+        assert_eq!(components([1, 3, 4], [(1, 2), (2, 3), (4, 3)]), [vec![1], vec![3, 4]]);
     }
 }

@@ -152,11 +152,7 @@ impl FromStr for Bandwidth {
 
 impl Display for Bandwidth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            &self
-                .0
-                .map_or_else(|| "unlimited".to_owned(), format_bandwidth),
-        )
+        f.write_str(&self.0.map_or_else(|| "unlimited".to_owned(), format_bandwidth))
     }
 }
 
@@ -208,9 +204,7 @@ impl FromStr for Percent {
     fn from_str(text: &str) -> Result<Self, String> {
         let share = text.trim().trim_end_matches('%').trim_end().parse().ok();
         let share = share.filter(|share| (0.0..=100.0).contains(share));
-        share
-            .map(Self)
-            .ok_or_else(|| "expected a percentage from 0 to 100".to_owned())
+        share.map(Self).ok_or_else(|| "expected a percentage from 0 to 100".to_owned())
     }
 }
 
@@ -249,9 +243,7 @@ impl FromStr for Factor {
     fn from_str(text: &str) -> Result<Self, String> {
         let factor = text.trim().trim_end_matches(['x', '×']).parse().ok();
         let factor = factor.filter(|factor| (0.0..f64::INFINITY).contains(factor));
-        factor
-            .map(Self)
-            .ok_or_else(|| "expected a factor, such as 2 or 0.5".to_owned())
+        factor.map(Self).ok_or_else(|| "expected a factor, such as 2 or 0.5".to_owned())
     }
 }
 

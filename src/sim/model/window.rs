@@ -15,10 +15,7 @@ pub struct Window<T> {
 
 impl<T> Default for Window<T> {
     fn default() -> Self {
-        Self {
-            first: 0,
-            items: Vec::new(),
-        }
+        Self { first: 0, items: Vec::new() }
     }
 }
 
@@ -28,10 +25,7 @@ impl<T> Window<T> {
     where
         T: Clone,
     {
-        Self {
-            first: other.first,
-            items: vec![value; other.items.len()],
-        }
+        Self { first: other.first, items: vec![value; other.items.len()] }
     }
 
     /// Adds the value of the next block, and returns that block.

@@ -42,12 +42,7 @@ impl Analysis {
             return Self::default();
         };
         let (block_time, tally) = (block_time.as_secs_f64(), &seen.tally());
-        let run = Conditions {
-            scenario,
-            seen,
-            tally,
-            block_time,
-        };
+        let run = Conditions { scenario, seen, tally, block_time };
         let sampling = Sampling::new(scenario, seen, tally);
         let (mut measurements, comparison) = main_results(&run, &sampling);
         let interval = Measurement {
@@ -91,10 +86,7 @@ impl Analysis {
             } else {
                 sampling.stale_rate(key, label, sample)
             };
-            Measurement {
-                prominence: Prominence::Reorgs,
-                ..rate
-            }
+            Measurement { prominence: Prominence::Reorgs, ..rate }
         }));
         for measurement in &mut measurements {
             measurement.uncertainty.has_random_network = scenario.has_random_network;
@@ -102,10 +94,7 @@ impl Analysis {
                 measurement.rule_out_repeats();
             }
         }
-        Self {
-            comparison: comparison.filter(|_| measurements[0].theory.is_some()),
-            measurements,
-        }
+        Self { comparison: comparison.filter(|_| measurements[0].theory.is_some()), measurements }
     }
 
     /// Adds the rate of the background payments, if there were any.
@@ -177,18 +166,16 @@ impl Analysis {
                 "The theory, {theory}, lies inside the 95 % interval, {interval}."
             ));
         }
-        let mut sentences = vec![format!(
-            "The theory, {theory}, lies outside the 95 % interval, {interval}."
-        )];
+        let mut sentences =
+            vec![format!("The theory, {theory}, lies outside the 95 % interval, {interval}.")];
         if let Some(adjusted) = comparison.adjusted {
             let verdict = match result.contains(adjusted, Level::P95) {
                 Some(true) => "lies inside the interval",
                 _ => "is outside the interval too",
             };
             let (inputs, adjusted) = (&comparison.inputs, result.format(adjusted));
-            sentences.push(format!(
-                "With {inputs}, the formula gives {adjusted}, which {verdict}."
-            ));
+            sentences
+                .push(format!("With {inputs}, the formula gives {adjusted}, which {verdict}."));
         }
         sentences.extend(comparison.remark.clone());
         Some(sentences.join(" "))
@@ -202,11 +189,8 @@ fn main_results(
 ) -> (Vec<Measurement>, Option<Comparison>) {
     let (config, seen, tally) = (&run.scenario.config, run.seen, run.tally);
     let shares: Vec<_> = config.nodes.iter().map(|node| node.share).collect();
-    let stale_rate = sampling.stale_rate(
-        "stale_rate".into(),
-        "Stale rate".into(),
-        tally.stale_rate.clone(),
-    );
+    let stale_rate =
+        sampling.stale_rate("stale_rate".into(), "Stale rate".into(), tally.stale_rate.clone());
     let revenue = |label| sampling.of_cycles(REVENUE, label, tally.revenue.clone());
     let success_rate = || Measurement {
         counts: "trial".into(),
@@ -220,33 +204,19 @@ fn main_results(
         }
         [role] => role,
         several => {
-            let races = several
-                .iter()
-                .any(|role| role.kind.is_race())
-                .then(success_rate);
+            let races = several.iter().any(|role| role.kind.is_race()).then(success_rate);
             let others = [revenue("Revenue of all attackers"), stale_rate];
             return (races.into_iter().chain(others).collect(), None);
         }
     };
-    let (share, gamma) = (
-        shares[role.node - 1],
-        config.model.known_gamma().unwrap_or(0.0),
-    );
+    let (share, gamma) = (shares[role.node - 1], config.model.known_gamma().unwrap_or(0.0));
     let with_theory = |label| {
-        run.attach(revenue(label), OF_REVENUE, || {
-            theory::revenue(&role.kind, share, gamma)
-        })
+        run.attach(revenue(label), OF_REVENUE, || theory::revenue(&role.kind, share, gamma))
     };
     let (result, formula) = match role.kind {
-        Kind::Race {
-            confirmations,
-            give_up,
-        } => {
+        Kind::Race { confirmations, give_up } => {
             let formula = comparison::race(seen, tally, role.node, share, confirmations, give_up);
-            (
-                run.attach(success_rate(), OF_RACE, || Some(formula.theory())),
-                Some(formula),
-            )
+            (run.attach(success_rate(), OF_RACE, || Some(formula.theory())), Some(formula))
         }
         Kind::Selfish => (
             with_theory("Selfish miner's revenue"),

@@ -49,13 +49,8 @@ pub(super) enum Assumption {
 
 pub(super) const OF_INTERVAL: &[Assumption] = &[RandomFinds, FixedHashRates, FixedDifficulty];
 pub(super) const OF_SHARE: &[Assumption] = &[RandomFinds, FixedHashRates, EqualDifficulties];
-pub(super) const OF_STALE_RATE: &[Assumption] = &[
-    RandomFinds,
-    FixedNetwork,
-    FixedDifficulty,
-    EqualDelays,
-    ShortDelays,
-];
+pub(super) const OF_STALE_RATE: &[Assumption] =
+    &[RandomFinds, FixedNetwork, FixedDifficulty, EqualDelays, ShortDelays];
 pub(super) const OF_RACE: &[Assumption] =
     &[RandomFinds, FixedNetwork, EqualWork, NoGivingUp, NoDelays];
 pub(super) const OF_REVENUE: &[Assumption] =
@@ -73,9 +68,7 @@ enum Departure {
 /// What the strategy `optimal` assumes and the run does not meet, if a node follows it.
 pub(super) fn unmet_by_optimal(scenario: &Scenario, seen: &Observations) -> Option<&'static str> {
     let (model, roles) = (&scenario.config.model, &scenario.attackers);
-    let role = roles
-        .iter()
-        .find(|role| matches!(role.kind, Kind::Optimal { .. }))?;
+    let role = roles.iter().find(|role| matches!(role.kind, Kind::Optimal { .. }))?;
     // At γ = 0 the strategy starts no ties, so the ties of the run do not show whether it could win them.
     let slowest = seen.arrival_delays.quantile(1.0 - NEGLIGIBLE);
     let can_win_ties =
@@ -91,10 +84,7 @@ pub(super) fn unmet_by_optimal(scenario: &Scenario, seen: &Observations) -> Opti
         ),
         (roles.len() > 1, "a single attacker"),
         (!scenario.is_steady(), "that no step changes the network"),
-        (
-            scenario.config.retargeting == Retargeting::Quarry,
-            "that all blocks have the same work",
-        ),
+        (scenario.config.retargeting == Retargeting::Quarry, "that all blocks have the same work"),
     ]
     .into_iter()
     .find_map(|(is_unmet, text)| is_unmet.then_some(text))
@@ -144,12 +134,7 @@ impl Conditions<'_> {
     fn relative_delay(&self) -> f64 {
         let model = &self.scenario.config.model;
         let of_attacker = (model.reaction + model.validation).as_secs_f64();
-        self.seen
-            .switch_delays
-            .mean()
-            .unwrap_or(0.0)
-            .max(of_attacker)
-            / self.block_time
+        self.seen.switch_delays.mean().unwrap_or(0.0).max(of_attacker) / self.block_time
     }
 
     fn departure(&self, assumption: Assumption) -> Option<Departure> {
@@ -205,10 +190,9 @@ impl Conditions<'_> {
             NoDelays if !config.model.linked_attackers.is_empty() => {
                 prefers(false, "an attacker without the delays of links")
             }
-            NoDelays => prefers(
-                self.relative_delay() <= NO_DELAY,
-                "delays below 0.1 % of the block time",
-            ),
+            NoDelays => {
+                prefers(self.relative_delay() <= NO_DELAY, "delays below 0.1 % of the block time")
+            }
             KnownGamma
                 if scenario
                     .attackers
@@ -230,11 +214,7 @@ impl Conditions<'_> {
                 "γ = 0 (the attacker has won ties)",
             ),
             NoGivingUp => scenario.attackers.iter().find_map(|role| {
-                let Kind::Race {
-                    confirmations,
-                    give_up,
-                } = role.kind
-                else {
+                let Kind::Race { confirmations, give_up } = role.kind else {
                     return None;
                 };
                 let success =
@@ -243,10 +223,7 @@ impl Conditions<'_> {
                     "an attacker who never gives up (with give_up = {give_up}, it is {} %)",
                     format::significant(100.0 * success(Some(give_up)), 1, 3)
                 );
-                prefers(
-                    success(Some(give_up)) >= (1.0 - NEGLIGIBLE) * success(None),
-                    &text,
-                )
+                prefers(success(Some(give_up)) >= (1.0 - NEGLIGIBLE) * success(None), &text)
             }),
         }
     }

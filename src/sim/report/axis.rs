@@ -5,11 +5,7 @@ const MAX_LABELS: usize = 8;
 
 /// Whether the values span two decades, and half of them would crowd into a fifth of a linear axis.
 pub(super) fn spans_decades(values: &[f64]) -> bool {
-    let mut positive: Vec<_> = values
-        .iter()
-        .copied()
-        .filter(|value| *value > 0.0)
-        .collect();
+    let mut positive: Vec<_> = values.iter().copied().filter(|value| *value > 0.0).collect();
     positive.sort_by(f64::total_cmp);
     let [least, .., most] = positive[..] else {
         return false;
@@ -36,9 +32,7 @@ impl Axis {
         let is_whole = values.iter().all(|value| value.fract() == 0.0);
         let power = libm::exp10(libm::log10(most / 6.0).floor());
         let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
-        let step = steps
-            .find(|step| most / step <= 6.0)
-            .unwrap_or(10.0 * power);
+        let step = steps.find(|step| most / step <= 6.0).unwrap_or(10.0 * power);
         let step = if is_whole { step.max(1.0) } else { step };
         let count = (most / step - 1e-9).ceil().max(1.0);
         let decimals = (-libm::log10(step) - 1e-9).ceil().max(0.0) as usize;
@@ -59,18 +53,12 @@ impl Axis {
     /// An axis of whole decades. It includes 0 only if a value is far below all `measured` ones.
     pub(super) fn logarithmic(measured: &[f64], values: &[f64], pixels: [f64; 2]) -> Self {
         let least = |values: &[f64], above: f64| {
-            values
-                .iter()
-                .copied()
-                .filter(|value| *value > above)
-                .fold(f64::MAX, f64::min)
+            values.iter().copied().filter(|value| *value > above).fold(f64::MAX, f64::min)
         };
         let least = least(values, least(measured, 0.0) / 10.0);
         let most = values.iter().copied().fold(least, f64::max);
-        let (first, last) = (
-            (libm::log10(least) + 1e-9).floor() as i32,
-            (libm::log10(most) - 1e-9).ceil() as i32,
-        );
+        let (first, last) =
+            ((libm::log10(least) + 1e-9).floor() as i32, (libm::log10(most) - 1e-9).ceil() as i32);
         let has_zero = values.iter().any(|value| *value < least);
         let tick = |exponent: i32| {
             let (value, decimals) = (libm::exp10(exponent.into()), (-exponent).max(0) as usize);
@@ -91,9 +79,7 @@ impl Axis {
 
     /// The values between the powers of ten, whose short ticks show that an axis is logarithmic.
     pub(super) fn minor_ticks(&self) -> impl Iterator<Item = f64> {
-        let lowest = self
-            .lowest_power
-            .filter(|_| self.range[1] < MAX_LABELS as f64);
+        let lowest = self.lowest_power.filter(|_| self.range[1] < MAX_LABELS as f64);
         let ticks = lowest.map(|lowest| {
             let powers =
                 (0..self.range[1] as i32).map(move |decade| lowest * libm::exp10(decade.into()));
@@ -134,11 +120,7 @@ pub(super) fn shorten(text: &str, width: usize) -> String {
         return text.to_owned();
     }
     let end = text.chars().skip(text.chars().count() - width / 2);
-    text.chars()
-        .take((width - 1) / 2)
-        .chain(['…'])
-        .chain(end)
-        .collect()
+    text.chars().take((width - 1) / 2).chain(['…']).chain(end).collect()
 }
 
 #[cfg(test)]

@@ -20,10 +20,8 @@ fn rows(blocks: &[Mined]) -> BTreeMap<BlockId, u32> {
     let mut rows = BTreeMap::new();
     for same_height in blocks.chunk_by(|a, b| a.height == b.height) {
         let parent_row = |mined: &Mined| rows.get(&mined.parent?).copied();
-        let mut wishes: Vec<_> = same_height
-            .iter()
-            .map(|mined| (parent_row(mined).unwrap_or(0), mined))
-            .collect();
+        let mut wishes: Vec<_> =
+            same_height.iter().map(|mined| (parent_row(mined).unwrap_or(0), mined)).collect();
         // Branches that are already away from the main chain keep their rows.
         wishes.sort_by_key(|(row, _)| std::cmp::Reverse(*row));
         let mut taken = vec![0];
@@ -48,10 +46,7 @@ pub(super) fn render(groups: &[NodeGroup], seen: &Observations, tally: &Tally) -
     // The left edge of a block, at half its height. The first column leaves room for the links.
     let place = |block: BlockId, height: u32| {
         let row = rows.get(&block)?;
-        Some([
-            (height - first) * PITCH[0] + 18,
-            row * PITCH[1] + 2 + BLOCK[1] / 2,
-        ])
+        Some([(height - first) * PITCH[0] + 18, row * PITCH[1] + 2 + BLOCK[1] / 2])
     };
     let width = (last - first + 1) * PITCH[0] + 4;
     let height = rows.values().max().unwrap_or(&0) * PITCH[1] + BLOCK[1] + 4;

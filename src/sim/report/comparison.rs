@@ -30,13 +30,7 @@ impl Factor {
         measured: Option<f64>,
         assumed: Option<f64>,
     ) -> Self {
-        Self {
-            key: key.to_owned(),
-            label: label.into(),
-            unit: Unit::Fraction,
-            measured,
-            assumed,
-        }
+        Self { key: key.to_owned(), label: label.into(), unit: Unit::Fraction, measured, assumed }
     }
 }
 
@@ -127,17 +121,10 @@ impl Comparison {
         let Formula::Selfish = self.formula else {
             return vec![("Theory".to_owned(), assumed)];
         };
-        let measured = gamma
-            .filter(|gamma| (gamma - self.gamma).abs() >= MIN_PLOTTED_GAMMA)
-            .map(|gamma| {
-                let name = format!(
-                    "Theory at the measured γ = {}",
-                    Unit::Fraction.format(gamma)
-                );
-                (
-                    name,
-                    curve(end, |alpha| theory::selfish_revenue(alpha, gamma)),
-                )
+        let measured =
+            gamma.filter(|gamma| (gamma - self.gamma).abs() >= MIN_PLOTTED_GAMMA).map(|gamma| {
+                let name = format!("Theory at the measured γ = {}", Unit::Fraction.format(gamma));
+                (name, curve(end, |alpha| theory::selfish_revenue(alpha, gamma)))
             });
         let others = [
             (format!("Theory, γ = {}", self.gamma), assumed),
@@ -213,26 +200,13 @@ pub(super) fn race(
     let measured = seen.share(node).value();
     let formula = |q| theory::race_success(q, confirmations, None);
     let limited = |q| theory::race_success(q, confirmations, Some(give_up));
-    let ideal = tally
-        .ideal_race
-        .as_ref()
-        .and_then(|race| race.success_rate());
+    let ideal = tally.ideal_race.as_ref().and_then(|race| race.success_rate());
     let loss = format!("Success lost by giving up {give_up} blocks behind (calculated)");
     Comparison {
         formula: Formula::Race { confirmations },
         factors: vec![
-            Factor::fraction(
-                "q",
-                "The attacker's share of the blocks found, q",
-                measured,
-                Some(q),
-            ),
-            Factor::fraction(
-                "give_up_loss",
-                loss,
-                Some(formula(q) - limited(q)),
-                Some(0.0),
-            ),
+            Factor::fraction("q", "The attacker's share of the blocks found, q", measured, Some(q)),
+            Factor::fraction("give_up_loss", loss, Some(formula(q) - limited(q)), Some(0.0)),
             Factor::fraction(
                 "success_without_delays",
                 "Success of the same sequence of finds without delays (calculated)",

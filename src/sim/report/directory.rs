@@ -18,10 +18,7 @@ const RUN_PREFIX: &str = "run-";
 
 /// The subdirectory of one of several runs. The numbers start at 1 and sort as text.
 pub fn run_directory(number: usize, runs: usize) -> String {
-    format!(
-        "{RUN_PREFIX}{number:0width$}",
-        width = runs.to_string().len()
-    )
+    format!("{RUN_PREFIX}{number:0width$}", width = runs.to_string().len())
 }
 
 /// The subdirectories of `out` that are named as those of runs, without symlinks.
@@ -60,11 +57,7 @@ pub fn would_replace(out: &Path, file: &Path) -> bool {
 pub(super) fn lock(directory: &Path, is_shared: bool) -> Result<File, LabError> {
     fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
     let lock = File::open(directory).map_err(LabError::file("open", directory))?;
-    let locked = if is_shared {
-        lock.try_lock_shared()
-    } else {
-        lock.try_lock()
-    };
+    let locked = if is_shared { lock.try_lock_shared() } else { lock.try_lock() };
     // Any other error means that the file system has no locks, which must not prevent a run.
     if matches!(locked, Err(TryLockError::WouldBlock)) {
         return Err(LabError::invalid(format!(
@@ -102,12 +95,7 @@ pub struct OutputDirectory {
 impl OutputDirectory {
     /// Creates and locks `out` for an experiment of `runs` runs. The shards of a sweep share it.
     pub(super) fn open(out: &Path, runs: usize, is_shared: bool) -> Result<Self, LabError> {
-        Ok(Self {
-            _lock: lock(out, is_shared)?,
-            out: out.to_owned(),
-            runs,
-            staging: None,
-        })
+        Ok(Self { _lock: lock(out, is_shared)?, out: out.to_owned(), runs, staging: None })
     }
 
     /// Sends the new results to a subdirectory, which may exist.
@@ -320,10 +308,7 @@ mod tests {
         let first = out.prepare(1, false).unwrap();
         fs::write(out.path("blocks.csv"), OLD_BLOCKS).unwrap();
         let error = out.prepare(1, true).unwrap_err();
-        assert!(
-            error.starts_with("another experiment is writing"),
-            "{error}"
-        );
+        assert!(error.starts_with("another experiment is writing"), "{error}");
         first.commit().unwrap();
         assert_eq!(out.read("blocks.csv"), OLD_BLOCKS);
         out.prepare(1, true).unwrap();
@@ -368,10 +353,7 @@ mod tests {
             for (text, overwrite) in [(FOREIGN, false), (FOREIGN, true), ("", true)] {
                 let out = Out::with(&[(name, text)]);
                 let error = out.prepare(runs, overwrite).unwrap_err();
-                assert!(
-                    error.contains(&format!("{name} is not recognised")),
-                    "{error}"
-                );
+                assert!(error.contains(&format!("{name} is not recognised")), "{error}");
                 assert!(!error.contains("earlier results") && !error.contains("--overwrite"));
                 assert_eq!(out.read(name), text);
             }
@@ -409,18 +391,12 @@ mod tests {
     #[test]
     fn symlinks_are_neither_followed_nor_replaced() {
         let elsewhere = Out::with(&[("blocks.csv", OLD_BLOCKS)]);
-        for (runs, name, target) in [
-            (1, "blocks.csv", "blocks.csv"),
-            (1, "summary.json", "missing"),
-            (2, "run-1", ""),
-        ] {
+        for (runs, name, target) in
+            [(1, "blocks.csv", "blocks.csv"), (1, "summary.json", "missing"), (2, "run-1", "")]
+        {
             let out = Out::with(&[("run-3/blocks.csv", OLD_BLOCKS)]);
             std::os::unix::fs::symlink(elsewhere.path(target), out.path(name)).unwrap();
-            assert!(
-                out.prepare(runs, true)
-                    .unwrap_err()
-                    .contains("symbolic link")
-            );
+            assert!(out.prepare(runs, true).unwrap_err().contains("symbolic link"));
             if runs > 1 {
                 out.prepare(1, true).unwrap().commit().unwrap();
             }

@@ -28,31 +28,17 @@ pub(super) fn write(directory: &Path, config: &LabConfig) -> Result<(), LabError
     for ((a, b), shape) in DesiredState::initial(config)?.open_links() {
         let [a, b] = [a, b].map(|node| name(&config.nodes[node - 1].name));
         let [latency, jitter] = [shape.latency, shape.jitter].map(millis);
-        links.line(format_args!(
-            "{a},{b},{latency},{jitter},{}",
-            megabits(shape.bandwidth)
-        ))?;
+        links.line(format_args!("{a},{b},{latency},{jitter},{}", megabits(shape.bandwidth)))?;
     }
     links.flush()?;
     let mut nodes = Output::csv(directory, GRAPH_NODES, NODE_COLUMNS)?;
     for (number, node) in (1..).zip(&config.nodes) {
         let group = config.group_of(number).map_or("", |group| &group.name);
-        let region = config
-            .placement
-            .as_ref()
-            .map_or("", |all| &all.region(number).name);
+        let region = config.placement.as_ref().map_or("", |all| &all.region(number).name);
         let [label, group, region] = [&node.name, group, region].map(name);
-        let bandwidth = config
-            .model
-            .bandwidths
-            .get(number - 1)
-            .copied()
-            .unwrap_or_default();
+        let bandwidth = config.model.bandwidths.get(number - 1).copied().unwrap_or_default();
         let [upload, download] = [bandwidth.upload, bandwidth.download].map(megabits);
-        nodes.line(format_args!(
-            "{label},{group},{},{region},{upload},{download}",
-            node.share
-        ))?;
+        nodes.line(format_args!("{label},{group},{},{region},{upload},{download}", node.share))?;
     }
     nodes.flush()
 }

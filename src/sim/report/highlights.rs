@@ -29,11 +29,7 @@ impl Highlights {
                 text.clone()
             }
             _ if seen.started.is_none() => return,
-            Event::Caption {
-                title: caption,
-                text,
-                ..
-            } => {
+            Event::Caption { title: caption, text, .. } => {
                 title.clone_from(caption);
                 text.clone()
             }
@@ -41,37 +37,21 @@ impl Highlights {
             Event::Partition { groups } => {
                 format!("The network is cut: nodes {}.", format_groups(groups))
             }
-            Event::Link {
-                a,
-                b,
-                up,
-                latency_ms,
-                ..
-            } => {
+            Event::Link { a, b, up, latency_ms, .. } => {
                 let state = if *up {
                     format!("up, with a latency of {latency_ms} ms")
                 } else {
                     "down".to_owned()
                 };
-                format!(
-                    "The link between {} and {} is {state}.",
-                    seen.name(*a),
-                    seen.name(*b)
-                )
+                format!("The link between {} and {} is {state}.", seen.name(*a), seen.name(*b))
             }
             Event::HashRate { factor } => {
                 let factor = (factor * 1e3).round() / 1e3;
                 format!("The total hash rate is {factor} times that at the start.")
             }
-            Event::Payment {
-                from, to, amount, ..
-            } => {
+            Event::Payment { from, to, amount, .. } => {
                 let amount = amount.trim_end_matches('0').trim_end_matches('.');
-                format!(
-                    "Payment of {amount} from {} to {}.",
-                    seen.name(*from),
-                    seen.name(*to)
-                )
+                format!("Payment of {amount} from {} to {}.", seen.name(*from), seen.name(*to))
             }
             Event::Node { name, state, .. } if *state != NodeState::Starting => {
                 format!("Node {name} is {state}.")
@@ -79,12 +59,7 @@ impl Highlights {
             _ => return,
         };
         if self.0.len() < MAX_ENTRIES * (1 + usize::from(is_warning)) {
-            self.0.push(Entry {
-                time: record.t,
-                title,
-                text,
-                is_warning,
-            });
+            self.0.push(Entry { time: record.t, title, text, is_warning });
         }
     }
 }

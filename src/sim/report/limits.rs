@@ -22,11 +22,7 @@ pub(super) const GIVEN_TIES: &str = "A given gamma moves miners between tied blo
 type Limit = (bool, &'static str);
 
 pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>> {
-    let all = [
-        of_attackers(scenario),
-        of_links(scenario, seen),
-        of_timeline(scenario),
-    ];
+    let all = [of_attackers(scenario), of_links(scenario, seen), of_timeline(scenario)];
     // An experiment accepts such a setting only in a control, or if a flag has overridden the file.
     let absences = scenario.inputs.effects.iter().filter_map(Effect::absence);
     all.into_iter()
@@ -79,10 +75,8 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
     let has_bandwidth = has_limited_link(scenario) || !model.bandwidths.is_empty();
     let (size, transactions) = seen.largest.unwrap_or_default();
     let hop = Model::default().hop;
-    let is_near = seen
-        .arrival_delays
-        .quantile(0.5)
-        .is_some_and(|delay| delay < 5.0 * hop.as_secs_f64());
+    let is_near =
+        seen.arrival_delays.quantile(0.5).is_some_and(|delay| delay < 5.0 * hop.as_secs_f64());
     vec![
         (
             scenario.has_random_network,
@@ -151,10 +145,7 @@ fn of_timeline(scenario: &Scenario) -> Vec<Limit> {
     let changes_rate = splits || has(|action| matches!(action, Action::HashRate { .. }));
     let pays =
         config.backend == BackendKind::Simulator && has(|action| matches!(action, Action::Pay(_)));
-    let (mines, is_fixed) = (
-        config.block_time.is_some(),
-        config.retargeting == Retargeting::None,
-    );
+    let (mines, is_fixed) = (config.block_time.is_some(), config.retargeting == Retargeting::None);
     vec![
         (
             splits,
@@ -184,10 +175,7 @@ fn of_timeline(scenario: &Scenario) -> Vec<Limit> {
             pays && config.model.signs_payments,
             "Mempools have no policy, so any higher fee replaces a rival payment.",
         ),
-        (
-            pays && stops,
-            "A simulated node loses its mempool when it stops.",
-        ),
+        (pays && stops, "A simulated node loses its mempool when it stops."),
         (
             scenario.given_finds.is_some(),
             "The given finds replace the scenario's block time, shares and [end], and do not react \

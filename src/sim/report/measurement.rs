@@ -123,19 +123,14 @@ pub(super) fn headline(all: &[Measurement]) -> Option<&Measurement> {
 
 /// Returns the main result, and then the other results that the terminal shows.
 pub(super) fn featured(all: &[Measurement]) -> impl Iterator<Item = &Measurement> {
-    let others = all
-        .iter()
-        .filter(|found| found.prominence == Prominence::Featured);
+    let others = all.iter().filter(|found| found.prominence == Prominence::Featured);
     headline(all).into_iter().chain(others)
 }
 
 /// Returns the rates of reorg events with their depths, up to the first that no event has reached.
 pub(super) fn reorg_rates(all: &[Measurement]) -> impl Iterator<Item = (u32, &Measurement)> {
     let rates = all.iter().filter_map(|found| {
-        Some((
-            found.key.strip_prefix(REORG_RATE_PREFIX)?.parse().ok()?,
-            found,
-        ))
+        Some((found.key.strip_prefix(REORG_RATE_PREFIX)?.parse().ok()?, found))
     });
     rates
         .filter(|(_, found)| found.sample.size() > 0)
@@ -151,19 +146,13 @@ pub fn pool<'a>(all: impl Iterator<Item = &'a Measurement>) -> Vec<Measurement> 
     let pooled = by_key.values().map(|runs| {
         let mut pooled = Measurement {
             too_short: runs.iter().find_map(|run| run.too_short.clone()),
-            caveat: runs
-                .iter()
-                .flat_map(|run| &run.caveat)
-                .max_by_key(|text| text.len())
-                .cloned(),
+            caveat: runs.iter().flat_map(|run| &run.caveat).max_by_key(|text| text.len()).cloned(),
             uncertainty: Uncertainty::pooled(
                 runs.iter().map(|run| (&run.uncertainty, &run.sample)),
             ),
             ..runs[0].clone()
         };
-        runs[1..]
-            .iter()
-            .for_each(|run| pooled.sample.merge(&run.sample));
+        runs[1..].iter().for_each(|run| pooled.sample.merge(&run.sample));
         pooled
     });
     pooled.collect()
@@ -261,11 +250,7 @@ impl Measurement {
         self.bounds(Level::P95).map_or_else(
             || "–".to_owned(),
             |[low, high]| {
-                format!(
-                    "{} to {}",
-                    significant(low * factor, decimals, 2),
-                    self.format(high)
-                )
+                format!("{} to {}", significant(low * factor, decimals, 2), self.format(high))
             },
         )
     }
@@ -279,11 +264,7 @@ impl Measurement {
 impl Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (value, interval, size) = (self.value(), self.interval(), self.size());
-        write!(
-            f,
-            "{}: {value} (95 % interval {interval}, {size}",
-            self.label
-        )?;
+        write!(f, "{}: {value} (95 % interval {interval}, {size}", self.label)?;
         if self.too_few_samples().is_some() {
             write!(f, ", {TOO_FEW}")?;
         }

@@ -53,10 +53,7 @@ pub(super) fn measure(run: &Conditions<'_>, sampling: &Sampling<'_>) -> Vec<Meas
             )
         });
         all.push(Measurement {
-            prominence: prominence(
-                is_attacker && scenario.attackers.len() > 1,
-                Prominence::Miner,
-            ),
+            prominence: prominence(is_attacker && scenario.attackers.len() > 1, Prominence::Miner),
             ..sampling.of_cycles(
                 format!("{REVENUE_PREFIX}{name}"),
                 format!("Revenue of {name}"),
@@ -79,17 +76,9 @@ pub(super) fn measure(run: &Conditions<'_>, sampling: &Sampling<'_>) -> Vec<Meas
         }
         let theory = selfish_per_hour(scenario).filter(|_| is_attacker);
         let shown = prominence(is_attacker || is_compared, Prominence::Listed);
-        for (word, phase) in [
-            ("before", Phase::BeforeRetarget),
-            ("after", Phase::AfterRetarget),
-        ] {
+        for (word, phase) in [("before", Phase::BeforeRetarget), ("after", Phase::AfterRetarget)] {
             let key = format!("revenue_per_hour_{word}_retarget.{name}");
-            let rate = per_hour(
-                key,
-                &format!(" {word} the first retarget"),
-                Some(phase),
-                shown,
-            );
+            let rate = per_hour(key, &format!(" {word} the first retarget"), Some(phase), shown);
             all.push(run.attach(rate, OF_REVENUE, || Some(theory?[phase as usize])));
         }
     }

@@ -15,9 +15,7 @@ pub(super) struct Miner<'a> {
 impl Miner<'_> {
     /// Its fraction of the hash rate at the start, unless it was added later.
     pub(super) fn share(&self, config: &LabConfig) -> Option<f64> {
-        let members = config
-            .nodes
-            .get(self.nodes.start() - 1..*self.nodes.end())?;
+        let members = config.nodes.get(self.nodes.start() - 1..*self.nodes.end())?;
         // A product has a smaller rounding error than a long sum.
         let equal = members.chunk_by(|a, b| a.share == b.share);
         Some(equal.map(|nodes| nodes[0].share * nodes.len() as f64).sum())
@@ -39,15 +37,9 @@ pub(super) fn miners<'a>(
     config: &'a LabConfig,
     seen: &'a Observations,
 ) -> impl Iterator<Item = Miner<'a>> {
-    seen.numbered()
-        .filter_map(|(number, node)| match config.group_of(number) {
-            Some(group) => (*group.nodes.start() == number).then(|| Miner {
-                name: &group.name,
-                nodes: group.nodes.clone(),
-            }),
-            None => Some(Miner {
-                name: &node.name,
-                nodes: number..=number,
-            }),
-        })
+    seen.numbered().filter_map(|(number, node)| match config.group_of(number) {
+        Some(group) => (*group.nodes.start() == number)
+            .then(|| Miner { name: &group.name, nodes: group.nodes.clone() }),
+        None => Some(Miner { name: &node.name, nodes: number..=number }),
+    })
 }

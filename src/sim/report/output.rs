@@ -62,9 +62,7 @@ impl Output {
     }
 
     pub(super) fn flush(&mut self) -> Result<(), LabError> {
-        self.file
-            .flush()
-            .map_err(LabError::file("write", &self.path))
+        self.file.flush().map_err(LabError::file("write", &self.path))
     }
 }
 

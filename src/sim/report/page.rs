@@ -25,9 +25,7 @@ const START: &str = "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-
 
 /// Whether `text` starts as a page from [`document`] does.
 pub(super) fn is_report(text: &str) -> bool {
-    let title = text
-        .strip_prefix(START)
-        .and_then(|rest| rest.split_once("</title>"));
+    let title = text.strip_prefix(START).and_then(|rest| rest.split_once("</title>"));
     title.is_some_and(|(title, _)| title.ends_with(" · Quarry"))
 }
 

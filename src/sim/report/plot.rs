@@ -67,9 +67,9 @@ impl Mark {
         };
         match self {
             Self::Points(points) => points.iter().flat_map(ends).collect(),
-            Self::Series(points, expected, _) => (points.iter().flat_map(ends))
-                .chain(expected.iter().copied())
-                .collect(),
+            Self::Series(points, expected, _) => {
+                (points.iter().flat_map(ends)).chain(expected.iter().copied()).collect()
+            }
             Self::Bars(width, bars) => bars.iter().map(|(x, y)| (x + width / 2.0, *y)).collect(),
             Self::Line(points)
             | Self::Theory(points)
@@ -121,10 +121,7 @@ impl Plot {
         let labelled = marks.filter(|((label, _), _)| !label.is_empty());
         labelled
             .map(|((label, mark), class)| {
-                (
-                    label.as_str(),
-                    html! { g class=(class) { (symbol(mark, &class)) } },
-                )
+                (label.as_str(), html! { g class=(class) { (symbol(mark, &class)) } })
             })
             .collect()
     }
@@ -175,11 +172,7 @@ impl Plot {
         let (xs, ys): (Vec<_>, Vec<_>) = extent.unzip();
         let is_shifted =
             |mark: &Mark| !self.categories.is_empty() && matches!(mark, Mark::Series(..));
-        let series = self
-            .marks
-            .iter()
-            .filter(|(_, mark)| is_shifted(mark))
-            .count();
+        let series = self.marks.iter().filter(|(_, mark)| is_shifted(mark)).count();
         let spread = SERIES_GAP * series.saturating_sub(1) as f64 / 2.0;
         let pixels = [LEFT + spread, RIGHT - spread];
         let x = match self.categories.is_empty() {
@@ -188,15 +181,12 @@ impl Plot {
         };
         let y = numeric(log_y, &ys, [BOTTOM, TOP]);
         // The top series comes first in the legend, and is drawn furthest to the left.
-        let shifts = self
-            .marks
-            .iter()
-            .scan(spread + SERIES_GAP, |shift, (_, mark)| {
-                Some(is_shifted(mark).then(|| {
-                    *shift -= SERIES_GAP;
-                    format!("translate({shift})")
-                }))
-            });
+        let shifts = self.marks.iter().scan(spread + SERIES_GAP, |shift, (_, mark)| {
+            Some(is_shifted(mark).then(|| {
+                *shift -= SERIES_GAP;
+                format!("translate({shift})")
+            }))
+        });
         let classes = self.classes();
         html! {
             @for (value, label) in &y.ticks {
@@ -225,10 +215,7 @@ impl Plot {
     fn classes(&self) -> Vec<String> {
         let (mut series, mut references) = ((0..COLOURS).cycle(), 0..);
         // The series of a sweep take their colours in the order of the legend.
-        let in_sweep = self
-            .marks
-            .iter()
-            .filter(|(_, mark)| matches!(mark, Mark::Series(..)));
+        let in_sweep = self.marks.iter().filter(|(_, mark)| matches!(mark, Mark::Series(..)));
         let mut from_top = (0..in_sweep.count()).rev();
         let class = |(_, mark): &(String, Mark)| match mark {
             Mark::Expected(points) if points.is_empty() => "muted".to_owned(),

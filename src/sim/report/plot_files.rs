@@ -22,10 +22,7 @@ const MAX_BYTES: u64 = 64 << 20;
 
 fn last_line(name: &str, svg: &str) -> String {
     let key = SipHasher13::new().hash(name.as_bytes());
-    format!(
-        "<!-- Quarry {:016x} -->",
-        SipHasher13::new_with_keys(key, 0).hash(svg.as_bytes())
-    )
+    format!("<!-- Quarry {:016x} -->", SipHasher13::new_with_keys(key, 0).hash(svg.as_bytes()))
 }
 
 /// Writes `STEM.svg` or, if that exists, `STEM.2.svg` and so on.
@@ -35,25 +32,14 @@ fn save(directory: &Path, stem: &str, svg: &str) -> Result<(), LabError> {
     let name = names
         .find(|name| directory.join(name).symlink_metadata().is_err())
         .expect("no directory has so many files");
-    output::write(
-        directory,
-        &name,
-        format!("{svg}\n{}", last_line(&name, svg)),
-    )
+    output::write(directory, &name, format!("{svg}\n{}", last_line(&name, svg)))
 }
 
 pub(super) fn write(directory: &Path, plots: &[Plot]) -> Result<(), LabError> {
     for plot in plots {
         let words = plot.title.split(|c: char| !c.is_ascii_alphanumeric());
-        let title = words
-            .filter(|word| !word.is_empty())
-            .join("-")
-            .to_lowercase();
-        save(
-            directory,
-            &format!("{PREFIX}{title:.MAX_CHARS$}"),
-            &plot.to_file(),
-        )?;
+        let title = words.filter(|word| !word.is_empty()).join("-").to_lowercase();
+        save(directory, &format!("{PREFIX}{title:.MAX_CHARS$}"), &plot.to_file())?;
     }
     Ok(())
 }
@@ -67,10 +53,7 @@ fn read_all(directory: &Path) -> impl Iterator<Item = (String, String)> {
             .ok()
             .filter(|name| name.starts_with(PREFIX) && name.ends_with(".svg"))?;
         // This does not follow a symlink.
-        entry
-            .metadata()
-            .ok()
-            .filter(|file| file.is_file() && file.len() <= MAX_BYTES)?;
+        entry.metadata().ok().filter(|file| file.is_file() && file.len() <= MAX_BYTES)?;
         let text = fs::read_to_string(entry.path()).ok()?;
         let (svg, last) = text.trim_end().rsplit_once('\n').unwrap_or_default();
         (text.is_empty() || last == last_line(&name, svg)).then(|| (name, svg.to_owned()))
@@ -102,17 +85,12 @@ mod tests {
     fn edited_or_copied_plot_belongs_to_the_user() {
         let directory = tempfile::tempdir().unwrap();
         let (out, title) = (directory.path(), "Stale rate of ../<b>".to_owned());
-        let plots = [Plot {
-            title,
-            ..Plot::default()
-        }];
+        let plots = [Plot { title, ..Plot::default() }];
         write(out, &plots).unwrap();
         let path = out.join("plot-stale-rate-of-b.svg");
         fs::copy(&path, out.join("plot-final.svg")).unwrap();
         assert_eq!(all_in(out, false), [&*path]);
-        let edited = fs::read_to_string(&path)
-            .unwrap()
-            .replace("&lt;b&gt;", "Bob");
+        let edited = fs::read_to_string(&path).unwrap().replace("&lt;b&gt;", "Bob");
         fs::write(&path, &edited).unwrap();
         write(out, &plots).unwrap();
         assert_eq!(all_in(out, true), [out.join("plot-stale-rate-of-b.2.svg")]);

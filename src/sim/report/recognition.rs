@@ -67,11 +67,9 @@ fn is_result(name: &str, text: &str) -> bool {
         STATE => text.starts_with(r#"{"quarry_state":"#),
         SUMMARY if text.len() as u64 >= MAX_START_BYTES => starts_summary(text),
         SUMMARY => {
-            has_keys(
-                text,
-                &["scenario", "title", "version", "status", "overloaded"],
-            ) && (has_keys(text, &["swept", "points"])
-                || has_keys(text, &["mining_started", "measurements"]))
+            has_keys(text, &["scenario", "title", "version", "status", "overloaded"])
+                && (has_keys(text, &["swept", "points"])
+                    || has_keys(text, &["mining_started", "measurements"]))
         }
         REPLAY => is_replay(text),
         REPORT => page::is_report(text),
@@ -83,11 +81,7 @@ fn is_result(name: &str, text: &str) -> bool {
 fn read_start(path: &Path) -> Option<String> {
     path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
     let mut bytes = Vec::new();
-    File::open(path)
-        .ok()?
-        .take(MAX_START_BYTES)
-        .read_to_end(&mut bytes)
-        .ok()?;
+    File::open(path).ok()?.take(MAX_START_BYTES).read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 

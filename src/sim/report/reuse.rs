@@ -22,11 +22,7 @@ pub struct Reuse {
 
 impl Reuse {
     pub fn new(has_programs: bool, is_confirmed: bool) -> Self {
-        Self {
-            build: executable_checksum(),
-            has_programs,
-            is_confirmed,
-        }
+        Self { build: executable_checksum(), has_programs, is_confirmed }
     }
 
     /// Says why a run that `build` has finished may differ from a new one.

@@ -76,9 +76,7 @@ impl Totals {
             p95_delay: seen.arrival_delays.quantile(0.95),
             largest_block: seen.largest.map(|(size, _)| size),
             difficulty: seen.tip_difficulty(),
-            reorg_depths: reorgs
-                .map(|_| seen.reorg_depths.clone())
-                .unwrap_or_default(),
+            reorg_depths: reorgs.map(|_| seen.reorg_depths.clone()).unwrap_or_default(),
             mean_delay: seen.arrival_delays.mean(),
             delay_percentiles: PERCENTILES.into_iter().filter_map(percentile).collect(),
             reorg_events: seen

@@ -92,13 +92,7 @@ impl RunFiles {
     }
 
     fn check_size(&self) -> Result<(), LabError> {
-        let growing = [
-            &self.events,
-            &self.arrivals,
-            &self.tips,
-            &self.reorgs,
-            &self.blocks,
-        ];
+        let growing = [&self.events, &self.arrivals, &self.tips, &self.reorgs, &self.blocks];
         let size = || growing.into_iter().flatten().map(Output::size).sum::<u64>();
         match self.max_bytes {
             Some(limit) if size() > limit => Err(LabError::invalid(format!(
@@ -120,13 +114,7 @@ impl RunFiles {
             _ if seen.started.is_none() => return Ok(()),
             Event::BlockSeen { hash, node, .. } => (&mut self.arrivals, hash, node),
             Event::Tip { hash, node, .. } => (&mut self.tips, hash, node),
-            Event::Reorg {
-                node,
-                fork_height,
-                disconnected,
-                connected,
-                ..
-            } => {
+            Event::Reorg { node, fork_height, disconnected, connected, .. } => {
                 let node = cell(seen.name(*node));
                 let row = format_args!("{node},{time:.6},{fork_height},{disconnected},{connected}");
                 return line(&mut self.reorgs, row);
@@ -136,17 +124,11 @@ impl RunFiles {
         if seen.is_setup(hash) {
             return Ok(());
         }
-        line(
-            output,
-            format_args!("{hash},{},{time:.6}", cell(seen.name(*node))),
-        )
+        line(output, format_args!("{hash},{},{time:.6}", cell(seen.name(*node))))
     }
 
     pub fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
-        line(
-            &mut self.trials,
-            format_args!("{number},{time:.6},{is_won}"),
-        )
+        line(&mut self.trials, format_args!("{number},{time:.6},{is_won}"))
     }
 
     /// Writes the next rows of `blocks.csv`.

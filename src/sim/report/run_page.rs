@@ -55,11 +55,8 @@ fn comparison(analysis: &Analysis, mut show: impl FnMut(Plot) -> Markup) -> Opti
 
 /// What has become of the blocks of each group, and of each node outside the groups.
 fn miner_table(config: &LabConfig, seen: &Observations, analysis: &Analysis) -> Markup {
-    let by_key: HashMap<_, _> = analysis
-        .measurements
-        .iter()
-        .map(|found| (&found.key, found))
-        .collect();
+    let by_key: HashMap<_, _> =
+        analysis.measurements.iter().map(|found| (&found.key, found)).collect();
     let cell = |prefix: &str, name: &str| {
         let found = by_key.get(&format!("{prefix}{name}")).copied();
         html! { td { @if let Some(found) = found { (found.value()) br; span.muted { (found.interval()) } @if found.too_few_samples().is_some() { br; (agreement(found, "")) } } @else { "–" } } }
@@ -101,9 +98,7 @@ pub(super) fn render(run: &Run<'_>) -> (Markup, Vec<Plot>) {
     let (analysis, config) = (&results.analysis, &scenario.config);
     let mut facts = scenario.parameter_list();
     facts.push(format::count(config.nodes.len(), "node"));
-    let block_time = config
-        .block_time
-        .filter(|_| !scenario.parameters.contains_key("block_time"));
+    let block_time = config.block_time.filter(|_| !scenario.parameters.contains_key("block_time"));
     facts.extend(block_time.map(|time| format!("block time {}", format_duration(time))));
     facts.extend([
         format!("seed {}", results.seed),

@@ -17,14 +17,11 @@ const PLOTTED_DELAYS: f64 = 0.99;
 const MAX_PLOTTED_DEPTH: u32 = 30;
 
 pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot> {
-    let mean = expected
-        .or(tally.intervals.mean())
-        .filter(|mean| *mean > 0.0)?;
+    let mean = expected.or(tally.intervals.mean()).filter(|mean| *mean > 0.0)?;
     let (width, mut before) = (mean * BAR_WIDTH, 0.0);
     let (factor, symbol) = Unit::Seconds.shown_near(mean);
-    let mut bars: Vec<_> = (0..BARS)
-        .map(|bar| ((bar as f64 + 0.5) * width * factor, 0.0))
-        .collect();
+    let mut bars: Vec<_> =
+        (0..BARS).map(|bar| ((bar as f64 + 0.5) * width * factor, 0.0)).collect();
     for (interval, below) in tally.interval_distribution.cumulative() {
         if let Some((_, height)) = bars.get_mut((interval / width) as usize) {
             *height += 100.0 * (below - before);
@@ -33,11 +30,7 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
     }
     // The chance that an exponential interval falls into each bar.
     let chance = |bar: usize| libm::exp(-(bar as f64) * BAR_WIDTH) * (1.0 - libm::exp(-BAR_WIDTH));
-    let theory = bars
-        .iter()
-        .enumerate()
-        .map(|(bar, (x, _))| (*x, 100.0 * chance(bar)))
-        .collect();
+    let theory = bars.iter().enumerate().map(|(bar, (x, _))| (*x, 100.0 * chance(bar))).collect();
     let mut marks = vec![("Measured".to_owned(), Mark::Bars(width * factor, bars))];
     marks.extend(expected.map(|_| ("Exponential distribution".to_owned(), Mark::Theory(theory))));
     Some(Plot {
@@ -53,24 +46,14 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     let end = seen.arrival_delays.quantile(PLOTTED_DELAYS)?;
     let (factor, symbol) = Unit::Seconds.shown_near(end);
     let mut points = vec![(0.0, 0.0)];
-    for (delay, below) in seen
-        .arrival_delays
-        .cumulative()
-        .take_while(|(delay, _)| *delay <= end)
-    {
-        points.extend([
-            (delay * factor, points.last()?.1),
-            (delay * factor, below * 100.0),
-        ]);
+    for (delay, below) in seen.arrival_delays.cumulative().take_while(|(delay, _)| *delay <= end) {
+        points.extend([(delay * factor, points.last()?.1), (delay * factor, below * 100.0)]);
     }
     Some(Plot {
         title: "Propagation".to_owned(),
         x_label: format!("Time from the find to the arrival at a node ({symbol})"),
         y_label: "Arrivals by then (%)".to_owned(),
-        marks: vec![(
-            "Measured, without the slowest 1 %".to_owned(),
-            Mark::Line(points),
-        )],
+        marks: vec![("Measured, without the slowest 1 %".to_owned(), Mark::Line(points))],
         ..Plot::default()
     })
 }
@@ -78,31 +61,19 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
 pub(super) fn share_plot(analysis: &Analysis) -> Plot {
     let shares = || {
         let all = analysis.measurements.iter();
-        (0..)
-            .map(f64::from)
-            .zip(all.filter(|found| found.key.starts_with(SHARE_PREFIX)))
+        (0..).map(f64::from).zip(all.filter(|found| found.key.starts_with(SHARE_PREFIX)))
     };
-    let expected: Vec<_> = shares()
-        .filter_map(|(x, found)| Some((x, found.theory? * 100.0)))
-        .collect();
-    let expected = (!expected.is_empty()).then(|| {
-        (
-            "Share of the hash rate".to_owned(),
-            Mark::Expected(expected),
-        )
-    });
+    let expected: Vec<_> =
+        shares().filter_map(|(x, found)| Some((x, found.theory? * 100.0))).collect();
+    let expected = (!expected.is_empty())
+        .then(|| ("Share of the hash rate".to_owned(), Mark::Expected(expected)));
     let points = Mark::Points(shares().filter_map(|(x, found)| point(x, found)).collect());
     Plot {
         title: "Blocks found against share".to_owned(),
         x_label: "Miner".to_owned(),
         y_label: "Blocks found (%)".to_owned(),
-        categories: shares()
-            .map(|(_, found)| found.key[SHARE_PREFIX.len()..].to_owned())
-            .collect(),
-        marks: expected
-            .into_iter()
-            .chain([(MEASURED.to_owned(), points)])
-            .collect(),
+        categories: shares().map(|(_, found)| found.key[SHARE_PREFIX.len()..].to_owned()).collect(),
+        marks: expected.into_iter().chain([(MEASURED.to_owned(), points)]).collect(),
     }
 }
 
@@ -131,9 +102,7 @@ pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
 fn time_axis(tally: &Tally) -> (f64, String) {
     let end = tally.growth.points().last().map_or(0.0, |last| last.time);
     let mut units = [(86_400.0, "days"), (3_600.0, "hours")].into_iter();
-    let (seconds, name) = units
-        .find(|(unit, _)| end >= 3.0 * unit)
-        .unwrap_or((1.0, "s"));
+    let (seconds, name) = units.find(|(unit, _)| end >= 3.0 * unit).unwrap_or((1.0, "s"));
     (seconds, format!("Time ({name})"))
 }
 
@@ -157,17 +126,11 @@ pub(super) fn earnings_plot(
     tally: &Tally,
 ) -> Option<Plot> {
     let (config, started) = (&scenario.config, seen.started?);
-    let shares = scenario
-        .attackers
-        .iter()
-        .map(|role| config.nodes[role.node - 1].share);
+    let shares = scenario.attackers.iter().map(|role| config.nodes[role.node - 1].share);
     let per_second = shares.reduce(|sum, share| sum + share)? / config.block_time?.as_secs_f64();
     let (unit, x_label) = time_axis(tally);
     let line = |value: &dyn Fn(GrowthPoint) -> f64| {
-        let points = tally
-            .growth
-            .points()
-            .map(|point| (point.time / unit, value(point)));
+        let points = tally.growth.points().map(|point| (point.time / unit, value(point)));
         Vec::from_iter([(started / unit, 0.0)].into_iter().chain(points))
     };
     let honest = line(&|point| (point.time - started) * per_second);
@@ -176,14 +139,8 @@ pub(super) fn earnings_plot(
         x_label,
         y_label: "Blocks in the main chain".to_owned(),
         marks: vec![
-            (
-                "Honest mining with the first share".to_owned(),
-                Mark::Reference(honest),
-            ),
-            (
-                "With the strategy".to_owned(),
-                Mark::Line(line(&|point| point.own as f64)),
-            ),
+            ("Honest mining with the first share".to_owned(), Mark::Reference(honest)),
+            ("With the strategy".to_owned(), Mark::Line(line(&|point| point.own as f64))),
         ],
         ..Plot::default()
     })
@@ -212,12 +169,7 @@ pub(super) fn reorg_plot(seen: &Observations) -> Option<Plot> {
         categories: (1..=last.max(4)).map(|depth| depth.to_string()).collect(),
         marks: vec![(
             label,
-            Mark::Bars(
-                0.8,
-                bars.iter()
-                    .map(|(depth, percent)| (depth - 1.0, *percent))
-                    .collect(),
-            ),
+            Mark::Bars(0.8, bars.iter().map(|(depth, percent)| (depth - 1.0, *percent)).collect()),
         )],
     })
 }
@@ -231,11 +183,7 @@ pub(super) fn reorg_rate_plot<'a>(
         let points = reorg_rates(all).filter_map(|(depth, found)| point(depth.into(), found));
         let points: Vec<_> = points.filter(|point| point.y > 0.0).collect();
         has_deep_events |= points.len() > 1;
-        let label = if label.is_empty() {
-            MEASURED.to_owned()
-        } else {
-            label
-        };
+        let label = if label.is_empty() { MEASURED.to_owned() } else { label };
         (label, Mark::Series(points, Vec::new(), Vec::new()))
     };
     let marks: Vec<_> = series.rev().take(COLOURS + 1).map(mark).collect();

@@ -93,10 +93,7 @@ impl<'a> Sampling<'a> {
     ) -> Measurement {
         Measurement {
             too_short: self.too_short.clone(),
-            uncertainty: Uncertainty {
-                end_bias: self.end_bias,
-                ..Uncertainty::default()
-            },
+            uncertainty: Uncertainty { end_bias: self.end_bias, ..Uncertainty::default() },
             ..Measurement::fraction(key, label, sample)
         }
     }
@@ -168,11 +165,7 @@ impl<'a> Sampling<'a> {
             _ => PERIOD * ((1.0 - elapsed).powi(2) + elapsed),
         };
         let is_adjusted = retargeting == Retargeting::Quarry || blocks > PERIOD;
-        let uncorrected = if is_adjusted {
-            (latest / blocks).min(1.0)
-        } else {
-            1.0
-        };
+        let uncorrected = if is_adjusted { (latest / blocks).min(1.0) } else { 1.0 };
         // The later phase also makes up for the luck of the first period.
         let inherited = phase.map_or(0.0, |_| blocks.min(PERIOD).powi(2) / PERIOD / blocks);
         let variance = || {

@@ -96,12 +96,7 @@ pub(super) struct State {
 
 impl State {
     pub(super) const fn new(experiment: Fingerprint, finished: Finished) -> Self {
-        Self {
-            quarry_state: FORMAT,
-            experiment,
-            finished,
-            sizes: BTreeMap::new(),
-        }
+        Self { quarry_state: FORMAT, experiment, finished, sizes: BTreeMap::new() }
     }
 
     /// Returns the state of a directory, if it has one that this version can read.
@@ -140,9 +135,7 @@ fn keep_changed_files(directory: &Path) -> Result<(), LabError> {
     for path in changed.unwrap_or_default().into_keys().filter(exists) {
         let mut names =
             (1..=u32::MAX).map(|number| path.with_added_extension(format!("changed-{number}")));
-        let free = names
-            .find(|name| !exists(name))
-            .expect("no directory has so many files");
+        let free = names.find(|name| !exists(name)).expect("no directory has so many files");
         fs::rename(&path, free).map_err(LabError::file("rename", &path))?;
     }
     Ok(())
@@ -201,10 +194,7 @@ impl Marker {
             keep_changed_files(directory)?;
             File::create_new(&path).map_err(LabError::file("create", &path))?;
         }
-        let named = [STATE]
-            .iter()
-            .chain(self.files())
-            .map(|name| directory.join(name));
+        let named = [STATE].iter().chain(self.files()).map(|name| directory.join(name));
         for path in named.chain(plot_files::all_in(directory, was_killed)) {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -250,18 +240,12 @@ mod tests {
             fs::write(directory.path().join(STATE), state.to_string()).unwrap();
             State::read(directory.path()).map(|state| state.finished)
         };
-        for number in (1..300)
-            .map(|index| f64::from(index).sqrt() / 7.0)
-            .chain([5e-324, 1e300])
-        {
+        for number in (1..300).map(|index| f64::from(index).sqrt() / 7.0).chain([5e-324, 1e300]) {
             state["finished"]["run"]["results"]["totals"]["median_delay"] = json!(number);
             let Some(Finished::Run { results, .. }) = read(&state) else {
                 panic!("cannot read {state}");
             };
-            assert_eq!(
-                (results.totals.median_delay, results.seed),
-                (Some(number), u64::MAX)
-            );
+            assert_eq!((results.totals.median_delay, results.seed), (Some(number), u64::MAX));
         }
         state["quarry_state"] = json!(FORMAT + 1);
         assert!(read(&state).is_none());

@@ -236,9 +236,7 @@ impl MeasurementSummary {
             interval_99: found.bounds(Level::P99),
             theory: found.theory,
             theory_in_interval_99: is_inside(Level::P99),
-            relative_error: value
-                .zip(divisor)
-                .map(|(value, theory)| value / theory - 1.0),
+            relative_error: value.zip(divisor).map(|(value, theory)| value / theory - 1.0),
             theory_in_interval_95: is_inside(Level::P95),
             too_few_samples: found.too_few_samples().is_some(),
             theory_caveat: found.caveat.clone(),

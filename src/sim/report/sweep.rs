@@ -27,11 +27,7 @@ pub struct Point {
 impl Point {
     /// The measurements of all repeats as one sample each.
     pub(super) fn pooled(&self) -> Vec<Measurement> {
-        pool(
-            self.runs
-                .iter()
-                .flat_map(|(_, run)| &run.analysis.measurements),
-        )
+        pool(self.runs.iter().flat_map(|(_, run)| &run.analysis.measurements))
     }
 
     /// The warnings of all repeats, each after the directory of its run.
@@ -65,10 +61,7 @@ impl Sweep {
 
     pub(super) fn runs(&self) -> impl Iterator<Item = (&Point, &str, &Results)> {
         (self.points.iter()).flat_map(|point| {
-            point
-                .runs
-                .iter()
-                .map(move |(directory, run)| (point, &**directory, run))
+            point.runs.iter().map(move |(directory, run)| (point, &**directory, run))
         })
     }
 
@@ -78,21 +71,14 @@ impl Sweep {
         for (index, key) in self.keys.iter().enumerate() {
             let mut checksums: IndexMap<&str, Vec<u64>> = IndexMap::new();
             for (point, _, run) in self.runs() {
-                checksums
-                    .entry(&point.values[index])
-                    .or_default()
-                    .extend(run.checksum);
+                checksums.entry(&point.values[index]).or_default().extend(run.checksum);
             }
             let mut values: IndexMap<&[u64], Vec<&str>> = IndexMap::new();
             for (value, runs) in checksums.iter().filter(|(_, runs)| !runs.is_empty()) {
                 values.entry(runs).or_default().push(value);
             }
             warnings.extend(values.values().find(|same| same.len() > 1).map(|same| {
-                let more = if same.len() > MAX_LISTED_VALUES {
-                    ",…"
-                } else {
-                    ""
-                };
+                let more = if same.len() > MAX_LISTED_VALUES { ",…" } else { "" };
                 format!(
                     "{key}={}{more} had no effect on the chain: with each of these values, every \
                      block has the same time, miner and parent",
@@ -117,10 +103,7 @@ impl Sweep {
             more => format!("{} and {more} more: {text}", runs[0]),
         }));
         warnings.extend(
-            self.points
-                .iter()
-                .filter(|point| point.runs.is_empty())
-                .flat_map(Point::warnings),
+            self.points.iter().filter(|point| point.runs.is_empty()).flat_map(Point::warnings),
         );
         warnings
     }
@@ -130,10 +113,7 @@ impl Sweep {
         let simulated = self.runs().filter(|(_, _, run)| run.checksum.is_some());
         let shares_seeds = !simulated.map(|(_, _, run)| run.seed).all_unique();
         let of_runs = self.runs().flat_map(|(_, _, run)| &run.limits).unique();
-        of_runs
-            .cloned()
-            .chain(shares_seeds.then_some(SHARED_SEEDS.into()))
-            .collect()
+        of_runs.cloned().chain(shares_seeds.then_some(SHARED_SEEDS.into())).collect()
     }
 
     /// The warnings of the sweep itself, and then those of all points.

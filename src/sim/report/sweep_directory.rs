@@ -105,10 +105,9 @@ impl SweepDirectory {
                 return Ok((directory, survey.into_runs(out, remedy)?));
             }
             // With `--overwrite`, a sweep still continues, but one that is complete starts again.
-            Ok(Survey {
-                finished,
-                doubt: None,
-            }) if !staging.is_dir() && !directory.has_report() => {
+            Ok(Survey { finished, doubt: None })
+                if !staging.is_dir() && !directory.has_report() =>
+            {
                 return Ok((directory, finished));
             }
             Err(conflict) if !overwrite => return Err(conflict.error(part)),
@@ -148,10 +147,8 @@ impl SweepDirectory {
         }
         // Beside a state, a marker means that an unfinished attempt was copied over the files.
         let state = state.filter(|_| markers.is_empty());
-        let changed = state
-            .as_ref()
-            .map(|state| state.changed_files(directory))
-            .unwrap_or_default();
+        let changed =
+            state.as_ref().map(|state| state.changed_files(directory)).unwrap_or_default();
         let is_whole = changed.values().all(|is_cut| !is_cut);
         let state = match state.map(|state| state.finished) {
             Some(finished @ Finished::Run { .. }) if is_whole => {
@@ -192,9 +189,7 @@ impl SweepDirectory {
             Content::Other(conflict) => Some(conflict),
             _ => None,
         };
-        for path in (0..self.runs)
-            .filter(|index| is_own(*index))
-            .map(|index| self.run_path(index))
+        for path in (0..self.runs).filter(|index| is_own(*index)).map(|index| self.run_path(index))
         {
             if path.symlink_metadata().is_ok_and(|found| !found.is_dir()) {
                 return Err(foreign(&path));
@@ -209,11 +204,9 @@ impl SweepDirectory {
             let found = match number {
                 Some(number) if is_own(number - 1) => match self.content(&path, Work::Run)? {
                     Content::Other(conflict) => Some(conflict),
-                    Content::Finished(Finished::Run {
-                        number: stated,
-                        results,
-                        build,
-                    }) if stated == number => {
+                    Content::Finished(Finished::Run { number: stated, results, build })
+                        if stated == number =>
+                    {
                         doubt = doubt.or(self.reuse.doubt(build));
                         finished[number - 1] = Some(*results);
                         None
@@ -225,14 +218,13 @@ impl SweepDirectory {
                     Content::Nothing | Content::Unfinished => None,
                 },
                 // Another shard may be writing here, so only its state can be trusted.
-                Some(_) => self.difference_in(&path).map(|difference| Conflict {
-                    path,
-                    difference: Some(difference),
-                }),
-                None => results_in(&path).into_iter().next().map(|file| Conflict {
-                    path: file,
-                    difference: self.difference_in(&path),
-                }),
+                Some(_) => self
+                    .difference_in(&path)
+                    .map(|difference| Conflict { path, difference: Some(difference) }),
+                None => results_in(&path)
+                    .into_iter()
+                    .next()
+                    .map(|file| Conflict { path: file, difference: self.difference_in(&path) }),
             };
             conflict = conflict.or(found);
         }
@@ -266,11 +258,7 @@ impl SweepDirectory {
             return Err(conflict.error(Part::Whole { overwrite: false }));
         }
         self.marker(Work::Run).begin(&path)?;
-        Ok(Claim {
-            path,
-            number: index + 1,
-            _lock: lock,
-        })
+        Ok(Claim { path, number: index + 1, _lock: lock })
     }
 
     /// Marks a run as finished. Its files must be complete.
@@ -345,9 +333,7 @@ mod tests {
             record: "blocks".to_owned(),
         };
         let opened = SweepDirectory::open(out, 2, fingerprint, Reuse::default(), part);
-        opened
-            .map(|(directory, _)| directory)
-            .map_err(|error| error.to_string())
+        opened.map(|(directory, _)| directory).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -17,9 +17,7 @@ use crate::statistics::Level;
 
 /// A number with at least six decimals and six significant digits, or an empty cell.
 fn number(value: Option<f64>) -> String {
-    value
-        .map(|value| significant(value, 6, 6))
-        .unwrap_or_default()
+    value.map(|value| significant(value, 6, 6)).unwrap_or_default()
 }
 
 fn integer(value: Option<impl Display>) -> String {
@@ -44,10 +42,7 @@ pub fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     let of_sweep = sweep.own_warnings();
     for (point, directory, run) in sweep.runs() {
         let (values, is_overloaded) = (cells(&point.values), run.overload.is_some());
-        let start = format!(
-            "{directory},{values}{},{},{is_overloaded}",
-            run.seed, run.status
-        );
+        let start = format!("{directory},{values}{},{},{is_overloaded}", run.seed, run.status);
         let warnings = cell(&[&run.warnings[..], &of_sweep].concat().join(" | ")).into_owned();
         for found in &run.analysis.measurements {
             let interval = found.bounds(Level::P95);
@@ -77,23 +72,13 @@ pub fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
             warnings,
             number(comparison.and_then(|comparison| comparison.adjusted)),
         ];
-        let measured = |key: &str| {
-            comparison?
-                .factors
-                .iter()
-                .find(|factor| factor.key == key)?
-                .measured
-        };
+        let measured =
+            |key: &str| comparison?.factors.iter().find(|factor| factor.key == key)?.measured;
         row.extend(factors.iter().map(|key| number(measured(key))));
         let percentile = |rank| totals.delay_percentiles.get(&rank).copied();
         row.extend(
-            [
-                Some(totals.difficulty),
-                totals.mean_delay,
-                percentile(90),
-                percentile(99),
-            ]
-            .map(number),
+            [Some(totals.difficulty), totals.mean_delay, percentile(90), percentile(99)]
+                .map(number),
         );
         runs.line(row.join(","))?;
     }

@@ -22,11 +22,7 @@ const MAX_ROWS: usize = 1_000;
 fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
     let rows = pooled.iter().filter_map(|(at, all)| {
         let has_warnings = at.runs.iter().any(|(_, run)| !run.warnings.is_empty());
-        let remark = if has_warnings {
-            " (see the warnings)"
-        } else {
-            ""
-        };
+        let remark = if has_warnings { " (see the warnings)" } else { "" };
         Some((sweep.label(at) + remark, find(all, &wanted.key)?))
     });
     let assumes_no_ties_won = |at: &Point| at.scenario.config.model.known_gamma().is_none();
@@ -69,40 +65,25 @@ pub(super) fn render(sweep: &Sweep) -> (Markup, Vec<Plot>) {
     let scenario = &sweep.points[0].scenario;
     let pooled = Vec::from_iter(sweep.points.iter().map(|at| (at, at.pooled())));
     let fixed = scenario.parameters.keys().zip(scenario.parameter_list());
-    let mut facts: Vec<_> = fixed
-        .filter(|(key, _)| !sweep.keys.contains(key))
-        .map(|(_, pair)| pair)
-        .collect();
+    let mut facts: Vec<_> =
+        fixed.filter(|(key, _)| !sweep.keys.contains(key)).map(|(_, pair)| pair).collect();
     facts.push(format::count(sweep.runs().count(), "run"));
-    let overloaded = sweep
-        .runs()
-        .filter(|(_, _, run)| run.overload.is_some())
-        .count();
+    let overloaded = sweep.runs().filter(|(_, _, run)| run.overload.is_some()).count();
     // A point without traffic lacks that measurement.
-    let all = pooled
-        .iter()
-        .map(|(_, all)| &all[..])
-        .max_by_key(|all| all.len());
+    let all = pooled.iter().map(|(_, all)| &all[..]).max_by_key(|all| all.len());
     let all = all.unwrap_or_default();
     let is_shown = |index: usize, found: &Measurement| {
         index < 2
             || found.prominence == Prominence::Featured
             || [GAMMA, TRAFFIC_RATE, MODEL_AGREEMENT].contains(&found.key.as_str())
     };
-    let shown = all
-        .iter()
-        .enumerate()
-        .filter(|(index, found)| is_shown(*index, found));
+    let shown = all.iter().enumerate().filter(|(index, found)| is_shown(*index, found));
     let plots = shown.clone().flat_map(|(index, wanted)| {
-        let on_curve = (index == 0)
-            .then(|| sweep_theory_plot(sweep, &pooled))
-            .flatten();
+        let on_curve = (index == 0).then(|| sweep_theory_plot(sweep, &pooled)).flatten();
         // The theory's curves start at 0, so they do not suit a logarithmic axis.
         let plots = sweep_plots(sweep, &pooled, wanted);
         let is_linear = !plots.iter().chain(&on_curve).any(Plot::is_logarithmic);
-        on_curve
-            .filter(|_| is_linear)
-            .map_or(plots, |plot| vec![plot])
+        on_curve.filter(|_| is_linear).map_or(plots, |plot| vec![plot])
     });
     let of_reorgs = reorg_rate_plot(pooled.iter().map(|(at, all)| (sweep.label(at), &all[..])));
     let plots: Vec<_> = plots.chain(of_reorgs).collect();

@@ -33,21 +33,15 @@ type Series<'a> = (&'a [String], Vec<Entry<'a>>);
 fn numeric(values: &[&str]) -> Option<(Vec<f64>, String)> {
     let (dimension, values) = Dimension::parse_all(values)?;
     let (unit, size) = dimension.unit(values.iter().copied().fold(0.0, f64::max));
-    let unit = if unit.is_empty() {
-        String::new()
-    } else {
-        format!(" ({unit})")
-    };
+    let unit = if unit.is_empty() { String::new() } else { format!(" ({unit})") };
     Some((values.iter().map(|value| value / size).collect(), unit))
 }
 
 /// The theory through the points of a series. Between two points, it follows their common formula,
 /// or else a straight line.
 fn theory_curve(entries: &[Entry<'_>]) -> Vec<(f64, f64)> {
-    let mut known: Vec<_> = entries
-        .iter()
-        .filter_map(|at| Some((at.x, at.theory?, at.formula)))
-        .collect();
+    let mut known: Vec<_> =
+        entries.iter().filter_map(|at| Some((at.x, at.theory?, at.formula))).collect();
     known.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut curve = Vec::new();
     for (index, &(x, y, formula)) in known.iter().enumerate() {
@@ -58,10 +52,7 @@ fn theory_curve(entries: &[Entry<'_>]) -> Vec<(f64, f64)> {
         {
             curve.extend((1..SEGMENTS).map(|step| {
                 let mix = |a: f64, b: f64| a + (b - a) * f64::from(step) / f64::from(SEGMENTS);
-                (
-                    mix(x, end),
-                    formula.at(mix(from[0], to[0]), mix(from[1], to[1])),
-                )
+                (mix(x, end), formula.at(mix(from[0], to[0]), mix(from[1], to[1])))
             }));
         }
     }
@@ -84,28 +75,18 @@ impl Positions {
         let (xs, unit) = numeric(&values).unwrap_or_else(|| {
             categories = values.iter().map(|value| (*value).to_owned()).collect();
             categories.dedup();
-            let position = |value: &&str| {
-                categories
-                    .iter()
-                    .position(|name| name == value)
-                    .unwrap_or(0) as f64
-            };
+            let position =
+                |value: &&str| categories.iter().position(|name| name == value).unwrap_or(0) as f64;
             (values.iter().map(position).collect(), String::new())
         });
-        Self {
-            xs,
-            label: format!("{key}{unit}"),
-            categories,
-        }
+        Self { xs, label: format!("{key}{unit}"), categories }
     }
 
     /// If the key is the rate of the traffic, moves each point to the rate that it reached.
     fn move_to_achieved(&mut self, pooled: &[Pooled<'_>]) {
         let set = pooled.iter().map(|(at, _)| at.scenario.config.traffic);
         if self.categories.is_empty() && set.eq(self.xs.iter().copied()) {
-            let achieved = pooled
-                .iter()
-                .map(|(_, all)| find(all, TRAFFIC_RATE)?.sample.value());
+            let achieved = pooled.iter().map(|(_, all)| find(all, TRAFFIC_RATE)?.sample.value());
             self.xs = achieved.map(Option::unwrap_or_default).collect();
             self.label = axis_label("Traffic achieved", Unit::PerSecond);
         }
@@ -117,10 +98,7 @@ fn main_formula((at, all): &Pooled<'_>, is_gamma_measured: bool) -> Option<(Form
     let comparison = at.runs.first()?.1.analysis.comparison.as_ref()?;
     let measured = find(all, GAMMA).filter(|_| is_gamma_measured);
     let gamma = measured.and_then(|gamma| gamma.sample.value());
-    Some((
-        comparison.formula,
-        [comparison.position, gamma.unwrap_or(comparison.gamma)],
-    ))
+    Some((comparison.formula, [comparison.position, gamma.unwrap_or(comparison.gamma)]))
 }
 
 /// One measurement against the first swept key, with a series for each value of the other keys.
@@ -145,12 +123,7 @@ pub(super) fn sweep_plots(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measure
         let found = find(&at.1, &wanted.key).map(|found| {
             let formula = main_formula(at, is_gamma_measured).filter(|_| found.key == at.1[0].key);
             let theory = formula.map(|(formula, [input, gamma])| formula.at(input, gamma));
-            Entry {
-                x,
-                found,
-                theory: theory.or(found.theory),
-                formula,
-            }
+            Entry { x, found, theory: theory.or(found.theory), formula }
         });
         match series.iter_mut().find(|(known, _)| *known == others) {
             Some((_, points)) => points.extend(found),
@@ -177,27 +150,18 @@ pub(super) fn sweep_plots(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measure
             } else {
                 Vec::from_iter(pairs).join(" ")
             };
-            let measured = points
-                .iter()
-                .filter_map(|at| scaled_point(at.x, at.found, factor));
-            let expected = points
-                .iter()
-                .filter_map(|at| Some((at.x, at.theory? * factor)));
-            let curve = theory_curve(points)
-                .into_iter()
-                .filter(|_| positions.categories.is_empty());
+            let measured = points.iter().filter_map(|at| scaled_point(at.x, at.found, factor));
+            let expected = points.iter().filter_map(|at| Some((at.x, at.theory? * factor)));
+            let curve =
+                theory_curve(points).into_iter().filter(|_| positions.categories.is_empty());
             let curve = curve.map(|(x, y)| (x, y * factor)).collect();
-            (
-                label,
-                Mark::Series(measured.collect(), expected.collect(), curve),
-            )
+            (label, Mark::Series(measured.collect(), expected.collect(), curve))
         });
         let entries = || series.iter().flat_map(|(_, points)| points);
         let label = with_caveat(theory_label, entries().map(|at| at.found));
         // The series draw their own predictions, so this mark only has an entry in the legend.
-        let legend = entries()
-            .any(|at| at.theory.is_some())
-            .then(|| (label, Mark::Expected(Vec::new())));
+        let legend =
+            entries().any(|at| at.theory.is_some()).then(|| (label, Mark::Expected(Vec::new())));
         Plot {
             title: format!("{} against {key}", wanted.label),
             x_label: positions.label.clone(),
@@ -226,23 +190,14 @@ pub(super) fn sweep_theory_plot(sweep: &Sweep, pooled: &[Pooled<'_>]) -> Option<
         return None;
     }
     let (widest, result) = points.last()?;
-    let measured: Vec<_> = points
-        .iter()
-        .map(|(comparison, found)| (comparison.position, *found))
-        .collect();
+    let measured: Vec<_> =
+        points.iter().map(|(comparison, found)| (comparison.position, *found)).collect();
     let gammas = pooled.iter().filter_map(|(_, all)| find(all, GAMMA));
-    let gamma = gammas
-        .map(|gamma| gamma.sample.clone())
-        .reduce(|mut all, more| {
-            all.merge(&more);
-            all
-        });
-    Some(theory_plot(
-        widest,
-        result,
-        &measured,
-        gamma.and_then(|gamma| gamma.value()),
-    ))
+    let gamma = gammas.map(|gamma| gamma.sample.clone()).reduce(|mut all, more| {
+        all.merge(&more);
+        all
+    });
+    Some(theory_plot(widest, result, &measured, gamma.and_then(|gamma| gamma.value())))
 }
 
 #[cfg(test)]

@@ -15,11 +15,7 @@ const MAX_LINES: usize = 100;
 fn warning_lines(warnings: &[String]) -> impl Iterator<Item = String> {
     let more = (warnings.len() > MAX_PRINTED_WARNINGS)
         .then(|| "… and more warnings, which summary.json lists".to_owned());
-    warnings
-        .iter()
-        .take(MAX_PRINTED_WARNINGS)
-        .map(|text| format!("warning: {text}"))
-        .chain(more)
+    warnings.iter().take(MAX_PRINTED_WARNINGS).map(|text| format!("warning: {text}")).chain(more)
 }
 
 /// The totals of a run, its main result, its assertions and its warnings.
@@ -36,34 +32,21 @@ pub fn run_lines(run: &Run<'_>) -> Vec<String> {
     )];
     let mut shown = featured(&results.analysis.measurements).map(ToString::to_string);
     lines.extend(shown.next());
-    let reason = || {
-        Some(format!(
-            "{TOO_FEW}: {}",
-            results.analysis.headline()?.too_few_samples()?
-        ))
-    };
+    let reason = || Some(format!("{TOO_FEW}: {}", results.analysis.headline()?.too_few_samples()?));
     lines.extend(results.analysis.explanation().or_else(reason));
     lines.extend(shown);
     if seen.retargets() {
         let difficulty = results.totals.difficulty;
-        lines.push(format!(
-            "Difficulty at the end: {difficulty:.2} times that at the start"
-        ));
+        lines.push(format!("Difficulty at the end: {difficulty:.2} times that at the start"));
     }
     lines.extend(results.analysis.cross_check(results.overload.is_some()));
     lines.extend(results.checks.iter().map(|check| {
-        format!(
-            "assertion {}: {check}",
-            if check.passed { "passed" } else { "FAILED" }
-        )
+        format!("assertion {}: {check}", if check.passed { "passed" } else { "FAILED" })
     }));
     lines.extend(results.limits.iter().map(|text| format!("limit: {text}")));
     lines.extend(warning_lines(&results.warnings));
     lines.extend(
-        results
-            .overload
-            .iter()
-            .map(|why| format!("warning: the machine was overloaded: {why}")),
+        results.overload.iter().map(|why| format!("warning: the machine was overloaded: {why}")),
     );
     lines
 }
@@ -78,16 +61,10 @@ pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
             false => sweep.label(point),
         };
         for found in featured(&point.pooled()) {
-            let caveat = found
-                .caveat
-                .as_ref()
-                .map(|caveat| format!("This theory {caveat}."));
-            let texts = caveat
-                .into_iter()
-                .chain(found.too_few_samples().map(str::to_owned));
-            let marks: Vec<_> = texts
-                .map(|text| format!(" [{}]", notes.insert_full(text).0 + 1))
-                .collect();
+            let caveat = found.caveat.as_ref().map(|caveat| format!("This theory {caveat}."));
+            let texts = caveat.into_iter().chain(found.too_few_samples().map(str::to_owned));
+            let marks: Vec<_> =
+                texts.map(|text| format!(" [{}]", notes.insert_full(text).0 + 1)).collect();
             lines.push(format!("{label}  {found:#}{}", marks.concat()));
         }
     }

@@ -197,10 +197,7 @@ mod tests {
 
     #[test]
     fn stale_rate_leaves_out_a_miners_own_blocks() {
-        assert_near(
-            stale_rate(other_miners(&[0.25; 4]), 0.1, 1.0),
-            0.075 / 1.075,
-        );
+        assert_near(stale_rate(other_miners(&[0.25; 4]), 0.1, 1.0), 0.075 / 1.075);
         assert_near(stale_rate(other_miners(&[1.0]), 0.1, 1.0), 0.0);
     }
 }

@@ -14,9 +14,7 @@ pub(super) fn scaled_point(x: f64, found: &Measurement, factor: f64) -> Option<P
     Some(Point {
         x,
         y: found.sample.value()? * factor,
-        interval: found
-            .bounds(Level::P95)
-            .map(|ends| ends.map(|end| end * factor)),
+        interval: found.bounds(Level::P95).map(|ends| ends.map(|end| end * factor)),
     })
 }
 
@@ -47,34 +45,22 @@ pub(super) fn theory_plot(
     let (label, unit) = comparison.formula.axis();
     let (x_factor, y_factor) = (unit.shown().0, result.unit.shown().0);
     let curves =
-        comparison
-            .curves(gamma)
-            .into_iter()
-            .enumerate()
-            .rev()
-            .map(|(index, (name, points))| {
-                let points = points
-                    .iter()
-                    .map(|(x, y)| (x * x_factor, y * y_factor))
-                    .collect();
-                match index {
-                    0 => (
-                        with_caveat(&name, measured.iter().map(|(_, found)| *found)),
-                        Mark::Theory(points),
-                    ),
-                    _ => (name, Mark::Reference(points)),
-                }
-            });
-    let points = measured
-        .iter()
-        .filter_map(|(x, found)| point(x * x_factor, found));
+        comparison.curves(gamma).into_iter().enumerate().rev().map(|(index, (name, points))| {
+            let points = points.iter().map(|(x, y)| (x * x_factor, y * y_factor)).collect();
+            match index {
+                0 => (
+                    with_caveat(&name, measured.iter().map(|(_, found)| *found)),
+                    Mark::Theory(points),
+                ),
+                _ => (name, Mark::Reference(points)),
+            }
+        });
+    let points = measured.iter().filter_map(|(x, found)| point(x * x_factor, found));
     Plot {
         title: "Measurement and theory".to_owned(),
         x_label: axis_label(label, unit),
         y_label: axis_label(&result.label, result.unit),
-        marks: curves
-            .chain([(MEASURED.to_owned(), Mark::Points(points.collect()))])
-            .collect(),
+        marks: curves.chain([(MEASURED.to_owned(), Mark::Points(points.collect()))]).collect(),
         ..Plot::default()
     }
 }

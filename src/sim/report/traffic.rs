@@ -49,12 +49,7 @@ impl TrafficPeriods {
         let Some(start) = self.since else { return };
         self.since = Some(end);
         if self.rate > 0.0 && end > start {
-            self.periods.push(Period {
-                start,
-                end,
-                rate: self.rate,
-                sent: sent - self.counted,
-            });
+            self.periods.push(Period { start, end, rate: self.rate, sent: sent - self.counted });
             self.counted = sent;
         }
     }

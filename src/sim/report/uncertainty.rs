@@ -54,14 +54,8 @@ impl Uncertainty {
     /// The distances from the value to the ends of its interval, by chance alone.
     fn margins(&self, sample: &Sample, level: Level) -> Option<[f64; 2]> {
         let value = sample.value()?;
-        let within = sample
-            .interval(level)?
-            .map(|end| (end - value).abs() * self.variance.sqrt());
-        let least = if self.has_random_network {
-            2
-        } else {
-            MANY_RUNS
-        };
+        let within = sample.interval(level)?.map(|end| (end - value).abs() * self.variance.sqrt());
+        let least = if self.has_random_network { 2 } else { MANY_RUNS };
         if self.runs.len() < least {
             return Some(within);
         }
@@ -83,9 +77,8 @@ impl Uncertainty {
     pub(super) fn interval(&self, sample: &Sample, level: Level) -> Option<[f64; 2]> {
         let (value, [start, end]) = (sample.value()?, self.biases(sample)?);
         let bias = level.z().powi(2) * (start * start + end * end);
-        let [below, above] = self
-            .margins(sample, level)?
-            .map(|margin| (margin * margin + bias).sqrt());
+        let [below, above] =
+            self.margins(sample, level)?.map(|margin| (margin * margin + bias).sqrt());
         let most = match sample {
             Sample::Proportion { .. } => 1.0,
             _ => f64::INFINITY,

@@ -39,10 +39,7 @@ pub fn warnings(
         );
     }
     let model = &scenario.config.model;
-    let delays = seen
-        .arrival_delays
-        .quantile(0.5)
-        .zip(scenario.config.block_time);
+    let delays = seen.arrival_delays.quantile(0.5).zip(scenario.config.block_time);
     let part = delays.map_or(0.0, |(delay, interval)| delay / interval.as_secs_f64());
     if model.gamma.is_some() && part > MAX_DELAY_WITH_GAMMA {
         warnings.push(format!(

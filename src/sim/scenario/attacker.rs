@@ -68,13 +68,7 @@ impl<'a> Attacker<'a> {
         for peer in role.peers.iter() {
             contacts[*peer].is_peer = true;
         }
-        Self {
-            role,
-            strategy: None,
-            contacts,
-            published: None,
-            missing: Vec::new(),
-        }
+        Self { role, strategy: None, contacts, published: None, missing: Vec::new() }
     }
 
     /// Reacts to something that `seen` already includes. Returns the trial that it ended, if any.
@@ -156,9 +150,7 @@ impl<'a> Attacker<'a> {
 
     /// The earliest of the peers' tips with the most work, and a peer that has it.
     fn best_public(&self, seen: &Observations) -> Option<(BlockId, usize)> {
-        let tips = self
-            .peers()
-            .filter_map(|peer| Some((seen.tip(peer)?, peer)));
+        let tips = self.peers().filter_map(|peer| Some((seen.tip(peer)?, peer)));
         tips.max_by_key(|(tip, _)| (seen.tree.work(*tip), Reverse(*tip)))
     }
 

@@ -124,10 +124,7 @@ impl Metric {
             Self::MedianDelay => return seen.arrival_delays.quantile(0.5),
             Self::Share => return seen.share(node?).value(),
             Self::Revenue => {
-                return ratio(
-                    seen.main_chain_blocks(Some(node?)),
-                    seen.main_chain_blocks(None),
-                );
+                return ratio(seen.main_chain_blocks(Some(node?)), seen.main_chain_blocks(None));
             }
             Self::Difficulty => return Some(seen.tip_difficulty()),
             Self::Balance => return Some(coins(seen.network.node(node?)?.balance?.units())),
@@ -202,14 +199,7 @@ pub(super) struct Condition {
 
 impl Condition {
     pub(super) fn at_least(metric: Metric, min: u32) -> Self {
-        Self {
-            metric,
-            node: None,
-            peer: None,
-            payment: None,
-            min: Some(min.into()),
-            max: None,
-        }
+        Self { metric, node: None, peer: None, payment: None, min: Some(min.into()), max: None }
     }
 
     pub(super) fn measure(&self, seen: &Observations) -> Option<f64> {
@@ -321,12 +311,9 @@ pub struct Check {
 impl Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.value {
-            Some(value) => write!(
-                f,
-                "{} (measured {})",
-                self.condition,
-                (value * 1e6).round() / 1e6
-            ),
+            Some(value) => {
+                write!(f, "{} (measured {})", self.condition, (value * 1e6).round() / 1e6)
+            }
             None => write!(f, "{} (not measured)", self.condition),
         }
     }

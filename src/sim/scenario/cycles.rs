@@ -74,9 +74,7 @@ pub(crate) fn classify(
         lowest_later[index - 1] = lowest_later[index].min(join);
     }
     // From the last public find on, nothing shows whether an attacker's blocks were private.
-    let last_public = finds
-        .iter()
-        .rposition(|find| !roster.is_attacker(find.miner));
+    let last_public = finds.iter().rposition(|find| !roster.is_attacker(find.miner));
     let (mut highest, mut is_contested) = (0, true);
     let decided = &mut mined[..last_public.unwrap_or(0)];
     for (block, lowest_later) in decided.iter_mut().zip(lowest_later) {

@@ -89,14 +89,10 @@ impl Scenario {
                 ("max_block_size", spec.max_block_size.to_string()),
             ]
         };
-        let mut pairs = parameters(&self.config.chain)
-            .into_iter()
-            .zip(parameters(chain));
-        let verb = (1..)
-            .zip(&self.steps)
-            .find_map(|(number, step): (usize, _)| {
-                Some((number, step.action.as_ref()?.process_verb()?))
-            });
+        let mut pairs = parameters(&self.config.chain).into_iter().zip(parameters(chain));
+        let verb = (1..).zip(&self.steps).find_map(|(number, step): (usize, _)| {
+            Some((number, step.action.as_ref()?.process_verb()?))
+        });
         let name = &chain.name;
         let reason = if let Some((number, verb)) = verb {
             format!("step {number} is '{verb}', which needs control of a node's process")
@@ -110,9 +106,7 @@ impl Scenario {
             self.config.chain = chain.clone();
             return Ok(());
         };
-        Err(LabError::invalid(format!(
-            "the scenario cannot run on attached nodes: {reason}"
-        )))
+        Err(LabError::invalid(format!("the scenario cannot run on attached nodes: {reason}")))
     }
 
     pub fn has_captions(&self) -> bool {
@@ -122,9 +116,7 @@ impl Scenario {
     /// The numbers of the captions that have a task, as an audience counts them.
     pub fn task_steps(&self) -> Vec<usize> {
         let captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
-        let tasks = (1..)
-            .zip(captions)
-            .filter(|(_, caption)| caption.task.is_some());
+        let tasks = (1..).zip(captions).filter(|(_, caption)| caption.task.is_some());
         tasks.map(|(step, _)| step).collect()
     }
 
@@ -157,10 +149,7 @@ impl Scenario {
     pub(super) fn shows_balances(&self) -> bool {
         let mut captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
         captions.any(|caption| {
-            matches!(
-                caption.show,
-                Some(Panel::Balances | Panel::Branches | Panel::Network)
-            )
+            matches!(caption.show, Some(Panel::Balances | Panel::Branches | Panel::Network))
         })
     }
 
@@ -179,8 +168,7 @@ impl Scenario {
 
     /// Whether the timeline leaves the miners and the links alone.
     pub(crate) fn is_steady(&self) -> bool {
-        self.actions()
-            .all(|action| matches!(action, Action::Traffic { .. }))
+        self.actions().all(|action| matches!(action, Action::Traffic { .. }))
     }
 
     /// Whether `gamma` decides ties. Only the next finder then changes sides, so the reorgs of the nodes

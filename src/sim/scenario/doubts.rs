@@ -24,11 +24,9 @@ impl Scenario {
     }
 
     fn step_after_end(&self) -> Option<String> {
-        let mut conditions = (1..)
-            .zip(&self.steps)
-            .flat_map(|(number, step): (usize, _)| {
-                step.until.iter().map(move |until| (number, until))
-            });
+        let mut conditions = (1..).zip(&self.steps).flat_map(|(number, step): (usize, _)| {
+            step.until.iter().map(move |until| (number, until))
+        });
         conditions.find_map(|(number, until)| {
             let (metric, least) = (until.metric, until.min?);
             let (key, limit) = self.end.counts.iter().find(|(key, limit)| {
@@ -70,10 +68,7 @@ impl Scenario {
         let (nodes, others) = (&self.config.nodes, &other.config.nodes);
         let reads_share = |kind: &Kind| matches!(kind, Kind::Optimal { .. } | Kind::External(_));
         nodes.len() == others.len()
-            && nodes
-                .iter()
-                .zip(others)
-                .any(|(a, b)| a.name == b.name && a.share != b.share)
+            && nodes.iter().zip(others).any(|(a, b)| a.name == b.name && a.share != b.share)
             && !self.attackers.iter().any(|role| reads_share(&role.kind))
     }
 

@@ -95,10 +95,7 @@ impl Earnings {
 
     /// The miner's fraction of the main chain.
     pub(super) fn revenue(&self, miner: usize) -> Sample {
-        self.per_main_block(
-            self.cycles(miner)
-                .map(|([_, own, main], times)| ([own, main], times)),
-        )
+        self.per_main_block(self.cycles(miner).map(|([_, own, main], times)| ([own, main], times)))
     }
 
     /// A proportion of the main chain. `cycles` counts those that have hits, by their hits and their

@@ -12,12 +12,7 @@ pub enum ScenarioError {
     #[error("cannot read {path}: {source}")]
     Unreadable { path: String, source: io::Error },
     #[error("{file}, line {line}, column {column}: {message}")]
-    Invalid {
-        file: String,
-        line: usize,
-        column: usize,
-        message: String,
-    },
+    Invalid { file: String, line: usize, column: usize, message: String },
     #[error("--set {setting}: {message}")]
     Setting { setting: String, message: String },
     #[error("--strategy: {0}")]

@@ -22,10 +22,7 @@ struct Heights {
 
 impl Heights {
     const fn from(first: u32) -> Self {
-        Self {
-            first,
-            blocks: Vec::new(),
-        }
+        Self { first, blocks: Vec::new() }
     }
 
     /// Returns false if the block does not belong to these heights.

@@ -50,10 +50,7 @@ impl Scenario {
     /// The key of each limit in `[end]`, and the blocks after which a run will probably reach it.
     pub(super) fn limits_in_blocks(&self) -> Vec<(String, f64)> {
         let counts = self.end.counts.iter().filter_map(|(metric, limit)| {
-            Some((
-                metric.to_string(),
-                self.blocks_for(*metric, (*limit).into())?,
-            ))
+            Some((metric.to_string(), self.blocks_for(*metric, (*limit).into())?))
         });
         let time = (self.end.time.zip(self.config.block_time))
             .map(|(time, interval)| ("time".to_owned(), time.div_duration_f64(interval)));
@@ -64,11 +61,7 @@ impl Scenario {
     fn blocks_for(&self, metric: Metric, value: f64) -> Option<f64> {
         let share = |role: &Role| self.config.nodes[role.node - 1].share;
         let trials_per_block = |role: &Role| {
-            let Kind::Race {
-                confirmations,
-                give_up,
-            } = role.kind
-            else {
+            let Kind::Race { confirmations, give_up } = role.kind else {
                 return 0.0;
             };
             let share = share(role);

@@ -51,11 +51,7 @@ pub(crate) struct IdealRace {
 
 impl IdealRace {
     pub(super) fn new(confirmations: u32, give_up: u32) -> Self {
-        Self {
-            confirmations,
-            give_up,
-            ..Self::default()
-        }
+        Self { confirmations, give_up, ..Self::default() }
     }
 
     pub(super) fn add(&mut self, is_attacker: bool) {

@@ -50,11 +50,7 @@ pub(super) struct Lesson<'a> {
 
 impl<'a> Lesson<'a> {
     pub(super) fn new(steps: usize, now: f64) -> Self {
-        Self {
-            steps,
-            since: now,
-            ..Self::default()
-        }
+        Self { steps, since: now, ..Self::default() }
     }
 
     /// Moves on to the next caption, which [`Self::present`] logs.
@@ -117,13 +113,7 @@ impl<'a> Lesson<'a> {
                 wanted(broken),
                 actual(broken, seen)
             );
-            self.report(
-                backend,
-                LessonStatus::Differs,
-                "This went differently",
-                text,
-                waiting,
-            );
+            self.report(backend, LessonStatus::Differs, "This went differently", text, waiting);
         }
         false
     }
@@ -157,10 +147,8 @@ impl<'a> Lesson<'a> {
         let text = match activity {
             Activity::Pause(seconds) => format!("The lesson lets {seconds} s pass."),
             Activity::Until(condition) => {
-                let needs_blocks = matches!(
-                    condition.metric,
-                    Metric::Height | Metric::Blocks | Metric::Revenue
-                );
+                let needs_blocks =
+                    matches!(condition.metric, Metric::Height | Metric::Blocks | Metric::Revenue);
                 let advice = if needs_blocks && seen.network.mining {
                     "The miners are at work, so this can take a while."
                 } else {
@@ -170,20 +158,11 @@ impl<'a> Lesson<'a> {
                 format!("The lesson waits until {wanted}. {actual} {advice}")
             }
             Activity::Node(node) => {
-                format!(
-                    "The lesson waits until {} is running again.",
-                    seen.name(node)
-                )
+                format!("The lesson waits until {} is running again.", seen.name(node))
             }
             Activity::Action(action) => format!("The lesson is {}.", doing(action)),
         };
-        self.report(
-            backend,
-            LessonStatus::Pending,
-            "Waiting for the next step",
-            text,
-            false,
-        );
+        self.report(backend, LessonStatus::Pending, "Waiting for the next step", text, false);
     }
 
     /// Says why the lesson has ended early. Returns false if it was complete, and so says nothing.
@@ -193,13 +172,7 @@ impl<'a> Lesson<'a> {
         }
         let text =
             format!("The next step is impossible: {error}. Restart the lesson to try again.");
-        self.report(
-            backend,
-            LessonStatus::Stopped,
-            "The lesson cannot go on",
-            text,
-            false,
-        );
+        self.report(backend, LessonStatus::Stopped, "The lesson cannot go on", text, false);
         true
     }
 

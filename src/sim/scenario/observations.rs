@@ -188,27 +188,15 @@ impl Observations {
             Event::Lab { seed, .. } => self.seed = *seed,
             Event::Difficulty { work } => self.first_work = Some(*work),
             Event::Started => (self.started, self.settled.last_time) = (Some(record.t), record.t),
-            Event::Node {
-                node,
-                name,
-                color,
-                state,
-                ..
-            } => {
+            Event::Node { node, name, color, state, .. } => {
                 self.tips.set_up(*node, *state == NodeState::Up);
                 let node = self.node_mut(*node);
                 node.name.clone_from(name);
                 node.color = color;
             }
-            Event::Block {
-                hash,
-                parent,
-                height,
-                transactions,
-                size,
-                payments,
-                chain_work,
-            } if self.id(hash).is_none() => {
+            Event::Block { hash, parent, height, transactions, size, payments, chain_work }
+                if self.id(hash).is_none() =>
+            {
                 let block = self.add_reported([*hash, *parent], *height, *chain_work);
                 self.add_block(*transactions, *size, true);
                 payments.iter().for_each(|txid| self.include(block, *txid));
@@ -223,20 +211,10 @@ impl Observations {
                     self.on_tip(block, *node, record.t);
                 }
             }
-            Event::Reorg {
-                node,
-                fork_height,
-                disconnected,
-                ..
-            } if self.started.is_some() => self.on_reorg(*node, *fork_height, *disconnected),
-            Event::Payment {
-                txid,
-                from,
-                to,
-                amount,
-                label,
-                ..
-            } => {
+            Event::Reorg { node, fork_height, disconnected, .. } if self.started.is_some() => {
+                self.on_reorg(*node, *fork_height, *disconnected)
+            }
+            Event::Payment { txid, from, to, amount, label, .. } => {
                 self.labels.extend(label.clone().zip(Some(*txid)));
                 self.payments.entry(*txid).or_default();
                 self.transfers.entry(*from).or_default().push(Transfer {
@@ -269,14 +247,7 @@ impl Observations {
     /// Applies a simulator's event. [`Self::settle`] acts on [`ChainEvent::Final`].
     pub(super) fn apply_chain(&mut self, event: ChainEvent, time: f64) {
         match event {
-            ChainEvent::Found {
-                parent,
-                miner,
-                work,
-                transactions,
-                size,
-                is_sampled,
-            } => {
+            ChainEvent::Found { parent, miner, work, transactions, size, is_sampled } => {
                 let block = self.tree.extend(parent, work.into());
                 self.add_block(transactions as usize, size as usize, is_sampled);
                 self.on_found(Find { block, miner, time });
@@ -288,11 +259,7 @@ impl Observations {
                 }
             }
             ChainEvent::Received { block, node } => self.on_seen(block, node, false, time),
-            ChainEvent::Tip {
-                block,
-                node,
-                disconnected,
-            } => {
+            ChainEvent::Tip { block, node, disconnected } => {
                 if disconnected > 0
                     && let Some(old) = self.tip(node)
                 {
@@ -483,9 +450,7 @@ impl Observations {
     pub(crate) fn parent_hash(&self, mined: &Mined) -> BlockHash {
         match self.reported.hashes.get(mined.block) {
             Some([_, parent]) => *parent,
-            None => mined
-                .parent
-                .map_or(BlockHash::ZERO, |parent| self.hash(parent)),
+            None => mined.parent.map_or(BlockHash::ZERO, |parent| self.hash(parent)),
         }
     }
 
@@ -535,17 +500,10 @@ impl Observations {
     pub(crate) fn tip_difficulty(&self) -> f64 {
         // A peer's report of a block can overtake its miner's, so the tip may have no find yet.
         let is_found = |block: &BlockId| self.blocks[*block].find.is_some();
-        let tip = self
-            .best_tip()
-            .and_then(|tip| self.tree.chain(tip).find(is_found));
+        let tip = self.best_tip().and_then(|tip| self.tree.chain(tip).find(is_found));
         let work = |tip| match self.tree.parent(tip) {
             Some(parent) => self.tree.work(tip) - self.tree.work(parent),
-            None => self
-                .settled
-                .growth
-                .points()
-                .last()
-                .map_or(0, |last| last.work),
+            None => self.settled.growth.points().last().map_or(0, |last| last.work),
         };
         tip.map_or(1.0, |tip| self.difficulty(work(tip)))
     }

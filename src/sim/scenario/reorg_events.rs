@@ -22,15 +22,10 @@ pub(crate) struct ReorgEvents {
 impl ReorgEvents {
     /// Adds the reorg of one node.
     pub(super) fn add(&mut self, fork_height: u32, depth: u32) {
-        let below = self
-            .open
-            .iter()
-            .rposition(|(height, _)| *height <= fork_height);
+        let below = self.open.iter().rposition(|(height, _)| *height <= fork_height);
         match below.map(|index| &mut self.open[index]) {
             Some((height, deepest)) if *height == fork_height => *deepest = depth.max(*deepest),
-            _ => self
-                .open
-                .insert(below.map_or(0, |index| index + 1), (fork_height, depth)),
+            _ => self.open.insert(below.map_or(0, |index| index + 1), (fork_height, depth)),
         }
     }
 

@@ -21,10 +21,7 @@ impl Scenario {
             )));
         }
         (self.config.mining, self.given_finds) = (true, Some(finds));
-        self.end = End {
-            time: None,
-            counts: vec![(Metric::Blocks, finds)],
-        };
+        self.end = End { time: None, counts: vec![(Metric::Blocks, finds)] };
         Ok(())
     }
 

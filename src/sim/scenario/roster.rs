@@ -22,10 +22,7 @@ impl Roster {
             miners.extend((next..).take(group.nodes.start() + 1 - miners.len()));
             miners.resize(group.nodes.end() + 1, miners[miners.len() - 1]);
         }
-        Self {
-            is_attacker: is_attacker.into(),
-            miners: miners.into(),
-        }
+        Self { is_attacker: is_attacker.into(), miners: miners.into() }
     }
 
     pub(crate) fn has_attackers(&self) -> bool {
@@ -54,10 +51,7 @@ mod tests {
 
     #[test]
     fn only_the_nodes_of_a_group_share_a_miner() {
-        let groups = [2..=4, 5..=5, 7..=8].map(|nodes| NodeGroup {
-            name: String::new(),
-            nodes,
-        });
+        let groups = [2..=4, 5..=5, 7..=8].map(|nodes| NodeGroup { name: String::new(), nodes });
         let roster = Roster::new(&[6], &groups);
         let miners = Vec::from_iter((1..=10).map(|node| roster.miner(node)));
         assert_eq!(miners, [1, 2, 2, 2, 3, 4, 5, 5, 6, 7]);

@@ -23,10 +23,7 @@ pub struct Source {
 impl Source {
     pub fn built_in(name: &str) -> Option<Self> {
         let (name, text) = BUILT_IN.iter().find(|(known, _)| *known == name)?;
-        Some(Self {
-            name: (*name).to_owned(),
-            text: (*text).into(),
-        })
+        Some(Self { name: (*name).to_owned(), text: (*text).into() })
     }
 
     /// A built-in name takes precedence, since results are often in a directory of that name.
@@ -37,10 +34,7 @@ impl Source {
         let name = name_or_path.to_owned();
         let path = input::expand_home(Path::new(name_or_path), Path::new("."));
         match input::read_text(&path, MAX_BYTES) {
-            Ok(text) => Ok(Self {
-                name,
-                text: text.into(),
-            }),
+            Ok(text) => Ok(Self { name, text: text.into() }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(ScenarioError::Unknown(name))
             }

@@ -90,10 +90,7 @@ pub struct Tally {
 
 impl Tally {
     pub(super) fn new(roster: Roster) -> Self {
-        Self {
-            roster,
-            ..Self::default()
-        }
+        Self { roster, ..Self::default() }
     }
 
     /// Adds whole cycles. Only the last call may end with an unfinished one.
@@ -145,9 +142,9 @@ impl Tally {
             self.intervals.add(interval);
             match self.growth.last.counts.iter().sum() {
                 ..ALL_INTERVALS => self.interval_distribution.add(interval),
-                found if found % INTERVAL_STRIDE == 0 => self
-                    .interval_distribution
-                    .add_times(interval, INTERVAL_STRIDE),
+                found if found % INTERVAL_STRIDE == 0 => {
+                    self.interval_distribution.add_times(interval, INTERVAL_STRIDE)
+                }
                 _ => {}
             }
             match &mut self.ideal_race {

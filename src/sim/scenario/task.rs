@@ -41,10 +41,7 @@ pub(super) fn describe_goal(
         Metric::Reversed => Some(Control::TakeBack),
         _ => None,
     };
-    let pays = matches!(
-        control,
-        Some(Control::Pay | Control::Confirm | Control::TakeBack)
-    );
+    let pays = matches!(control, Some(Control::Pay | Control::Confirm | Control::TakeBack));
     Goal {
         name,
         control,
@@ -96,10 +93,7 @@ impl<'a> Progress<'a> {
         let network = &seen.network;
         for student in network.students.iter().filter(|_| terms.learner.is_some()) {
             // A node that is still starting would meet a goal such as "leave the network".
-            if network
-                .node(*student)
-                .is_some_and(|own| !own.peers.is_empty())
-            {
+            if network.node(*student).is_some_and(|own| !own.peers.is_empty()) {
                 self.learners.entry(Some(*student)).or_default();
             }
         }
@@ -112,11 +106,7 @@ impl<'a> Progress<'a> {
                 None => goal.holds(seen),
             };
             learner.holds_since = holds.then(|| learner.holds_since.unwrap_or(now));
-            let wait = if goal.is_transient() {
-                SETTLING_TIME
-            } else {
-                0.0
-            };
+            let wait = if goal.is_transient() { SETTLING_TIME } else { 0.0 };
             if (learner.holds_since.take_if(|since| now - *since >= wait)).is_some() {
                 learner.met += 1;
                 backend.emit(Event::Task {

@@ -12,13 +12,8 @@ use crate::model::topology::Topology;
 const END: &str = "\n[end]\nblocks = 5\n";
 
 fn load(text: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> {
-    let source = Source {
-        name: "test.toml".to_owned(),
-        text: text.into(),
-    };
-    let overrides = overrides
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    let source = Source { name: "test.toml".to_owned(), text: text.into() };
+    let overrides = overrides.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     Scenario::from_source(&source, &Vec::from_iter(overrides), &[], BackendKind::Nodes)
         .map_err(|error| error.to_string())
 }
@@ -28,11 +23,7 @@ fn built_in(name: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> 
 }
 
 fn shares(scenario: &Scenario) -> Vec<f64> {
-    let rounded = scenario
-        .config
-        .nodes
-        .iter()
-        .map(|node| (node.share * 1e6).round() / 1e6);
+    let rounded = scenario.config.nodes.iter().map(|node| (node.share * 1e6).round() / 1e6);
     rounded.collect()
 }
 
@@ -49,13 +40,9 @@ fn built_in_scenarios_have_valid_plans() {
 fn signed_payments_are_refused_beside_what_simulated_blocks_would_lack() {
     for (key, value) in [("network.traffic", "5"), ("chain.retarget", "quarry")] {
         let set = [(key.to_owned(), value.to_owned())];
-        let error = Scenario::load("fees", &set, &[], BackendKind::Simulator)
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("line") && error.contains("cannot have `traffic`"),
-            "{error}"
-        );
+        let error =
+            Scenario::load("fees", &set, &[], BackendKind::Simulator).unwrap_err().to_string();
+        assert!(error.contains("line") && error.contains("cannot have `traffic`"), "{error}");
     }
 }
 
@@ -64,10 +51,7 @@ fn each_lesson_ends_with_a_task_that_has_a_hint() {
     for name in LESSONS {
         let scenario = Scenario::load(name, &[], &[], BackendKind::Nodes).unwrap();
         let caption = scenario.steps.last().unwrap().caption.as_ref().unwrap();
-        assert!(
-            caption.task.as_ref().unwrap().terms.hint.is_some(),
-            "{name}"
-        );
+        assert!(caption.task.as_ref().unwrap().terms.hint.is_some(), "{name}");
     }
 }
 
@@ -93,53 +77,23 @@ fn incomplete_tasks_and_questions_are_rejected() {
     let goal = "task = { metric = 'blocks', node = 1, min = 1 }";
     for (keys, cause) in [
         (goal.to_owned(), "`title` is missing"),
-        (
-            "title = 'a'\nhint = 'b'".to_owned(),
-            "only a step with a `task`",
-        ),
-        (
-            format!("title = 'a'\n{goal}\ncoins = 1"),
-            "only a step with a `learner`",
-        ),
-        (
-            format!("title = 'a'\n{goal}\nlearner = 2"),
-            "no condition of the task names",
-        ),
+        ("title = 'a'\nhint = 'b'".to_owned(), "only a step with a `task`"),
+        (format!("title = 'a'\n{goal}\ncoins = 1"), "only a step with a `learner`"),
+        (format!("title = 'a'\n{goal}\nlearner = 2"), "no condition of the task names"),
         ("title = 'a'\ntask = []".to_owned(), "it needs a condition"),
-        (
-            format!("title = 'a'\n{goal}\ngoals = ['b', 'c']"),
-            "one name for each",
-        ),
-        (
-            format!("title = 'a'\n{goal}\nbuttons = [{{ action = 'heal' }}]"),
-            "`text` is missing",
-        ),
-        (
-            format!("title = 'a'\n{goal}\nbuttons = [{{ text = 'b' }}]"),
-            "`action` is missing",
-        ),
-        (
-            format!("title = 'a'\n{goal}\nquestion = 'b'"),
-            "a step of its own",
-        ),
+        (format!("title = 'a'\n{goal}\ngoals = ['b', 'c']"), "one name for each"),
+        (format!("title = 'a'\n{goal}\nbuttons = [{{ action = 'heal' }}]"), "`text` is missing"),
+        (format!("title = 'a'\n{goal}\nbuttons = [{{ text = 'b' }}]"), "`action` is missing"),
+        (format!("title = 'a'\n{goal}\nquestion = 'b'"), "a step of its own"),
         (asks.to_owned(), "`choices` is missing"),
         (
             format!("{asks}choices = ['c', 'd']\n[[step]]\n{asks}choices = ['c', 'd']"),
             "an earlier step asks it too",
         ),
         (format!("{asks}choices = ['c', 'c']"), "2 to 6 different"),
-        (
-            format!("{asks}choices = ['c', 'd']\nanswer = 3"),
-            "from 1 to 2",
-        ),
-        (
-            format!("{asks}choices = ['c', 'd']\nanswer = 2"),
-            "the next caption reveals",
-        ),
-        (
-            "title = 'a'\ntask = { metric = 'balance', min = 1 }".to_owned(),
-            "`node` is missing",
-        ),
+        (format!("{asks}choices = ['c', 'd']\nanswer = 3"), "from 1 to 2"),
+        (format!("{asks}choices = ['c', 'd']\nanswer = 2"), "the next caption reveals"),
+        ("title = 'a'\ntask = { metric = 'balance', min = 1 }".to_owned(), "`node` is missing"),
     ] {
         let error = load(&format!("[[step]]\n{keys}"), &[]).unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
@@ -168,21 +122,13 @@ fn topology_is_laid_over_the_nodes_without_the_attacker() {
     let text =
         "[network]\nnodes = 4\ntopology = \"line\"\n[[node]]\n[[node]]\nstrategy = \"selfish\"";
     let scenario = load(&format!("{text}{END}"), &[]).unwrap();
-    assert_eq!(
-        scenario.config.topology,
-        Topology::Edges(vec![(1, 3), (3, 4)])
-    );
+    assert_eq!(scenario.config.topology, Topology::Edges(vec![(1, 3), (3, 4)]));
     assert_eq!(*scenario.attackers[0].peers, [1, 3, 4]);
 }
 
 #[test]
 fn overrides_change_parameters_and_settings() {
-    let overrides = [
-        ("q", "0.1"),
-        ("n", "1"),
-        ("block_time", "2s"),
-        ("network.seed", "7"),
-    ];
+    let overrides = [("q", "0.1"), ("n", "1"), ("block_time", "2s"), ("network.seed", "7")];
     let scenario = built_in("race-attack", &overrides).unwrap();
     assert_eq!(shares(&scenario), [0.9, 0.1]);
     assert_eq!(scenario.config.block_time, Some(Duration::from_secs(2)));
@@ -191,13 +137,7 @@ fn overrides_change_parameters_and_settings() {
         scenario.parameter_list().join(" "),
         "q=0.1 n=1 give_up=6 trials=300 block_time=2s network.seed=7"
     );
-    assert!(matches!(
-        scenario.attackers[0].kind,
-        Kind::Race {
-            confirmations: 1,
-            give_up: 6
-        }
-    ));
+    assert!(matches!(scenario.attackers[0].kind, Kind::Race { confirmations: 1, give_up: 6 }));
 }
 
 #[test]
@@ -205,23 +145,12 @@ fn bad_override_is_named_instead_of_a_line() {
     for (key, value, expected) in [
         ("q", "30", "`share` must be a fraction from 0 to 1"),
         ("q", "0", "both need some of the hash rate"),
-        (
-            "n",
-            "1.5",
-            "`confirmations` must be a whole number from 1 to 100, not 1.5",
-        ),
+        ("n", "1.5", "`confirmations` must be a whole number from 1 to 100, not 1.5"),
         ("latency", "50", "`latency`: invalid duration '50'"),
-        (
-            "alpha",
-            "1",
-            "unknown key; expected a parameter (q, n, give_up, trials) or",
-        ),
+        ("alpha", "1", "unknown key; expected a parameter (q, n, give_up, trials) or"),
     ] {
         let error = built_in("race-attack", &[(key, value)]).unwrap_err();
-        assert!(
-            error.starts_with(&format!("--set {key}={value}: ")),
-            "{error}"
-        );
+        assert!(error.starts_with(&format!("--set {key}={value}: ")), "{error}");
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -243,108 +172,48 @@ fn errors_name_the_line_and_column() {
         ("[^netwrok]", "unknown key `netwrok`"),
         ("[network]\nnodes = ^0", "from 1 to"),
         ("[network]\nnodes = ^99999999999999999999", "too large"),
-        (
-            "[network]\nnodes = 200\ntopology = ^\"mesh\"",
-            "19900 links",
-        ),
+        ("[network]\nnodes = 200\ntopology = ^\"mesh\"", "19900 links"),
         ("[network]\nlatency = ^50", "invalid duration"),
         ("[network]\nblock_time = ^\"1ms\"", "the block time must be"),
         ("[network]\ntraffic = ^nan", "transactions per second"),
         ("[network]\ntopology = ^\"tree\"", "expected mesh"),
-        (
-            "[network]\ntopology = ^\"random:5\"",
-            "needs more than 5 nodes",
-        ),
+        ("[network]\ntopology = ^\"random:5\"", "needs more than 5 nodes"),
         ("[network]\ntopology = ^[[1, 2]]", "disconnected"),
-        (
-            "[network]\ntopology = [[1, 2], [2, ^4]]",
-            "unknown node '4'",
-        ),
-        (
-            "[network]\nlatency = ^\"$delay\"",
-            "no `delay` in [parameters]",
-        ),
+        ("[network]\ntopology = [[1, 2], [2, ^4]]", "unknown node '4'"),
+        ("[network]\nlatency = ^\"$delay\"", "no `delay` in [parameters]"),
         ("[parameters]\n^delay = 1", "not used"),
         ("[parameters]\nn = ^-1\n[network]\nnodes = \"$n\"", "not -1"),
-        (
-            "[chain]\nsubsidy = 1\nmax_block_size = ^5",
-            "max_block_size",
-        ),
+        ("[chain]\nsubsidy = 1\nmax_block_size = ^5", "max_block_size"),
         ("^[node]\nname = \"a\"", "[[node]]"),
-        (
-            "[[node]]\nname = \"a\"\n[[node]]\nname = ^\"A\"",
-            "used twice",
-        ),
+        ("[[node]]\nname = \"a\"\n[[node]]\nname = ^\"A\"", "used twice"),
         ("[[node]]\nshare = ^50", "0.3 or \"30%\""),
-        (
-            "[[node]]\nshare = 0.5\n[[node]]\nshare = ^0.3",
-            "add up to 0.8",
-        ),
+        ("[[node]]\nshare = 0.5\n[[node]]\nshare = ^0.3", "add up to 0.8"),
         ("[[node]]\nstrategy = ^\"greedy\"", "selfish, lead-stubborn"),
-        (
-            "[[node]]\n^[[node]]\nstrategy = \"race\"",
-            "`confirmations` is missing",
-        ),
+        ("[[node]]\n^[[node]]\nstrategy = \"race\"", "`confirmations` is missing"),
         ("[[node]]\n^give_up = 3", "needs a `strategy`"),
-        (
-            "[[node]]\n[[node]]\nstrategy = \"selfish\"\n[[link]]\na = 1\nb = ^2",
-            "has no links",
-        ),
+        ("[[node]]\n[[node]]\nstrategy = \"selfish\"\n[[link]]\na = 1\nb = ^2", "has no links"),
         ("[[step]]\naction = ^\"dance\"", "one of cut, heal"),
-        (
-            "[[step]]\naction = \"heal\"\n^node = 1",
-            "unknown key `node`",
-        ),
+        ("[[step]]\naction = \"heal\"\n^node = 1", "unknown key `node`"),
         ("^[[step]]\naction = \"mine\"", "`node` is missing"),
-        (
-            "[[step]]\naction = \"cut\"\ngroups = [[1], [^\"zed\"]]",
-            "unknown node 'zed'",
-        ),
-        (
-            "[[step]]\naction = \"cut\"\ngroups = ^[[1, 2, 3]]",
-            "two groups",
-        ),
-        (
-            "[[step]]\naction = \"shares\"\nshares = ^[50, 30, 10]",
-            "add up to 90",
-        ),
+        ("[[step]]\naction = \"cut\"\ngroups = [[1], [^\"zed\"]]", "unknown node 'zed'"),
+        ("[[step]]\naction = \"cut\"\ngroups = ^[[1, 2, 3]]", "two groups"),
+        ("[[step]]\naction = \"shares\"\nshares = ^[50, 30, 10]", "add up to 90"),
         (
             "[[step]]\naction = \"kill\"\nnode = 1\n[[step]]\naction = \"mine\"\nnode = ^1",
             "has stopped",
         ),
         ("[[step]]\naction = \"start\"\nnode = ^1", "running already"),
-        (
-            "[[step]]\naction = \"pay\"\nfrom = 1\nto = 2\namount = ^-1",
-            "`amount`",
-        ),
-        (
-            "[[step]]\ntitle = \"t\"\nfocus = ^\"x\"",
-            "no earlier payment",
-        ),
-        (
-            "[[step]]\nat = \"5s\"\n[[step]]\nat = ^\"2s\"",
-            "order of the file",
-        ),
+        ("[[step]]\naction = \"pay\"\nfrom = 1\nto = 2\namount = ^-1", "`amount`"),
+        ("[[step]]\ntitle = \"t\"\nfocus = ^\"x\"", "no earlier payment"),
+        ("[[step]]\nat = \"5s\"\n[[step]]\nat = ^\"2s\"", "order of the file"),
         ("[[step]]\nat = ^00:00:05", "duration"),
-        (
-            "[end]\ntime = \"5s\"\n[[step]]\nat = ^\"6s\"",
-            "ends before",
-        ),
+        ("[end]\ntime = \"5s\"\n[[step]]\nat = ^\"6s\"", "ends before"),
         ("[end]\ntrials = ^5", "strategy = \"race\""),
-        (
-            "[network]\nmining = false\n^[end]\nblocks = 5",
-            "mining is off",
-        ),
+        ("[network]\nmining = false\n^[end]\nblocks = 5", "mining is off"),
         ("[[assert]]\nmetric = ^\"luck\"", "one of height"),
         ("^[[assert]]\nmetric = \"tips\"", "`min`"),
-        (
-            "[[assert]]\nmetric = \"tips\"\nnode = ^1\nmin = 1",
-            "takes no node",
-        ),
-        (
-            "[[assert]]\nmetric = \"stale_rate\"\nmin = 0.2\nmax = ^0.1",
-            "less than `min`",
-        ),
+        ("[[assert]]\nmetric = \"tips\"\nnode = ^1\nmin = 1", "takes no node"),
+        ("[[assert]]\nmetric = \"stale_rate\"\nmin = 0.2\nmax = ^0.1", "less than `min`"),
         ("^", "nothing to do"),
         ("[^paramters]\nn = 2\n[end]\nblocks = '$n'", "`paramters`"),
         ("network = ^5", "`network` must be a table, not 5"),
@@ -359,29 +228,19 @@ fn errors_name_the_line_and_column() {
             "[[step]]\naction = 'mine'\nnode = 1\ncount = ^0",
             "`count` must be a positive whole number, not 0",
         ),
-        (
-            "[[step]]\naction = 'mine'\nnode = 1\ncount = ^1001",
-            "from 1 to 1000",
-        ),
+        ("[[step]]\naction = 'mine'\nnode = 1\ncount = ^1001", "from 1 to 1000"),
         (
             "[[step]]\naction = 'link'\na = 1\nb = 2\nlatency = ^'1h'",
             "`latency`: a link's delay can be at most",
         ),
-        (
-            "[[step]]\ntitle = 't'\nholds = [{ metric = 'tips', ^mni = 1 }]",
-            "unknown key `mni`",
-        ),
+        ("[[step]]\ntitle = 't'\nholds = [{ metric = 'tips', ^mni = 1 }]", "unknown key `mni`"),
     ];
     let mut wrong = Vec::new();
     for (marked, expected) in cases {
         let (before, _) = marked.split_once('^').unwrap();
-        let (line, column) = (
-            before.split('\n').count(),
-            before.rsplit('\n').next().unwrap().chars().count() + 1,
-        );
-        let error = load(&marked.replace('^', ""), &[])
-            .err()
-            .unwrap_or_default();
+        let (line, column) =
+            (before.split('\n').count(), before.rsplit('\n').next().unwrap().chars().count() + 1);
+        let error = load(&marked.replace('^', ""), &[]).err().unwrap_or_default();
         if !error.starts_with(&format!("test.toml, line {line}, column {column}: "))
             || !error.contains(expected)
         {
@@ -393,10 +252,8 @@ fn errors_name_the_line_and_column() {
 
 #[test]
 fn numbers_in_quotation_marks_are_numbers() {
-    let scenario = load(
-        "[network]\nnodes = '2'\n[[node]]\nshare = '0.25'\n[end]\nblocks = '5'",
-        &[],
-    );
+    let scenario =
+        load("[network]\nnodes = '2'\n[[node]]\nshare = '0.25'\n[end]\nblocks = '5'", &[]);
     assert_eq!(shares(&scenario.unwrap()), [0.25, 0.75]);
 }
 
@@ -425,10 +282,7 @@ fn step_has_the_action_of_the_same_request_with_numbered_nodes() {
             "action = ' Mine'\nnode = 'marble'\ncount = '3'",
             r#"{"action":"mine","node":2,"count":3}"#,
         ),
-        (
-            "action = 'cut'\ngroups = [['Slate', 1.0]]",
-            r#"{"action":"cut","groups":[[3,1]]}"#,
-        ),
+        ("action = 'cut'\ngroups = [['Slate', 1.0]]", r#"{"action":"cut","groups":[[3,1]]}"#),
         (
             "action = 'pay'\nfrom = 1\nto = 'slate'\namount = 1e-8",
             r#"{"action":"pay","from":1,"to":3,"amount":"0.00000001"}"#,
@@ -458,16 +312,10 @@ fn overlong_label_is_rejected_with_its_position() {
 #[test]
 fn two_spellings_of_one_setting_are_rejected() {
     let twice = [("block_time", "1s"), ("network.block_time", "2s")];
-    assert!(
-        built_in("stale-rate", &twice)
-            .unwrap_err()
-            .contains("sets the same key")
-    );
+    assert!(built_in("stale-rate", &twice).unwrap_err().contains("sets the same key"));
     let shadowed = [("latency", "20ms"), ("network.latency", "0ms")];
     assert!(
-        built_in("stale-rate", &shadowed)
-            .unwrap_err()
-            .starts_with("--set latency=20ms: another")
+        built_in("stale-rate", &shadowed).unwrap_err().starts_with("--set latency=20ms: another")
     );
 }
 
@@ -504,22 +352,10 @@ fn file_that_would_exhaust_memory_or_the_stack_is_rejected() {
     let uses = |count| format!("title = [{}]\n[parameters]\n", "'$a',".repeat(count));
     let nested = format!("{{{}a=", "a.".repeat(78)).repeat(79);
     for (text, expected) in [
-        (
-            format!("{}a = [{}]", uses(5_000), "1,".repeat(12_000)),
-            "a single value",
-        ),
-        (
-            format!("{}a = '{}'", uses(25_000), "x".repeat(125_000)),
-            "too long to be used so often",
-        ),
-        (
-            format!("{} = [{}]", "k".repeat(120_000), "1,".repeat(60_000)),
-            "a key has at most",
-        ),
-        (
-            format!("title={nested}1{}", "}".repeat(79)),
-            "nested too deeply",
-        ),
+        (format!("{}a = [{}]", uses(5_000), "1,".repeat(12_000)), "a single value"),
+        (format!("{}a = '{}'", uses(25_000), "x".repeat(125_000)), "too long to be used so often"),
+        (format!("{} = [{}]", "k".repeat(120_000), "1,".repeat(60_000)), "a key has at most"),
+        (format!("title={nested}1{}", "}".repeat(79)), "nested too deeply"),
     ] {
         // As large as the stack of the main thread, on which files are read.
         let reader = std::thread::Builder::new().stack_size(8 << 20);
@@ -546,11 +382,7 @@ fn repeated_step_with_single_brackets_is_refused() {
         name: "test".to_owned(),
         text: "[step]\naction = 'cut'\n[step]\naction = 'heal'".into(),
     };
-    let error = Scenario::from_source(&source, &[], &[], BackendKind::Nodes)
-        .unwrap_err()
-        .to_string();
-    assert!(
-        error.contains("line 3") && error.ends_with("duplicate key"),
-        "{error}"
-    );
+    let error =
+        Scenario::from_source(&source, &[], &[], BackendKind::Nodes).unwrap_err().to_string();
+    assert!(error.contains("line 3") && error.ends_with("duplicate key"), "{error}");
 }

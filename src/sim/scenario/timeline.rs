@@ -27,13 +27,10 @@ impl Step {
     pub(super) fn needs_transactions(&self) -> bool {
         let task = self.caption.iter().flat_map(|caption| &caption.task);
         let buttons = task.flat_map(|task| &task.terms.buttons);
-        buttons
-            .map(|button| &button.action)
-            .chain(&self.action)
-            .any(|action| match action {
-                Action::Pay(payment) => payment.fee.is_some(),
-                other => matches!(other, Action::Inspect { .. } | Action::Tamper { .. }),
-            })
+        buttons.map(|button| &button.action).chain(&self.action).any(|action| match action {
+            Action::Pay(payment) => payment.fee.is_some(),
+            other => matches!(other, Action::Inspect { .. } | Action::Tamper { .. }),
+        })
     }
 }
 
@@ -75,10 +72,7 @@ impl Timeline {
     /// Warns of the first picture that has no payment to show. In a task, the learner can make one.
     pub(super) fn empty_picture(&self) -> Option<String> {
         let early = self.steps.iter().take_while(|step| {
-            !matches!(
-                step.action,
-                Some(Action::Inspect { .. } | Action::Tamper { .. })
-            )
+            !matches!(step.action, Some(Action::Inspect { .. } | Action::Tamper { .. }))
         });
         let caption = early.flat_map(|step| &step.caption).find(|caption| {
             caption.task.is_none() && caption.show.is_some_and(Panel::needs_inspection)

@@ -36,10 +36,7 @@ pub(super) struct Tips {
 
 impl Tips {
     pub(super) fn new(roster: Roster) -> Self {
-        Self {
-            roster,
-            ..Self::default()
-        }
+        Self { roster, ..Self::default() }
     }
 
     pub(super) fn is_up(&self, node: usize) -> bool {
@@ -48,11 +45,7 @@ impl Tips {
 
     pub(super) fn of(&self, node: usize) -> Option<BlockId> {
         let node = self.nodes.get(node)?;
-        if node.is_up && node.spread != self.spread {
-            self.spread
-        } else {
-            node.tip
-        }
+        if node.is_up && node.spread != self.spread { self.spread } else { node.tip }
     }
 
     pub(super) fn set_up(&mut self, node: usize, is_up: bool) {
@@ -70,11 +63,7 @@ impl Tips {
             running += std::mem::take(&mut holders.running);
             holders.stopped > 0
         });
-        self.holders.push(Holders {
-            tip,
-            running,
-            stopped: 0,
-        });
+        self.holders.push(Holders { tip, running, stopped: 0 });
         self.spread = Some(tip);
     }
 
@@ -97,16 +86,10 @@ impl Tips {
     fn count(&mut self, tip: BlockId, is_up: bool, change: isize) {
         let known = self.holders.iter().position(|holders| holders.tip == tip);
         let index = known.unwrap_or_else(|| {
-            self.holders.push(Holders {
-                tip,
-                running: 0,
-                stopped: 0,
-            });
+            self.holders.push(Holders { tip, running: 0, stopped: 0 });
             self.holders.len() - 1
         });
-        let Holders {
-            running, stopped, ..
-        } = &mut self.holders[index];
+        let Holders { running, stopped, .. } = &mut self.holders[index];
         let count = if is_up { &mut *running } else { &mut *stopped };
         *count = count.wrapping_add_signed(change);
         if *running + *stopped == 0 {

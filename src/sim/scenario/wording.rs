@@ -41,10 +41,9 @@ fn subject(condition: &Condition) -> String {
         Metric::Tips => "the number of different tips".to_owned(),
         Metric::ForkDepth => "the length of the losing branch".to_owned(),
         Metric::BranchBlocks => format!("the number of unshared blocks found{}", with("by")),
-        Metric::Confirmations => format!(
-            "the number of confirmations of the payment '{payment}'{}",
-            with("at")
-        ),
+        Metric::Confirmations => {
+            format!("the number of confirmations of the payment '{payment}'{}", with("at"))
+        }
         Metric::Seen => format!("the number of nodes that have seen the payment '{payment}'"),
         Metric::Trials => "the number of trials".to_owned(),
         Metric::SuccessRate => "the attacker's success rate".to_owned(),

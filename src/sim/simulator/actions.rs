@@ -75,9 +75,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             let node = world.desired.resolve(node)? - 1;
             if world.network.nodes[node].is_up {
                 let number = node + 1;
-                return Err(LabError::invalid(format!(
-                    "node {number} is running already"
-                )));
+                return Err(LabError::invalid(format!("node {number} is running already")));
             }
             Ok(set_up(world, node, true, "started"))
         }
@@ -85,26 +83,13 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         Action::Kill { node } => Ok(set_up(world, running(world, node)?, false, "killed")),
         Action::Inspect { payment } => {
             let (ledger, network) = (ledger(world)?, &world.network);
-            let nodes = world.running().map(|node| SimulatedNode {
-                ledger,
-                network,
-                node,
-            });
+            let nodes = world.running().map(|node| SimulatedNode { ledger, network, node });
             let inspected = ledger.inspector(payment)?.inspect(nodes)?;
             Ok(report(world, inspected))
         }
-        Action::Tamper {
-            payment,
-            what,
-            amount,
-            via,
-        } => {
+        Action::Tamper { payment, what, amount, via } => {
             let (ledger, network, node) = (ledger(world)?, &world.network, running(world, via)?);
-            let node = SimulatedNode {
-                ledger,
-                network,
-                node,
-            };
+            let node = SimulatedNode { ledger, network, node };
             let tampered = ledger.inspector(payment)?.tamper(*what, amount.0, &node)?;
             Ok(report(world, tampered))
         }
@@ -117,17 +102,14 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         | Action::Lesson { .. }
         | Action::Down {}
         | Action::Wait(_)
-        | Action::Speed { .. } => Err(LabError::invalid(
-            "a simulated network cannot do this itself",
-        )),
+        | Action::Speed { .. } => {
+            Err(LabError::invalid("a simulated network cannot do this itself"))
+        }
     }
 }
 
 fn ledger(world: &World) -> Result<&Ledger, LabError> {
-    world
-        .ledger
-        .as_deref()
-        .ok_or_else(|| LabError::invalid(NO_TRANSACTIONS))
+    world.ledger.as_deref().ok_or_else(|| LabError::invalid(NO_TRANSACTIONS))
 }
 
 fn report(world: &mut World, (outcome, events): (Outcome, Vec<Event>)) -> Outcome {
@@ -166,9 +148,7 @@ fn change_miners(
 fn running(world: &World, node: &NodeRef) -> Result<usize, LabError> {
     let number = world.desired.resolve(node)?;
     let is_up = world.network.nodes[number - 1].is_up;
-    is_up
-        .then_some(number - 1)
-        .ok_or(LabError::NodeDown(number))
+    is_up.then_some(number - 1).ok_or(LabError::NodeDown(number))
 }
 
 fn set_up(world: &mut World, node: usize, is_up: bool, verb: &str) -> Outcome {
@@ -191,21 +171,13 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
     world.report_node(number - 1);
     let network = &mut world.network;
     (network.output).tip(&network.blocks, number - 1, shared, shared);
-    (network.payments).on_tip(
-        &network.blocks.tree,
-        number - 1,
-        shared,
-        &mut network.output,
-    );
+    (network.payments).on_tip(&network.blocks.tree, number - 1, shared, &mut network.output);
     for event in world.desired.events_since(Some(&before)) {
         world.network.output.record(event);
     }
     world.follow_desired();
     let name = &world.desired.names[number - 1];
-    Ok(Outcome {
-        node: Some(number),
-        ..Outcome::done(format!("added node {number} ({name})"))
-    })
+    Ok(Outcome { node: Some(number), ..Outcome::done(format!("added node {number} ({name})")) })
 }
 
 fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError> {
@@ -228,14 +200,9 @@ fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError>
 pub(super) fn balance(world: &World, node: usize) -> u64 {
     let network = &world.network;
     if let Some(ledger) = &world.ledger {
-        return ledger
-            .spendable(network, node)
-            .map(|coin| coin.amount.units())
-            .sum();
+        return ledger.spendable(network, node).map(|coin| coin.amount.units()).sum();
     }
-    let rewards = network
-        .blocks
-        .rewards(node, world.tip(node).block, &world.spec);
+    let rewards = network.blocks.rewards(node, world.tip(node).block, &world.spec);
     let (received, paid) = network.payments.received_and_paid(node);
     rewards.saturating_add(received).saturating_sub(paid)
 }
@@ -282,10 +249,7 @@ fn rival_of(
     let earlier = all.rfind(|(number, payment)| {
         Some(output.txid(*number)) == txid || payment.terms.label.as_deref() == Some(name)
     });
-    let terms = &earlier
-        .ok_or_else(|| LabError::unknown_payment(name))?
-        .1
-        .terms;
+    let terms = &earlier.ok_or_else(|| LabError::unknown_payment(name))?.1.terms;
     if terms.from != from {
         return Err(LabError::other_sender(terms.from + 1));
     }
@@ -312,10 +276,7 @@ fn select_coins(world: &mut World, from: usize, payment: &Payment) -> Result<Fun
 pub(super) fn inputs_and_outputs(world: &World, payment: usize) -> (Vec<String>, Vec<Output>) {
     if let Some(ledger) = &world.ledger {
         let (tx, _) = &ledger.payments[payment];
-        let inputs = tx
-            .inputs
-            .iter()
-            .map(|input| input.previous_output.to_string());
+        let inputs = tx.inputs.iter().map(|input| input.previous_output.to_string());
         return (inputs.collect(), ledger.outputs(tx));
     }
     let terms = &world.network.payments.all[payment].terms;
@@ -325,11 +286,7 @@ pub(super) fn inputs_and_outputs(world: &World, payment: usize) -> (Vec<String>,
 
 /// An output without an address.
 pub(super) fn output(node: usize, satoshis: u64) -> Output {
-    Output {
-        address: None,
-        amount: coins(satoshis).to_decimal_string8(),
-        node: Some(node + 1),
-    }
+    Output { address: None, amount: coins(satoshis).to_decimal_string8(), node: Some(node + 1) }
 }
 
 fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
@@ -348,9 +305,7 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
         rewards: Vec::new(),
     };
     let is_signed = world.ledger.is_some() || payment.fee.is_some();
-    let funding = is_signed
-        .then(|| select_coins(world, from, payment))
-        .transpose()?;
+    let funding = is_signed.then(|| select_coins(world, from, payment)).transpose()?;
     match (&funding, &payment.double_spend) {
         (Some(funding), _) => {
             ledger(world)?.complete_terms(&mut terms, funding, &world.network.payments)
@@ -381,22 +336,14 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
                 network.payments.add(terms);
                 network.output.txids.push(tx.txid());
             }
-            (
-                number,
-                Some(coins(*fee).to_decimal_string8()),
-                Some(tx.encoded_len()),
-            )
+            (number, Some(coins(*fee).to_decimal_string8()), Some(tx.encoded_len()))
         }
         None => (network.payments.add(terms), None, None),
     };
     let (inputs, outputs) = inputs_and_outputs(world, number);
     let network = &mut world.network;
     let txid = network.output.txid(number);
-    network.output.record(Event::Transaction {
-        txid,
-        inputs,
-        outputs,
-    });
+    network.output.record(Event::Transaction { txid, inputs, outputs });
     (network.payments.accept(number, relay, &mut network.output)).map_err(rejected)?;
     network.relay_payment(relay, number, None);
     network.output.record(Event::Payment {

@@ -78,9 +78,7 @@ impl Blocks {
 
     /// The satoshis that `node` has mined in `tip`'s chain.
     pub(super) fn rewards(&self, node: usize, tip: BlockId, spec: &ChainSpec) -> u64 {
-        let own = self
-            .rewards_in(tip, spec)
-            .filter(|(miner, _)| *miner == node);
+        let own = self.rewards_in(tip, spec).filter(|(miner, _)| *miner == node);
         let earlier = self.final_rewards.get(node).copied().unwrap_or(0);
         own.fold(earlier, |sum, (_, reward)| sum.saturating_add(reward))
     }

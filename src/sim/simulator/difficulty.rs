@@ -100,11 +100,7 @@ impl Difficulty {
                 Rule::Bitcoin(interval.as_micros() as f64 * f64::from(BITCOIN_PERIOD))
             }
         };
-        let genesis = Next {
-            work: BLOCK_WORK as u32,
-            base: TARGET,
-            time: 0,
-        };
+        let genesis = Next { work: BLOCK_WORK as u32, base: TARGET, time: 0 };
         let mut next = Window::default();
         next.push(genesis);
         Some(Self {
@@ -122,11 +118,9 @@ impl Difficulty {
             return None;
         };
         match spec.retarget {
-            Retarget::Exponential {
-                stall_after,
-                stall_doubling,
-                ..
-            } => Some((stall_after.into(), stall_doubling.into())),
+            Retarget::Exponential { stall_after, stall_doubling, .. } => {
+                Some((stall_after.into(), stall_doubling.into()))
+            }
             Retarget::Fixed => None,
         }
     }

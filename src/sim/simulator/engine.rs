@@ -126,11 +126,7 @@ impl Simulator {
             let new = [actions::balance(world, node), actions::pending(world, node)];
             if old.replace(new) != Some(new) {
                 let [confirmed, pending] = new.map(|own| actions::coins(own).to_decimal_string8());
-                world.network.output.record(Event::Balance {
-                    node: node + 1,
-                    confirmed,
-                    pending,
-                });
+                world.network.output.record(Event::Balance { node: node + 1, confirmed, pending });
             }
         }
         world.network.output.take()
@@ -198,11 +194,7 @@ impl Backend for Simulator {
         {
             return Ok(update);
         }
-        if self
-            .goal
-            .as_ref()
-            .is_some_and(|goal| self.has_reached(goal))
-        {
+        if self.goal.as_ref().is_some_and(|goal| self.has_reached(goal)) {
             return match self.goal.take() {
                 Some(Goal::Failed(error)) => Err(error),
                 _ => Ok(Update::Finished),

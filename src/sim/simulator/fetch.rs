@@ -101,11 +101,7 @@ impl Responder {
         }
         let chance = to_fraction(keyed(self.seed, MISSES | block as u64, receiver as u64));
         let misses = size > EMPTY_BLOCK_SIZE && chance < self.miss_rate;
-        let kind = if misses {
-            Kind::Incomplete
-        } else {
-            Kind::Block
-        };
+        let kind = if misses { Kind::Incomplete } else { Kind::Block };
         (kind, compact_bytes(size))
     }
 

@@ -45,10 +45,7 @@ impl Finds {
             seed,
             count: 0,
             block_time: block_time.as_secs_f64() * 1e6,
-            bound: Bound {
-                work: BLOCK_WORK as u32,
-                until: NEVER,
-            },
+            bound: Bound { work: BLOCK_WORK as u32, until: NEVER },
             miners: Vec::new(),
             next_time: NEVER,
         };

@@ -60,13 +60,9 @@ impl Simulator {
                 mempool: network.payments.in_mempool(node - 1).into_iter().collect(),
             }
         };
-        let sides = self
-            .desired()
-            .components(world.running().map(|index| index + 1));
-        let sides: Vec<_> = sides
-            .into_iter()
-            .map(|side| side.into_iter().map(view).collect())
-            .collect();
+        let sides = self.desired().components(world.running().map(|index| index + 1));
+        let sides: Vec<_> =
+            sides.into_iter().map(|side| side.into_iter().map(view).collect()).collect();
         wait.obstacle(&sides)
     }
 
@@ -75,11 +71,7 @@ impl Simulator {
         let (network, tip) = (&self.world.network, self.world.tip(node - 1));
         let mut events = vec![
             self.world.node_event(node - 1),
-            Event::Tip {
-                node,
-                hash: network.output.hash(tip.block),
-                height: tip.height,
-            },
+            Event::Tip { node, hash: network.output.hash(tip.block), height: tip.height },
         ];
         for event in self.desired().events_since(None) {
             if let Event::Link { a, b, .. } = event
@@ -187,26 +179,14 @@ impl Simulator {
         let (seed, body) = (network.output.seed, network.blocks.body(block));
         let height = network.blocks.tree.height(block);
         let reward = self.world.spec.subsidy_at(height).units();
-        let signed = self
-            .world
-            .ledger
-            .as_ref()
-            .map(|ledger| (ledger, &ledger.blocks[block]));
+        let signed = self.world.ledger.as_ref().map(|ledger| (ledger, &ledger.blocks[block]));
         let (txid, outputs) = match signed {
-            Some((ledger, mined)) => (
-                mined.transactions[0].txid(),
-                ledger.outputs(&mined.transactions[0]),
-            ),
-            None => (
-                simulated_coinbase(seed, block),
-                vec![output(body.miner as usize, reward)],
-            ),
+            Some((ledger, mined)) => {
+                (mined.transactions[0].txid(), ledger.outputs(&mined.transactions[0]))
+            }
+            None => (simulated_coinbase(seed, block), vec![output(body.miner as usize, reward)]),
         };
-        let coinbase = (height > 0).then_some(BlockTransaction {
-            txid,
-            coinbase: true,
-            outputs,
-        });
+        let coinbase = (height > 0).then_some(BlockTransaction { txid, coinbase: true, outputs });
         let payments = network.payments.all.iter().enumerate();
         let payments = payments
             .filter(|(_, payment)| payment.blocks.contains(&(block, height)))
@@ -248,14 +228,8 @@ impl Simulator {
                 confirmations: block.map_or(0, |(_, height)| u64::from(tip.height - height) + 1),
             }
         };
-        let (inputs, outputs) = found
-            .map(|(number, _)| inputs_and_outputs(&self.world, number))
-            .unwrap_or_default();
-        Details::Transaction {
-            txid,
-            inputs,
-            outputs,
-            nodes: shown.map(at_node).collect(),
-        }
+        let (inputs, outputs) =
+            found.map(|(number, _)| inputs_and_outputs(&self.world, number)).unwrap_or_default();
+        Details::Transaction { txid, inputs, outputs, nodes: shown.map(at_node).collect() }
     }
 }

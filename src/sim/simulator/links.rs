@@ -116,10 +116,10 @@ impl Links {
     ) -> Self {
         let (mut new, mut indices) = (Self::default(), BTreeMap::new());
         let interface = |(node, bandwidth): (usize, &NodeBandwidth)| {
-            self.interfaces.get(node).copied().unwrap_or(Interface {
-                bandwidth: *bandwidth,
-                ..Interface::default()
-            })
+            self.interfaces
+                .get(node)
+                .copied()
+                .unwrap_or(Interface { bandwidth: *bandwidth, ..Interface::default() })
         };
         let repeated = bandwidths.iter().cycle().take(nodes);
         new.interfaces = repeated.enumerate().map(interface).collect();
@@ -262,11 +262,7 @@ impl Links {
         let last_hop = self.shapes.iter().map(longest).max().unwrap_or(0);
         let of_nodes = self.interfaces.iter().map(|interface| interface.bandwidth);
         let of_nodes = of_nodes.flat_map(|bandwidth| [bandwidth.upload, bandwidth.download]);
-        let bandwidths = self
-            .shapes
-            .iter()
-            .map(|shape| shape.bandwidth)
-            .chain(of_nodes);
+        let bandwidths = self.shapes.iter().map(|shape| shape.bandwidth).chain(of_nodes);
         let degree = running.iter().map(|node| self.of(*node).len()).max()? as u64;
         (reached == running.len()).then(|| Reach {
             paths,
@@ -274,11 +270,7 @@ impl Links {
             longest_link: last_hop,
             slowest: bandwidths.flatten().min(),
             // The sender's other transfers and the receiver's can all come first.
-            transfers: if self.interfaces.is_empty() {
-                1
-            } else {
-                2 * degree
-            },
+            transfers: if self.interfaces.is_empty() { 1 } else { 2 * degree },
         })
     }
 

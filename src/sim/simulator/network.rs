@@ -68,8 +68,7 @@ impl Node {
 
     /// The best block that its peers can download.
     fn served(&self) -> BlockId {
-        self.disclosed
-            .map_or(self.chain.best.block, |block| block as BlockId)
+        self.disclosed.map_or(self.chain.best.block, |block| block as BlockId)
     }
 
     /// Whether chance decides between two of its blocks.
@@ -157,10 +156,7 @@ impl Network {
         let now = self.output.now();
         while let Some(message) = self.queue.pop(now) {
             // The cache miss for the next message's link then overlaps with those of this message.
-            let next = self
-                .queue
-                .peek()
-                .and_then(|next| self.links.all().get(next.route()));
+            let next = self.queue.peek().and_then(|next| self.links.all().get(next.route()));
             std::hint::black_box(next.map(|link| link.node));
             self.receive(message);
         }
@@ -236,9 +232,7 @@ impl Network {
         if block.work < tree.work(old) || block.block == old {
             return;
         }
-        let base = tree
-            .chain(block.block)
-            .find(|at| entry.chain.has(tree, Ranked::new(tree, *at)));
+        let base = tree.chain(block.block).find(|at| entry.chain.has(tree, Ranked::new(tree, *at)));
         if let Some(base) = base.filter(|base| *base != block.block) {
             self.store(node, base, block);
         }
@@ -256,8 +250,7 @@ impl Network {
 
     /// Adds a node that has `tip` and its ancestors.
     pub(super) fn add_node(&mut self, tip: BlockId) {
-        self.nodes
-            .push(Node::new(Ranked::new(&self.blocks.tree, tip), self.ties));
+        self.nodes.push(Node::new(Ranked::new(&self.blocks.tree, tip), self.ties));
         self.bests.push(tip as u32);
     }
 
@@ -287,8 +280,7 @@ impl Network {
         }
         let parent = self.parent_of(block);
         if entry.chain.has(tree, parent) || is_coming(parent) {
-            self.requests
-                .add(node, block.block, self.links.get(link).peer);
+            self.requests.add(node, block.block, self.links.get(link).peer);
             self.send(link, Kind::GetBlock, block.block, 0);
         } else {
             self.want(node, block, link);
@@ -418,11 +410,7 @@ impl Network {
             return;
         }
         let connected = self.blocks.tree.branch_length(best.block, old);
-        let earlier = if connected <= MAX_ANNOUNCED {
-            connected as u32 - 1
-        } else {
-            0
-        };
+        let earlier = if connected <= MAX_ANNOUNCED { connected as u32 - 1 } else { 0 };
         for height in best.height - earlier..=best.height {
             if let Some(block) = self.blocks.tree.ancestor(best.block, height) {
                 self.announce(node, Ranked::new(&self.blocks.tree, block), source);
@@ -513,13 +501,8 @@ impl Network {
         bytes: u64,
     ) -> Micros {
         let (seed, content) = (self.output.seed, (kind as u64) << 32 | item as u64);
-        let random = |link: &Link| {
-            keyed(
-                seed,
-                content,
-                u64::from(link.node) << 32 | u64::from(link.peer),
-            )
-        };
+        let random =
+            |link: &Link| keyed(seed, content, u64::from(link.node) << 32 | u64::from(link.peer));
         let time = self.links.transmit(links, self.output.now(), bytes, random);
         self.stay_busy(time);
         time
@@ -537,8 +520,7 @@ impl Network {
     pub(super) fn carry(&mut self, block: BlockId, node: usize) {
         let time = self.output.now() + self.reaction_delay;
         self.stay_busy(time);
-        self.queue
-            .push(Message::new(time, block, Kind::Carried, node));
+        self.queue.push(Message::new(time, block, Kind::Carried, node));
     }
 
     fn stay_busy(&mut self, time: Micros) {
@@ -610,24 +592,21 @@ impl Network {
     pub(super) fn set_links(&mut self, open: impl Iterator<Item = (Edge, LinkShape)>) {
         let is_up = |number: usize| self.nodes[number - 1].is_up;
         let open = open.filter(|((a, b), _)| is_up(*a) && is_up(*b));
-        let new = self
-            .links
-            .rebuilt(self.nodes.len(), open, self.hop_delay, &self.bandwidths);
+        let new = self.links.rebuilt(self.nodes.len(), open, self.hop_delay, &self.bandwidths);
         let old = std::mem::replace(&mut self.links, new);
         for (from, to, connected) in [(&old, &self.links, false), (&self.links, &old, true)] {
             for (a, b) in from.without(to) {
                 self.output.record(Event::Connection { a, b, connected });
             }
         }
-        self.queue
-            .rebuild(self.output.now(), self.nodes.len(), |message| {
-                let route = message.route();
-                if message.kind() == Kind::Carried {
-                    return self.nodes[route].is_up.then_some(route);
-                }
-                let link = old.get(route);
-                self.links.find(link.node as usize, link.peer as usize)
-            });
+        self.queue.rebuild(self.output.now(), self.nodes.len(), |message| {
+            let route = message.route();
+            if message.kind() == Kind::Carried {
+                return self.nodes[route].is_up.then_some(route);
+            }
+            let link = old.get(route);
+            self.links.find(link.node as usize, link.peer as usize)
+        });
         for (index, node) in self.nodes.iter_mut().enumerate() {
             let is_linked = |peer| self.links.find(index, peer).is_some();
             node.syncs_from.take_if(|peer| !is_linked(*peer as usize));
@@ -656,9 +635,7 @@ impl Network {
 
     /// Starts to count the nodes that are behind the best node that they can reach.
     pub(super) fn begin_catch_up(&mut self) {
-        let components = self
-            .links
-            .components(|node| !self.nodes[node].is_linked_attacker());
+        let components = self.links.components(|node| !self.nodes[node].is_linked_attacker());
         let mut best = vec![0; self.nodes.len()];
         let pairs = self.nodes.iter().zip(&components);
         for (node, component) in pairs.filter(|(node, _)| !node.is_linked_attacker()) {

@@ -16,11 +16,7 @@ pub struct Ranked {
 impl Ranked {
     #[inline]
     pub fn new(tree: &Tree, block: BlockId) -> Self {
-        Self {
-            block,
-            height: tree.height(block),
-            work: tree.work(block),
-        }
+        Self { block, height: tree.height(block), work: tree.work(block) }
     }
 }
 
@@ -39,11 +35,7 @@ pub struct NodeChain {
 impl NodeChain {
     #[inline]
     pub const fn new(best: Ranked) -> Self {
-        Self {
-            best,
-            sides: Vec::new(),
-            earlier_relay_work: 0,
-        }
+        Self { best, sides: Vec::new(), earlier_relay_work: 0 }
     }
 
     #[inline]

@@ -18,11 +18,8 @@ pub struct Shortcuts {
 }
 
 impl Shortcuts {
-    pub const ALL: Self = Self {
-        drop_messages: true,
-        skip_propagation: true,
-        drop_final_blocks: true,
-    };
+    pub const ALL: Self =
+        Self { drop_messages: true, skip_propagation: true, drop_final_blocks: true };
 }
 
 #[derive(Debug, Clone)]

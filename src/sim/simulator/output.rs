@@ -32,11 +32,7 @@ pub(super) struct Output {
 
 impl Output {
     pub(super) fn new(seed: u64, writes_records: bool) -> Self {
-        Self {
-            seed,
-            writes_records,
-            ..Self::default()
-        }
+        Self { seed, writes_records, ..Self::default() }
     }
 
     pub(super) const fn now(&self) -> Micros {
@@ -70,25 +66,16 @@ impl Output {
     }
 
     pub(super) fn hash(&self, block: BlockId) -> BlockHash {
-        self.hashes
-            .get(block)
-            .copied()
-            .unwrap_or_else(|| simulated_hash(self.seed, block))
+        self.hashes.get(block).copied().unwrap_or_else(|| simulated_hash(self.seed, block))
     }
 
     /// The inverse of [`Self::hash`]. Any other hash gives an arbitrary number.
     pub(super) fn block(&self, hash: &BlockHash) -> BlockId {
-        self.hashes
-            .iter()
-            .rposition(|known| known == hash)
-            .unwrap_or_else(|| simulated_block(hash))
+        self.hashes.iter().rposition(|known| known == hash).unwrap_or_else(|| simulated_block(hash))
     }
 
     pub(super) fn txid(&self, payment: usize) -> Txid {
-        self.txids
-            .get(payment)
-            .copied()
-            .unwrap_or_else(|| simulated_txid(self.seed, payment))
+        self.txids.get(payment).copied().unwrap_or_else(|| simulated_txid(self.seed, payment))
     }
 
     pub(super) fn record(&mut self, event: Event) {
@@ -100,11 +87,7 @@ impl Output {
     pub(super) fn detail(&mut self, event: impl FnOnce(&Self) -> Event) {
         if self.writes_records {
             let (t, event) = (self.seconds, event(self));
-            let update = if self.hashes.is_empty() {
-                Update::Detail
-            } else {
-                Update::Record
-            };
+            let update = if self.hashes.is_empty() { Update::Detail } else { Update::Record };
             self.push_record(update(Arc::new(Record { t, event })));
         }
     }
@@ -124,23 +107,9 @@ impl Output {
         parent: BlockId,
         payments: &[usize],
     ) {
-        let Body {
-            miner,
-            work,
-            transactions,
-            size,
-            is_sampled,
-            ..
-        } = *blocks.body(block);
+        let Body { miner, work, transactions, size, is_sampled, .. } = *blocks.body(block);
         let miner = miner as usize + 1;
-        self.chain(ChainEvent::Found {
-            parent,
-            miner,
-            work,
-            transactions,
-            size,
-            is_sampled,
-        });
+        self.chain(ChainEvent::Found { parent, miner, work, transactions, size, is_sampled });
         for &payment in payments {
             self.chain(ChainEvent::Includes { block, payment });
         }
@@ -165,27 +134,15 @@ impl Output {
         if body.is_sampled || body.has_payments {
             self.chain(ChainEvent::Received { block, node });
         }
-        self.detail(|output| Event::BlockSeen {
-            hash: output.hash(block),
-            node,
-            mined: false,
-        });
+        self.detail(|output| Event::BlockSeen { hash: output.hash(block), node, mined: false });
     }
 
     /// Reports that a node's tip has changed from `old` to `block`.
     pub(super) fn tip(&mut self, blocks: &Blocks, node: usize, old: BlockId, block: BlockId) {
         let (node, tree) = (node + 1, &blocks.tree);
         let extends = tree.parent(block) == Some(old);
-        let disconnected = if extends {
-            0
-        } else {
-            tree.branch_length(old, block) as u32
-        };
-        self.chain(ChainEvent::Tip {
-            block,
-            node,
-            disconnected,
-        });
+        let disconnected = if extends { 0 } else { tree.branch_length(old, block) as u32 };
+        self.chain(ChainEvent::Tip { block, node, disconnected });
         if disconnected > 0 {
             self.detail(|output| {
                 let fork_height = tree.height(old) - disconnected;

@@ -58,11 +58,7 @@ pub(super) struct Payment {
 
 impl Payment {
     pub(super) fn holding(&self, node: usize) -> Holding {
-        let unlisted = if self.is_final {
-            Holding::Chain
-        } else {
-            Holding::Nowhere
-        };
+        let unlisted = if self.is_final { Holding::Chain } else { Holding::Nowhere };
         self.holdings.get(node).copied().unwrap_or(unlisted)
     }
 
@@ -94,20 +90,14 @@ impl Payments {
 
     /// Adds a payment that no node has yet, and returns its number.
     pub(super) fn add(&mut self, terms: Terms) -> usize {
-        self.all.push(Payment {
-            terms,
-            blocks: Vec::new(),
-            is_final: false,
-            holdings: Vec::new(),
-        });
+        self.all.push(Payment { terms, blocks: Vec::new(), is_final: false, holdings: Vec::new() });
         self.open.push(self.all.len() - 1);
         self.all.len() - 1
     }
 
     pub(super) fn in_mempool(&self, node: usize) -> Vec<usize> {
         let open = self.open.iter().copied();
-        open.filter(|payment| self.all[*payment].holding(node) == Holding::Mempool)
-            .collect()
+        open.filter(|payment| self.all[*payment].holding(node) == Holding::Mempool).collect()
     }
 
     /// The payment of `coin` that a node has in this place.
@@ -149,12 +139,7 @@ impl Payments {
         let mut evicted = vec![payment];
         // A parent has a lower number than its children.
         for other in self.in_mempool(node) {
-            if self.all[other]
-                .terms
-                .parents
-                .iter()
-                .any(|parent| evicted.contains(parent))
-            {
+            if self.all[other].terms.parents.iter().any(|parent| evicted.contains(parent)) {
                 evicted.push(other);
             }
         }
@@ -192,10 +177,7 @@ impl Payments {
         let (mut confirmed, mut disconnected) = (Vec::new(), Vec::new());
         for &payment in &self.open {
             let entry = &self.all[payment];
-            match (
-                entry.holding(node) == Holding::Chain,
-                entry.block_in(tree, tip),
-            ) {
+            match (entry.holding(node) == Holding::Chain, entry.block_in(tree, tip)) {
                 (false, Some(_)) => confirmed.push(payment),
                 (true, None) => disconnected.push(payment),
                 _ => {}
@@ -236,8 +218,7 @@ impl Payments {
                 (payment.blocks, payment.is_final, payment.holdings) =
                     (vec![block], true, Vec::new());
                 let coin = payment.terms.coin;
-                self.open
-                    .retain(|other| self.all[*other].terms.coin != coin);
+                self.open.retain(|other| self.all[*other].terms.coin != coin);
             }
         }
     }
@@ -246,23 +227,13 @@ impl Payments {
     pub(super) fn received_and_paid(&self, node: usize) -> (u64, u64) {
         let (mut received, mut paid) = (0_u64, 0_u64);
         for (index, payment) in self.all.iter().enumerate() {
-            let Terms {
-                from,
-                to,
-                amount,
-                coin,
-                ..
-            } = payment.terms;
+            let Terms { from, to, amount, coin, .. } = payment.terms;
             if to == node && payment.holding(node) == Holding::Chain {
                 received = received.saturating_add(amount);
             }
             if from == node {
                 let held = |holding| self.held(coin, node, holding);
-                if held(Holding::Chain)
-                    .or(held(Holding::Mempool))
-                    .unwrap_or(coin)
-                    == index
-                {
+                if held(Holding::Chain).or(held(Holding::Mempool)).unwrap_or(coin) == index {
                     paid = paid.saturating_add(amount);
                 }
             }

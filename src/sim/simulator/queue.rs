@@ -139,8 +139,7 @@ impl Schedule {
         if self.collected.first().is_some_and(|any| any.time() == now) {
             if self.sorted.is_empty() {
                 std::mem::swap(&mut self.sorted, &mut self.collected);
-                self.sorted
-                    .sort_unstable_by_key(|message| !(message.0 as u64));
+                self.sorted.sort_unstable_by_key(|message| !(message.0 as u64));
             } else {
                 // These were sent just now, over links without any delay.
                 self.heap.extend(self.collected.drain(..).map(Reverse));
@@ -256,10 +255,7 @@ impl Queue {
             let new = Message::new(old.time(), old.item(), old.kind(), reroute(old)?);
             Some(Reverse(new))
         });
-        self.schedule = Schedule {
-            heap: kept.collect(),
-            ..Schedule::default()
-        };
+        self.schedule = Schedule { heap: kept.collect(), ..Schedule::default() };
         self.late.clear();
         self.first = [(); SLOTS].map(|()| vec![Message::NONE; nodes]);
     }

@@ -18,20 +18,14 @@ use crate::model::values::LinkShape;
 /// and the most blocks that were not final.
 fn work(shortcuts: Shortcuts) -> (usize, usize) {
     const BLOCKS: usize = 20_000;
-    let node = |number| LabNodeConfig {
-        name: default_name(number),
-        share: 0.02,
-    };
+    let node = |number| LabNodeConfig { name: default_name(number), share: 0.02 };
     let config = LabConfig {
         backend: BackendKind::Simulator,
         model: Model::default(),
         nodes: (1..=50).map(node).collect(),
         groups: Vec::new(),
         topology: Topology::Random(4),
-        link: LinkShape {
-            latency: Duration::from_millis(100),
-            ..LinkShape::default()
-        },
+        link: LinkShape { latency: Duration::from_millis(100), ..LinkShape::default() },
         links: Vec::new(),
         placement: None,
         chain: ChainSpec::dev(),
@@ -71,13 +65,7 @@ fn work(shortcuts: Shortcuts) -> (usize, usize) {
 fn shortcuts_skip_most_arrivals_and_keep_few_blocks() {
     let (tips, kept) = work(Shortcuts::ALL);
     assert!(tips < 40_000 && kept < 1_000, "{tips} tips, {kept} blocks");
-    let (tips, kept) = work(Shortcuts {
-        skip_propagation: false,
-        drop_final_blocks: false,
-        ..Shortcuts::ALL
-    });
-    assert!(
-        tips > 990_000 && kept == 20_000,
-        "{tips} tips, {kept} blocks"
-    );
+    let (tips, kept) =
+        work(Shortcuts { skip_propagation: false, drop_final_blocks: false, ..Shortcuts::ALL });
+    assert!(tips > 990_000 && kept == 20_000, "{tips} tips, {kept} blocks");
 }

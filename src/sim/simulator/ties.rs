@@ -33,11 +33,7 @@ pub(super) struct Ties {
 
 impl Ties {
     pub(super) const fn new(gamma: f64, seed: u64) -> Self {
-        Self {
-            gamma,
-            seed,
-            recent: Vec::new(),
-        }
+        Self { gamma, seed, recent: Vec::new() }
     }
 
     pub(super) fn add(&mut self, block: Ranked, rival: Ranked) {

@@ -105,11 +105,7 @@ impl World {
             may_skip: shortcuts.skip_propagation
                 && options.attackers.is_empty()
                 && !options.writes_records,
-            drop_at: if shortcuts.drop_final_blocks {
-                MIN_KEPT
-            } else {
-                MAX_KEPT
-            },
+            drop_at: if shortcuts.drop_final_blocks { MIN_KEPT } else { MAX_KEPT },
             reach: None,
             common: None,
             unannounced: None,
@@ -126,11 +122,7 @@ impl World {
             node: node + 1,
             name: self.desired.names[node].clone(),
             color: color(node + 1),
-            state: if self.network.nodes[node].is_up {
-                NodeState::Up
-            } else {
-                NodeState::Stopped
-            },
+            state: if self.network.nodes[node].is_up { NodeState::Up } else { NodeState::Stopped },
             explorer: None,
             reason: None,
         }
@@ -150,11 +142,7 @@ impl World {
 
     pub(super) fn follow_shares(&mut self) {
         let (desired, nodes) = (&self.desired, &self.network.nodes);
-        let shares = desired
-            .shares
-            .iter()
-            .map(|share| share * desired.hash_rate)
-            .enumerate();
+        let shares = desired.shares.iter().map(|share| share * desired.hash_rate).enumerate();
         let mining = shares.filter(|(node, _)| desired.mining && nodes[*node].is_up);
         self.finds.set_miners(self.network.output.now(), mining);
         let lowest = self.difficulty.is_some().then(|| self.lowest_tip());
@@ -248,12 +236,7 @@ impl World {
     }
 
     fn create_block(&mut self, miner: usize, parent: Ranked) -> Result<Ranked, LabError> {
-        let Network {
-            blocks,
-            payments,
-            output,
-            ..
-        } = &mut self.network;
+        let Network { blocks, payments, output, .. } = &mut self.network;
         let space_after = |size| self.spec.max_block_size.saturating_sub(size);
         let mut included = payments.in_mempool(miner);
         let least = if let Some(ledger) = &mut self.ledger {
@@ -317,20 +300,11 @@ impl World {
         let Some(Unannounced { miner, block }) = self.unannounced else {
             return;
         };
-        let Network {
-            blocks,
-            output,
-            links,
-            validation_delay,
-            responder,
-            ..
-        } = &mut self.network;
+        let Network { blocks, output, links, validation_delay, responder, .. } = &mut self.network;
         let body = blocks.body(block.block);
         if let (Some(_), Some(Some(reach)), false) = (self.common, &self.reach, body.is_sampled) {
-            let (start, limit) = (
-                output.now() + *validation_delay,
-                limit.min(self.finds.next_time()),
-            );
+            let (start, limit) =
+                (output.now() + *validation_delay, limit.min(self.finds.next_time()));
             let end_after = |time| Some(start.saturating_add(time)).filter(|end| *end < limit);
             let longest = match responder {
                 Some(responder) => {
@@ -389,11 +363,7 @@ impl World {
         let mut last = first;
         ends.chain(others).try_fold(first, |shared, end| {
             let is_repeated = std::mem::replace(&mut last, end) == end;
-            if is_repeated {
-                Some(shared)
-            } else {
-                tree.fork(shared, end)
-            }
+            if is_repeated { Some(shared) } else { tree.fork(shared, end) }
         })
     }
 

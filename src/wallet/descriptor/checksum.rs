@@ -21,13 +21,8 @@ const INVALID: u64 = u64::MAX;
 /// BIP380's `CHECKSUM_CHARSET`, the Bech32 alphabet.
 const OUTPUT: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 /// The generator constants, selected by the top five bits of the state.
-const GENERATORS: [u64; 5] = [
-    0xf5_dee5_1989,
-    0xa9_fdca_3312,
-    0x1b_ab10_e32d,
-    0x37_06b1_677a,
-    0x64_4d62_6ffd,
-];
+const GENERATORS: [u64; 5] =
+    [0xf5_dee5_1989, 0xa9_fdca_3312, 0x1b_ab10_e32d, 0x37_06b1_677a, 0x64_4d62_6ffd];
 /// Length of a checksum in characters.
 pub(super) const LEN: usize = 8;
 

@@ -59,10 +59,7 @@ impl KeyCache {
 impl From<KeyCache> for StoredKeys {
     fn from(cache: KeyCache) -> Self {
         let keys = cache.keys.iter().map(|key| hex::encode(key.to_bytes()));
-        Self {
-            first: cache.first,
-            keys: keys.collect(),
-        }
+        Self { first: cache.first, keys: keys.collect() }
     }
 }
 

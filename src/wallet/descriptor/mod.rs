@@ -56,11 +56,7 @@ enum Key {
 
 impl Key {
     fn single(origin: Option<KeyOrigin>, public: PublicKey, secret: Option<SecretKey>) -> Self {
-        Self::Single(Box::new(Single {
-            origin,
-            public,
-            secret,
-        }))
+        Self::Single(Box::new(Single { origin, public, secret }))
     }
 }
 
@@ -114,20 +110,12 @@ struct Versions {
 
 impl Versions {
     /// The prefixes used in wallet files, regardless of network.
-    const NEUTRAL: Self = Self {
-        public: Prefix::XPUB,
-        private: Prefix::XPRV,
-        wif: MAIN_WIF,
-    };
+    const NEUTRAL: Self = Self { public: Prefix::XPUB, private: Prefix::XPRV, wif: MAIN_WIF };
 
     fn of(spec: &ChainSpec) -> Self {
         match spec.wif_version {
             MAIN_WIF => Self::NEUTRAL,
-            wif => Self {
-                public: Prefix::TPUB,
-                private: Prefix::TPRV,
-                wif,
-            },
+            wif => Self { public: Prefix::TPUB, private: Prefix::TPRV, wif },
         }
     }
 }
@@ -159,9 +147,7 @@ impl Descriptor {
 
     /// Creates an `addr` descriptor for a public key hash.
     pub const fn of_hash(hash: PubkeyHash) -> Self {
-        Self {
-            key: Key::Hash(hash),
-        }
+        Self { key: Key::Hash(hash) }
     }
 
     /// Creates a ranged `pkh` descriptor for the children of `public` at `path`.

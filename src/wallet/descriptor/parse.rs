@@ -121,10 +121,7 @@ fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
     if after.contains('<') || !is_count_right || distinct.len() != steps.len() {
         return Err(DescriptorError::Multipath);
     }
-    Ok(steps
-        .iter()
-        .map(|step| format!("{before}{step}{after}"))
-        .collect())
+    Ok(steps.iter().map(|step| format!("{before}{step}{after}")).collect())
 }
 
 /// Like [`body`], but rejects the public form of a hardened range, from which no key follows.
@@ -223,10 +220,7 @@ fn extended_key(
         Some((&("*h" | "*'" | "*H"), rest)) => (Wildcard::Hardened(KeyCache::default()), rest),
         _ => (Wildcard::None, steps),
     };
-    let path = steps
-        .iter()
-        .map(|step| parse_step(step))
-        .collect::<Result<Vec<_>, _>>()?;
+    let path = steps.iter().map(|step| parse_step(step)).collect::<Result<Vec<_>, _>>()?;
     if path.len() > MAX_STEPS {
         return Err(DescriptorError::Path);
     }
@@ -253,10 +247,7 @@ fn extended_key(
     let (hardened, path) = path.split_at(after_hardened);
     let mut origin = origin;
     if !hardened.is_empty() {
-        let own = KeyOrigin {
-            fingerprint: secret.public_key().fingerprint(),
-            path: Vec::new(),
-        };
+        let own = KeyOrigin { fingerprint: secret.public_key().fingerprint(), path: Vec::new() };
         let whole = &mut origin.get_or_insert(own).path;
         whole.extend(hardened);
         // A longer origin would be written to the wallet file but fail to parse on reload.
@@ -331,9 +322,7 @@ mod tests {
             assert_eq!(derived.origin.fingerprint, fingerprint);
             assert_eq!(derived.origin.path_text(), format!("44h/1h/0h/0/{index}"));
         }
-        let back = private
-            .to_private_text(&ChainSpec::regtest())
-            .expect("has the private key");
+        let back = private.to_private_text(&ChainSpec::regtest()).expect("has the private key");
         let back = parse(&back).expect("round trip");
         assert_eq!(back.hashes(5, 6), hashes[5..6]);
         assert!(back.secret_key(3).is_some());
@@ -382,17 +371,10 @@ mod tests {
         let address = Address::new(hash, 0x6f);
         let script = hex::encode(Script::p2pkh(&hash).as_bytes());
         for text in [public, format!("addr({address})"), format!("raw({script})")] {
-            assert_eq!(
-                parse(&text).expect("valid input").hashes(7, 9),
-                [hash],
-                "{text}"
-            );
+            assert_eq!(parse(&text).expect("valid input").hashes(7, 9), [hash], "{text}");
         }
         assert_eq!(
-            secret
-                .secret_to_file()
-                .as_deref()
-                .map(|text| text.starts_with("pkh(")),
+            secret.secret_to_file().as_deref().map(|text| text.starts_with("pkh(")),
             Some(true)
         );
     }
@@ -426,20 +408,11 @@ mod tests {
             (format!("pkh({TPRV}/x/*)"), DescriptorError::Path),
             (format!("pkh({TPRV}/2147483648/*)"), DescriptorError::Path),
             (format!("pkh({WIF})#aaaaaaaa"), DescriptorError::Checksum),
-            (
-                "addr(1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2)".to_owned(),
-                DescriptorError::Address,
-            ),
+            ("addr(1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2)".to_owned(), DescriptorError::Address),
             ("raw(00)".to_owned(), DescriptorError::Address),
             ("x".repeat(5000), DescriptorError::Function),
-            (
-                format!("pkh({})", "x".repeat(500_000)),
-                DescriptorError::Key,
-            ),
-            (
-                format!("pkh({TPRV}{})", "/0".repeat(5000)),
-                DescriptorError::Path,
-            ),
+            (format!("pkh({})", "x".repeat(500_000)), DescriptorError::Key),
+            (format!("pkh({TPRV}{})", "/0".repeat(5000)), DescriptorError::Path),
         ] {
             assert_eq!(fails(&text), error, "{text}");
             assert!(!error.to_string().contains(WIF));

@@ -53,11 +53,7 @@ pub(crate) struct AddressRecord {
 
 impl AddressRecord {
     pub(crate) fn branch(&self) -> Branch {
-        if self.change {
-            Branch::Change
-        } else {
-            Branch::External
-        }
+        if self.change { Branch::Change } else { Branch::External }
     }
 }
 
@@ -104,10 +100,7 @@ impl Account {
     fn branch(&self, branch: Branch) -> Option<&BranchPublic> {
         let branches = self.branches.get_or_init(|| {
             let public = self.public()?;
-            Some([
-                public.branch(Branch::External)?,
-                public.branch(Branch::Change)?,
-            ])
+            Some([public.branch(Branch::External)?, public.branch(Branch::Change)?])
         });
         Some(&branches.as_ref()?[branch.number() as usize])
     }
@@ -116,24 +109,14 @@ impl Account {
     pub(crate) fn add(&mut self, branch: Branch, now: u64) -> Result<PubkeyHash, WalletError> {
         let index = self.next(branch);
         if index >= INDEX_END {
-            return Err(WalletError::IndexOutOfRange {
-                what: "address index",
-                found: index,
-            });
+            return Err(WalletError::IndexOutOfRange { what: "address index", found: index });
         }
-        let hash =
-            self.hashes(branch)
-                .and_then(|hash| hash(index))
-                .ok_or(WalletError::Derivation {
-                    coin_type: self.coin_type,
-                })?;
+        let hash = self
+            .hashes(branch)
+            .and_then(|hash| hash(index))
+            .ok_or(WalletError::Derivation { coin_type: self.coin_type })?;
         let change = branch == Branch::Change;
-        self.addresses.push(AddressRecord {
-            hash,
-            change,
-            index,
-            created: now,
-        });
+        self.addresses.push(AddressRecord { hash, change, index, created: now });
         match branch {
             Branch::External => self.next_external += 1,
             Branch::Change => self.next_change += 1,
@@ -144,10 +127,7 @@ impl Account {
     /// Returns whether every address selected by `is_new` derives from the account's xpub.
     pub(crate) fn derives(&self, is_new: impl Fn(&PubkeyHash) -> bool) -> bool {
         Branch::ALL.into_iter().all(|branch| {
-            let of_branch = self
-                .addresses
-                .iter()
-                .filter(|record| record.branch() == branch);
+            let of_branch = self.addresses.iter().filter(|record| record.branch() == branch);
             let mut new = of_branch.filter(|record| is_new(&record.hash)).peekable();
             if new.peek().is_none() {
                 return true;

@@ -191,9 +191,7 @@ impl Wallet {
             .filter(|account| account.coin_type == coin_type)
             .flat_map(|account| &account.addresses)
             .map(|record| OwnedAddress::new(coin_type, record));
-        of_phrase
-            .chain(self.imported_addresses(coin_type))
-            .collect()
+        of_phrase.chain(self.imported_addresses(coin_type)).collect()
     }
 
     /// Returns every public key hash that the wallet watches for a coin type, revealed or not. The
@@ -371,9 +369,8 @@ impl Wallet {
             && [purpose, hardened, account] == hd::account_path(coin_type);
         let branch = Branch::ALL.into_iter().find(|one| one.number() == branch);
         let known = unlocked.known_account(coin_type).filter(|_| is_ours);
-        let key = known
-            .zip(branch)
-            .and_then(|(known, branch)| known.secret_key(branch, index).ok());
+        let key =
+            known.zip(branch).and_then(|(known, branch)| known.secret_key(branch, index).ok());
         Ok(key.filter(|key| key.public_key().pubkey_hash() == *hash))
     }
 }
@@ -384,10 +381,7 @@ fn account<'a>(
     unlocked: Option<&mut Unlocked>,
     coin_type: u32,
 ) -> Result<&'a mut Account, WalletError> {
-    let at = file
-        .accounts
-        .iter()
-        .position(|account| account.coin_type == coin_type);
+    let at = file.accounts.iter().position(|account| account.coin_type == coin_type);
     let at = match at {
         Some(at) => at,
         None => {
@@ -452,12 +446,7 @@ impl Wallet {
         chain: ChainId,
         coin_type: u32,
     ) -> Result<PubkeyHash, WalletError> {
-        self.draw_address(
-            chain,
-            coin_type,
-            Branch::External,
-            Some(MAX_SKIPPED_FOR_LABEL),
-        )
+        self.draw_address(chain, coin_type, Branch::External, Some(MAX_SKIPPED_FOR_LABEL))
     }
 
     /// Reveals a change address that no network has had. The caller must avoid a gap.
@@ -480,13 +469,7 @@ impl Wallet {
         if self.file.next_import(coin_type, branch).is_some() {
             return self.next_address(coin_type, branch);
         }
-        let draw = |index| Draw {
-            chain,
-            coin_type,
-            branch,
-            first: index,
-            last: index,
-        };
+        let draw = |index| Draw { chain, coin_type, branch, first: index, last: index };
         let lock = WriteLock::acquire(&self.path)?;
         // Another process may have appended to the journal.
         self.refresh()?;
@@ -572,14 +555,8 @@ impl Wallet {
             return Ok(None);
         }
         let created = unix_now();
-        let revealed = RevealedAddress {
-            branch,
-            coin_type,
-            index,
-            created,
-        };
-        self.journal
-            .append_drawn(lock, draw(index), Some(revealed))?;
+        let revealed = RevealedAddress { branch, coin_type, index, created };
+        self.journal.append_drawn(lock, draw(index), Some(revealed))?;
         self.apply_revealed();
         let last = self.file.accounts[position].addresses.last();
         let is_new = |record: &&AddressRecord| record.branch() == branch && record.index == index;
@@ -605,8 +582,7 @@ impl Wallet {
                     break;
                 };
                 let address = known.addresses.len() - 1;
-                self.address_index
-                    .insert(hash, AddressLocation::Phrase { account, address });
+                self.address_index.insert(hash, AddressLocation::Phrase { account, address });
             }
         }
     }
@@ -642,20 +618,8 @@ pub struct OwnedAddress {
 
 impl OwnedAddress {
     pub(crate) fn new(coin_type: u32, record: &AddressRecord) -> Self {
-        let AddressRecord {
-            hash,
-            index,
-            created,
-            ..
-        } = *record;
-        Self {
-            hash,
-            coin_type,
-            branch: record.branch(),
-            index,
-            created,
-            is_imported: false,
-        }
+        let AddressRecord { hash, index, created, .. } = *record;
+        Self { hash, coin_type, branch: record.branch(), index, created, is_imported: false }
     }
 
     pub(crate) const fn imported(hash: PubkeyHash, record: &ImportRecord, index: u32) -> Self {

@@ -52,11 +52,7 @@ pub struct KdfParams {
 impl KdfParams {
     /// 64 MiB and 3 passes, RFC 9106's recommendation for memory-constrained machines, with one
     /// lane. Takes a few tenths of a second.
-    pub const DEFAULT: Self = Self {
-        memory_kib: 64 * 1024,
-        passes: 3,
-        lanes: 1,
-    };
+    pub const DEFAULT: Self = Self { memory_kib: 64 * 1024, passes: 3, lanes: 1 };
 
     /// Creates custom parameters: memory in KiB (at most 1 GiB), passes (at most 64) and lanes (at
     /// most 16).
@@ -65,15 +61,8 @@ impl KdfParams {
     /// [`WalletError::KdfOutOfBounds`] if a value is out of range.
     pub fn new(memory_kib: u64, passes: u64, lanes: u64) -> Result<Self, WalletError> {
         let bounded = |what: &'static str, found: u64, min: u64, max: u64| {
-            let small = u32::try_from(found)
-                .ok()
-                .filter(|_| (min..=max).contains(&found));
-            small.ok_or(WalletError::KdfOutOfBounds {
-                what,
-                found,
-                min,
-                max,
-            })
+            let small = u32::try_from(found).ok().filter(|_| (min..=max).contains(&found));
+            small.ok_or(WalletError::KdfOutOfBounds { what, found, min, max })
         };
         let lanes = bounded("lanes", lanes, 1, MAX_LANES)?;
         let least = MIN_MEMORY_KIB * u64::from(lanes);
@@ -81,11 +70,7 @@ impl KdfParams {
         let passes = bounded("passes", passes, 1, MAX_PASSES)?;
         let work = u64::from(memory_kib) * u64::from(passes);
         bounded("memory_kib * passes", work, 1, MAX_WORK)?;
-        Ok(Self {
-            memory_kib,
-            passes,
-            lanes,
-        })
+        Ok(Self { memory_kib, passes, lanes })
     }
 }
 
@@ -147,13 +132,7 @@ impl EncryptedSecret {
         let key = derive_key(passphrase, params, &salt)?;
         let aad = associated_data(header, &kdf, CIPHER_NAME);
         let ciphertext = cipher(&key)
-            .encrypt(
-                &XNonce::from(nonce),
-                Payload {
-                    msg: secret,
-                    aad: &aad,
-                },
-            )
+            .encrypt(&XNonce::from(nonce), Payload { msg: secret, aad: &aad })
             .expect("XChaCha20-Poly1305 encrypts any message below 256 GiB");
         Ok(Self {
             kdf,
@@ -200,13 +179,7 @@ impl EncryptedSecret {
         let key = derive_key(passphrase, params, &salt)?;
         let aad = associated_data(header, &self.kdf, &self.cipher);
         cipher(&key)
-            .decrypt(
-                &XNonce::from(nonce),
-                Payload {
-                    msg: &ciphertext,
-                    aad: &aad,
-                },
-            )
+            .decrypt(&XNonce::from(nonce), Payload { msg: &ciphertext, aad: &aad })
             .map(Zeroizing::new)
             .map_err(|_| WalletError::WrongPassphrase)
     }
@@ -247,10 +220,7 @@ pub(crate) fn encrypt_with_key(
 ) -> Result<String, WalletError> {
     let mut nonce = [0; NONCE_BYTES];
     fill_random(&mut nonce)?;
-    let payload = Payload {
-        msg: secret.as_bytes(),
-        aad: bound_to.as_bytes(),
-    };
+    let payload = Payload { msg: secret.as_bytes(), aad: bound_to.as_bytes() };
     let encrypted = cipher(key)
         .encrypt(&XNonce::from(nonce), payload)
         .expect("XChaCha20-Poly1305 encrypts any message below 256 GiB");
@@ -265,10 +235,7 @@ pub(crate) fn decrypt_with_key(
 ) -> Option<Zeroizing<String>> {
     let bytes = hex::decode(encrypted).ok()?;
     let (nonce, encrypted) = bytes.split_first_chunk::<NONCE_BYTES>()?;
-    let payload = Payload {
-        msg: encrypted,
-        aad: bound_to.as_bytes(),
-    };
+    let payload = Payload { msg: encrypted, aad: bound_to.as_bytes() };
     let opened = cipher(key).decrypt(&XNonce::from(*nonce), payload).ok()?;
     match String::from_utf8(opened) {
         Ok(text) => Some(Zeroizing::new(text)),
@@ -284,12 +251,8 @@ fn cipher(key: &Zeroizing<[u8; KEY_BYTES]>) -> XChaCha20Poly1305 {
 }
 
 fn associated_data<H: Serialize>(header: &H, kdf: &Kdf, cipher: &str) -> Vec<u8> {
-    serde_json::to_vec(&AssociatedData {
-        header,
-        kdf,
-        cipher,
-    })
-    .expect("strings and numbers always serialize to JSON")
+    serde_json::to_vec(&AssociatedData { header, kdf, cipher })
+        .expect("strings and numbers always serialize to JSON")
 }
 
 /// Runs Argon2id. Its memory is allocated fallibly and zeroized afterwards.
@@ -300,18 +263,11 @@ fn derive_key(
 ) -> Result<Zeroizing<[u8; KEY_BYTES]>, WalletError> {
     let kib = u64::from(params.memory_kib);
     let out_of_memory = || WalletError::KdfMemory { kib };
-    let costs = Params::new(
-        params.memory_kib,
-        params.passes,
-        params.lanes,
-        Some(KEY_BYTES),
-    )
-    .expect("KdfParams holds only costs that Argon2 allows");
+    let costs = Params::new(params.memory_kib, params.passes, params.lanes, Some(KEY_BYTES))
+        .expect("KdfParams holds only costs that Argon2 allows");
     let count = costs.block_count();
     let mut memory: Vec<Block> = Vec::new();
-    memory
-        .try_reserve_exact(count)
-        .map_err(|_| out_of_memory())?;
+    memory.try_reserve_exact(count).map_err(|_| out_of_memory())?;
     memory.resize(count, Block::new());
 
     // Normalize to NFKD, as BIP39 does: systems can encode the same characters differently.
@@ -335,11 +291,7 @@ fn derive_key(
 mod tests {
     use super::*;
 
-    const CHEAP: KdfParams = KdfParams {
-        memory_kib: 8,
-        passes: 1,
-        lanes: 1,
-    };
+    const CHEAP: KdfParams = KdfParams { memory_kib: 8, passes: 1, lanes: 1 };
 
     fn flip_hex(text: &str, at: usize) -> String {
         let mut bytes = hex::decode(text).expect("hex");
@@ -361,9 +313,7 @@ mod tests {
             ("correct horse ", "head"),
             ("correct horse", "heae"),
         ] {
-            let error = encrypted
-                .decrypt(passphrase, &header)
-                .expect_err("must be rejected");
+            let error = encrypted.decrypt(passphrase, &header).expect_err("must be rejected");
             assert!(matches!(error, WalletError::WrongPassphrase));
         }
     }
@@ -399,10 +349,7 @@ mod tests {
             changed.push(copy);
         }
         for copy in changed {
-            assert!(
-                matches!(copy.decrypt("p", &0), Err(WalletError::WrongPassphrase)),
-                "{copy:?}"
-            );
+            assert!(matches!(copy.decrypt("p", &0), Err(WalletError::WrongPassphrase)), "{copy:?}");
         }
     }
 
@@ -428,10 +375,7 @@ mod tests {
             copy.kdf.passes = passes;
             copy.kdf.lanes = lanes;
             let error = copy.decrypt("p", &0).expect_err("must be rejected");
-            assert!(
-                matches!(error, WalletError::KdfOutOfBounds { .. }),
-                "{error}"
-            );
+            assert!(matches!(error, WalletError::KdfOutOfBounds { .. }), "{error}");
         }
     }
 

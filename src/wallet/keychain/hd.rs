@@ -58,10 +58,7 @@ impl Branch {
 
 /// Formats an address's derivation path in BIP32 notation.
 pub(crate) fn path(coin_type: u32, branch: Branch, index: u32) -> String {
-    format!(
-        "m/{PURPOSE}'/{coin_type}'/{ACCOUNT}'/{}/{index}",
-        branch.number()
-    )
+    format!("m/{PURPOSE}'/{coin_type}'/{ACCOUNT}'/{}/{index}", branch.number())
 }
 
 /// Returns the child numbers from the master key to an account.
@@ -95,10 +92,7 @@ impl AccountKey {
     /// Derives `m/44'/coin_type'/0'`.
     pub(crate) fn derive(seed: &Zeroizing<[u8; 64]>, coin_type: u32) -> Result<Self, WalletError> {
         if coin_type >= INDEX_END {
-            return Err(WalletError::IndexOutOfRange {
-                what: "coin type",
-                found: coin_type,
-            });
+            return Err(WalletError::IndexOutOfRange { what: "coin type", found: coin_type });
         }
         let derive = || -> Result<XPrv, bip32::Error> {
             XPrv::new(seed.as_slice())?
@@ -120,9 +114,7 @@ impl AccountKey {
 
     /// Derives the private key of one address.
     pub(crate) fn secret_key(&self, branch: Branch, index: u32) -> Result<SecretKey, WalletError> {
-        let failed = || WalletError::Derivation {
-            coin_type: self.coin_type,
-        };
+        let failed = || WalletError::Derivation { coin_type: self.coin_type };
         let derive = || -> Result<XPrv, bip32::Error> {
             self.key
                 .derive_child(ChildNumber::new(branch.number(), false)?)?
@@ -159,10 +151,7 @@ impl AccountPublic {
 
     /// Derives a branch's xpub, which callers should reuse for many addresses.
     pub(crate) fn branch(&self, branch: Branch) -> Option<BranchPublic> {
-        self.0
-            .derive_child(ChildNumber(branch.number()))
-            .ok()
-            .map(BranchPublic)
+        self.0.derive_child(ChildNumber(branch.number())).ok().map(BranchPublic)
     }
 }
 
@@ -225,34 +214,10 @@ mod tests {
     #[test]
     fn well_known_bip44_addresses() {
         let expect = [
-            (
-                0,
-                Branch::External,
-                0,
-                0x00,
-                "1LqBGSKuX5yYUonjxT5qGfpUsXKYYWeabA",
-            ),
-            (
-                0,
-                Branch::External,
-                1,
-                0x00,
-                "1Ak8PffB2meyfYnbXZR9EGfLfFZVpzJvQP",
-            ),
-            (
-                0,
-                Branch::Change,
-                0,
-                0x00,
-                "1J3J6EvPrv8q6AC3VCjWV45Uf3nssNMRtH",
-            ),
-            (
-                1,
-                Branch::External,
-                0,
-                0x6f,
-                "mkpZhYtJu2r87Js3pDiWJDmPte2NRZ8bJV",
-            ),
+            (0, Branch::External, 0, 0x00, "1LqBGSKuX5yYUonjxT5qGfpUsXKYYWeabA"),
+            (0, Branch::External, 1, 0x00, "1Ak8PffB2meyfYnbXZR9EGfLfFZVpzJvQP"),
+            (0, Branch::Change, 0, 0x00, "1J3J6EvPrv8q6AC3VCjWV45Uf3nssNMRtH"),
+            (1, Branch::External, 0, 0x6f, "mkpZhYtJu2r87Js3pDiWJDmPte2NRZ8bJV"),
         ];
         let seed = seed_of(ABANDON);
         for (coin_type, branch, index, version, text) in expect {
@@ -290,9 +255,7 @@ mod tests {
         let mut key = XPrv::new(&seed).expect("master");
         for (step, text) in chain {
             if !step.is_empty() {
-                key = key
-                    .derive_child(step.parse().expect("step"))
-                    .expect("child");
+                key = key.derive_child(step.parse().expect("step")).expect("child");
             }
             assert_eq!(key.public_key().to_string(Prefix::XPUB), text);
         }
@@ -300,9 +263,7 @@ mod tests {
 
     #[test]
     fn only_account_level_keys_are_read() {
-        let account = AccountKey::derive(&seed_of(ABANDON), 1)
-            .expect("account")
-            .public();
+        let account = AccountKey::derive(&seed_of(ABANDON), 1).expect("account").public();
         assert!(AccountPublic::parse(&account.to_text()).is_some_and(|read| read == account));
         let branch = account.branch(Branch::External).expect("branch");
         assert!(AccountPublic::parse(&branch.0.to_string(Prefix::XPUB)).is_none());

@@ -145,10 +145,7 @@ impl Wallet {
     }
 
     fn origin(&self, coin_type: u32) -> KeyOrigin {
-        KeyOrigin {
-            fingerprint: self.fingerprint(),
-            path: hd::account_path(coin_type).to_vec(),
-        }
+        KeyOrigin { fingerprint: self.fingerprint(), path: hd::account_path(coin_type).to_vec() }
     }
 
     /// Returns the public descriptor of one branch of an HD account.
@@ -169,10 +166,7 @@ impl Wallet {
         coin_type: u32,
         branch: Branch,
     ) -> Result<PubkeyHash, WalletError> {
-        let used_up = |found| WalletError::IndexOutOfRange {
-            what: "address index",
-            found,
-        };
+        let used_up = |found| WalletError::IndexOutOfRange { what: "address index", found };
         // Choose the index under the write lock: another process may have revealed addresses.
         let (import, index) = self.modify(|file, unlocked| {
             let next = file.next_import(coin_type, branch);
@@ -301,10 +295,7 @@ impl Wallet {
                 .filter_map(|index| Some((index, self.address_index.of_import(import, index)?)));
             // Skip addresses that also belong to an HD account, which lists them itself.
             let own = hashes.filter(|(_, hash)| {
-                matches!(
-                    self.locate(coin_type, hash),
-                    Some(AddressLocation::Import { .. })
-                )
+                matches!(self.locate(coin_type, hash), Some(AddressLocation::Import { .. }))
             });
             listed.extend(own.map(|(index, hash)| OwnedAddress::imported(hash, record, index)));
         }
@@ -318,9 +309,7 @@ fn add(
     import: &Import,
     secret: Option<String>,
 ) -> Result<(), WalletError> {
-    let wrong_range = || WalletError::ImportRange {
-        max: MAX_IMPORT_RANGE,
-    };
+    let wrong_range = || WalletError::ImportRange { max: MAX_IMPORT_RANGE };
     let is_ranged = import.descriptor.is_ranged();
     let (first, end) = if is_ranged { import.range } else { (0, 1) };
     let next = import.next.filter(|_| is_ranged).unwrap_or(first);
@@ -341,16 +330,12 @@ fn add(
         .iter_mut()
         .find(|record| record.coin_type == coin_type && record.descriptor == descriptor);
     // Keep the union of both ranges, so that a narrower reimport loses no coins.
-    let (from, to) = known
-        .as_ref()
-        .map_or((first, first), |it| (it.first, it.end));
+    let (from, to) = known.as_ref().map_or((first, first), |it| (it.first, it.end));
     let whole = (from.min(first), to.max(end));
     if (whole.1 - whole.0) - (to - from) > MAX_IMPORT_RANGE {
         return Err(wrong_range());
     }
-    let mut cache = known
-        .as_ref()
-        .map_or_else(KeyCache::default, |it| it.cache.clone());
+    let mut cache = known.as_ref().map_or_else(KeyCache::default, |it| it.cache.clone());
     if import.descriptor.has_hardened_range() {
         cache = cache.covering(&import.descriptor, whole.0, whole.1);
         if cache.indexes() != (whole.0..whole.1) {

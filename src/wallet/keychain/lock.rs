@@ -19,11 +19,7 @@ impl Wallet {
     /// if the file contains foreign keys.
     pub fn unlock(&mut self, passphrase: &str) -> Result<(), WalletError> {
         self.reload()?;
-        let encrypted = self
-            .file
-            .encryption
-            .as_ref()
-            .ok_or(WalletError::NotEncrypted)?;
+        let encrypted = self.file.encryption.as_ref().ok_or(WalletError::NotEncrypted)?;
         let bytes = encrypted.decrypt(passphrase, &self.file.header())?;
         let entropy = Entropy::from_bytes(bytes).ok_or_else(|| {
             let what = "the decrypted entropy has an invalid length for BIP39";
@@ -91,10 +87,6 @@ impl Wallet {
 
     /// Fails if the wallet is watch-only.
     pub const fn check_private_keys(&self) -> Result<(), WalletError> {
-        if self.file.watch_only {
-            Err(WalletError::WatchOnly)
-        } else {
-            Ok(())
-        }
+        if self.file.watch_only { Err(WalletError::WatchOnly) } else { Ok(()) }
     }
 }

@@ -93,9 +93,7 @@ fn plain_words(phrase: &str) -> Zeroizing<String> {
     let mut text = Zeroizing::new(normal.to_lowercase());
     text.retain(|c| !is_invisible(c));
     // This label is copied along with the output of `create-wallet`.
-    let text = text
-        .split_once("recovery phrase:")
-        .map_or(text.as_str(), |(_, rest)| rest);
+    let text = text.split_once("recovery phrase:").map_or(text.as_str(), |(_, rest)| rest);
 
     let mut words = Vec::new();
     let mut number = None;
@@ -175,9 +173,7 @@ mod tests {
         let (entropy, phrase, _) = VECTORS[1];
         let words: Vec<_> = phrase.split(' ').collect();
         let numbered = |order: [usize; 12], mark: &str| {
-            order
-                .map(|n| format!("{n}{mark}{}\r\n", words[n - 1]))
-                .concat()
+            order.map(|n| format!("{n}{mark}{}\r\n", words[n - 1])).concat()
         };
         for written in [
             numbered([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12], ". "),

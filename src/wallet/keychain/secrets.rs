@@ -72,11 +72,7 @@ impl Unlocked {
     /// Derives the BIP39 seed, which takes a few milliseconds.
     pub(crate) fn new(entropy: Entropy) -> Self {
         let seed = entropy.seed();
-        Self {
-            entropy,
-            seed,
-            accounts: BTreeMap::new(),
-        }
+        Self { entropy, seed, accounts: BTreeMap::new() }
     }
 
     /// Returns a coin type's account key, deriving and caching it on first use.

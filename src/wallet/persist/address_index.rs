@@ -38,10 +38,7 @@ impl AddressIndex {
     pub(crate) fn of(file: &WalletFile, before: Self) -> Self {
         let mut known = before.derived;
         // Reuse the old map's allocation, which is megabytes in a large wallet.
-        let mut locations = Self {
-            by_hash: before.by_hash,
-            ..Self::default()
-        };
+        let mut locations = Self { by_hash: before.by_hash, ..Self::default() };
         locations.by_hash.clear();
         for (import, record) in file.imports.iter().enumerate() {
             let at = known

@@ -43,14 +43,8 @@ impl Draws {
     ) -> impl Iterator<Item = u32> {
         let networks = self.0.get(&(coin_type, branch));
         let drawn_here = networks.and_then(|it| it.get(&chain));
-        let others = networks
-            .into_iter()
-            .flatten()
-            .filter(|(other, _)| **other != chain);
-        let indexes = others
-            .map(|(_, indexes)| indexes.iter().copied())
-            .kmerge()
-            .dedup();
+        let others = networks.into_iter().flatten().filter(|(other, _)| **other != chain);
+        let indexes = others.map(|(_, indexes)| indexes.iter().copied()).kmerge().dedup();
         indexes.filter(move |index| !drawn_here.is_some_and(|it| it.contains(index)))
     }
 
@@ -59,19 +53,9 @@ impl Draws {
         self.0.iter().flat_map(|(&(coin_type, branch), networks)| {
             networks.iter().flat_map(move |(&chain, indexes)| {
                 let runs = indexes.iter().map(|&it| (it, it)).coalesce(|run, next| {
-                    if run.1 + 1 == next.0 {
-                        Ok((run.0, next.1))
-                    } else {
-                        Err((run, next))
-                    }
+                    if run.1 + 1 == next.0 { Ok((run.0, next.1)) } else { Err((run, next)) }
                 });
-                runs.map(move |(first, last)| Draw {
-                    chain,
-                    coin_type,
-                    branch,
-                    first,
-                    last,
-                })
+                runs.map(move |(first, last)| Draw { chain, coin_type, branch, first, last })
             })
         })
     }

@@ -144,12 +144,7 @@ impl WalletFile {
     }
 
     pub(crate) fn header(&self) -> Header {
-        Header {
-            format: FORMAT,
-            version: ENCRYPTION_VERSION,
-            created: self.created,
-            id: self.id,
-        }
+        Header { format: FORMAT, version: ENCRYPTION_VERSION, created: self.created, id: self.id }
     }
 
     /// Returns whether another revision of this file has the same accounts and imported
@@ -165,9 +160,7 @@ impl WalletFile {
     /// Returns whether this file has every descriptor that `other` has imported.
     pub(crate) fn has_imports_of(&self, other: &Self) -> bool {
         let has = |theirs: &ImportRecord| {
-            self.imports
-                .iter()
-                .any(|it| it.descriptor == theirs.descriptor)
+            self.imports.iter().any(|it| it.descriptor == theirs.descriptor)
         };
         other.imports.iter().all(has)
     }
@@ -253,11 +246,7 @@ impl WalletFile {
         // serde's message may quote the input, which contains the phrase, so report only the
         // position.
         let file: Self = serde_json::from_slice(bytes).map_err(|error| {
-            corrupt(&format!(
-                "invalid content at line {}, column {}",
-                error.line(),
-                error.column()
-            ))
+            corrupt(&format!("invalid content at line {}, column {}", error.line(), error.column()))
         })?;
         // Matching bytes imply a correct checksum. Recompute it only to explain a mismatch.
         if !file.renders_as(bytes) {
@@ -286,9 +275,7 @@ impl WalletFile {
         for import in &file.imports {
             import.check().map_err(|what| corrupt(&what))?;
             if import.secret.is_some() == file.watch_only {
-                return Err(corrupt(
-                    "it mixes descriptors with and without private keys",
-                ));
+                return Err(corrupt("it mixes descriptors with and without private keys"));
             }
         }
         let mut coin_types = HashSet::new();
@@ -296,16 +283,9 @@ impl WalletFile {
         for account in &file.accounts {
             account.check().map_err(|what| corrupt(&what))?;
             if !coin_types.insert(account.coin_type) {
-                return Err(corrupt(&format!(
-                    "coin type {} is listed twice",
-                    account.coin_type
-                )));
+                return Err(corrupt(&format!("coin type {} is listed twice", account.coin_type)));
             }
-            if !account
-                .addresses
-                .iter()
-                .all(|address| hashes.insert(address.hash))
-            {
+            if !account.addresses.iter().all(|address| hashes.insert(address.hash)) {
                 return Err(corrupt("an address is listed twice"));
             }
         }
@@ -314,9 +294,7 @@ impl WalletFile {
 
     /// Returns the account of a coin type, if it exists.
     pub(crate) fn account(&self, coin_type: u32) -> Option<&Account> {
-        self.accounts
-            .iter()
-            .find(|account| account.coin_type == coin_type)
+        self.accounts.iter().find(|account| account.coin_type == coin_type)
     }
 
     /// Returns the position and next index of the active imported descriptor for a branch, if any.
@@ -421,11 +399,7 @@ pub(crate) struct ImportRecord {
 
 impl ImportRecord {
     pub(crate) const fn branch(&self) -> Branch {
-        if self.change {
-            Branch::Change
-        } else {
-            Branch::External
-        }
+        if self.change { Branch::Change } else { Branch::External }
     }
 
     /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
@@ -494,9 +468,6 @@ pub(crate) struct LockedCoinRecord {
 
 impl LockedCoinRecord {
     pub(crate) const fn outpoint(&self) -> OutPoint {
-        OutPoint {
-            txid: self.txid,
-            vout: self.vout,
-        }
+        OutPoint { txid: self.txid, vout: self.vout }
     }
 }

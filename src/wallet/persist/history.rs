@@ -79,10 +79,7 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn new(wallet_path: &Path, wallet: PubkeyHash) -> Self {
-        Self {
-            path: io::with_suffix(wallet_path, SUFFIX),
-            wallet,
-        }
+        Self { path: io::with_suffix(wallet_path, SUFFIX), wallet }
     }
 
     /// Streams the valid lines, oldest first.
@@ -113,8 +110,7 @@ impl History {
                      wallet; transactions outside the chain may be missing"
                 );
             }
-            line.map_err(|source| io::io_error("read", &self.path, source))
-                .transpose()
+            line.map_err(|source| io::io_error("read", &self.path, source)).transpose()
         }))
     }
 
@@ -159,18 +155,13 @@ impl History {
             let read = file.take(length - start).read_to_end(&mut bytes);
             read.map_err(|source| io::io_error("read", &self.path, source))?;
         }
-        Ok(HistoryMark {
-            length,
-            digest: sha256(&bytes),
-        })
+        Ok(HistoryMark { length, digest: sha256(&bytes) })
     }
 
     fn open_at(&self, offset: u64) -> Result<Option<File>, WalletError> {
         let file = self.open(OpenOptions::new().read(true))?;
         let moved = file.map(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| file));
-        moved
-            .transpose()
-            .map_err(|source| io::io_error("read", &self.path, source))
+        moved.transpose().map_err(|source| io::io_error("read", &self.path, source))
     }
 
     pub(crate) fn append(
@@ -262,7 +253,6 @@ fn append_to(mut file: File, lines: &[u8], fsync: bool) -> std::io::Result<()> {
         file.write_all(b"\n")?;
     }
     // The caller writes all lines again, so those that did fit would be duplicates.
-    file.write_all(lines)
-        .inspect_err(|_| drop(file.set_len(size)))?;
+    file.write_all(lines).inspect_err(|_| drop(file.set_len(size)))?;
     if fsync { file.sync_data() } else { Ok(()) }
 }

@@ -102,12 +102,8 @@ pub(crate) fn open_checked(
         let metadata =
             fs::symlink_metadata(path).map_err(|source| io_or_missing("find", path, source))?;
         check_regular(&metadata, path)?;
-        let file = options
-            .open(path)
-            .map_err(|source| io_or_missing("open", path, source))?;
-        let opened = file
-            .metadata()
-            .map_err(|source| io_error("examine", path, source))?;
+        let file = options.open(path).map_err(|source| io_or_missing("open", path, source))?;
+        let opened = file.metadata().map_err(|source| io_error("examine", path, source))?;
         if !same_file(&metadata, &opened) {
             continue;
         }
@@ -115,28 +111,18 @@ pub(crate) fn open_checked(
         if mode & OTHER_BITS != 0
             || mode & GROUP_BITS != 0 && !pod::has_fs_group(&opened, parent_dir(path))
         {
-            return Err(WalletError::WrongMode {
-                path: path.to_owned(),
-                mode,
-            });
+            return Err(WalletError::WrongMode { path: path.to_owned(), mode });
         }
         return Ok((file, opened));
     }
-    Err(WalletError::Symlink {
-        path: path.to_owned(),
-    })
+    Err(WalletError::Symlink { path: path.to_owned() })
 }
 
 fn read_bounded(file: &File, len: u64, path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-    let too_large = || {
-        WalletError::corrupt(
-            path,
-            format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20),
-        )
-    };
-    let capacity = usize::try_from(len.min(MAX_FILE_BYTES))
-        .map_err(|_| too_large())?
-        .saturating_add(1);
+    let too_large =
+        || WalletError::corrupt(path, format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20));
+    let capacity =
+        usize::try_from(len.min(MAX_FILE_BYTES)).map_err(|_| too_large())?.saturating_add(1);
     let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
     file.take(MAX_FILE_BYTES + 1)
         .read_to_end(&mut bytes)
@@ -163,10 +149,7 @@ impl WriteLock {
         loop {
             match FileExt::try_lock(&file) {
                 Ok(()) => {
-                    return Ok(Self {
-                        _file: file,
-                        path: path.to_owned(),
-                    });
+                    return Ok(Self { _file: file, path: path.to_owned() });
                 }
                 Err(TryLockError::Error(source)) => {
                     return Err(io_error("lock", &lock_path, source));
@@ -207,9 +190,7 @@ impl WriteLock {
     /// Fails if anything exists at the wallet's path, including a dangling symlink.
     pub(crate) fn check_vacant(&self) -> Result<(), WalletError> {
         match fs::symlink_metadata(&self.path) {
-            Ok(_) => Err(WalletError::AlreadyExists {
-                path: self.path.clone(),
-            }),
+            Ok(_) => Err(WalletError::AlreadyExists { path: self.path.clone() }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             Err(source) => Err(io_error("find", &self.path, source)),
         }
@@ -288,12 +269,7 @@ pub(crate) fn create_parent_dir(path: &Path) -> Result<(), WalletError> {
 }
 
 fn open_lock_file(path: &Path) -> Result<File, WalletError> {
-    let created = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
+    let created = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
     match created {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         other => return other.map_err(|source| io_error("create", path, source)),
@@ -313,11 +289,7 @@ fn check_regular(metadata: &Metadata, path: &Path) -> Result<(), WalletError> {
     if metadata.file_type().is_symlink() {
         return Err(WalletError::Symlink { path: path() });
     }
-    if metadata.is_file() {
-        Ok(())
-    } else {
-        Err(WalletError::NotAFile { path: path() })
-    }
+    if metadata.is_file() { Ok(()) } else { Err(WalletError::NotAFile { path: path() }) }
 }
 
 fn parent_dir(path: &Path) -> &Path {
@@ -334,18 +306,12 @@ pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 pub(crate) fn io_error(action: &'static str, path: &Path, source: io::Error) -> WalletError {
-    WalletError::Io {
-        action,
-        path: path.to_owned(),
-        source,
-    }
+    WalletError::Io { action, path: path.to_owned(), source }
 }
 
 fn io_or_missing(action: &'static str, path: &Path, source: io::Error) -> WalletError {
     if source.kind() == io::ErrorKind::NotFound {
-        return WalletError::NotFound {
-            path: path.to_owned(),
-        };
+        return WalletError::NotFound { path: path.to_owned() };
     }
     io_error(action, path, source)
 }
@@ -384,10 +350,7 @@ mod tests {
             assert_eq!(read(&path).expect("read").as_slice(), text.as_bytes());
             assert_eq!(mode_of(&path), 0o600);
         }
-        assert!(matches!(
-            lock.check_vacant(),
-            Err(WalletError::AlreadyExists { .. })
-        ));
+        assert!(matches!(lock.check_vacant(), Err(WalletError::AlreadyExists { .. })));
         assert!(!temp_path(&path).exists());
         assert_eq!(mode_of(&with_suffix(&path, ".lock")), 0o600);
     }
@@ -461,10 +424,7 @@ mod tests {
         let path = dir.path().join("wallet.json");
         assert!(matches!(read(&path), Err(WalletError::NotFound { .. })));
 
-        WriteLock::acquire(&path)
-            .expect("lock")
-            .replace(b"x")
-            .expect("replace");
+        WriteLock::acquire(&path).expect("lock").replace(b"x").expect("replace");
         for mode in [0o644, 0o640, 0o604, 0o660, 0o601] {
             fs::set_permissions(&path, PermissionsExt::from_mode(mode)).expect("chmod");
             let error = read(&path).expect_err("must be rejected");
@@ -477,10 +437,7 @@ mod tests {
         let link = dir.path().join("link.json");
         symlink(&path, &link).expect("link");
         assert!(matches!(read(&link), Err(WalletError::Symlink { .. })));
-        assert!(matches!(
-            read(dir.path()),
-            Err(WalletError::NotAFile { .. })
-        ));
+        assert!(matches!(read(dir.path()), Err(WalletError::NotAFile { .. })));
     }
 
     #[test]
@@ -489,10 +446,7 @@ mod tests {
         let path = dir.path().join("wallet.json");
         symlink(dir.path().join("elsewhere"), &path).expect("link");
         let lock = WriteLock::acquire(&path).expect("lock");
-        assert!(matches!(
-            lock.check_vacant(),
-            Err(WalletError::AlreadyExists { .. })
-        ));
+        assert!(matches!(lock.check_vacant(), Err(WalletError::AlreadyExists { .. })));
     }
 
     #[test]
@@ -501,10 +455,7 @@ mod tests {
         let path = dir.path().join("wallet.json");
         let held = WriteLock::acquire(&path).expect("lock");
         let other = open_lock_file(&with_suffix(&path, ".lock")).expect("open");
-        assert!(matches!(
-            FileExt::try_lock(&other),
-            Err(TryLockError::WouldBlock)
-        ));
+        assert!(matches!(FileExt::try_lock(&other), Err(TryLockError::WouldBlock)));
         drop(held);
         assert!(FileExt::try_lock(&other).is_ok());
     }

@@ -304,10 +304,7 @@ impl Journal {
         let record = |sent: &Outgoing| {
             let record = OutgoingRecord::of(chain, sent);
             match key.take_if(|key| key.txid == sent.txid) {
-                Some(key) => Entry::Keyed {
-                    key,
-                    sent: Some(record),
-                },
+                Some(key) => Entry::Keyed { key, sent: Some(record) },
                 None => Entry::Sent(record),
             }
         };
@@ -443,10 +440,7 @@ impl Journal {
             kept.ids.insert(key.clone());
             // With the transaction, the wallet also recognises a fee bump that returns.
             if let Some(sent) = self.sent().get(&chain, &key.txid) {
-                let abandoned = Outgoing {
-                    abandoned: true,
-                    ..sent.clone()
-                };
+                let abandoned = Outgoing { abandoned: true, ..sent.clone() };
                 kept.sent.insert(chain, abandoned);
             }
         }

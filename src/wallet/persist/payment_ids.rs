@@ -46,9 +46,7 @@ impl PaymentIds {
         chain: ChainId,
         txids: impl IntoIterator<Item = Txid>,
     ) -> Option<&PaymentId> {
-        let positions = txids
-            .into_iter()
-            .filter_map(|it| self.by_txid.get(&(chain, it)));
+        let positions = txids.into_iter().filter_map(|it| self.by_txid.get(&(chain, it)));
         self.records[*positions.max()?].as_ref()
     }
 

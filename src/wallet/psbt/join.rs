@@ -85,10 +85,7 @@ mod tests {
     /// Builds a PSBT with one input, and one output per value.
     fn part(coin: u8, values: &[u64], version: i32, lock_time: u32) -> Psbt {
         let input = TxIn {
-            previous_output: OutPoint {
-                txid: Txid::from_bytes([coin; 32]),
-                vout: 0,
-            },
+            previous_output: OutPoint { txid: Txid::from_bytes([coin; 32]), vout: 0 },
             script_sig: Script::default(),
             sequence: SEQUENCE_FINAL - 1,
         };
@@ -112,11 +109,7 @@ mod tests {
 
     #[test]
     fn join_keeps_all_inputs_and_outputs_and_shuffles() {
-        let parts = [
-            part(1, &[10, 11], 1, 7),
-            part(2, &[20], 2, 5),
-            part(3, &[30, 31], 1, 9),
-        ];
+        let parts = [part(1, &[10, 11], 1, 7), part(2, &[20], 2, 5), part(3, &[30, 31], 1, 9)];
         let mut orders = HashSet::new();
         for salt in 0..20 {
             let joined = Psbt::join(&parts, &[salt; 32]).expect("different coins");
@@ -124,11 +117,8 @@ mod tests {
             assert_eq!(read, joined);
             let tx = joined.transaction();
             assert_eq!((tx.version, tx.lock_time), (2, 5));
-            let coins: HashSet<OutPoint> = tx
-                .inputs
-                .iter()
-                .map(|input| input.previous_output)
-                .collect();
+            let coins: HashSet<OutPoint> =
+                tx.inputs.iter().map(|input| input.previous_output).collect();
             assert_eq!((tx.inputs.len(), coins.len()), (3, 3));
             let mut sorted = values(&joined);
             orders.insert(sorted.clone());
@@ -142,9 +132,6 @@ mod tests {
     fn join_rejects_shared_input() {
         let (one, same) = (part(1, &[10], 2, 0), part(1, &[20], 2, 0));
         let coin = one.point(0).expect("an input");
-        assert_eq!(
-            Psbt::join(&[one, same], &[0; 32]),
-            Err(PsbtError::Twice(coin))
-        );
+        assert_eq!(Psbt::join(&[one, same], &[0; 32]), Err(PsbtError::Twice(coin)));
     }
 }

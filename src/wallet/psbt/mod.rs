@@ -278,9 +278,7 @@ impl Psbt {
 
     /// Returns the signature hash of an input that spends a P2PKH output to `hash`.
     fn digest(&self, input: usize, hash: &PubkeyHash) -> [u8; 32] {
-        let digests = self
-            .digests
-            .get_or_init(|| Arc::new(SighashCache::new(&self.tx)));
+        let digests = self.digests.get_or_init(|| Arc::new(SighashCache::new(&self.tx)));
         digests.signature_hash(input, &Script::p2pkh(hash))
     }
 
@@ -395,11 +393,7 @@ impl Psbt {
     pub fn fee(&self) -> Option<Amount> {
         let coins = (0..self.tx.inputs.len()).map(|input| self.coin(input).map(|(value, _)| value));
         let spent = Amount::checked_sum(coins.collect::<Option<Vec<_>>>()?)?;
-        let made = self
-            .tx
-            .outputs
-            .iter()
-            .map(|output| output.value.check().ok());
+        let made = self.tx.outputs.iter().map(|output| output.value.check().ok());
         spent.checked_sub(Amount::checked_sum(made.collect::<Option<Vec<_>>>()?)?)
     }
 }
@@ -411,10 +405,7 @@ fn shown_keys(keys: &Keys) -> Vec<PsbtKey> {
         |(public, (fingerprint, path)): (&secp256k1::PublicKey, &(Fingerprint, DerivationPath))| {
             PsbtKey {
                 public: public.serialize().to_vec(),
-                origin: KeyOrigin {
-                    fingerprint: fingerprint.to_bytes(),
-                    path: path.to_u32_vec(),
-                },
+                origin: KeyOrigin { fingerprint: fingerprint.to_bytes(), path: path.to_u32_vec() },
             }
         };
     keys.iter().map(show).collect()

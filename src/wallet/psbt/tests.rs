@@ -27,10 +27,7 @@ fn finalize(psbt: &mut Psbt) -> bool {
 
 /// Returns a PSBT that spends outputs of keys 1 and 2, and its attached previous transaction.
 fn unsigned() -> (Psbt, Transaction) {
-    let nowhere = OutPoint {
-        txid: tx(&[], &[]).txid(),
-        vout: 7,
-    };
+    let nowhere = OutPoint { txid: tx(&[], &[]).txid(), vout: 7 };
     let before = tx(&[nowhere], &[(1, 500), (2, 700)]);
     let txid = before.txid();
     let points = [0, 1].map(|vout| OutPoint { txid, vout });
@@ -59,14 +56,10 @@ fn two_signers_combine_and_match_rust_bitcoin() {
     let (mut one, mut two) = (psbt.clone(), psbt.clone());
     assert!(one.sign(0, &key(1)) && !one.sign(1, &key(1)));
     assert!(two.sign(1, &key(2)));
-    assert_eq!(
-        (one.state(0), one.state(1)),
-        (InputState::Signed, InputState::Unsigned)
-    );
+    assert_eq!((one.state(0), one.state(1)), (InputState::Signed, InputState::Unsigned));
     assert!(!finalize(&mut one.clone()));
     let mut both = Psbt::parse(&one.to_text()).expect("round trip");
-    both.combine(&Psbt::parse(&two.to_text()).expect("round trip"))
-        .expect("the same");
+    both.combine(&Psbt::parse(&two.to_text()).expect("round trip")).expect("the same");
     assert_eq!(both.extract(), None);
     assert!(finalize(&mut both));
     let signed = both.extract().expect("complete");
@@ -103,17 +96,9 @@ fn rejects_duplicate_input() {
 
 /// Returns a PSBT that spends `count` outputs of key 1.
 fn with_inputs(count: u64) -> Psbt {
-    let nowhere = OutPoint {
-        txid: tx(&[], &[]).txid(),
-        vout: 7,
-    };
-    let before: Vec<Transaction> = (1..=count)
-        .map(|units| tx(&[nowhere], &[(1, units)]))
-        .collect();
-    let point = |tx: &Transaction| OutPoint {
-        txid: tx.txid(),
-        vout: 0,
-    };
+    let nowhere = OutPoint { txid: tx(&[], &[]).txid(), vout: 7 };
+    let before: Vec<Transaction> = (1..=count).map(|units| tx(&[nowhere], &[(1, units)])).collect();
+    let point = |tx: &Transaction| OutPoint { txid: tx.txid(), vout: 0 };
     let points: Vec<OutPoint> = before.iter().map(point).collect();
     let mut psbt = Psbt::of(&tx(&points, &[(9, 1)])).expect("unsigned");
     for (input, before) in before.iter().enumerate() {
@@ -230,10 +215,7 @@ fn signing_version_2_clears_the_modifiable_flags() {
     let mut signed = blank.clone();
     signed.put_previous(0, &unsigned().1);
     assert!(signed.sign(0, &key(1)));
-    assert_eq!(
-        (blank.modifiable(), signed.modifiable()),
-        (Some(3), Some(0))
-    );
+    assert_eq!((blank.modifiable(), signed.modifiable()), (Some(3), Some(0)));
     signed.combine(&blank).expect("the same transaction");
     assert_eq!(signed.modifiable(), Some(0));
 }
@@ -246,15 +228,9 @@ fn malformed_version_2_is_rejected() {
     assert!(version_2(&[], &[&[(0x10, &[1])]]).is_err(), "short value");
     let whole = version_2(&[], &[&[]]).expect("valid").serialize();
     for length in 0..whole.len() {
-        assert!(
-            Psbt::parse(&STANDARD.encode(&whole[..length])).is_err(),
-            "{length}"
-        );
+        assert!(Psbt::parse(&STANDARD.encode(&whole[..length])).is_err(), "{length}");
     }
     let mut mixed = version_2(&[], &[&[]]).expect("valid");
     mixed.inner.version = 0;
-    assert!(
-        Psbt::parse(&mixed.to_text()).is_err(),
-        "version 2 fields in version 0"
-    );
+    assert!(Psbt::parse(&mixed.to_text()).is_err(), "version 2 fields in version 0");
 }

@@ -66,10 +66,7 @@ pub struct InputLocks {
 type Map = BTreeMap<Key, Vec<u8>>;
 
 const fn key(type_value: u8) -> Key {
-    Key {
-        type_value,
-        key: Vec::new(),
-    }
+    Key { type_value, key: Vec::new() }
 }
 
 fn malformed(reason: impl ToString) -> PsbtError {
@@ -81,10 +78,7 @@ fn read_map(bytes: &mut &[u8]) -> Result<Map, PsbtError> {
     let mut next = || Vec::<u8>::consensus_decode(bytes).map_err(|_| malformed("truncated map"));
     let mut map = Map::new();
     while let [type_value, data @ ..] = next()?.as_slice() {
-        let key = Key {
-            type_value: *type_value,
-            key: data.to_vec(),
-        };
+        let key = Key { type_value: *type_value, key: data.to_vec() };
         if map.insert(key, next()?).is_some() {
             return Err(malformed("duplicate key"));
         }
@@ -129,10 +123,7 @@ impl InputLocks {
             return Err(malformed("Required time based locktime is invalid"));
         }
         let heights = 1..LOCKTIME_THRESHOLD;
-        if locks
-            .height
-            .is_some_and(|height| !heights.contains(&height))
-        {
+        if locks.height.is_some_and(|height| !heights.contains(&height)) {
             return Err(malformed("Required height based locktime is invalid"));
         }
         Ok(locks)
@@ -258,11 +249,7 @@ impl Psbt {
 
     /// The version in which this PSBT is written.
     pub const fn version(&self) -> PsbtVersion {
-        if self.inner.version == PsbtVersion::V2 as u32 {
-            PsbtVersion::V2
-        } else {
-            PsbtVersion::V0
-        }
+        if self.inner.version == PsbtVersion::V2 as u32 { PsbtVersion::V2 } else { PsbtVersion::V0 }
     }
 
     /// Serializes the PSBT in its version.

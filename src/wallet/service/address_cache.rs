@@ -53,10 +53,7 @@ impl AddressCache {
     /// Clears the cache if the wallet's descriptors have changed.
     fn check(&mut self, key_changes: u64) {
         if self.key_changes != key_changes {
-            *self = Self {
-                key_changes,
-                ..Self::default()
-            };
+            *self = Self { key_changes, ..Self::default() };
         }
     }
 

@@ -21,12 +21,8 @@ pub fn draw(
     loop {
         let before = open.wallet.address_ranges(open.coin_type);
         let hash = match label {
-            "" => open
-                .wallet
-                .new_address(open.chain, open.coin_type, branch)?,
-            _ => open
-                .wallet
-                .new_labelled_address(open.chain, open.coin_type)?,
+            "" => open.wallet.new_address(open.chain, open.coin_type, branch)?,
+            _ => open.wallet.new_labelled_address(open.chain, open.coin_type)?,
         };
         if open.wallet.address_ranges(open.coin_type) == before && context.is_used(&hash)? {
             context.check_shutdown()?;
@@ -44,9 +40,8 @@ pub fn draw(
 pub fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
-    let mut all: BTreeMap<PubkeyHash, (String, bool)> = listed
-        .map(|owned| (owned.hash, (String::new(), true)))
-        .collect();
+    let mut all: BTreeMap<PubkeyHash, (String, bool)> =
+        listed.map(|owned| (owned.hash, (String::new(), true))).collect();
     for (hash, label) in wallet.labels() {
         let is_own = wallet.watches(coin_type, hash);
         all.insert(*hash, (label.to_owned(), is_own));
@@ -95,10 +90,7 @@ pub fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>> {
     let mut by_root: BTreeMap<PubkeyHash, Vec<(PubkeyHash, Amount)>> = BTreeMap::new();
     for (hash, units) in open.tx_store.trusted_by_address() {
         let balance = Amount::from_units(units).unwrap_or(Amount::MAX);
-        by_root
-            .entry(groups.root(hash))
-            .or_default()
-            .push((hash, balance));
+        by_root.entry(groups.root(hash)).or_default().push((hash, balance));
     }
     by_root.into_values().collect()
 }

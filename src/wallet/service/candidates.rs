@@ -90,8 +90,6 @@ impl Candidates<'_> {
 
     fn confirmed(&self, start: Amount, order: Order) -> impl Iterator<Item = ListedCoin> {
         let coins = self.store.unspent_by_value(self.address, start, order);
-        coins
-            .take_while(|it| it.coin.value > Amount::ZERO)
-            .filter(self.is_eligible)
+        coins.take_while(|it| it.coin.value > Amount::ZERO).filter(self.is_eligible)
     }
 }

@@ -79,12 +79,8 @@ mod tests {
     use crate::service::Peers;
     use crate::service::testing::Node;
 
-    const SYNCED: Progress = Progress {
-        is_behind: false,
-        is_connecting: false,
-        height: 10,
-        target: 10,
-    };
+    const SYNCED: Progress =
+        Progress { is_behind: false, is_connecting: false, height: 10, target: 10 };
 
     /// A network whose progress depends on how often it has been queried.
     struct Scripted {
@@ -108,20 +104,14 @@ mod tests {
 
     fn scripted(node: &Node, progress: fn(u32) -> Progress) -> WalletContext {
         let queries = AtomicU32::new(0);
-        WalletContext {
-            peers: Arc::new(Scripted { progress, queries }),
-            ..node.context.clone()
-        }
+        WalletContext { peers: Arc::new(Scripted { progress, queries }), ..node.context.clone() }
     }
 
     #[test]
     fn wait_ends_although_a_block_is_always_on_its_way() {
         let node = Node::new();
-        let context = scripted(&node, |queries| Progress {
-            height: queries,
-            target: queries + 3,
-            ..SYNCED
-        });
+        let context =
+            scripted(&node, |queries| Progress { height: queries, target: queries + 3, ..SYNCED });
         assert_eq!(Lag::of(&context), Lag::Brief);
         wait(&context).unwrap();
         // The first query of the wait saw the target 4.
@@ -142,10 +132,7 @@ mod tests {
     #[test]
     fn search_for_peers_that_never_ends_fails_at_the_deadline() {
         let node = Node::new();
-        let context = scripted(&node, |_| Progress {
-            is_connecting: true,
-            ..SYNCED
-        });
+        let context = scripted(&node, |_| Progress { is_connecting: true, ..SYNCED });
         let deadline = Instant::now() + 2 * POLL_INTERVAL;
         let waited = wait_until(&context, deadline);
         assert!(matches!(waited, Err(Error::CatchingUp)));

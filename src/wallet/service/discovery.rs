@@ -44,9 +44,7 @@ impl Discovery {
     }
 
     pub(super) fn watched(&self, wallet: &Wallet) -> impl Iterator<Item = PubkeyHash> {
-        wallet
-            .watched(self.coin_type)
-            .chain(self.lookahead.iter().copied())
+        wallet.watched(self.coin_type).chain(self.lookahead.iter().copied())
     }
 
     pub(super) fn watches(&self, wallet: &Wallet, hash: &PubkeyHash) -> bool {
@@ -85,9 +83,7 @@ impl Discovery {
         height: u32,
     ) -> Result<bool, Error> {
         discover_derived(view, wallet, LOOKAHEAD)?;
-        discover_imported(wallet, self.coin_type, |hash| {
-            db_read(view.has_history(hash))
-        })?;
+        discover_imported(wallet, self.coin_type, |hash| db_read(view.has_history(hash)))?;
         self.extend(context, view, wallet, height)
     }
 
@@ -115,11 +111,7 @@ impl Discovery {
             (Some((0, 0)), None) | (Some((..=LOOKAHEAD, ..=LOOKAHEAD)), Some(_)) => {}
             (Some(_), Some(before)) => {
                 let skipped = wallet.addresses(coin_type).into_iter().filter(|it| {
-                    let next = if it.is_change() {
-                        before.change
-                    } else {
-                        before.external
-                    };
+                    let next = if it.is_change() { before.change } else { before.external };
                     !it.is_imported && it.index >= next.saturating_add(LOOKAHEAD)
                 });
                 added.extend(skipped.map(|it| it.hash));
@@ -134,8 +126,7 @@ impl Discovery {
                 return Ok(false);
             }
         }
-        self.lookahead
-            .retain(|hash| !wallet.watches(coin_type, hash));
+        self.lookahead.retain(|hash| !wallet.watches(coin_type, hash));
         self.lookahead.extend(lookahead);
         self.extent = extent;
         Ok(true)

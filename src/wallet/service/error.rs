@@ -82,11 +82,7 @@ pub enum Error {
     #[error("the ID {} belongs to the payment {txid}, which has another recipient or amount", quoted(.id))]
     IdInUse { id: String, txid: Txid },
     #[error("the payment {txid} with the ID {} is {state}; it may still arrive, so another payment could pay twice; a test that uses its IDs again can pass --forget-ids to `reset` or `snapshot restore`", quoted(.id))]
-    IdFailed {
-        id: String,
-        txid: Txid,
-        state: String,
-    },
+    IdFailed { id: String, txid: Txid, state: String },
     #[error(
         "the node is catching up with its network, which may have a payment with this ID; try again with the same ID"
     )]
@@ -131,12 +127,7 @@ pub enum BumpError {
     #[error(
         "Insufficient total fee {fee}, must be at least {minimum} (oldFee {old} + incrementalFee {increment})"
     )]
-    FeeTooLow {
-        fee: Amount,
-        minimum: Amount,
-        old: Amount,
-        increment: Amount,
-    },
+    FeeTooLow { fee: Amount, minimum: Amount, old: Amount, increment: Amount },
     #[error(
         "Specified or calculated fee {fee} is too high (cannot be higher than --max-tx-fee {limit})"
     )]
@@ -157,10 +148,7 @@ impl Error {
     }
 
     pub(super) const fn is_insufficient_funds(&self) -> bool {
-        matches!(
-            self,
-            Self::Payment(PaymentError::NotEnoughFunds { .. }) | Self::MempoolChainLimit
-        )
+        matches!(self, Self::Payment(PaymentError::NotEnoughFunds { .. }) | Self::MempoolChainLimit)
     }
 }
 

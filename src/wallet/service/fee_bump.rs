@@ -134,12 +134,7 @@ impl Original {
         let spent = sum(&coins)?;
         let paid = Amount::checked_sum(outputs.iter().map(|(_, amount)| *amount));
         let fee = paid.and_then(|paid| spent.checked_sub(paid));
-        Ok(Self {
-            tx,
-            coins,
-            outputs,
-            fee: fee.ok_or(Error::AmountOverflow)?,
-        })
+        Ok(Self { tx, coins, outputs, fee: fee.ok_or(Error::AmountOverflow)? })
     }
 
     /// The checks of Bitcoin Core's `PreconditionChecks`, in its order.
@@ -150,9 +145,7 @@ impl Original {
         txid: &Txid,
     ) -> Result<(), BumpError> {
         // A wallet descendant may be outside the mempool, and could never confirm afterwards.
-        let mut points = (0..)
-            .zip(&self.outputs)
-            .map(|(vout, _)| OutPoint { txid: *txid, vout });
+        let mut points = (0..).zip(&self.outputs).map(|(vout, _)| OutPoint { txid: *txid, vout });
         if points.any(|point| open.tx_store.has_spender(&point)) {
             let last = open.tx_store.last_descendant(*txid);
             return Err(last.map_or(BumpError::WalletDescendants, BumpError::BumpDescendant));
@@ -195,12 +188,7 @@ impl Original {
         let owed = ancestor_fee(context, &self.coins, rate)?;
         let fee = rate.fee(bytes)?.checked_add(owed).unwrap_or(Amount::MAX);
         if fee < minimum {
-            let error = BumpError::FeeTooLow {
-                fee,
-                minimum,
-                old: self.fee,
-                increment,
-            };
+            let error = BumpError::FeeTooLow { fee, minimum, old: self.fee, increment };
             return Err(error.into());
         }
         if fee > bump.max_fee {
@@ -226,15 +214,9 @@ impl Original {
 /// Metadata for the replacement of `txid`, which inherits its comments.
 pub fn replacement_metadata(open: &OpenWallet<'_>, txid: Txid) -> TxMetadata {
     let sent = open.wallet.outgoing_payment(&open.chain, &txid);
-    let (comment, to) = sent
-        .map(|sent| (sent.comment.clone(), sent.to.clone()))
-        .unwrap_or_default();
-    TxMetadata {
-        comment,
-        to,
-        replaces: Some(txid),
-        key: None,
-    }
+    let (comment, to) =
+        sent.map(|sent| (sent.comment.clone(), sent.to.clone())).unwrap_or_default();
+    TxMetadata { comment, to, replaces: Some(txid), key: None }
 }
 
 /// Broadcasts a child that spends the wallet's outputs of `txid` back to the wallet, with a fee
@@ -260,10 +242,8 @@ pub fn send_child(
     }
     let coins = crate::worth_spending(coins, rate)?;
     let hash = spend::change_address(context, open)?;
-    let request = SpendRequest {
-        max_fee,
-        ..SpendRequest::sweep(context, coins, &[(hash, None)], rate)?
-    };
+    let request =
+        SpendRequest { max_fee, ..SpendRequest::sweep(context, coins, &[(hash, None)], rate)? };
     let prepared = spend::prepare(context, open, request)?;
     spend::send(context, open, prepared, TxMetadata::default())
 }

@@ -26,17 +26,11 @@ impl NewRewards {
         index: &mut Index,
     ) -> Result<Self, Error> {
         if let Some(offset) = index.restored
-            && wallet
-                .history(context.spec().chain_id(), offset)?
-                .next()
-                .is_none()
+            && wallet.history(context.spec().chain_id(), offset)?.next().is_none()
         {
             index.restored = None;
         }
-        Ok(Self {
-            is_enabled: index.restored.is_none(),
-            found: Vec::new(),
-        })
+        Ok(Self { is_enabled: index.restored.is_none(), found: Vec::new() })
     }
 
     /// Takes the block that the store has just connected.
@@ -63,9 +57,7 @@ impl NewRewards {
     ) {
         let (txids, records): (Vec<_>, Vec<_>) = self.found.drain(..).unzip();
         self.is_enabled &= records.is_empty()
-            || wallet
-                .append_history(context.spec().chain_id(), &records)
-                .is_ok();
+            || wallet.append_history(context.spec().chain_id(), &records).is_ok();
         for txid in txids.iter().filter(|_| self.is_enabled) {
             tx_store.mark_reward_saved(txid);
         }
@@ -175,10 +167,8 @@ fn journal_update(
     record: &TxRecord,
 ) -> Option<Outgoing> {
     if let Some(sent) = wallet.outgoing_payment(chain, &known.txid) {
-        return (sent.abandoned != record.abandoned).then(|| Outgoing {
-            abandoned: record.abandoned,
-            ..sent.clone()
-        });
+        return (sent.abandoned != record.abandoned)
+            .then(|| Outgoing { abandoned: record.abandoned, ..sent.clone() });
     }
     let is_pending = known.place == TxStatus::Mempool && known.is_outgoing();
     is_pending.then(|| Outgoing::new((*record.tx).clone(), record.seen))

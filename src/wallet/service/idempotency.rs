@@ -27,9 +27,7 @@ pub fn check_payment_id(id: &str) -> Result<String, String> {
     if length == 0 {
         Err("the ID is empty; use a text that is unique to this payment".to_owned())
     } else if length > MAX_CHARACTERS {
-        Err(format!(
-            "the ID has {length} characters, but may have at most {MAX_CHARACTERS}"
-        ))
+        Err(format!("the ID has {length} characters, but may have at most {MAX_CHARACTERS}"))
     } else {
         Ok(id.to_owned())
     }
@@ -49,11 +47,7 @@ pub(crate) struct KeyedRequest {
 impl KeyedRequest {
     pub(super) fn new(id: String, request: &SpendRequest) -> Self {
         let _turn = lock(&KEYS[usize::from(sha256(trim(&id).as_bytes())[0])]);
-        Self {
-            id,
-            request: request.clone(),
-            _turn,
-        }
+        Self { id, request: request.clone(), _turn }
     }
 
     /// Returns the receipt of the payment that has used the key, if there is one.
@@ -101,8 +95,7 @@ impl KeyedRequest {
         context: &WalletContext,
         open: &mut OpenWallet<'_>,
     ) -> Result<Option<PaymentId>, Error> {
-        open.wallet
-            .share_id(&context.data_dir, open.chain, &self.id)?;
+        open.wallet.share_id(&context.data_dir, open.chain, &self.id)?;
         if let Some(first) = open.wallet.payment_ids().get(open.chain, &self.id) {
             return Ok(Some(first.clone()));
         }
@@ -124,8 +117,7 @@ impl KeyedRequest {
     }
 
     fn tag(&self, open: &OpenWallet<'_>) -> Option<PaymentTag> {
-        open.wallet
-            .payment_tag(open.coin_type, open.chain, &self.id)
+        open.wallet.payment_tag(open.coin_type, open.chain, &self.id)
     }
 
     /// Returns the tag for a new payment. The wallet must be unlocked, because one that has only
@@ -135,9 +127,7 @@ impl KeyedRequest {
             return Ok(tag);
         }
         open.wallet.ensure_account(open.coin_type)?;
-        Ok(self
-            .tag(open)
-            .expect("a wallet's accounts have valid xpubs"))
+        Ok(self.tag(open).expect("a wallet's accounts have valid xpubs"))
     }
 
     /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
@@ -160,14 +150,7 @@ impl KeyedRequest {
     }
 
     fn record_of(&self, chain: ChainId, txid: Txid, fee: Amount, change: Amount) -> PaymentId {
-        PaymentId {
-            chain,
-            id: self.id.clone(),
-            request: self.request_hash(),
-            txid,
-            fee,
-            change,
-        }
+        PaymentId { chain, id: self.id.clone(), request: self.request_hash(), txid, fee, change }
     }
 }
 

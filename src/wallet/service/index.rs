@@ -52,14 +52,8 @@ impl Index {
         let name = wallet.path().strip_prefix(data_dir);
         let name = name.expect("the service loads only the wallets of its data directory");
         Self {
-            dir: network_path(data_dir, spec)
-                .join(INDEX_DIRECTORY)
-                .join(name.with_extension("db")),
-            identity: [
-                &FORMAT_VERSION.to_be_bytes()[..],
-                spec.chain_id().as_bytes(),
-            ]
-            .concat(),
+            dir: network_path(data_dir, spec).join(INDEX_DIRECTORY).join(name.with_extension("db")),
+            identity: [&FORMAT_VERSION.to_be_bytes()[..], spec.chain_id().as_bytes()].concat(),
             db: None,
             restored: Some(0),
             is_stale: false,
@@ -205,10 +199,7 @@ impl Index {
     }
 
     fn error(&self, error: impl std::fmt::Display) -> Error {
-        Error::Database(format!(
-            "cannot write the wallet index {}: {error}",
-            self.dir.display()
-        ))
+        Error::Database(format!("cannot write the wallet index {}: {error}", self.dir.display()))
     }
 }
 

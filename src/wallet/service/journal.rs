@@ -40,14 +40,9 @@ mod tests {
     fn transaction_with_a_comment_is_never_pruned() {
         let genesis = ChainSpec::regtest().genesis_block();
         let tx_store = TxStore::new(genesis.hash(), 0, 1);
-        let plain = Outgoing {
-            abandoned: true,
-            ..Outgoing::new(genesis.transactions[0].clone(), 1)
-        };
-        let recorded = Outgoing {
-            comment: "withdrawal 7".to_owned(),
-            ..plain.clone()
-        };
+        let plain =
+            Outgoing { abandoned: true, ..Outgoing::new(genesis.transactions[0].clone(), 1) };
+        let recorded = Outgoing { comment: "withdrawal 7".to_owned(), ..plain.clone() };
         assert!(is_settled(&tx_store, &plain));
         assert!(!is_settled(&tx_store, &recorded));
     }

@@ -124,9 +124,7 @@ impl LoadedWallet {
 
     /// Records whether `createwallet` was called with `blank`.
     pub fn set_created_blank(&self, is_blank: bool) {
-        self.inner
-            .is_created_blank
-            .store(is_blank, Ordering::Relaxed);
+        self.inner.is_created_blank.store(is_blank, Ordering::Relaxed);
     }
 
     /// Whether `createwallet` was called with `blank`.
@@ -172,11 +170,7 @@ impl LoadedWallet {
     }
 
     fn wake_followers(&self, state: &State) {
-        if state
-            .sync_state
-            .as_ref()
-            .is_none_or(|it| it.tx_store.has_changed())
-        {
+        if state.sync_state.as_ref().is_none_or(|it| it.tx_store.has_changed()) {
             self.inner.followers.send_replace(());
         }
     }
@@ -303,9 +297,8 @@ impl LoadedWallet {
         let known = lock(&self.inner.cache).find(key_changes, hashes.iter());
         let all = hashes.iter().enumerate().zip(&known);
         let missing = all.filter(|(_, known)| known.is_none());
-        let made: Vec<(PubkeyHash, AddressDisplay)> = missing
-            .map(|((position, hash), _)| (*hash, make(position)))
-            .collect();
+        let made: Vec<(PubkeyHash, AddressDisplay)> =
+            missing.map(|((position, hash), _)| (*hash, make(position))).collect();
         let mut made = if made.is_empty() {
             Vec::new()
         } else {
@@ -313,8 +306,7 @@ impl LoadedWallet {
         }
         .into_iter();
         let each = known.into_iter().map(|known| known.or_else(|| made.next()));
-        each.map(|display| display.expect("every cache miss was filled, in order"))
-            .collect()
+        each.map(|display| display.expect("every cache miss was filled, in order")).collect()
     }
 
     /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
@@ -336,10 +328,7 @@ impl LoadedWallet {
         }
         // A cancelled token marks the rescan as over, however it ends.
         let _guard = stop.clone().drop_guard();
-        let abortable = WalletContext {
-            stop,
-            ..context.clone()
-        };
+        let abortable = WalletContext { stop, ..context.clone() };
         let mut state = self.state();
         let checked = state.with(&self.inner.path, context, |open| match heights {
             Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
@@ -364,9 +353,7 @@ impl LoadedWallet {
 
     /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
     pub fn abort_rescan(&self) -> bool {
-        let running = lock(&self.inner.rescan)
-            .take()
-            .filter(|it| !it.is_cancelled());
+        let running = lock(&self.inner.rescan).take().filter(|it| !it.is_cancelled());
         running.inspect(CancellationToken::cancel).is_some()
     }
 
@@ -427,10 +414,7 @@ impl LoadedWallet {
     pub(crate) fn unload(&self) {
         let mut state = self.state();
         state.set_timer(None);
-        *state = State {
-            is_unloaded: true,
-            ..State::default()
-        };
+        *state = State { is_unloaded: true, ..State::default() };
         self.wake_followers(&state);
     }
 
@@ -460,9 +444,7 @@ fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Walle
 /// listed and persisted forever.
 fn unlock_spent_coins(
     locked_coins: &mut BTreeSet<OutPoint>,
-    SyncState {
-        tx_store, index, ..
-    }: &SyncState,
+    SyncState { tx_store, index, .. }: &SyncState,
     wallet: &mut Wallet,
     context: &WalletContext,
 ) {
@@ -521,15 +503,8 @@ impl State {
     ) -> Result<OpenWallet<'_>, Error> {
         self.check_loaded()?;
         self.lock_if_due();
-        let State {
-            wallet,
-            locks_at,
-            sync_state,
-            locked_coins,
-            coin_locks_loaded,
-            erased,
-            ..
-        } = self;
+        let State { wallet, locks_at, sync_state, locked_coins, coin_locks_loaded, erased, .. } =
+            self;
         let wallet = open(wallet, path)?;
         if !std::mem::replace(coin_locks_loaded, true) {
             locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
@@ -563,11 +538,7 @@ impl State {
     /// A call that began before the unload must not reopen the file. If the wallet has been loaded
     /// again, the two instances could spend the same coins.
     fn check_loaded(&self) -> Result<(), Error> {
-        if self.is_unloaded {
-            Err(Error::NotLoaded)
-        } else {
-            Ok(())
-        }
+        if self.is_unloaded { Err(Error::NotLoaded) } else { Ok(()) }
     }
 
     fn set_timer(&mut self, timer: Option<AbortHandle>) {
@@ -624,13 +595,7 @@ mod tests {
         for seconds in [1_000, 10, 100_000_000] {
             let duration = Duration::from_secs(seconds);
             service
-                .unlock(
-                    "open sesame",
-                    duration,
-                    Arc::new(|| 0),
-                    stop.clone(),
-                    runtime.handle(),
-                )
+                .unlock("open sesame", duration, Arc::new(|| 0), stop.clone(), runtime.handle())
                 .expect("the right passphrase");
             settles_at(1);
         }
@@ -659,10 +624,6 @@ mod tests {
             })
         });
         assert!(std::panic::catch_unwind(call).is_err());
-        assert_eq!(
-            addresses(&service),
-            before + 1,
-            "the written address persists"
-        );
+        assert_eq!(addresses(&service), before + 1, "the written address persists");
     }
 }

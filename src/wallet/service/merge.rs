@@ -31,11 +31,7 @@ pub fn coins_to_merge(
         input_fee < it.coin.value && it.coin.value <= up_to && is_spendable(open, it, false)
     };
     let store = &*open.tx_store;
-    let candidates = Candidates {
-        store,
-        address,
-        is_eligible: &is_eligible,
-    };
+    let candidates = Candidates { store, address, is_eligible: &is_eligible };
     let by_depth = candidates.safest().chunk_by(|it| {
         let depth = store.confirmations_at(origin(context, store, it.outpoint, it.coin)?);
         Some([depth < SHALLOW_DEPTH, depth < SETTLED_DEPTH])

@@ -231,9 +231,7 @@ impl WalletService {
             return Ok(work(&open));
         }
         self.close_unlisted(name);
-        Ok(work(
-            &self.add_unlisted(name, Wallet::open(self.path_of(name)?)?),
-        ))
+        Ok(work(&self.add_unlisted(name, Wallet::open(self.path_of(name)?)?)))
     }
 
     fn add_unlisted(&self, name: &str, wallet: Wallet) -> LoadedWallet {
@@ -280,9 +278,7 @@ impl WalletService {
     pub fn submit_unconfirmed(&self, context: &WalletContext) {
         self.open_senders(context);
         for wallet in self.open_wallets() {
-            if wallet
-                .with_keys(|it| has_unconfirmed(context, it))
-                .unwrap_or(false)
+            if wallet.with_keys(|it| has_unconfirmed(context, it)).unwrap_or(false)
                 && let Err(error) = wallet.with_synced(context, |_| ())
             {
                 log::warn!(wallet = wallet.name(), %error, "cannot submit the wallet's payments");
@@ -423,12 +419,8 @@ impl WalletService {
         context.mempool.info_blocking();
         let (mut is_synced, mut events) = (true, Vec::new());
         for wallet in self.open_wallets() {
-            is_synced &= wallet.sync(
-                context,
-                should_rebroadcast,
-                before.unwrap_or(tip),
-                &mut events,
-            );
+            is_synced &=
+                wallet.sync(context, should_rebroadcast, before.unwrap_or(tip), &mut events);
         }
         self.publish(events);
         is_synced
@@ -465,12 +457,10 @@ impl WalletService {
 
     /// Whether a new mempool transaction certainly concerns no open wallet. Never blocks.
     pub(super) fn all_ignore(&self, tx: &Transaction) -> bool {
-        [&self.inner.loaded, &self.inner.unlisted]
-            .iter()
-            .all(|wallets| {
-                let wallets = wallets.try_lock();
-                wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(tx)))
-            })
+        [&self.inner.loaded, &self.inner.unlisted].iter().all(|wallets| {
+            let wallets = wallets.try_lock();
+            wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(tx)))
+        })
     }
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout

@@ -99,9 +99,7 @@ impl OpenWallet<'_> {
     /// transaction may confirm, so the outputs of both are unsafe until one does.
     pub fn is_safe(&self, coin: &ListedCoin) -> bool {
         let is_bumped = || {
-            let sent = self
-                .wallet
-                .outgoing_payment(&self.chain, &coin.outpoint.txid);
+            let sent = self.wallet.outgoing_payment(&self.chain, &coin.outpoint.txid);
             sent.is_some_and(|sent| sent.replaces.or(sent.replaced_by).is_some())
         };
         coin.confirmations > 0 || (coin.is_trusted && !is_bumped())

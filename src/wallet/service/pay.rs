@@ -29,13 +29,7 @@ pub struct Order {
 impl Order {
     /// Creates an order without an ID or comments.
     pub const fn new(request: SpendRequest, checks: Checks) -> Self {
-        Self {
-            request,
-            id: None,
-            comment: String::new(),
-            to: String::new(),
-            checks,
-        }
+        Self { request, id: None, comment: String::new(), to: String::new(), checks }
     }
 }
 
@@ -108,12 +102,8 @@ pub fn pay(
         Checks::Send => risks(context, open, &prepared),
         Checks::BitcoinCore => Risks::default(),
     };
-    let metadata = TxMetadata {
-        comment: order.comment.clone(),
-        to: order.to.clone(),
-        replaces: None,
-        key,
-    };
+    let metadata =
+        TxMetadata { comment: order.comment.clone(), to: order.to.clone(), replaces: None, key };
     let signed = spend::send(context, open, prepared, metadata)?;
     Ok(Receipt {
         txid: signed.txid,

@@ -69,11 +69,7 @@ pub(super) fn connect_relevant(
             rewards.save(context, wallet, tx_store);
             index.checkpoint_if_due(wallet, tx_store)?;
         }
-        progress.log(
-            "scanning the chain for the wallet's transactions",
-            done,
-            total,
-        );
+        progress.log("scanning the chain for the wallet's transactions", done, total);
     }
     rewards.save(context, wallet, tx_store);
     tx_store.set_tip(view.tip().hash, view.tip().height);
@@ -122,17 +118,12 @@ mod tests {
         let blocks = node.chain.extend(9);
         let view = node.chain.reader().view();
         let addresses = std::iter::once_with(|| {
-            let left = node
-                .chain
-                .handle()
-                .invalidate_block_blocking(blocks[3].hash());
+            let left = node.chain.handle().invalidate_block_blocking(blocks[3].hash());
             left.expect("known block");
             key_hash(1)
         });
         let found = find_relevant(&node.context, &view, addresses, 2..=9).unwrap();
-        let read = view
-            .blocks_at(&found.heights)
-            .map(|it| it.unwrap().2.hash());
+        let read = view.blocks_at(&found.heights).map(|it| it.unwrap().2.hash());
         itertools::assert_equal(read, blocks[1..].iter().map(|it| it.hash()));
     }
 
@@ -157,10 +148,8 @@ mod tests {
                 }
                 true
             };
-            let (mut store, mut index) = (
-                TxStore::new(BlockHash::ZERO, 0, 1),
-                Index::new(&context, &wallet),
-            );
+            let (mut store, mut index) =
+                (TxStore::new(BlockHash::ZERO, 0, 1), Index::new(&context, &wallet));
             let stopped = connect_relevant(
                 &context,
                 &view,

@@ -25,16 +25,10 @@ pub(super) fn transactions(reader: &ChainReader) -> Result<Vec<SideTx>, StorageE
         if found.len() < MAX_TRANSACTIONS
             && let Some(block) = read(reader, header?)?
         {
-            found.extend(block.transactions.iter().rev().map(|tx| {
-                SideTx {
-                    txid: tx.txid(),
-                    is_reward: tx.is_coinbase(),
-                    inputs: tx
-                        .inputs
-                        .iter()
-                        .map(|input| input.previous_output)
-                        .collect(),
-                }
+            found.extend(block.transactions.iter().rev().map(|tx| SideTx {
+                txid: tx.txid(),
+                is_reward: tx.is_coinbase(),
+                inputs: tx.inputs.iter().map(|input| input.previous_output).collect(),
             }));
         }
     }

@@ -58,11 +58,7 @@ pub fn max_change_addresses() -> u32 {
 
 /// Converts a listed coin to a coin selection candidate.
 pub const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
-    WalletCoin {
-        outpoint: coin.outpoint,
-        coin: coin.coin,
-        confirmations: coin.confirmations,
-    }
+    WalletCoin { outpoint: coin.outpoint, coin: coin.coin, confirmations: coin.confirmations }
 }
 
 /// Returns the mature, trusted and unlocked coins among `found`, for one transaction that spends
@@ -76,9 +72,7 @@ pub fn coins_to_sweep(
     outputs: usize,
 ) -> Result<Vec<WalletCoin>, PaymentError> {
     let mut spendable = found.filter(|coin| is_spendable(open, coin, false)).fuse();
-    let fitting = spendable
-        .by_ref()
-        .take((MAX_TX_BYTES / INPUT_BYTES) as usize);
+    let fitting = spendable.by_ref().take((MAX_TX_BYTES / INPUT_BYTES) as usize);
     let coins: Vec<WalletCoin> = fitting.map(|coin| wallet_coin(&coin)).collect();
     tx_bytes((coins.len() + spendable.count()) as u64, outputs as u64)?;
     Ok(coins)
@@ -114,11 +108,7 @@ pub fn preselected_coins(
 /// A coin that is spent whatever its age. It counts as unconfirmed, so that the mempool is asked
 /// for its ancestors.
 pub(super) const fn preselected(outpoint: OutPoint, coin: Coin) -> WalletCoin {
-    WalletCoin {
-        outpoint,
-        coin,
-        confirmations: 0,
-    }
+    WalletCoin { outpoint, coin, confirmations: 0 }
 }
 
 /// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
@@ -135,9 +125,7 @@ pub fn coins_at(context: &WalletContext, points: &[OutPoint]) -> Result<Vec<Opti
         })
     };
     let both = chain.into_iter().zip(points);
-    Ok(both
-        .map(|(coin, point)| coin.or_else(|| unconfirmed(point)))
-        .collect())
+    Ok(both.map(|(coin, point)| coin.or_else(|| unconfirmed(point))).collect())
 }
 
 /// Like [`coins_at`], but returns a map of the coins that were found.
@@ -147,9 +135,7 @@ pub fn previous_coins(
 ) -> Result<HashMap<OutPoint, Coin>, Error> {
     let found = coins_at(context, points)?;
     let pairs = points.iter().zip(found);
-    Ok(pairs
-        .filter_map(|(point, coin)| Some((*point, coin?)))
-        .collect())
+    Ok(pairs.filter_map(|(point, coin)| Some((*point, coin?))).collect())
 }
 
 /// Selects the safest coins that suffice, and builds the unsigned transaction. A change address is
@@ -197,17 +183,13 @@ pub fn prepare(
         )
     };
     let prepare_from = |from: &[WalletCoin]| {
-        let payment = Payment {
-            from: from.to_vec(),
-            ..payment.clone()
-        };
+        let payment = Payment { from: from.to_vec(), ..payment.clone() };
         prepare_within_limits(context, payment)
     };
     let with_other_coins = |error| match (error, &candidates) {
         (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
             let offered = found.iter().map(|coin| coin.outpoint).collect();
-            all.shortfall(&offered, (available, needed), payment.fee_rate, outputs)
-                .into()
+            all.shortfall(&offered, (available, needed), payment.fee_rate, outputs).into()
         }
         (error, _) => error,
     };
@@ -302,18 +284,11 @@ pub fn change_address(
 ) -> Result<PubkeyHash, Error> {
     let coin_type = context.spec().coin_type;
     let is_paid = open.tx_store.paid_addresses();
-    let unpaid = open
-        .wallet
-        .newest_change(coin_type)
-        .take_while(move |it| !is_paid(it));
+    let unpaid = open.wallet.newest_change(coin_type).take_while(move |it| !is_paid(it));
     let oldest = (1..).zip(unpaid).last();
     let oldest = oldest.and_then(|(count, hash)| (count >= GAP_LIMIT).then_some(hash));
     let is_full = open.wallet.address_ranges(coin_type).change >= max_change_addresses();
-    let last = open
-        .wallet
-        .newest_change(coin_type)
-        .next()
-        .filter(|_| is_full);
+    let last = open.wallet.newest_change(coin_type).next().filter(|_| is_full);
     match oldest.or(last) {
         Some(again) => Ok(again),
         None => Ok(open.wallet.unseen_change_address(open.chain, coin_type)?),
@@ -328,18 +303,14 @@ fn prepare_within_limits(
 ) -> Result<PreparedTransaction, Error> {
     let (mempool, rate) = (&context.mempool, payment.fee_rate);
     let is_uneconomical = |coin: &WalletCoin| {
-        mempool
-            .entry_blocking(coin.outpoint.txid)
-            .is_some_and(|entry| {
-                let cost = rate.fee(entry.ancestors.size + INPUT_BYTES);
-                let cost = i128::from(cost.unwrap_or(Amount::MAX).units()) - entry.ancestors.fee;
-                cost >= i128::from(coin.coin.value.units())
-            })
+        mempool.entry_blocking(coin.outpoint.txid).is_some_and(|entry| {
+            let cost = rate.fee(entry.ancestors.size + INPUT_BYTES);
+            let cost = i128::from(cost.unwrap_or(Amount::MAX).units()) - entry.ancestors.fee;
+            cost >= i128::from(coin.coin.value.units())
+        })
     };
     if rate > FeeRate::ZERO && payment.fee_payers.is_empty() {
-        payment
-            .from
-            .retain(|coin| coin.confirmations > 0 || !is_uneconomical(coin));
+        payment.from.retain(|coin| coin.confirmations > 0 || !is_uneconomical(coin));
     }
     for excluded in 0..=MAX_EXCLUDED_PARENTS {
         if excluded == MAX_EXCLUDED_PARENTS {
@@ -364,10 +335,7 @@ fn prepare_within_limits(
         let deepest = unconfirmed.max_by_key(|coin| {
             let txid = coin.outpoint.txid;
             let entry = mempool.entry_blocking(txid);
-            (
-                !fits_alone(txid),
-                entry.map_or(0, |entry| entry.ancestors.count),
-            )
+            (!fits_alone(txid), entry.map_or(0, |entry| entry.ancestors.count))
         });
         let Some(deepest) = deepest.map(|coin| coin.outpoint.txid) else {
             // Only preselected inputs exceed the limits, so let the mempool report the error.
@@ -399,16 +367,9 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
         is_lost && coins.iter().any(Option::is_some)
     };
     if error.is_insufficient_funds()
-        && let Some(txid) = open
-            .tx_store
-            .rebroadcast_candidates()
-            .into_iter()
-            .find(is_stuck)
+        && let Some(txid) = open.tx_store.rebroadcast_candidates().into_iter().find(is_stuck)
     {
-        return Error::StuckTransaction {
-            source: Box::new(error),
-            txid,
-        };
+        return Error::StuckTransaction { source: Box::new(error), txid };
     }
     error
 }
@@ -469,22 +430,16 @@ pub fn send(
         replaces: metadata.replaces,
         ..Outgoing::new(signed.tx.clone(), now)
     };
-    let key = metadata
-        .key
-        .as_ref()
-        .map(|key| key.record(context, &signed));
+    let key = metadata.key.as_ref().map(|key| key.record(context, &signed));
     record_outgoing(context, open.wallet, open.tx_store, &[sent], key)?;
-    let response = context
-        .mempool
-        .submit_blocking(signed.tx.clone(), TxSource::Local);
+    let response = context.mempool.submit_blocking(signed.tx.clone(), TxSource::Local);
     let coin_type = context.spec().coin_type;
     if let Err(error) = response
         && !is_premature(&error)
     {
         if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
             let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
-            open.tx_store
-                .add_sent_tx(&signed.tx, txid, now, false, &owns);
+            open.tx_store.add_sent_tx(&signed.tx, txid, now, false, &owns);
             log::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
         return Err(match error {
@@ -504,8 +459,7 @@ pub fn send(
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     // The mempool event marks it as in the mempool. That path also detects outputs to addresses
     // revealed by another copy of the wallet.
-    open.tx_store
-        .add_sent_tx(&signed.tx, txid, now, false, &owns);
+    open.tx_store.add_sent_tx(&signed.tx, txid, now, false, &owns);
     Ok(signed)
 }
 
@@ -514,11 +468,7 @@ pub fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
     if !open.wallet.has_private_keys() {
         return Err(Error::PrivateKeysDisabled);
     }
-    if open.wallet.is_locked() {
-        Err(WalletError::Locked.into())
-    } else {
-        Ok(())
-    }
+    if open.wallet.is_locked() { Err(WalletError::Locked.into()) } else { Ok(()) }
 }
 
 /// Whether a wallet transaction is in the mempool.

@@ -73,16 +73,10 @@ impl SpendRequest {
     /// The least value with which one more coin would pay for the request without change.
     pub(super) fn missing_value(&self) -> Option<Amount> {
         let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
-        let fee = self
-            .fee_rate
-            .fee(bytes)
-            .ok()
-            .filter(|_| self.fee_payers.is_empty());
+        let fee = self.fee_rate.fee(bytes).ok().filter(|_| self.fee_payers.is_empty());
         let needed =
             Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
-        needed.checked_sub(Amount::checked_sum(
-            self.fixed.iter().map(|it| it.coin.value),
-        )?)
+        needed.checked_sub(Amount::checked_sum(self.fixed.iter().map(|it| it.coin.value))?)
     }
 
     /// A request that spends all of `coins` without change. Recipients with an amount receive it,
@@ -95,10 +89,6 @@ impl SpendRequest {
     ) -> Result<Self, PaymentError> {
         let owed = ancestor_fee(context, &coins, fee_rate)?;
         let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
-        Ok(Self {
-            fixed: coins,
-            add_inputs: false,
-            ..Self::new(recipients, fee_rate)
-        })
+        Ok(Self { fixed: coins, add_inputs: false, ..Self::new(recipients, fee_rate) })
     }
 }

@@ -22,9 +22,7 @@ impl WalletService {
     /// # Errors
     /// The list is unreadable or corrupt.
     pub fn check_startup_list(&self) -> Result<(), Error> {
-        names(&self.inner.data_dir)
-            .map(drop)
-            .map_err(Error::StartupListUnreadable)
+        names(&self.inner.data_dir).map(drop).map_err(Error::StartupListUnreadable)
     }
 }
 
@@ -94,9 +92,6 @@ mod tests {
         fs::write(list_path(dir.path()), "{").expect("writable directory");
         let error = names(dir.path()).expect_err("corrupt list").to_string();
         assert!(error.contains(FILE), "{error}");
-        assert!(
-            set(dir.path(), "a", true).is_err(),
-            "a corrupt list is not overwritten"
-        );
+        assert!(set(dir.path(), "a", true).is_err(), "a corrupt list is not overwritten");
     }
 }

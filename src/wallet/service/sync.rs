@@ -112,9 +112,7 @@ impl SyncState {
             let has_events = missed_events && !std::mem::replace(&mut has_caught_up, true);
             let needs_pass = current.discovery.reveal_paid(wallet)?
                 || has_events
-                || current
-                    .rebroadcaster
-                    .run(context, wallet, &current.tx_store);
+                || current.rebroadcaster.run(context, wallet, &current.tx_store);
             if !needs_pass {
                 return Ok(sync_state.insert(current));
             }
@@ -143,12 +141,7 @@ impl SyncState {
         let target = (&*wallet, &mut tx_store, &mut index);
         rescan::connect_relevant(context, &view, &relevant, target, &discovery.owns(wallet))?;
         drop((view, relevant));
-        history::restore(
-            context,
-            wallet,
-            (&mut tx_store, &mut index),
-            &discovery.owns(wallet),
-        )?;
+        history::restore(context, wallet, (&mut tx_store, &mut index), &discovery.owns(wallet))?;
         let mut made = Self {
             tx_store,
             index,
@@ -172,10 +165,7 @@ impl SyncState {
         let view;
         (self.events, view) = subscribe(context);
         self.buffered_events.clear();
-        if !self
-            .index
-            .rewind(context, &view, wallet, &mut self.tx_store)?
-        {
+        if !self.index.rewind(context, &view, wallet, &mut self.tx_store)? {
             return Ok(false);
         }
         let (discovery, (_, height)) = (&mut self.discovery, self.tx_store.tip());
@@ -188,11 +178,7 @@ impl SyncState {
             )
         };
         let mut relevant = find(discovery, wallet)?;
-        if relevant
-            .used
-            .iter()
-            .any(|it| discovery.is_unrevealed(wallet, it))
-        {
+        if relevant.used.iter().any(|it| discovery.is_unrevealed(wallet, it)) {
             if !discovery.reveal_used(context, &view, wallet, height)? {
                 return Ok(false);
             }
@@ -215,10 +201,7 @@ impl SyncState {
     /// Saves the store's changes. A failure must not block the wallet, so it is logged, and only
     /// holds back the reports of those changes.
     fn save(&mut self, context: &WalletContext, wallet: &mut Wallet) {
-        if self
-            .save_failed
-            .is_some_and(|at| at.elapsed() < retry_delay())
-        {
+        if self.save_failed.is_some_and(|at| at.elapsed() < retry_delay()) {
             return;
         }
         let saved = history::save(context, wallet, (&mut self.tx_store, &mut self.index));
@@ -234,10 +217,7 @@ impl SyncState {
     /// once in the time that a transaction takes to settle.
     fn prune_journal(&mut self, context: &WalletContext, wallet: &mut Wallet) -> Result<(), Error> {
         let (_, height) = self.tx_store.tip();
-        if self
-            .pruned_at
-            .is_none_or(|at| at.abs_diff(height) >= SETTLED_DEPTH)
-        {
+        if self.pruned_at.is_none_or(|at| at.abs_diff(height) >= SETTLED_DEPTH) {
             self.pruned_at = Some(height);
             let chain = context.spec().chain_id();
             wallet.prune_outgoing(chain, |sent| is_settled(&self.tx_store, sent))?;
@@ -335,15 +315,12 @@ impl SyncState {
 
     /// Whether a buffered block pays an address that is watched but not yet revealed.
     fn is_unrevealed_paid(&self, wallet: &Wallet) -> bool {
-        let transactions = self
-            .buffered_events
-            .iter()
-            .flat_map(|event| match &**event {
-                Event::Chain(ChainEvent::Connected { block, .. }) => {
-                    block.block().transactions.as_slice()
-                }
-                _ => &[],
-            });
+        let transactions = self.buffered_events.iter().flat_map(|event| match &**event {
+            Event::Chain(ChainEvent::Connected { block, .. }) => {
+                block.block().transactions.as_slice()
+            }
+            _ => &[],
+        });
         let outputs = transactions.flat_map(|tx| &tx.outputs);
         let mut hashes = outputs.filter_map(|output| output.script_pubkey.as_p2pkh());
         hashes.any(|hash| self.discovery.is_unrevealed(wallet, &hash))
@@ -357,16 +334,11 @@ impl SyncState {
             Event::Chain(ChainEvent::Connected { height, block }) => {
                 // A block that does not extend the store's tip was already covered by the rescan.
                 if block.block().header.prev_block == self.tx_store.tip().0 {
-                    self.tx_store
-                        .connect(block.hash(), *height, block.block(), &owns);
+                    self.tx_store.connect(block.hash(), *height, block.block(), &owns);
                 }
                 false
             }
-            Event::Chain(ChainEvent::Disconnected {
-                hash,
-                height,
-                block,
-            }) => {
+            Event::Chain(ChainEvent::Disconnected { hash, height, block }) => {
                 let is_tip = *hash == self.tx_store.tip().0;
                 if is_tip {
                     self.tx_store.disconnect(hash, *height, block);
@@ -374,8 +346,7 @@ impl SyncState {
                 is_tip
             }
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
-                self.tx_store
-                    .add_mempool_tx(tx, *txid, context.now(), &owns);
+                self.tx_store.add_mempool_tx(tx, *txid, context.now(), &owns);
                 trace_in_mempool(context, &mut self.tx_store, tx, *txid);
                 false
             }
@@ -531,10 +502,7 @@ mod tests {
         sync_state.load_mempool(&node.context, &wallet);
         let state = sync_state.process_events(&node.context, &mut wallet);
         assert_eq!(state.expect("database read"), Progress::UpToDate);
-        let known = sync_state
-            .tx_store
-            .transaction(&txid)
-            .expect("transaction in the mempool");
+        let known = sync_state.tx_store.transaction(&txid).expect("transaction in the mempool");
         assert_eq!(known.debits.len(), 1);
     }
 

@@ -14,11 +14,7 @@ use crate::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
 /// A transaction that has the tag of an ID.
 pub(super) enum Tagged {
     /// It pays what the order asks for.
-    Equal {
-        txid: Txid,
-        fee: Amount,
-        change: Amount,
-    },
+    Equal { txid: Txid, fee: Amount, change: Amount },
     /// It has other recipients or amounts.
     Different(Txid),
 }
@@ -49,11 +45,7 @@ pub(super) fn find(
             continue;
         }
         let fee = candidate.fee.unwrap_or(Amount::ZERO);
-        let subtracted = if request.fee_payers.is_empty() {
-            Amount::ZERO
-        } else {
-            fee
-        };
+        let subtracted = if request.fee_payers.is_empty() { Amount::ZERO } else { fee };
         let is_explained = |shortfall: Amount| shortfall <= subtracted;
         match outputs {
             Some(outputs) if outputs.shortfall.is_some_and(is_explained) => {
@@ -98,9 +90,8 @@ impl Outputs {
                 .positions(|output| output.hash == *recipient)
                 .min_by_key(|index| remaining[*index].value.units().abs_diff(amount.units()))?;
             let missing = amount.checked_sub(remaining.swap_remove(index).value);
-            shortfall = shortfall
-                .zip(missing)
-                .and_then(|(total, missing)| total.checked_add(missing));
+            shortfall =
+                shortfall.zip(missing).and_then(|(total, missing)| total.checked_add(missing));
         }
         let change = match remaining[..] {
             [] => Amount::ZERO,

@@ -37,12 +37,7 @@ impl Node {
             clock: chain.as_clock(),
             stop: CancellationToken::new(),
         };
-        Self {
-            context,
-            _mempool: mempool,
-            chain,
-            dir,
-        }
+        Self { context, _mempool: mempool, chain, dir }
     }
 
     /// Loads the wallet, syncs it, runs `work` and unloads it.
@@ -90,12 +85,7 @@ struct NoPeers;
 
 impl Peers for NoPeers {
     fn progress(&self) -> Progress {
-        Progress {
-            is_behind: false,
-            is_connecting: false,
-            height: 0,
-            target: 0,
-        }
+        Progress { is_behind: false, is_connecting: false, height: 0, target: 0 }
     }
 
     fn is_chain_partial(&self) -> bool {

@@ -35,11 +35,7 @@ pub(super) fn sizes(dir: &Path) -> Result<BTreeMap<String, u64>> {
 
 /// Removes a file or a directory tree.
 pub(super) fn remove(path: &Path) -> Result<()> {
-    let removed = if path.is_dir() {
-        fs::remove_dir_all(path)
-    } else {
-        fs::remove_file(path)
-    };
+    let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other.map_err(at(path)),
@@ -48,9 +44,7 @@ pub(super) fn remove(path: &Path) -> Result<()> {
 
 /// Syncs a file, or the entries of a directory.
 pub(super) fn sync(path: &Path) -> Result<()> {
-    File::open(path)
-        .and_then(|file| file.sync_all())
-        .map_err(at(path))
+    File::open(path).and_then(|file| file.sync_all()).map_err(at(path))
 }
 
 /// Makes `to` a copy of the file `from`, or removes it if there is no such file.

@@ -82,10 +82,7 @@ pub enum SnapshotError {
 type Result<T> = std::result::Result<T, SnapshotError>;
 
 fn at(path: &Path) -> impl Fn(io::Error) -> SnapshotError {
-    move |source| SnapshotError::Io {
-        path: path.to_owned(),
-        source,
-    }
+    move |source| SnapshotError::Io { path: path.to_owned(), source }
 }
 
 /// The description of a snapshot. Its fields are part of RPC results and of `--json` output.
@@ -118,9 +115,7 @@ impl Snapshot {
             None => (0, "call setmocktime before the restore"),
         };
         if saved != mock_time {
-            let saved = self
-                .mocktime
-                .map_or("an unknown clock".to_owned(), describe);
+            let saved = self.mocktime.map_or("an unknown clock".to_owned(), describe);
             self.warnings.push(format!(
                 "the node uses {}, but the snapshot was saved under {saved}, so time locks and \
                  the mempool's expiry may differ: {remedy}",
@@ -173,10 +168,7 @@ pub struct Lock {
 impl Snapshots {
     /// Refers to the snapshots in a network's directory.
     pub fn of(network: &Path) -> Self {
-        Self {
-            network: network.to_owned(),
-            dir: network.join("snapshots"),
-        }
+        Self { network: network.to_owned(), dir: network.join("snapshots") }
     }
 
     fn data_dir(&self) -> &Path {
@@ -198,9 +190,7 @@ impl Snapshots {
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
             && name.len() <= MAX_NAME
             && name.chars().all(is_allowed);
-        is_valid
-            .then(|| self.dir.join(name))
-            .ok_or(SnapshotError::Name)
+        is_valid.then(|| self.dir.join(name)).ok_or(SnapshotError::Name)
     }
 
     fn existing(&self, name: &str) -> Result<PathBuf> {
@@ -278,8 +268,7 @@ impl Snapshots {
         };
         let path = to.join(MANIFEST);
         let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from);
-        text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual))
-            .map_err(at(&path))?;
+        text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual)).map_err(at(&path))?;
         Ok(manifest)
     }
 
@@ -338,10 +327,7 @@ impl Snapshots {
         let marker = self.dir.join(RESTORING);
         let text = [name, if forgets_ids { FORGET_IDS } else { "" }].concat();
         write_atomic(&marker, text.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
-        Ok(Snapshot {
-            warnings,
-            ..manifest.describe(name)
-        })
+        Ok(Snapshot { warnings, ..manifest.describe(name) })
     }
 
     /// Fails if a committed restore lacks its snapshot, or a part of it. Changes nothing.
@@ -380,8 +366,5 @@ impl Snapshots {
 }
 
 fn unusable(name: &str, reason: &str) -> SnapshotError {
-    SnapshotError::Unusable {
-        name: name.to_owned(),
-        reason: reason.to_owned(),
-    }
+    SnapshotError::Unusable { name: name.to_owned(), reason: reason.to_owned() }
 }

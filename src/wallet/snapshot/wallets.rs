@@ -14,9 +14,7 @@ use crate::{Wallet, WalletError, wallet_file, wallet_name, wallets_dir};
 /// Lists the wallet files in a data directory or a snapshot, relative to it.
 fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
     let listed = files::names(&wallets_dir(dir))?;
-    let named = listed
-        .iter()
-        .filter_map(|file| wallet_name(Path::new(file)));
+    let named = listed.iter().filter_map(|file| wallet_name(Path::new(file)));
     let names = [String::new()].into_iter().chain(named);
     let paths = names.filter_map(|name| wallet_file(Path::new(""), &name).ok());
     Ok(paths.filter(|path| dir.join(path).exists()).collect())
@@ -51,9 +49,7 @@ pub(super) fn check(
     for file in &saved_files {
         if !Wallet::open(snapshot.join(file))?.has_keys() && !data_dir.join(file).exists() {
             let file = file.display();
-            warnings.push(format!(
-                "{file} has been deleted, and a snapshot holds no keys"
-            ));
+            warnings.push(format!("{file} has been deleted, and a snapshot holds no keys"));
         }
     }
     for file in wallet_files(data_dir)? {
@@ -63,16 +59,11 @@ pub(super) fn check(
         let (verb, consequence) = if forgets_ids {
             ("drops", "so a repeated order pays again")
         } else {
-            (
-                "keeps",
-                "so a repeated order pays nothing; --forget-ids drops them",
-            )
+            ("keeps", "so a repeated order pays nothing; --forget-ids drops them")
         };
         if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.as_ref()) {
             let (file, ids) = (file.display(), count(ids, "payment ID"));
-            warnings.push(format!(
-                "{file} {verb} {ids} that the snapshot lacks, {consequence}"
-            ));
+            warnings.push(format!("{file} {verb} {ids} that the snapshot lacks, {consequence}"));
         }
     }
     Ok(warnings)
@@ -87,10 +78,7 @@ pub(super) fn roll_back(
     forgets_ids: bool,
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
-    for file in saved_files
-        .iter()
-        .filter(|file| !data_dir.join(file).exists())
-    {
+    for file in saved_files.iter().filter(|file| !data_dir.join(file).exists()) {
         let copy = snapshot.join(file);
         if Wallet::open(&copy)?.has_keys() {
             match Wallet::restore_file(data_dir.join(file), data_dir, &copy) {

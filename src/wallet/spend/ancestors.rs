@@ -85,11 +85,7 @@ mod tests {
     fn owed(mempool: &[(i128, &[u8])], spent: &[u8]) -> u64 {
         let ids = |numbers: &[u8]| numbers.iter().map(|n| Txid::from_bytes([*n; 32])).collect();
         let relatives = (0..).zip(mempool).map(|(number, (rate, parents))| {
-            let relative = Relative {
-                fee: rate * 100,
-                size: 100,
-                parents: ids(parents),
-            };
+            let relative = Relative { fee: rate * 100, size: 100, parents: ids(parents) };
             (Txid::from_bytes([number; 32]), relative)
         });
         let fee = ancestor_fee(relatives.collect(), ids(spent), FeeRate::per_byte(10));

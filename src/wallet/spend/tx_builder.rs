@@ -107,11 +107,7 @@ pub fn default_max_fee() -> Amount {
 /// one in ten at random, which would make the outcome of a reorg test random.
 pub(crate) fn anti_fee_sniping_lock_time(tip_height: u32, tip_time: u32, now: u64) -> u32 {
     let age = Duration::from_secs(now.saturating_sub(u64::from(tip_time)));
-    if age > MAX_LOCK_TIME_TIP_AGE {
-        0
-    } else {
-        tip_height
-    }
+    if age > MAX_LOCK_TIME_TIP_AGE { 0 } else { tip_height }
 }
 
 /// A funded but unsigned transaction.
@@ -170,22 +166,11 @@ pub fn sign_prepared(
     prepared: PreparedTransaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
 ) -> Result<SignedTransaction, PaymentError> {
-    let PreparedTransaction {
-        mut tx,
-        coins,
-        fee,
-        change,
-        ..
-    } = prepared;
+    let PreparedTransaction { mut tx, coins, fee, change, .. } = prepared;
     sign(&mut tx, &coins, key_for)?;
     consensus::check_transaction_context_free(spec, &tx).map_err(PaymentError::Invalid)?;
     let txid = tx.txid();
-    Ok(SignedTransaction {
-        tx,
-        txid,
-        fee,
-        change,
-    })
+    Ok(SignedTransaction { tx, txid, fee, change })
 }
 
 /// Selects coins and builds the unsigned transaction.
@@ -206,11 +191,7 @@ pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
     let input = |coin: &WalletCoin| TxIn {
         previous_output: coin.outpoint,
         script_sig: Script::from(Vec::new()),
-        sequence: if payment.replaceable {
-            SEQUENCE_REPLACEABLE
-        } else {
-            SEQUENCE_LOCKED
-        },
+        sequence: if payment.replaceable { SEQUENCE_REPLACEABLE } else { SEQUENCE_LOCKED },
     };
     let mut tx = Transaction {
         version: VERSION,
@@ -267,10 +248,7 @@ fn with_min_fee(
 }
 
 fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {
-    TxOut {
-        value: UncheckedAmount::from(amount),
-        script_pubkey: Script::p2pkh(&hash),
-    }
+    TxOut { value: UncheckedAmount::from(amount), script_pubkey: Script::p2pkh(&hash) }
 }
 
 /// Builds the recipients' outputs, subtracting a total of `part` satoshis from the fee payers.
@@ -298,10 +276,7 @@ fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
     if payment.recipients.is_empty() {
         return Err(PaymentError::NoRecipients);
     }
-    let zero = payment
-        .recipients
-        .iter()
-        .position(|(_, amount)| *amount == Amount::ZERO);
+    let zero = payment.recipients.iter().position(|(_, amount)| *amount == Amount::ZERO);
     if let Some(at) = zero {
         return Err(PaymentError::AmountZero { position: at + 1 });
     }
@@ -349,15 +324,10 @@ pub(crate) fn sweep_amounts(
     let named = Amount::checked_sum(named).ok_or(PaymentError::SumOverflow)?;
     let needed = Amount::checked_sum([named, fee, ancestor_fee]);
     let needed = needed.ok_or(PaymentError::SumOverflow)?;
-    let short = PaymentError::NotEnoughFunds {
-        available: total,
-        needed,
-    };
+    let short = PaymentError::NotEnoughFunds { available: total, needed };
     let rest = total.checked_sub(needed).ok_or(short)?.units();
     let sharers = recipients.iter().filter(|it| it.1.is_none()).count() as u64;
-    let share = rest
-        .checked_div(sharers)
-        .ok_or(PaymentError::NoRecipients)?;
+    let share = rest.checked_div(sharers).ok_or(PaymentError::NoRecipients)?;
     if share == 0 {
         let needed = Amount::from_units(needed.units().saturating_add(sharers));
         return Err(PaymentError::NotEnoughFunds {
@@ -407,9 +377,6 @@ mod tests {
     #[test]
     fn lock_time_is_the_tip_height_unless_the_tip_is_old() {
         let at = |now| anti_fee_sniping_lock_time(200, 1_000, now);
-        assert_eq!(
-            [0, 1_000 + 8 * 3600, 1_001 + 8 * 3600].map(at),
-            [200, 200, 0]
-        );
+        assert_eq!([0, 1_000 + 8 * 3600, 1_001 + 8 * 3600].map(at), [200, 200, 0]);
     }
 }

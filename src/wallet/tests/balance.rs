@@ -9,10 +9,7 @@ use quarry_core::primitives::{
 
 use crate::{BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations};
 
-const MATURITY_100: BalanceContext = BalanceContext {
-    tip_height: 200,
-    coinbase_maturity: 100,
-};
+const MATURITY_100: BalanceContext = BalanceContext { tip_height: 200, coinbase_maturity: 100 };
 
 fn ours() -> PubkeyHash {
     PubkeyHash::from_bytes([1; 20])
@@ -23,20 +20,12 @@ fn theirs() -> PubkeyHash {
 }
 
 fn point(tag: u8) -> OutPoint {
-    OutPoint {
-        txid: Txid::from_bytes([tag; 32]),
-        vout: 0,
-    }
+    OutPoint { txid: Txid::from_bytes([tag; 32]), vout: 0 }
 }
 
 fn coin(coins: u64, height: u32, is_coinbase: bool) -> Coin {
     let value = Amount::from_units(coins * COIN).expect("amount");
-    Coin {
-        value,
-        pubkey_hash: ours(),
-        height,
-        is_coinbase,
-    }
+    Coin { value, pubkey_hash: ours(), height, is_coinbase }
 }
 
 fn spend(from: &[OutPoint], to: &[(PubkeyHash, u64)]) -> (Txid, Transaction) {
@@ -74,16 +63,8 @@ fn balances(
 /// Returns (spendable, immature, pending, being spent) in whole coins.
 fn sums(all: &Balances) -> (u64, u64, u64, u64) {
     let coins = |amount: Amount| amount.units() / COIN;
-    assert_eq!(
-        coins(all.total),
-        coins(all.spendable) + coins(all.immature) + coins(all.pending)
-    );
-    (
-        coins(all.spendable),
-        coins(all.immature),
-        coins(all.pending),
-        coins(all.being_spent),
-    )
+    assert_eq!(coins(all.total), coins(all.spendable) + coins(all.immature) + coins(all.pending));
+    (coins(all.spendable), coins(all.immature), coins(all.pending), coins(all.being_spent))
 }
 
 /// As in Bitcoin Core, 101 regtest blocks must yield 50 spendable coins, not 100.
@@ -99,22 +80,11 @@ fn maturity_counts_to_the_next_block() {
     let one = |height| balances(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
     assert_eq!(sums(&one(101)), (50, 0, 0, 0), "100 confirmations");
     assert_eq!(sums(&one(102)), (0, 50, 0, 0), "99 confirmations");
-    assert_eq!(
-        sums(&one(300)),
-        (0, 50, 0, 0),
-        "above a tip that moved back"
-    );
+    assert_eq!(sums(&one(300)), (0, 50, 0, 0), "above a tip that moved back");
     let payment = balances(MATURITY_100, &[(point(1), coin(50, 200, false))], &[]);
-    assert_eq!(
-        sums(&payment),
-        (50, 0, 0, 0),
-        "only coinbase outputs must mature"
-    );
+    assert_eq!(sums(&payment), (50, 0, 0, 0), "only coinbase outputs must mature");
 
-    let dev = BalanceContext {
-        tip_height: 0,
-        coinbase_maturity: 1,
-    };
+    let dev = BalanceContext { tip_height: 0, coinbase_maturity: 1 };
     let genesis = balances(dev, &[(point(1), coin(50, 0, true))], &[]);
     assert_eq!(sums(&genesis), (50, 0, 0, 0));
 }
@@ -124,15 +94,9 @@ fn maturity_counts_to_the_next_block() {
 /// ```
 #[test]
 fn own_change_is_followed_through_the_mempool() {
-    let coins = [
-        (point(1), coin(50, 1, false)),
-        (point(2), coin(7, 1, false)),
-    ];
+    let coins = [(point(1), coin(50, 1, false)), (point(2), coin(7, 1, false))];
     let a = spend(&[point(1)], &[(theirs(), 10), (ours(), 40)]);
-    let b = spend(
-        &[OutPoint { txid: a.0, vout: 1 }],
-        &[(theirs(), 15), (ours(), 25)],
-    );
+    let b = spend(&[OutPoint { txid: a.0, vout: 1 }], &[(theirs(), 15), (ours(), 25)]);
     for pool in [[a.clone(), b.clone()], [b, a]] {
         let balances = balances(MATURITY_100, &coins, &pool);
         assert_eq!(sums(&balances), (7, 0, 25, 50));
@@ -146,16 +110,7 @@ fn foreign_money_is_pending() {
     let coins = [(point(1), coin(50, 1, false))];
     let gift = spend(&[point(9)], &[(ours(), 5)]);
     // A transaction that mixes that output with a wallet coin is untrusted too.
-    let mixed = spend(
-        &[
-            OutPoint {
-                txid: gift.0,
-                vout: 0,
-            },
-            point(1),
-        ],
-        &[(ours(), 55)],
-    );
+    let mixed = spend(&[OutPoint { txid: gift.0, vout: 0 }, point(1)], &[(ours(), 55)]);
     let alone = balances(MATURITY_100, &coins, std::slice::from_ref(&gift));
     assert_eq!(sums(&alone), (50, 0, 5, 0));
     let both = balances(MATURITY_100, &coins, &[gift, mixed]);
@@ -165,10 +120,7 @@ fn foreign_money_is_pending() {
 /// W4: a coin spent in the mempool is not available to the next payment.
 #[test]
 fn coin_spent_in_mempool_is_not_spendable() {
-    let coins = [
-        (point(1), coin(50, 1, false)),
-        (point(2), coin(30, 1, false)),
-    ];
+    let coins = [(point(1), coin(50, 1, false)), (point(2), coin(30, 1, false))];
     let first = spend(&[point(1)], &[(theirs(), 50)]);
     let balances = balances(MATURITY_100, &coins, &[first]);
     assert_eq!(sums(&balances), (30, 0, 0, 50));
@@ -179,26 +131,14 @@ fn coin_spent_in_mempool_is_not_spendable() {
 fn tx_in_both_chain_and_mempool_counts_once() {
     let (txid, tx) = spend(&[point(1)], &[(ours(), 40)]);
     let mined = [(OutPoint { txid, vout: 0 }, coin(40, 200, false))];
-    assert_eq!(
-        sums(&balances(MATURITY_100, &mined, &[(txid, tx)])),
-        (40, 0, 0, 0)
-    );
+    assert_eq!(sums(&balances(MATURITY_100, &mined, &[(txid, tx)])), (40, 0, 0, 0));
 }
 
 #[test]
 fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
-    let foreign = Coin {
-        pubkey_hash: theirs(),
-        ..coin(50, 1, false)
-    };
-    assert_eq!(
-        sums(&balances(MATURITY_100, &[(point(1), foreign)], &[])),
-        (0, 0, 0, 0)
-    );
-    let all = Coin {
-        value: Amount::MAX,
-        ..coin(1, 1, false)
-    };
+    let foreign = Coin { pubkey_hash: theirs(), ..coin(50, 1, false) };
+    assert_eq!(sums(&balances(MATURITY_100, &[(point(1), foreign)], &[])), (0, 0, 0, 0));
+    let all = Coin { value: Amount::MAX, ..coin(1, 1, false) };
     let twice = [(point(1), all), (point(2), all)];
     let result = Balances::of(MATURITY_100, ours(), twice, []);
     assert_eq!(result.err(), Some(BalanceOverflowError));

@@ -24,9 +24,7 @@ fn record(number: u32) -> TxRecord {
 }
 
 fn append(wallet: &Wallet, chain: ChainId, number: u32) {
-    wallet
-        .append_history(chain, &[record(number)])
-        .expect("writable");
+    wallet.append_history(chain, &[record(number)]).expect("writable");
 }
 
 fn read(wallet: &Wallet, chain: ChainId) -> Vec<TxRecord> {
@@ -59,10 +57,7 @@ fn world_readable_history_is_rejected() {
     append(&wallet, CHAIN, 1);
     let path = wallet.path().with_extension("json.history");
     fs::set_permissions(path, fs::Permissions::from_mode(0o644)).expect("ours");
-    assert!(matches!(
-        Wallet::open(wallet.path()),
-        Err(WalletError::WrongMode { .. })
-    ));
+    assert!(matches!(Wallet::open(wallet.path()), Err(WalletError::WrongMode { .. })));
 }
 
 #[test]
@@ -130,24 +125,15 @@ fn roll_back_replaces_the_state_of_one_chain() {
     let add = |wallet: &mut Wallet, chain, number| {
         append(wallet, chain, number);
         let sent = Outgoing::new((*record(number).tx).clone(), 9);
-        let coin = OutPoint {
-            txid: sent.txid,
-            vout: 0,
-        };
+        let coin = OutPoint { txid: sent.txid, vout: 0 };
         wallet.lock_coins(chain, &[coin]).expect("writable");
-        wallet
-            .record_outgoing(chain, &[sent], None, |_| false)
-            .expect("writable");
+        wallet.record_outgoing(chain, &[sent], None, |_| false).expect("writable");
     };
     let path = wallet.path().to_owned();
     let counts = |chain| {
         let wallet = Wallet::open(&path).expect("open");
         let locked = wallet.locked_coins(&chain).count();
-        [
-            read(&wallet, chain).len(),
-            wallet.outgoing(&chain).count(),
-            locked,
-        ]
+        [read(&wallet, chain).len(), wallet.outgoing(&chain).count(), locked]
     };
     add(&mut wallet, CHAIN, 1);
     let copy = dir.path().join("copy.json");

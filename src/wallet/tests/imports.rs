@@ -24,14 +24,7 @@ fn ranged(private: bool) -> Descriptor {
 }
 
 fn import(descriptor: Descriptor, active: bool) -> Import {
-    Import {
-        descriptor,
-        range: (0, 30),
-        next: None,
-        active,
-        change: false,
-        created: 1,
-    }
+    Import { descriptor, range: (0, 30), next: None, active, change: false, created: 1 }
 }
 
 fn single() -> (SecretKey, Descriptor) {
@@ -50,10 +43,7 @@ fn v1_file_is_upgraded_only_when_needed() {
     fs::write(&path, FIRST_FILE).expect("write");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("mode");
     let mut wallet = Wallet::open(&path).expect("the first version");
-    assert_eq!(
-        wallet.recovery_phrase().expect("not encrypted").as_str(),
-        PHRASE
-    );
+    assert_eq!(wallet.recovery_phrase().expect("not encrypted").as_str(), PHRASE);
     assert_eq!(wallet.format_version(), 1);
     let first = wallet.addresses(COIN_TYPE)[0].hash;
     assert_eq!(fs::read_to_string(&path).expect("read"), FIRST_FILE);
@@ -105,10 +95,7 @@ fn imported_keys_are_usable_and_encrypted_on_disk() {
         let (key, descriptor) = single();
         let hash = key.public_key().pubkey_hash();
         wallet
-            .import(
-                COIN_TYPE,
-                &[import(descriptor, false), import(ranged(true), false)],
-            )
+            .import(COIN_TYPE, &[import(descriptor, false), import(ranged(true), false)])
             .expect("import");
         let hashes = ranged(true).hashes(0, 30);
         let file = fs::read_to_string(wallet.path()).expect("read");
@@ -118,10 +105,7 @@ fn imported_keys_are_usable_and_encrypted_on_disk() {
 
         let mut again = Wallet::open(wallet.path()).expect("open");
         if again.is_encrypted() {
-            assert!(matches!(
-                again.secret_key_for(&hash),
-                Err(WalletError::Locked)
-            ));
+            assert!(matches!(again.secret_key_for(&hash), Err(WalletError::Locked)));
             let locked = again.import(COIN_TYPE, &[import(single().1, false)]);
             assert!(matches!(locked, Err(WalletError::Locked)));
             again.unlock(PASSPHRASE).expect("unlock");
@@ -139,9 +123,7 @@ fn imported_keys_are_usable_and_encrypted_on_disk() {
         assert!(!listed.iter().any(|one| one.descriptor.has_secret()));
 
         // Imported keys must remain decryptable after a passphrase change.
-        again
-            .set_passphrase(Some("another"), cheap(), no_data_dir())
-            .expect("unlocked");
+        again.set_passphrase(Some("another"), cheap(), no_data_dir()).expect("unlocked");
         let mut third = Wallet::open(again.path()).expect("open");
         third.unlock("another").expect("unlock");
         assert!(third.secret_key_for(&hash).expect("unlocked").is_some());
@@ -153,39 +135,24 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
     assert!(!wallet.is_locked() && !wallet.has_private_keys() && !wallet.is_encrypted());
-    assert!(matches!(
-        wallet.draw(COIN_TYPE),
-        Err(WalletError::NoActiveDescriptor)
-    ));
-    assert!(matches!(
-        wallet.recovery_phrase(),
-        Err(WalletError::WatchOnly)
-    ));
+    assert!(matches!(wallet.draw(COIN_TYPE), Err(WalletError::NoActiveDescriptor)));
+    assert!(matches!(wallet.recovery_phrase(), Err(WalletError::WatchOnly)));
     assert!(matches!(
         wallet.set_passphrase(Some("x"), cheap(), no_data_dir()),
         Err(WalletError::WatchOnly)
     ));
     let rejected = wallet.import(COIN_TYPE, &[import(ranged(true), true)]);
     assert!(matches!(rejected, Err(WalletError::ImportWithKey)));
-    wallet
-        .import(COIN_TYPE, &[import(ranged(false), true)])
-        .expect("import");
+    wallet.import(COIN_TYPE, &[import(ranged(false), true)]).expect("import");
     let hashes = ranged(false).hashes(0, 100);
     for hash in &hashes[..15] {
         assert_eq!(wallet.draw(COIN_TYPE).expect("active"), *hash);
     }
-    let listed: Vec<_> = wallet
-        .addresses(COIN_TYPE)
-        .iter()
-        .map(|one| one.hash)
-        .collect();
+    let listed: Vec<_> = wallet.addresses(COIN_TYPE).iter().map(|one| one.hash).collect();
     assert_eq!(listed, hashes[..15]);
     // The range stays a gap limit ahead of the revealed addresses.
     assert!(wallet.owns(&hashes[34]) && !wallet.owns(&hashes[35]));
-    assert!(matches!(
-        wallet.secret_key_for(&hashes[0]),
-        Err(WalletError::WatchOnly)
-    ));
+    assert!(matches!(wallet.secret_key_for(&hashes[0]), Err(WalletError::WatchOnly)));
     let again = Wallet::open(&path).expect("open");
     assert!(again.owns(&hashes[34]) && !again.has_private_keys());
 
@@ -193,22 +160,13 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
     let rejected = with_keys.import(COIN_TYPE, &[import(ranged(false), true)]);
     assert!(matches!(rejected, Err(WalletError::ImportWithoutKey)));
     for range in [(5, 5), (0, 1 << 31), (0, 30_000)] {
-        let wrong = Import {
-            range,
-            ..import(ranged(true), true)
-        };
+        let wrong = Import { range, ..import(ranged(true), true) };
         assert!(matches!(
             with_keys.import(COIN_TYPE, &[wrong]),
             Err(WalletError::ImportRange { .. })
         ));
     }
-    assert!(
-        with_keys
-            .descriptors(COIN_TYPE, false)
-            .expect("public")
-            .is_empty(),
-        "all or nothing"
-    );
+    assert!(with_keys.descriptors(COIN_TYPE, false).expect("public").is_empty(), "all or nothing");
 }
 
 /// A range longer than the per-import limit can still be imported, in several calls.
@@ -216,14 +174,8 @@ fn watch_only_wallet_derives_addresses_but_cannot_sign() {
 fn a_long_range_is_imported_in_steps() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
-    let of = |first, end| Import {
-        range: (first, end),
-        ..import(ranged(false), true)
-    };
-    for range in [
-        (0, MAX_IMPORT_RANGE),
-        (MAX_IMPORT_RANGE, MAX_IMPORT_RANGE + 5),
-    ] {
+    let of = |first, end| Import { range: (first, end), ..import(ranged(false), true) };
+    for range in [(0, MAX_IMPORT_RANGE), (MAX_IMPORT_RANGE, MAX_IMPORT_RANGE + 5)] {
         let step = wallet.import(COIN_TYPE, &[of(range.0, range.1)]);
         step.expect("within the per-import limit");
     }
@@ -247,10 +199,7 @@ fn payment_to_lookahead_reveals_addresses() {
     let mut copy = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
     assert_eq!(copy.draw(COIN_TYPE).expect("new"), made[0]);
     let lookahead = copy.unrevealed(COIN_TYPE, GAP_LIMIT, None);
-    assert_eq!(
-        lookahead.len(),
-        2 * usize::try_from(GAP_LIMIT).expect("small")
-    );
+    assert_eq!(lookahead.len(), 2 * usize::try_from(GAP_LIMIT).expect("small"));
     assert!(lookahead.contains(&made[20]) && !lookahead.contains(&made[21]));
     let account = all.file.account(COIN_TYPE).expect("an account");
     let far = account.hashes_in(Branch::External, LOOKAHEAD + 1..LOOKAHEAD + 2);
@@ -258,20 +207,11 @@ fn payment_to_lookahead_reveals_addresses() {
     assert!(!is_revealed.expect("written"), "beyond the lookahead");
     let before = copy.address_ranges(COIN_TYPE);
     assert!(copy.mark_used(COIN_TYPE, &[made[5]]).expect("written"));
-    assert_eq!(
-        copy.unrevealed(COIN_TYPE, GAP_LIMIT, Some(&before)),
-        made[21..=25]
-    );
+    assert_eq!(copy.unrevealed(COIN_TYPE, GAP_LIMIT, Some(&before)), made[21..=25]);
     assert!(copy.mark_used(COIN_TYPE, &[made[20]]).expect("written"));
     assert_eq!(copy.address_ranges(COIN_TYPE).external, 21);
-    assert!(
-        copy.unrevealed(COIN_TYPE, GAP_LIMIT, None)
-            .contains(&made[40])
-    );
-    assert_eq!(
-        copy.address(COIN_TYPE, &made[7]).map(|one| one.branch),
-        Some(Branch::External)
-    );
+    assert!(copy.unrevealed(COIN_TYPE, GAP_LIMIT, None).contains(&made[40]));
+    assert_eq!(copy.address(COIN_TYPE, &made[7]).map(|one| one.branch), Some(Branch::External));
 }
 
 /// One discovery call must extend an imported range over all used addresses, without a rescan per
@@ -282,34 +222,21 @@ fn payment_to_lookahead_reveals_addresses() {
 fn discovery_extends_imported_range_in_one_pass() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path, 0).expect("create");
-    wallet
-        .import(COIN_TYPE, &[import(ranged(false), true)])
-        .expect("import");
+    wallet.import(COIN_TYPE, &[import(ranged(false), true)]).expect("import");
     let hashes = ranged(false).hashes(0, 400);
     let last = 15 * usize::try_from(GAP_LIMIT).expect("small");
     let mut used: Vec<_> = hashes.iter().take(last + 1).step_by(20).copied().collect();
     // This address is one beyond the gap limit.
     used.push(hashes[last + 21]);
     let before = wallet.address_ranges(COIN_TYPE);
-    wallet
-        .discover_imported(0, |hash| used.contains(hash))
-        .expect("nothing to do");
-    assert_eq!(
-        wallet.address_ranges(COIN_TYPE),
-        before,
-        "another coin type is unaffected"
-    );
-    wallet
-        .discover_imported(COIN_TYPE, |hash| used.contains(hash))
-        .expect("written");
+    wallet.discover_imported(0, |hash| used.contains(hash)).expect("nothing to do");
+    assert_eq!(wallet.address_ranges(COIN_TYPE), before, "another coin type is unaffected");
+    wallet.discover_imported(COIN_TYPE, |hash| used.contains(hash)).expect("written");
     assert_eq!(wallet.address_ranges(COIN_TYPE).imports, [(0, 321)]);
     assert_eq!(wallet.draw(COIN_TYPE).expect("active"), hashes[last + 1]);
     let since = wallet.imported_since(COIN_TYPE, &before).expect("the same");
     assert_eq!(since, hashes[30..322]);
-    assert_eq!(
-        wallet.imported_since(COIN_TYPE, &AddressRanges::default()),
-        None
-    );
+    assert_eq!(wallet.imported_since(COIN_TYPE, &AddressRanges::default()), None);
 }
 
 #[test]
@@ -318,14 +245,8 @@ fn backups_are_complete_and_never_overwrite() {
         let hash = wallet.draw(COIN_TYPE).expect("new");
         let copy = dir.path().join("copy.json");
         wallet.back_up(&copy).expect("written");
-        assert!(matches!(
-            wallet.back_up(&copy),
-            Err(WalletError::AlreadyExists { .. })
-        ));
-        assert_eq!(
-            fs::read(&copy).expect("read"),
-            fs::read(wallet.path()).expect("read")
-        );
+        assert!(matches!(wallet.back_up(&copy), Err(WalletError::AlreadyExists { .. })));
+        assert_eq!(fs::read(&copy).expect("read"), fs::read(wallet.path()).expect("read"));
         let target = dir.path().join("wallets").join("again.json");
         let restored = Wallet::restore_file(&target, no_data_dir(), &copy).expect("restored");
         assert!(restored.owns(&hash));

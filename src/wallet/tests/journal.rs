@@ -16,15 +16,9 @@ const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 /// Returns a distinct outgoing transaction for each `number`.
 fn sent(number: u32) -> Outgoing {
     let to = (PubkeyHash::ZERO, 1_000);
-    let from = OutPoint {
-        txid: Txid::ZERO,
-        vout: number,
-    };
+    let from = OutPoint { txid: Txid::ZERO, vout: number };
     let tx = transaction(&[from], [to], number);
-    Outgoing {
-        comment: "for \"rent\"".to_owned(),
-        ..Outgoing::new(tx, 9)
-    }
+    Outgoing { comment: "for \"rent\"".to_owned(), ..Outgoing::new(tx, 9) }
 }
 
 fn record(wallet: &mut Wallet, sent: Outgoing) {
@@ -45,14 +39,9 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
     let (_dir, mut wallet) = plain();
     let (first, second) = (sent(1), sent(2));
     record(&mut wallet, first.clone());
-    let second = Outgoing {
-        replaces: Some(first.txid),
-        ..second
-    };
+    let second = Outgoing { replaces: Some(first.txid), ..second };
     record(&mut wallet, second.clone());
-    wallet
-        .abandon(&CHAIN, &[first.txid])
-        .expect("the journal is writable");
+    wallet.abandon(&CHAIN, &[first.txid]).expect("the journal is writable");
     let again = Wallet::open(wallet.path()).expect("open");
     let kept: Vec<Outgoing> = again.outgoing(&CHAIN).cloned().collect();
     assert_eq!(kept.len(), 2);
@@ -61,16 +50,11 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
     let elsewhere = ChainId::from_bytes([2; 32]);
     assert_eq!(again.outgoing(&elsewhere).count(), 0);
 
-    wallet
-        .forget_outgoing(CHAIN, second.txid)
-        .expect("the journal is writable");
+    wallet.forget_outgoing(CHAIN, second.txid).expect("the journal is writable");
     let again = Wallet::open(wallet.path()).expect("open");
     let kept: Vec<Outgoing> = again.outgoing(&CHAIN).cloned().collect();
     assert_eq!((kept.len(), kept[0].replaced_by), (1, None));
-    let long = Outgoing {
-        comment: "x".repeat(2_000),
-        ..sent(4)
-    };
+    let long = Outgoing { comment: "x".repeat(2_000), ..sent(4) };
     assert!(matches!(
         wallet.record_outgoing(CHAIN, &[long], None, |_| false),
         Err(WalletError::TextTooLong { .. })
@@ -88,13 +72,8 @@ fn outgoing_txs_do_not_grow_wallet_file() {
         let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
         let tx = transaction(&[OutPoint::NULL], to, number);
         record(&mut wallet, Outgoing::new(tx, 9));
-        let now = fs::metadata(journal_of(&wallet))
-            .expect("the file exists")
-            .len();
-        assert!(
-            now - size < 200_000,
-            "each transaction appends only its own entry"
-        );
+        let now = fs::metadata(journal_of(&wallet)).expect("the file exists").len();
+        assert!(now - size < 200_000, "each transaction appends only its own entry");
         size = now;
     }
     assert!(size > 3_000_000);
@@ -106,12 +85,7 @@ fn outgoing_txs_do_not_grow_wallet_file() {
     let recorded = again.record_outgoing(CHAIN, &[sent(1)], None, |_| true);
     recorded.expect("the directory is writable");
     assert_eq!(ids(&again), [sent(1).txid]);
-    assert!(
-        fs::metadata(journal_of(&again))
-            .expect("the file exists")
-            .len()
-            < 1_000
-    );
+    assert!(fs::metadata(journal_of(&again)).expect("the file exists").len() < 1_000);
     wallet.refresh().expect("readable");
     assert_eq!(ids(&wallet), [sent(1).txid], "another process sees it, too");
 }
@@ -126,17 +100,11 @@ fn record_keyed(wallet: &mut Wallet, number: u32) {
         fee: Amount::ZERO,
         change: Amount::ZERO,
     };
-    wallet
-        .record_outgoing(CHAIN, &[sent], Some(key), |_| false)
-        .unwrap();
+    wallet.record_outgoing(CHAIN, &[sent], Some(key), |_| false).unwrap();
 }
 
 fn has_key(path: &Path, id: &str) -> bool {
-    Wallet::open(path)
-        .unwrap()
-        .payment_ids()
-        .get(CHAIN, id)
-        .is_some()
+    Wallet::open(path).unwrap().payment_ids().get(CHAIN, id).is_some()
 }
 
 #[test]
@@ -147,10 +115,7 @@ fn torn_write_leaves_a_payment_with_its_key_or_neither() {
     for length in (0..=whole.len()).rev().step_by(16) {
         fs::write(journal_of(&wallet), &whole[..length]).unwrap();
         let has_payment = !ids(&Wallet::open(wallet.path()).unwrap()).is_empty();
-        assert_eq!(
-            [has_payment, has_key(wallet.path(), "1")],
-            [length == whole.len(); 2]
-        );
+        assert_eq!([has_payment, has_key(wallet.path(), "1")], [length == whole.len(); 2]);
     }
 }
 
@@ -169,12 +134,7 @@ fn key_outlasts_pruning_a_backup_and_a_rollback_but_not_a_rejection() {
     wallet.back_up(&copy).unwrap();
     let saved = Wallet::restore_file(&restored, no_data_dir(), &copy).unwrap();
     assert!(has_key(&restored, "1"));
-    assert!(
-        saved
-            .payment_ids()
-            .get(ChainId::from_bytes([2; 32]), "1")
-            .is_none()
-    );
+    assert!(saved.payment_ids().get(ChainId::from_bytes([2; 32]), "1").is_none());
     record_keyed(&mut wallet, 3);
     for forgets_ids in [false, true] {
         wallet.roll_back(&CHAIN, Some(&saved), forgets_ids).unwrap();
@@ -195,10 +155,7 @@ fn key_that_version_3_has_freed_counts_as_used() {
     assert!(has_key(wallet.path(), "1"));
 
     // That release could then pay with the key again. Its latest payment counts.
-    let again = PaymentId {
-        txid: sent(2).txid,
-        ..key
-    };
+    let again = PaymentId { txid: sent(2).txid, ..key };
     let mut keyed = serde_json::json!({ "keyed": { "key": again } });
     keyed["keyed"]["key"]["lone_node"] = 1.into();
     write_line(&mut bytes, &wallet.file.id, &keyed);
@@ -212,10 +169,7 @@ fn key_that_version_3_has_freed_counts_as_used() {
 fn restored_wallet_keeps_the_keys_that_the_data_directory_has() {
     let (temporary, mut wallet) = plain();
     let elsewhere = tempfile::tempdir().unwrap();
-    let (copy, dir) = (
-        elsewhere.path().join("copy.json"),
-        temporary.path().join("data"),
-    );
+    let (copy, dir) = (elsewhere.path().join("copy.json"), temporary.path().join("data"));
     wallet.back_up(&copy).unwrap();
     record_keyed(&mut wallet, 1);
     let phrase = wallet.recovery_phrase().unwrap();
@@ -242,16 +196,8 @@ fn settled_txs_are_pruned_when_address_triggers_compaction() {
         let payment = Outgoing::new(transaction(&[OutPoint::NULL], to, number), 9);
         let recorded = wallet.record_outgoing(CHAIN, &[payment], None, |_| true);
         recorded.expect("the directory is writable");
-        assert!(
-            ids(&wallet).len() <= 7,
-            "seven transactions reach the compaction threshold"
-        );
-        assert!(
-            fs::metadata(journal_of(&wallet))
-                .expect("the file exists")
-                .len()
-                < 1_300_000
-        );
+        assert!(ids(&wallet).len() <= 7, "seven transactions reach the compaction threshold");
+        assert!(fs::metadata(journal_of(&wallet)).expect("the file exists").len() < 1_300_000);
     }
 }
 
@@ -386,11 +332,7 @@ fn corrupt_and_foreign_journal_lines_are_skipped() {
     }
     let log = journal_of(&wallet);
     let mut bytes = fs::read(&log).expect("readable");
-    let second = bytes
-        .iter()
-        .position(|byte| *byte == b'\n')
-        .expect("a line")
-        + 50;
+    let second = bytes.iter().position(|byte| *byte == b'\n').expect("a line") + 50;
     bytes[second] ^= 1;
     fs::write(&log, &bytes).expect("writable");
     let again = Wallet::open(wallet.path()).expect("open");
@@ -416,10 +358,7 @@ fn no_wallet_is_put_beside_the_journal_of_another() {
         Wallet::restore_file(path, no_data_dir(), other.path()).map(drop),
         other.back_up(path),
     ] {
-        assert!(
-            matches!(result, Err(WalletError::Leftovers { .. })),
-            "{result:?}"
-        );
+        assert!(matches!(result, Err(WalletError::Leftovers { .. })), "{result:?}");
     }
     assert!(!path.exists());
     assert_eq!(fs::read(journal_of(&moved)).unwrap(), journal);
@@ -433,11 +372,7 @@ fn world_readable_journal_is_rejected() {
     record(&mut wallet, sent(1));
     let log = journal_of(&wallet);
     let mode = |mode| fs::set_permissions(&log, fs::Permissions::from_mode(mode));
-    let is = fs::metadata(&log)
-        .expect("the file exists")
-        .permissions()
-        .mode()
-        & 0o777;
+    let is = fs::metadata(&log).expect("the file exists").permissions().mode() & 0o777;
     assert_eq!(is, 0o600);
     mode(0o644).expect("ours");
     let rejected = Wallet::open(wallet.path());
@@ -469,8 +404,7 @@ fn entry_after_torn_line_is_readable() {
     record(&mut wallet, sent(1));
     let mut log = OpenOptions::new().append(true).open(journal_of(&wallet));
     let log = log.as_mut().expect("the file exists");
-    log.write_all(b"0123456789abcdef {\"sent")
-        .expect("writable");
+    log.write_all(b"0123456789abcdef {\"sent").expect("writable");
     record(&mut wallet, sent(2));
     let again = Wallet::open(wallet.path()).expect("open");
     assert_eq!(ids(&again), ids(&wallet));

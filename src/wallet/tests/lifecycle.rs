@@ -10,19 +10,13 @@ use crate::{Branch, GAP_LIMIT, LOOKAHEAD, PhraseError, WalletError};
 #[test]
 fn a_reopened_wallet_is_the_same_wallet() {
     for (_dir, mut wallet) in [plain(), encrypted()] {
-        let made: Vec<_> = (0..3)
-            .map(|_| wallet.draw(COIN_TYPE).expect("new"))
-            .collect();
+        let made: Vec<_> = (0..3).map(|_| wallet.draw(COIN_TYPE).expect("new")).collect();
         let change = wallet.draw_change(COIN_TYPE).expect("new");
         let other_network = wallet.draw(0).expect("new");
         let mut again = Wallet::open(wallet.path()).expect("open");
         assert_eq!(again.addresses(COIN_TYPE), wallet.addresses(COIN_TYPE));
         assert_eq!(again.addresses(0).len(), 1);
-        assert!(
-            made.iter()
-                .chain([&change, &other_network])
-                .all(|hash| again.owns(hash))
-        );
+        assert!(made.iter().chain([&change, &other_network]).all(|hash| again.owns(hash)));
         assert!(again.addresses(7).is_empty());
 
         assert_eq!(again.is_locked(), again.is_encrypted());
@@ -47,10 +41,7 @@ fn addresses_are_listed_in_reveal_order_with_paths() {
     let change = wallet.draw_change(COIN_TYPE).expect("new");
     let second = wallet.draw(COIN_TYPE).expect("new");
     let list = wallet.addresses(COIN_TYPE);
-    let found: Vec<_> = list
-        .iter()
-        .map(|a| (a.hash, a.path(), a.is_change()))
-        .collect();
+    let found: Vec<_> = list.iter().map(|a| (a.hash, a.path(), a.is_change())).collect();
     assert_eq!(
         found,
         [
@@ -60,10 +51,7 @@ fn addresses_are_listed_in_reveal_order_with_paths() {
         ]
     );
     assert!(list.iter().all(|a| a.created > 1_600_000_000));
-    assert_eq!(
-        wallet.address(COIN_TYPE, &change).map(|a| a.branch),
-        Some(Branch::Change)
-    );
+    assert_eq!(wallet.address(COIN_TYPE, &change).map(|a| a.branch), Some(Branch::Change));
 }
 
 #[test]
@@ -74,19 +62,10 @@ fn locked_wallet_derives_addresses_for_existing_accounts() {
     let locked = wallet.draw(COIN_TYPE).expect("new while locked");
     assert_ne!(locked, before);
     let error = wallet.draw(0).expect_err("unknown network");
-    assert!(matches!(
-        error,
-        WalletError::LockedForNewNetwork { coin_type: 0 }
-    ));
-    assert!(matches!(
-        wallet.secret_key_for(&locked),
-        Err(WalletError::Locked)
-    ));
+    assert!(matches!(error, WalletError::LockedForNewNetwork { coin_type: 0 }));
+    assert!(matches!(wallet.secret_key_for(&locked), Err(WalletError::Locked)));
     wallet.unlock(PASSPHRASE).expect("unlock");
-    let key = wallet
-        .secret_key_for(&locked)
-        .expect("unlocked")
-        .expect("own");
+    let key = wallet.secret_key_for(&locked).expect("unlocked").expect("own");
     assert_eq!(key.public_key().pubkey_hash(), locked);
 }
 
@@ -95,25 +74,15 @@ fn locked_wallet_derives_addresses_for_existing_accounts() {
 fn only_the_passphrase_unlocks() {
     let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
-    for wrong in [
-        "",
-        "Correct horse battery staple",
-        "correct horse battery staple ",
-    ] {
-        assert!(matches!(
-            wallet.unlock(wrong),
-            Err(WalletError::WrongPassphrase)
-        ));
+    for wrong in ["", "Correct horse battery staple", "correct horse battery staple "] {
+        assert!(matches!(wallet.unlock(wrong), Err(WalletError::WrongPassphrase)));
         assert!(wallet.is_locked());
     }
     wallet.unlock(PASSPHRASE).expect("unlock");
     assert!(!wallet.is_locked());
 
     let (_dir, mut wallet) = plain();
-    assert!(matches!(
-        wallet.unlock(PASSPHRASE),
-        Err(WalletError::NotEncrypted)
-    ));
+    assert!(matches!(wallet.unlock(PASSPHRASE), Err(WalletError::NotEncrypted)));
     assert!(matches!(wallet.lock(), Err(WalletError::NotEncrypted)));
 }
 
@@ -138,9 +107,7 @@ fn the_passphrase_can_be_set_changed_and_removed() {
     assert!(text(&wallet).contains(phrase.as_str()));
 
     for passphrase in ["one", "two"] {
-        wallet
-            .set_passphrase(Some(passphrase), cheap(), no_data_dir())
-            .expect("set");
+        wallet.set_passphrase(Some(passphrase), cheap(), no_data_dir()).expect("set");
         assert!(!wallet.is_locked());
         let first_word = phrase.split(' ').next().expect("words");
         assert!(!text(&wallet).contains(&format!("\"{first_word} ")));
@@ -151,23 +118,14 @@ fn the_passphrase_can_be_set_changed_and_removed() {
         ));
         wallet.unlock(passphrase).expect("unlock");
     }
-    assert!(matches!(
-        wallet.unlock("one"),
-        Err(WalletError::WrongPassphrase)
-    ));
+    assert!(matches!(wallet.unlock("one"), Err(WalletError::WrongPassphrase)));
     let before = text(&wallet);
     assert!(matches!(
         wallet.set_passphrase(Some(""), cheap(), no_data_dir()),
         Err(WalletError::EmptyPassphrase)
     ));
-    assert_eq!(
-        text(&wallet),
-        before,
-        "a rejected passphrase changes nothing"
-    );
-    wallet
-        .set_passphrase(None, cheap(), no_data_dir())
-        .expect("remove");
+    assert_eq!(text(&wallet), before, "a rejected passphrase changes nothing");
+    wallet.set_passphrase(None, cheap(), no_data_dir()).expect("remove");
     let again = Wallet::open(wallet.path()).expect("open");
     assert!(!again.is_locked() && again.owns(&hash));
     assert_eq!(again.recovery_phrase().expect("plain"), phrase);
@@ -179,15 +137,13 @@ fn another_process_finds_a_changed_passphrase_and_locks() {
     let (_dir, mut one) = plain();
     let mut two = Wallet::open(one.path()).expect("open");
     assert!(!two.is_locked());
-    one.set_passphrase(Some("p"), cheap(), no_data_dir())
-        .expect("set");
+    one.set_passphrase(Some("p"), cheap(), no_data_dir()).expect("set");
     one.draw(COIN_TYPE).expect("new");
     two.refresh().expect("refresh");
     assert!(two.is_locked());
     two.draw(COIN_TYPE).expect("new while locked");
     two.unlock("p").expect("unlock");
-    one.set_passphrase(None, cheap(), no_data_dir())
-        .expect("remove");
+    one.set_passphrase(None, cheap(), no_data_dir()).expect("remove");
     one.refresh().expect("refresh");
     assert_eq!(one.addresses(COIN_TYPE).len(), 2);
     two.refresh().expect("refresh");
@@ -211,21 +167,12 @@ fn nothing_is_overwritten() {
 #[test]
 fn failed_creation_leaves_no_file() {
     let (dir, path) = temp_wallet_path();
-    assert!(matches!(
-        Wallet::create(&path, Some("")),
-        Err(WalletError::EmptyPassphrase)
-    ));
+    assert!(matches!(Wallet::create(&path, Some("")), Err(WalletError::EmptyPassphrase)));
     let error = Wallet::restore(&path, no_data_dir(), "abandon abandon", None, cheap())
         .expect_err("must be rejected");
-    assert!(matches!(
-        error,
-        WalletError::BadPhrase(PhraseError::WordCount { found: 2 })
-    ));
+    assert!(matches!(error, WalletError::BadPhrase(PhraseError::WordCount { found: 2 })));
     assert_eq!(fs::read_dir(dir.path()).expect("list").count(), 0);
-    assert!(matches!(
-        Wallet::open(&path),
-        Err(WalletError::NotFound { .. })
-    ));
+    assert!(matches!(Wallet::open(&path), Err(WalletError::NotFound { .. })));
 }
 
 /// The expected address is the standard BIP44 testnet address for this phrase (see `keychain::hd`).
@@ -234,10 +181,7 @@ fn phrase_restores_standard_bip44_addresses() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
     let hash = wallet.draw(1).expect("new");
-    assert_eq!(
-        Address::new(hash, 0x6f).to_string(),
-        "mkpZhYtJu2r87Js3pDiWJDmPte2NRZ8bJV"
-    );
+    assert_eq!(Address::new(hash, 0x6f).to_string(), "mkpZhYtJu2r87Js3pDiWJDmPte2NRZ8bJV");
     assert_eq!(wallet.recovery_phrase().expect("plain").as_str(), PHRASE);
 
     // 24 words: BIP39's vector of 32 bytes 0x7f.
@@ -276,9 +220,7 @@ fn discovery_bridges_gaps_below_the_limit() {
             Wallet::restore(&path, no_data_dir(), PHRASE, None, cheap()).expect("restore");
         restored.ensure_account(COIN_TYPE).expect("writable");
         let count = restored
-            .discover(COIN_TYPE, crate::LOOKAHEAD, |hash| {
-                used.contains(hash) || *hash == change
-            })
+            .discover(COIN_TYPE, crate::LOOKAHEAD, |hash| used.contains(hash) || *hash == change)
             .expect("discover");
         assert!(restored.owns(&used[0]) && restored.owns(&change));
         assert_eq!(restored.owns(&used[1]), found, "{unused} unused in between");
@@ -299,15 +241,8 @@ fn debug_output_contains_no_secrets() {
         for word in phrase.split(' ') {
             assert!(!shown.contains(&format!("{word} ")), "{word}");
         }
-        assert!(
-            !shown.contains(&hex::encode(
-                wallet
-                    .unlocked
-                    .as_ref()
-                    .expect("unlocked")
-                    .entropy
-                    .as_bytes()
-            ))
-        );
+        assert!(!shown.contains(&hex::encode(
+            wallet.unlocked.as_ref().expect("unlocked").entropy.as_bytes()
+        )));
     }
 }

@@ -47,8 +47,5 @@ fn plain() -> (TempDir, Wallet) {
 
 fn encrypted() -> (TempDir, Wallet) {
     let (dir, path) = temp_wallet_path();
-    (
-        dir,
-        Wallet::create_with(path, Some(PASSPHRASE), cheap(), 0).expect("create"),
-    )
+    (dir, Wallet::create_with(path, Some(PASSPHRASE), cheap(), 0).expect("create"))
 }

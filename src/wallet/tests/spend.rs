@@ -16,9 +16,7 @@ use crate::{
 };
 
 fn pay(wallet: &Wallet, request: &Payment) -> Result<SignedTransaction, PaymentError> {
-    sign_prepared(&ChainSpec::regtest(), prepare(request)?, |hash| {
-        wallet.secret_key_for(hash)
-    })
+    sign_prepared(&ChainSpec::regtest(), prepare(request)?, |hash| wallet.secret_key_for(hash))
 }
 
 fn amount(units: u64) -> Amount {
@@ -26,17 +24,9 @@ fn amount(units: u64) -> Amount {
 }
 
 fn coin_of(hash: PubkeyHash, tag: u8, units: u64) -> WalletCoin {
-    let coin = Coin {
-        value: amount(units),
-        pubkey_hash: hash,
-        height: 1,
-        is_coinbase: false,
-    };
+    let coin = Coin { value: amount(units), pubkey_hash: hash, height: 1, is_coinbase: false };
     WalletCoin {
-        outpoint: OutPoint {
-            txid: Txid::from_bytes([tag; 32]),
-            vout: tag.into(),
-        },
+        outpoint: OutPoint { txid: Txid::from_bytes([tag; 32]), vout: tag.into() },
         coin,
         confirmations: 3,
     }
@@ -48,10 +38,7 @@ fn payee(tag: u8) -> PubkeyHash {
 
 fn payment(from: Vec<WalletCoin>, units: u64) -> Payment {
     let recipients = vec![(payee(0xaa), amount(units))];
-    Payment {
-        dust_limit: DUST_LIMIT,
-        ..Payment::new(recipients, FeeRate::ZERO, payee(0xcc), from)
-    }
+    Payment { dust_limit: DUST_LIMIT, ..Payment::new(recipients, FeeRate::ZERO, payee(0xcc), from) }
 }
 
 /// Asserts that every input has a valid signature by its owner, and that inputs equal outputs plus
@@ -70,11 +57,7 @@ fn assert_valid(signed: &SignedTransaction, from: &[WalletCoin]) {
         assert!(verify(&key, &digest, &signature), "input {index}");
         total += coin.coin.value.units();
     }
-    let paid: u64 = tx
-        .outputs
-        .iter()
-        .map(|o| o.value.check().expect("amount").units())
-        .sum();
+    let paid: u64 = tx.outputs.iter().map(|o| o.value.check().expect("amount").units()).sum();
     assert_eq!(total, paid + signed.fee.units());
     assert_eq!(signed.txid, tx.txid());
     assert_eq!(Transaction::from_bytes(&tx.to_bytes()).as_ref(), Ok(tx));
@@ -99,19 +82,9 @@ fn signs_every_input_with_its_own_key() {
         assert_valid(&signed, &from);
         let size = u64::try_from(signed.tx.encoded_len()).expect("small");
         assert!(signed.fee.units() >= 7 * size && signed.fee.units() <= 7 * (size + 8));
-        assert_eq!(
-            signed.tx.outputs[0].script_pubkey.as_p2pkh(),
-            Some(payee(0xaa))
-        );
-        assert_eq!(
-            signed.tx.outputs[1].script_pubkey.as_p2pkh(),
-            Some(payee(0xcc))
-        );
-        assert_eq!(
-            pay(&wallet, &request).expect("again").txid,
-            signed.txid,
-            "deterministic"
-        );
+        assert_eq!(signed.tx.outputs[0].script_pubkey.as_p2pkh(), Some(payee(0xaa)));
+        assert_eq!(signed.tx.outputs[1].script_pubkey.as_p2pkh(), Some(payee(0xcc)));
+        assert_eq!(pay(&wallet, &request).expect("again").txid, signed.txid, "deterministic");
     }
 }
 
@@ -122,15 +95,9 @@ fn can_send_entire_balance_but_no_more() {
     let hash = wallet.draw(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
     let error = pay(&wallet, &payment(from.clone(), 51 * COIN)).expect_err("insufficient funds");
-    assert_eq!(
-        error.to_string(),
-        "not enough funds: 50 available, 51 needed with the fee"
-    );
+    assert_eq!(error.to_string(), "not enough funds: 50 available, 51 needed with the fee");
     let signed = pay(&wallet, &payment(from.clone(), 50 * COIN)).expect("pay");
-    assert_eq!(
-        (signed.fee, signed.change, signed.tx.outputs.len()),
-        (Amount::ZERO, None, 1)
-    );
+    assert_eq!((signed.fee, signed.change, signed.tx.outputs.len()), (Amount::ZERO, None, 1));
     assert_valid(&signed, &from);
 }
 
@@ -147,10 +114,7 @@ fn invalid_payments_get_specific_errors() {
     assert!(matches!(rejected(&request), PaymentError::NoRecipients));
 
     request.recipients = vec![(payee(1), amount(1)), (payee(2), Amount::ZERO)];
-    assert!(matches!(
-        rejected(&request),
-        PaymentError::AmountZero { position: 2 }
-    ));
+    assert!(matches!(rejected(&request), PaymentError::AmountZero { position: 2 }));
 
     request.recipients = vec![(payee(1), Amount::MAX), (payee(2), amount(1))];
     assert!(matches!(rejected(&request), PaymentError::SumOverflow));
@@ -190,10 +154,7 @@ fn recipient_amount_may_be_below_dust_limit() {
 
     let to = [(payee(2), None), (payee(3), None)];
     let all = |units| sweep_amounts(&[coin_of(hash, 1, units)], &to, FeeRate::ZERO, Amount::ZERO);
-    assert_eq!(
-        all(2).expect("one satoshi each"),
-        [(payee(2), amount(1)), (payee(3), amount(1))]
-    );
+    assert_eq!(all(2).expect("one satoshi each"), [(payee(2), amount(1)), (payee(3), amount(1))]);
     assert!(matches!(all(1), Err(PaymentError::NotEnoughFunds { .. })));
 }
 
@@ -212,28 +173,16 @@ fn absurd_fee_requires_override() {
 
     // 226 bytes at 100,000 sat/vB cost 0.226 coins.
     let mut request = with_rate(COIN, 100_000);
-    assert!(matches!(
-        pay(&wallet, &request),
-        Err(PaymentError::AbsurdFee { .. })
-    ));
+    assert!(matches!(pay(&wallet, &request), Err(PaymentError::AbsurdFee { .. })));
     request.max_fee = Amount::MAX;
-    assert_valid(
-        &pay(&wallet, &request).expect("the absurd fee is allowed"),
-        &from,
-    );
+    assert_valid(&pay(&wallet, &request).expect("the absurd fee is allowed"), &from);
     assert!(matches!(
         pay(&wallet, &with_rate(40 * COIN, 100_000)),
         Err(PaymentError::AbsurdFee { .. })
     ));
-    assert!(
-        pay(&wallet, &with_rate(DUST_LIMIT, 40_000)).is_ok(),
-        "the fee is under 0.1 coin"
-    );
+    assert!(pay(&wallet, &with_rate(DUST_LIMIT, 40_000)).is_ok(), "the fee is under 0.1 coin");
     let error = pay(&wallet, &with_rate(COIN, u64::MAX)).expect_err("must be rejected");
-    assert!(matches!(
-        error,
-        PaymentError::FeeRateTooHigh { rate: u64::MAX }
-    ));
+    assert!(matches!(error, PaymentError::FeeRateTooHigh { rate: u64::MAX }));
 }
 
 #[test]
@@ -255,11 +204,10 @@ fn a_key_of_another_address_is_not_used() {
     let one = wallet.draw(COIN_TYPE).expect("new");
     let two = wallet.draw(COIN_TYPE).expect("new");
     let request = payment(vec![coin_of(one, 1, COIN)], COIN);
-    let result = sign_prepared(
-        &ChainSpec::regtest(),
-        prepare(&request).expect("sufficient funds"),
-        |_| wallet.secret_key_for(&two),
-    );
+    let result =
+        sign_prepared(&ChainSpec::regtest(), prepare(&request).expect("sufficient funds"), |_| {
+            wallet.secret_key_for(&two)
+        });
     assert!(matches!(result, Err(PaymentError::NotOurs(hash)) if hash == one));
 }
 

@@ -22,14 +22,9 @@ fn kinds() -> [(TempDir, Wallet); 2] {
 /// Asserts that opening fails with a corruption or version error that names the file and leaks no
 /// secret.
 fn assert_rejected(path: &Path, phrase: &str, what: &str) {
-    let error = Wallet::open(path)
-        .err()
-        .unwrap_or_else(|| panic!("{what} was accepted"));
+    let error = Wallet::open(path).err().unwrap_or_else(|| panic!("{what} was accepted"));
     assert!(
-        matches!(
-            error,
-            WalletError::Corrupt { .. } | WalletError::UnknownVersion { .. }
-        ),
+        matches!(error, WalletError::Corrupt { .. } | WalletError::UnknownVersion { .. }),
         "{what}: {error}"
     );
     let text = format!("{error} {error:?}");
@@ -84,30 +79,19 @@ fn unsupported_files_get_specific_errors() {
     let newer = good.replace("\"version\": 1", "\"version\": 5");
     let other = good.replace("quarry-wallet", "other-wallet");
     for (text, part) in [
-        (
-            newer.as_str(),
-            "wallet format 5, but this version of quarry supports up to format 4",
-        ),
+        (newer.as_str(), "wallet format 5, but this version of quarry supports up to format 4"),
         (other.as_str(), "not a Quarry wallet file"),
         ("", "not JSON"),
         ("[]", "not JSON"),
-        (
-            "{\"format\":\"quarry-wallet\",\"version\":1}",
-            "invalid content at line",
-        ),
+        ("{\"format\":\"quarry-wallet\",\"version\":1}", "invalid content at line"),
     ] {
         fs::write(wallet.path(), text).expect("write");
-        let error = Wallet::open(wallet.path())
-            .expect_err("must be rejected")
-            .to_string();
+        let error = Wallet::open(wallet.path()).expect_err("must be rejected").to_string();
         assert!(error.contains(part), "{error}");
     }
     let deep = "[".repeat(1 << 20);
     fs::write(wallet.path(), deep).expect("write");
-    assert!(matches!(
-        Wallet::open(wallet.path()),
-        Err(WalletError::Corrupt { .. })
-    ));
+    assert!(matches!(Wallet::open(wallet.path()), Err(WalletError::Corrupt { .. })));
 }
 
 /// Applies `edit` to the wallet file's text and recomputes the checksum, as an attacker with write
@@ -122,18 +106,10 @@ fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
 #[test]
 fn forged_kdf_cost_is_rejected_on_open() {
     let (_dir, wallet) = encrypted();
-    forge(&wallet, |text| {
-        text.replace("\"memory_kib\": 8", "\"memory_kib\": 1099511627776")
-    });
+    forge(&wallet, |text| text.replace("\"memory_kib\": 8", "\"memory_kib\": 1099511627776"));
     let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(
-        matches!(
-            error,
-            WalletError::KdfOutOfBounds {
-                found: 1_099_511_627_776,
-                ..
-            }
-        ),
+        matches!(error, WalletError::KdfOutOfBounds { found: 1_099_511_627_776, .. }),
         "{error}"
     );
 }
@@ -149,14 +125,9 @@ fn a_forged_header_does_not_unlock() {
         .find(|line| line.contains("\"created\""))
         .expect("header")
         .to_owned();
-    forge(&wallet, |text| {
-        text.replacen(&created, "  \"created\": 12345,", 1)
-    });
+    forge(&wallet, |text| text.replacen(&created, "  \"created\": 12345,", 1));
     let mut opened = Wallet::open(wallet.path()).expect("the checksum fits");
-    assert!(matches!(
-        opened.unlock(PASSPHRASE),
-        Err(WalletError::WrongPassphrase)
-    ));
+    assert!(matches!(opened.unlock(PASSPHRASE), Err(WalletError::WrongPassphrase)));
 }
 
 /// An attacker with write access substitutes an address or xpub. Unlocking must detect it.
@@ -166,10 +137,7 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
     let theirs = other.draw(COIN_TYPE).expect("new");
     let their_file = fs::read_to_string(other.path()).expect("read");
     let xpub_of = |text: &str| -> String {
-        let line = text
-            .lines()
-            .find(|line| line.contains("\"xpub\""))
-            .expect("xpub");
+        let line = text.lines().find(|line| line.contains("\"xpub\"")).expect("xpub");
         line.to_owned()
     };
 
@@ -198,12 +166,8 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
     for (_dir, mut wallet) in [plain(), encrypted()] {
         wallet.draw(COIN_TYPE).expect("new");
         let mut writer = Wallet::open(wallet.path()).expect("open");
-        let ours = writer
-            .next_address(COIN_TYPE, Branch::External)
-            .expect("new");
-        forge(&wallet, |text| {
-            text.replace(&ours.to_string(), &theirs.to_string())
-        });
+        let ours = writer.next_address(COIN_TYPE, Branch::External).expect("new");
+        forge(&wallet, |text| text.replace(&ours.to_string(), &theirs.to_string()));
         let error = wallet.draw(COIN_TYPE).expect_err("must be rejected");
         assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(!wallet.owns(&theirs));
@@ -214,9 +178,7 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
 fn inconsistent_address_lists_are_rejected() {
     let (_dir, mut wallet) = plain();
     let one = wallet.draw(COIN_TYPE).expect("new");
-    let two = wallet
-        .next_address(COIN_TYPE, Branch::External)
-        .expect("new");
+    let two = wallet.next_address(COIN_TYPE, Branch::External).expect("new");
     let good = fs::read(wallet.path()).expect("read");
     let edits: [(&str, String, String); 5] = [
         ("an address twice", two.to_string(), one.to_string()),
@@ -225,21 +187,9 @@ fn inconsistent_address_lists_are_rejected() {
             "\"next_external\": 2".to_owned(),
             "\"next_external\": 1".to_owned(),
         ),
-        (
-            "a gap",
-            "\"index\": 1".to_owned(),
-            "\"index\": 5".to_owned(),
-        ),
-        (
-            "a wrong branch",
-            "\"change\": false".to_owned(),
-            "\"change\": true".to_owned(),
-        ),
-        (
-            "another id",
-            wallet.file.id.to_string(),
-            PubkeyHash::ZERO.to_string(),
-        ),
+        ("a gap", "\"index\": 1".to_owned(), "\"index\": 5".to_owned()),
+        ("a wrong branch", "\"change\": false".to_owned(), "\"change\": true".to_owned()),
+        ("another id", wallet.file.id.to_string(), PubkeyHash::ZERO.to_string()),
     ];
     for (what, from, to) in edits {
         fs::write(wallet.path(), &good).expect("write");
@@ -247,13 +197,8 @@ fn inconsistent_address_lists_are_rejected() {
             assert!(text.contains(&from), "{what}");
             text.replacen(&from, &to, 1)
         });
-        let error = Wallet::open(wallet.path())
-            .err()
-            .unwrap_or_else(|| panic!("{what}"));
-        assert!(
-            matches!(error, WalletError::Corrupt { .. }),
-            "{what}: {error}"
-        );
+        let error = Wallet::open(wallet.path()).err().unwrap_or_else(|| panic!("{what}"));
+        assert!(matches!(error, WalletError::Corrupt { .. }), "{what}: {error}");
     }
 }
 
@@ -266,23 +211,14 @@ fn symlink_or_loose_permissions_are_rejected() {
     let (dir, mut wallet) = plain();
     let link = dir.path().join("link.json");
     symlink(wallet.path(), &link).expect("link");
-    assert!(matches!(
-        Wallet::open(&link),
-        Err(WalletError::Symlink { .. })
-    ));
-    assert!(matches!(
-        Wallet::create(&link, None),
-        Err(WalletError::AlreadyExists { .. })
-    ));
+    assert!(matches!(Wallet::open(&link), Err(WalletError::Symlink { .. })));
+    assert!(matches!(Wallet::create(&link, None), Err(WalletError::AlreadyExists { .. })));
 
     fs::set_permissions(wallet.path(), PermissionsExt::from_mode(0o644)).expect("chmod");
     let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(matches!(error, WalletError::WrongMode { mode: 0o644, .. }));
     assert!(error.to_string().contains("chmod 600"), "{error}");
-    assert!(matches!(
-        wallet.draw(COIN_TYPE),
-        Err(WalletError::WrongMode { .. })
-    ));
+    assert!(matches!(wallet.draw(COIN_TYPE), Err(WalletError::WrongMode { .. })));
 }
 
 #[test]
@@ -291,15 +227,9 @@ fn a_wallet_swapped_or_removed_while_open_is_noticed() {
     let (_other_dir, other) = plain();
     let other_bytes = fs::read(other.path()).expect("read");
     fs::write(wallet.path(), &other_bytes).expect("write");
-    assert!(matches!(
-        wallet.draw(COIN_TYPE),
-        Err(WalletError::Replaced { .. })
-    ));
+    assert!(matches!(wallet.draw(COIN_TYPE), Err(WalletError::Replaced { .. })));
     assert_eq!(fs::read(wallet.path()).expect("read"), other_bytes);
     fs::remove_file(wallet.path()).expect("remove");
-    assert!(matches!(
-        wallet.draw(COIN_TYPE),
-        Err(WalletError::NotFound { .. })
-    ));
+    assert!(matches!(wallet.draw(COIN_TYPE), Err(WalletError::NotFound { .. })));
     assert!(!wallet.path().exists(), "never made again by itself");
 }

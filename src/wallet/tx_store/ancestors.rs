@@ -23,8 +23,7 @@ pub(super) struct Ancestors {
 
 impl Ancestors {
     fn insert(&mut self, txid: Txid, points: Vec<OutPoint>) {
-        self.spends
-            .extend(points.iter().map(|point| (*point, txid)));
+        self.spends.extend(points.iter().map(|point| (*point, txid)));
         self.inputs.insert(txid, points);
     }
 
@@ -129,10 +128,7 @@ impl TxStore {
                 stack.extend(spent.iter().map(|point| point.txid));
             }
         }
-        points
-            .into_iter()
-            .map(|point| (point, conflicts.get(&point).copied()))
-            .collect()
+        points.into_iter().map(|point| (point, conflicts.get(&point).copied())).collect()
     }
 
     /// Records the conflicts of `tx`, in `block`, with the ancestors.
@@ -163,9 +159,7 @@ impl TxStore {
         }
         for txid in losers {
             // A reorg disconnects the lowest block last, so a higher conflict would add nothing.
-            let lowest = self
-                .status(&txid)
-                .and_then(|place| place.conflicting_block());
+            let lowest = self.status(&txid).and_then(|place| place.conflicting_block());
             if lowest.is_none_or(|(_, height)| conflict.height < height)
                 && let Some(mut entry) = self.take(&txid)
             {

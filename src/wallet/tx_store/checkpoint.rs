@@ -46,8 +46,7 @@ impl TxStore {
         db: &TableDb,
         history: HistoryMark,
     ) -> Result<(), StorageError> {
-        self.unsaved
-            .retain(|txid| !self.confirmed.add_unsaved(txid));
+        self.unsaved.retain(|txid| !self.confirmed.add_unsaved(txid));
         let checkpoint = Checkpoint {
             tip: self.tip,
             counters: self.confirmed.counters,

@@ -39,11 +39,7 @@ pub struct MissingAncestor {
 
 impl MissingAncestor {
     pub(super) const fn reward(seen: u64, txid: Txid) -> Self {
-        Self {
-            is_reward: true,
-            seen,
-            txid,
-        }
+        Self { is_reward: true, seen, txid }
     }
 }
 
@@ -63,10 +59,7 @@ impl SeenOrder {
 
     pub(super) const fn from_key(key: [u8; 16]) -> Self {
         let key = u128::from_be_bytes(key);
-        Self {
-            seen: (key >> 64) as u64,
-            sequence: key as u64,
-        }
+        Self { seen: (key >> 64) as u64, sequence: key as u64 }
     }
 }
 
@@ -84,10 +77,7 @@ impl Entry {
     }
 
     pub(super) const fn order(&self) -> SeenOrder {
-        SeenOrder {
-            seen: self.view.seen,
-            sequence: self.sequence,
-        }
+        SeenOrder { seen: self.view.seen, sequence: self.sequence }
     }
 
     pub(super) fn reserved_inputs(&self) -> impl Iterator<Item = OutPoint> {

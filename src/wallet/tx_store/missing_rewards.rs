@@ -67,8 +67,7 @@ impl MissingRewards {
             credits: entry.view.credits.iter().map(|it| it.vout).collect(),
         };
         self.rows.insert(entry.order().key(), row);
-        self.orders
-            .insert(entry.view.txid.to_bytes(), entry.order());
+        self.orders.insert(entry.view.txid.to_bytes(), entry.order());
         self.total.add(1, &entry.view.credits);
     }
 
@@ -76,15 +75,12 @@ impl MissingRewards {
         if !self.next.contains_key(txid.as_bytes()) {
             let first = self.order(txid)?;
             let seen = first.seen.saturating_add(READ_AHEAD_SECONDS);
-            let rows = self.rows.range(
-                first.key()..=SeenOrder { seen, ..first }.key(),
-                Order::Ascending,
-            );
+            let rows =
+                self.rows.range(first.key()..=SeenOrder { seen, ..first }.key(), Order::Ascending);
             let rows =
                 rows.map(|(key, row)| (row.txid, (SeenOrder::from_key(key), row.into_owned())));
             self.next.clear();
-            self.next
-                .extend(rows.take(READ_AHEAD.min(self.total.count)));
+            self.next.extend(rows.take(READ_AHEAD.min(self.total.count)));
         }
         let (order, row) = self.next.remove(txid.as_bytes())?;
         let entry = row.entry(order)?;
@@ -109,10 +105,7 @@ impl MissingRewards {
 
     pub(super) fn iter(&self, order: Order) -> impl Iterator<Item = Entry> {
         // The limit spares a search among deleted rows.
-        let rows = self
-            .rows
-            .range(SeenOrder::ALL_KEYS, order)
-            .take(self.total.count);
+        let rows = self.rows.range(SeenOrder::ALL_KEYS, order).take(self.total.count);
         rows.filter_map(|(key, row)| row.entry(SeenOrder::from_key(key)))
     }
 }

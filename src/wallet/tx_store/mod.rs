@@ -107,12 +107,7 @@ impl TxStore {
     ) {
         for (index, tx) in (0_u32..).zip(&block.transactions) {
             if self.touches(tx, owns) {
-                let place = TxStatus::Block {
-                    hash,
-                    height,
-                    index,
-                    time: block.header.time,
-                };
+                let place = TxStatus::Block { hash, height, index, time: block.header.time };
                 self.confirm(tx, place, height, owns);
             }
             self.record_double_spends(tx, (hash, height));
@@ -152,8 +147,7 @@ impl TxStore {
             Some(before) if known.is_coinbase && before.view.credits == known.credits => {
                 let reward = Some(MissingAncestor::reward(known.seen, txid));
                 let lacks_later_reward = |child: &Entry| child.missing > reward;
-                self.unconfirmed
-                    .move_reward(txid, height, lacks_later_reward)
+                self.unconfirmed.move_reward(txid, height, lacks_later_reward)
             }
             _ => self.unconfirmed.children(txid).collect(),
         };
@@ -172,9 +166,7 @@ impl TxStore {
         for (loser, points) in lost {
             let spender = *txid.get_or_insert_with(|| tx.txid());
             if loser != spender {
-                let conflicts = points
-                    .into_iter()
-                    .map(|it| BlockConflict::new(it, spender, block));
+                let conflicts = points.into_iter().map(|it| BlockConflict::new(it, spender, block));
                 self.add_conflicts(&loser, conflicts);
             }
         }
@@ -215,9 +207,7 @@ impl TxStore {
         let losers = points.flat_map(|point| self.unconfirmed.spenders(point));
         let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
         // These include the transactions whose ancestors the block double-spends.
-        let descendants = txids
-            .iter()
-            .flat_map(|txid| self.unconfirmed.double_spent_by(*txid));
+        let descendants = txids.iter().flat_map(|txid| self.unconfirmed.double_spent_by(*txid));
         let mut affected: Vec<Txid> = losers.chain(descendants).copied().unique().collect();
         for txid in &affected {
             if let Some(mut entry) = self.take(txid) {
@@ -234,18 +224,12 @@ impl TxStore {
                     known.place = TxStatus::Abandoned;
                     let reward = Some(MissingAncestor::reward(known.seen, known.txid));
                     let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
-                    invalid.extend(
-                        self.unconfirmed
-                            .move_reward(known.txid, UNCONFIRMED, is_lost),
-                    );
+                    invalid.extend(self.unconfirmed.move_reward(known.txid, UNCONFIRMED, is_lost));
                 } else {
                     affected.push(known.txid);
                 }
                 let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
-                self.put(Entry {
-                    was_confirmed: true,
-                    ..entry
-                });
+                self.put(Entry { was_confirmed: true, ..entry });
             }
         }
         self.add_ancestors_in(block, &txids);
@@ -274,8 +258,7 @@ impl TxStore {
             return;
         }
         self.mempool.insert(txid, inputs(tx).collect());
-        self.mempool_spends
-            .extend(inputs(tx).map(|point| (point, txid)));
+        self.mempool_spends.extend(inputs(tx).map(|point| (point, txid)));
         if concerns_wallet {
             let mut entry = self.take_or_new(tx, txid, time, owns);
             self.set_abandoned(&mut entry, false);
@@ -371,10 +354,7 @@ impl TxStore {
 
     /// Returns whether [`take_changed`](Self::take_changed) has anything to return.
     pub(crate) fn has_changed(&self) -> bool {
-        self.unconfirmed
-            .changed
-            .as_ref()
-            .is_none_or(|it| !it.is_empty())
+        self.unconfirmed.changed.as_ref().is_none_or(|it| !it.is_empty())
     }
 
     /// Returns whether a transaction pays the wallet or spends one of its outputs.
@@ -394,11 +374,7 @@ impl TxStore {
     ) -> Entry {
         // The credits of a known transaction change if the wallet has gained addresses.
         let credits = credits(tx, txid, owns);
-        let place = if tx.is_coinbase() {
-            TxStatus::Abandoned
-        } else {
-            TxStatus::Sent
-        };
+        let place = if tx.is_coinbase() { TxStatus::Abandoned } else { TxStatus::Sent };
         let mut view = WalletTx::new(tx, txid, place, credits, self.debits(tx));
         if let Some(entry) = self.take(&txid) {
             view.copy_metadata(tx, &entry.view);

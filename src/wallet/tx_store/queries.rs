@@ -52,11 +52,7 @@ impl TxStore {
         let immature = self.immature_units(0);
         let (mut own, mut pending) = (0_u64, 0_u64);
         for coin in self.mempool_coins() {
-            let sum = if coin.is_trusted {
-                &mut own
-            } else {
-                &mut pending
-            };
+            let sum = if coin.is_trusted { &mut own } else { &mut pending };
             *sum += coin.coin.value.units();
         }
         WalletBalances {
@@ -100,8 +96,7 @@ impl TxStore {
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
     #[doc(hidden)]
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
-            .chain(self.mempool_coins())
+        self.listed_all(self.confirmed.coins_at(0..=u32::MAX)).chain(self.mempool_coins())
     }
 
     /// Returns the unspent outputs within a range of confirmations, optionally only those of
@@ -127,11 +122,8 @@ impl TxStore {
             }
             None => Box::new(self.confirmed.coins_at(lowest..=highest)),
         };
-        let unconfirmed = if confirmations.contains(&0) {
-            self.mempool_coins()
-        } else {
-            Vec::new()
-        };
+        let unconfirmed =
+            if confirmations.contains(&0) { self.mempool_coins() } else { Vec::new() };
         let found = self.listed_all(confirmed).chain(unconfirmed);
         Box::new(found.filter(move |coin| {
             let is_there = addresses.is_none_or(|wanted| wanted.contains(&coin.coin.pubkey_hash));
@@ -179,17 +171,11 @@ impl TxStore {
         involved: &OutPoints,
     ) -> Option<(usize, AddressCoins)> {
         let totals = self.confirmed.address(&owner)?;
-        let immature = self
-            .confirmed
-            .coins_mined_at(self.height_below(self.maturity)..);
-        let involved = involved
-            .iter()
-            .filter_map(|point| Some((*point, self.confirmed.coin(point)?)));
+        let immature = self.confirmed.coins_mined_at(self.height_below(self.maturity)..);
+        let involved =
+            involved.iter().filter_map(|point| Some((*point, self.confirmed.coin(point)?)));
         let coins = AddressCoins {
-            context: BalanceContext {
-                tip_height: self.tip.1,
-                coinbase_maturity: self.maturity,
-            },
+            context: BalanceContext { tip_height: self.tip.1, coinbase_maturity: self.maturity },
             owner,
             units: totals.units,
             special: immature.chain(involved).collect(),
@@ -228,9 +214,7 @@ impl TxStore {
             return self.confirmed.output(point);
         };
         let credits = &entry.view.credits;
-        let credit = credits[credits
-            .binary_search_by_key(&point.vout, |it| it.vout)
-            .ok()?];
+        let credit = credits[credits.binary_search_by_key(&point.vout, |it| it.vout).ok()?];
         Some(Coin {
             value: credit.value,
             pubkey_hash: credit.hash,
@@ -361,9 +345,9 @@ impl TxStore {
     pub fn confirmations(&self, place: TxStatus) -> i64 {
         match place {
             TxStatus::Block { height, .. } => i64::from(self.confirmations_at(height)),
-            TxStatus::Conflicted {
-                with: Some((_, height)),
-            } => -i64::from(self.confirmations_at(height)),
+            TxStatus::Conflicted { with: Some((_, height)) } => {
+                -i64::from(self.confirmations_at(height))
+            }
             TxStatus::Mempool
             | TxStatus::Sent
             | TxStatus::Abandoned
@@ -480,11 +464,7 @@ impl TxStore {
 
     /// Like [`newest_first`](Self::newest_first), without reading the rewards.
     pub fn newest_payments(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let unconfirmed = self
-            .unconfirmed
-            .iter()
-            .rev()
-            .map(|it| Cow::Borrowed(&it.view));
+        let unconfirmed = self.unconfirmed.iter().rev().map(|it| Cow::Borrowed(&it.view));
         self.in_display_order(unconfirmed, self.confirmed.payments(0, Order::Descending))
     }
 
@@ -493,9 +473,7 @@ impl TxStore {
         unconfirmed: impl Iterator<Item = Cow<'a, WalletTx>>,
         confirmed: impl Iterator<Item = WalletTx>,
     ) -> impl Iterator<Item = Cow<'a, WalletTx>> {
-        let mut inactive = unconfirmed
-            .filter(|tx| tx.place != TxStatus::Mempool)
-            .peekable();
+        let mut inactive = unconfirmed.filter(|tx| tx.place != TxStatus::Mempool).peekable();
         let mut confirmed = confirmed.peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
@@ -514,10 +492,7 @@ impl TxStore {
 
     /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed ones.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let confirmed = self
-            .confirmed
-            .since(height, Order::Ascending)
-            .map(Cow::Owned);
+        let confirmed = self.confirmed.since(height, Order::Ascending).map(Cow::Owned);
         confirmed.chain(self.unconfirmed.views(Order::Ascending))
     }
 }
@@ -531,10 +506,7 @@ mod tests {
     use super::*;
     use crate::testing::transaction;
 
-    const EXTERNAL: OutPoint = OutPoint {
-        txid: Txid::from_bytes([7; 32]),
-        vout: 0,
-    };
+    const EXTERNAL: OutPoint = OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 };
 
     fn hash(number: u8) -> PubkeyHash {
         PubkeyHash::from_bytes([number; 20])
@@ -551,10 +523,7 @@ mod tests {
     }
 
     fn point(tx: &Transaction, vout: u32) -> OutPoint {
-        OutPoint {
-            txid: tx.txid(),
-            vout,
-        }
+        OutPoint { txid: tx.txid(), vout }
     }
 
     /// Returns a store that has connected one block with these transactions.
@@ -567,10 +536,7 @@ mod tests {
             bits: CompactTarget(0),
             nonce: 0,
         };
-        let block = Block {
-            header,
-            transactions,
-        };
+        let block = Block { header, transactions };
         let mut store = TxStore::new(BlockHash::ZERO, 0, 1);
         store.connect(block.hash(), 1, &block, &owns);
         store
@@ -596,14 +562,7 @@ mod tests {
         let mut store = store_of(vec![paid.clone()]);
         let in_mempool = tx(&[point(&paid, 1)], &[9, 1], 500);
         store.add_mempool_tx(&in_mempool, in_mempool.txid(), 5, &owns);
-        let of_others = tx(
-            &[OutPoint {
-                vout: 1,
-                ..EXTERNAL
-            }],
-            &[2],
-            1_000,
-        );
+        let of_others = tx(&[OutPoint { vout: 1, ..EXTERNAL }], &[2], 1_000);
         store.add_mempool_tx(&of_others, of_others.txid(), 6, &owns);
         let listed: Vec<ListedCoin> = store.unspent().collect();
         assert_eq!(listed.len(), 3);
@@ -637,14 +596,7 @@ mod tests {
     fn untrusted_child_does_not_taint_trusted_parent() {
         let paid = tx(&[EXTERNAL], &[0], 1_000);
         let own = tx(&[point(&paid, 0)], &[1, 1], 500);
-        let theirs = tx(
-            &[OutPoint {
-                vout: 1,
-                ..EXTERNAL
-            }],
-            &[2],
-            1_000,
-        );
+        let theirs = tx(&[OutPoint { vout: 1, ..EXTERNAL }], &[2], 1_000);
         let mixed = tx(&[point(&theirs, 0), point(&own, 0)], &[1], 1_500);
         let after = tx(&[point(&own, 1)], &[2], 500);
         let mut store = store_of(vec![paid]);

@@ -34,20 +34,11 @@ pub(crate) struct BlockConflict {
 
 impl BlockConflict {
     pub(crate) const fn new(point: OutPoint, spender: Txid, block: (BlockHash, u32)) -> Self {
-        Self {
-            txid: point.txid,
-            vout: point.vout,
-            spender,
-            block: block.0,
-            height: block.1,
-        }
+        Self { txid: point.txid, vout: point.vout, spender, block: block.0, height: block.1 }
     }
 
     pub(super) const fn outpoint(&self) -> OutPoint {
-        OutPoint {
-            txid: self.txid,
-            vout: self.vout,
-        }
+        OutPoint { txid: self.txid, vout: self.vout }
     }
 }
 
@@ -56,10 +47,7 @@ impl TxStore {
     /// conflicts must be limited to blocks of the store's chain.
     pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = record.tx.txid();
-        match self
-            .confirmed
-            .update(&txid, |known| known.seen = record.seen)
-        {
+        match self.confirmed.update(&txid, |known| known.seen = record.seen) {
             Some(_) if record.abandoned => {
                 self.unsaved.insert(txid);
             }
@@ -132,13 +120,7 @@ impl TxStore {
         known: &WalletTx,
         read: impl FnOnce((BlockHash, u32), u32) -> Result<Option<Transaction>, E>,
     ) -> Result<Option<TxRecord>, E> {
-        if let TxStatus::Block {
-            hash,
-            height,
-            index,
-            ..
-        } = known.place
-        {
+        if let TxStatus::Block { hash, height, index, .. } = known.place {
             return Ok(read((hash, height), index)?.map(|tx| TxRecord {
                 tx: Arc::new(tx),
                 seen: known.seen,

@@ -15,11 +15,8 @@ impl TxStore {
     fn derive_status(&self, entry: &Entry, abandoned: bool) -> TxStatus {
         let parents = || self.unconfirmed.parents(entry).map(|it| it.view.place);
         let foreign = entry.conflicts.iter().map(|it| (it.block, it.height));
-        let own = inputs(&entry.tx).filter_map(|point| {
-            self.confirmed
-                .status(&self.confirmed.spender(&point)?)?
-                .block()
-        });
+        let own = inputs(&entry.tx)
+            .filter_map(|point| self.confirmed.status(&self.confirmed.spender(&point)?)?.block());
         let inherited = parents().filter_map(|place| place.conflicting_block());
         // A reorg disconnects the lowest block last, so its depth is that of the conflict.
         let with = foreign.chain(own).chain(inherited).min_by_key(|it| it.1);
@@ -52,11 +49,7 @@ impl TxStore {
         let of_parent = |Entry { view, missing, .. }: &Entry| {
             let is_missing = !view.is_outgoing() && view.place != TxStatus::Mempool;
             let (is_reward, seen, txid) = (view.is_coinbase, view.seen, view.txid);
-            (*missing).max(is_missing.then_some(MissingAncestor {
-                is_reward,
-                seen,
-                txid,
-            }))
+            (*missing).max(is_missing.then_some(MissingAncestor { is_reward, seen, txid }))
         };
         if self.mempool.contains_key(&entry.view.txid) {
             return None;
@@ -104,17 +97,9 @@ impl TxStore {
             view.copy_metadata(&entry.tx, old);
             if let Some(mut entry) = self.take(&txid) {
                 self.set_abandoned(&mut entry, abandoned);
-                self.put(Entry {
-                    view,
-                    missing,
-                    ..entry
-                });
+                self.put(Entry { view, missing, ..entry });
             }
-            queue.extend(
-                self.unconfirmed
-                    .children(txid)
-                    .filter(|it| queued.insert(*it)),
-            );
+            queue.extend(self.unconfirmed.children(txid).filter(|it| queued.insert(*it)));
         }
     }
 

@@ -18,10 +18,7 @@ thread_local! {
 /// Takes a transaction through the mempool, a double spend and a reorg.
 fn passes(inputs: u32) -> usize {
     let input = |vout| TxIn {
-        previous_output: OutPoint {
-            txid: Txid::from_bytes([1; 32]),
-            vout,
-        },
+        previous_output: OutPoint { txid: Txid::from_bytes([1; 32]), vout },
         script_sig: Script::default(),
         sequence: 0,
     };
@@ -56,11 +53,7 @@ fn passes_over_merge(rewards: u32) -> usize {
     let block = |height| {
         let mut block = ChainSpec::regtest().genesis_block();
         block.header.time = height;
-        block.transactions = vec![transaction(
-            &[OutPoint::NULL],
-            [(PubkeyHash::ZERO, 1)],
-            height,
-        )];
+        block.transactions = vec![transaction(&[OutPoint::NULL], [(PubkeyHash::ZERO, 1)], height)];
         (height, block)
     };
     let blocks: Vec<_> = (1..=rewards).map(block).collect();
@@ -82,10 +75,7 @@ fn passes_over_merge(rewards: u32) -> usize {
             store.disconnect(&block.hash(), *height, block);
         }
         connect(&mut store);
-        assert_eq!(
-            store.status(&merge.txid()),
-            is_merged.then_some(TxStatus::Abandoned)
-        );
+        assert_eq!(store.status(&merge.txid()), is_merged.then_some(TxStatus::Abandoned));
         PASSES.take()
     };
     passes(true) - passes(false)

@@ -57,10 +57,7 @@ pub enum Detail {
 impl TxStore {
     /// Returns the rewards that the active chain has, and those that it lacks.
     pub const fn reward_totals(&self) -> [Total; 2] {
-        [
-            self.confirmed.counters.rewards,
-            self.unconfirmed.rewards.total,
-        ]
+        [self.confirmed.counters.rewards, self.unconfirmed.rewards.total]
     }
 
     /// Returns what each of `addresses` has received in confirmed and mempool transactions with at
@@ -75,20 +72,14 @@ impl TxStore {
         let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
         let mut add = |hash, units, tx: &WalletTx| {
             let confirmations = self.confirmations(tx.place);
-            let sum = all.entry(hash).or_insert_with(|| Received {
-                confirmations,
-                ..Received::default()
-            });
+            let sum = all
+                .entry(hash)
+                .or_insert_with(|| Received { confirmations, ..Received::default() });
             sum.confirmations = sum.confirmations.min(confirmations);
             sum.units += units;
-            sum.txids
-                .extend((detail == Detail::Txids).then_some(tx.txid));
+            sum.txids.extend((detail == Detail::Txids).then_some(tx.txid));
         };
-        for tx in self
-            .unconfirmed
-            .in_mempool()
-            .filter(|_| min_confirmations <= 0)
-        {
+        for tx in self.unconfirmed.in_mempool().filter(|_| min_confirmations <= 0) {
             for credit in tx.credits.iter().filter(|it| addresses.contains(&it.hash)) {
                 add(credit.hash, credit.value.units().into(), tx);
             }
@@ -102,8 +93,7 @@ impl TxStore {
                 {
                     let counts = self.confirmations(tx.place) >= least;
                     if counts && detail == Detail::Units {
-                        left.drain()
-                            .for_each(|(hash, total)| add(hash, total.units, &tx));
+                        left.drain().for_each(|(hash, total)| add(hash, total.units, &tx));
                     }
                     for credit in &tx.credits {
                         let Some(mut total) = left.remove(&credit.hash) else {
@@ -121,45 +111,25 @@ impl TxStore {
                     }
                 }
             };
-        let rows = addresses
-            .iter()
-            .filter_map(|it| Some((*it, self.confirmed.address(it)?)));
-        let (mined, paid) = rows
-            .map(|(hash, row)| ((hash, row.mined), (hash, row.paid)))
-            .unzip();
+        let rows = addresses.iter().filter_map(|it| Some((*it, self.confirmed.address(it)?)));
+        let (mined, paid) = rows.map(|(hash, row)| ((hash, row.mined), (hash, row.paid))).unzip();
         let maturity = if include_immature { 0 } else { self.maturity };
-        read(
-            &mut self.confirmed.rewards(),
-            mined,
-            min_confirmations.max(maturity.into()),
-        );
-        read(
-            &mut self.confirmed.payments(0, Order::Descending),
-            paid,
-            min_confirmations,
-        );
+        read(&mut self.confirmed.rewards(), mined, min_confirmations.max(maturity.into()));
+        read(&mut self.confirmed.payments(0, Order::Descending), paid, min_confirmations);
         all
     }
 
     /// Returns the trusted balance of each address that any transaction involves, in satoshis.
     pub(crate) fn trusted_by_address(&self) -> BTreeMap<PubkeyHash, u64> {
-        let mut all: BTreeMap<_, _> = self
-            .confirmed
-            .addresses()
-            .map(|(hash, row)| (hash, row.units))
-            .collect();
+        let mut all: BTreeMap<_, _> =
+            self.confirmed.addresses().map(|(hash, row)| (hash, row.units)).collect();
         for tx in self.unconfirmed.views(Order::Ascending) {
             for credit in &tx.credits {
                 all.entry(credit.hash).or_default();
             }
         }
-        let reserved = self
-            .reserved
-            .keys()
-            .filter_map(|it| self.confirmed.coin(it));
-        let immature = self
-            .confirmed
-            .coins_mined_at(self.height_below(self.maturity)..);
+        let reserved = self.reserved.keys().filter_map(|it| self.confirmed.coin(it));
+        let immature = self.confirmed.coins_mined_at(self.height_below(self.maturity)..);
         for coin in reserved.chain(self.listed_all(immature).map(|it| it.coin)) {
             let units = all.entry(coin.pubkey_hash).or_default();
             *units = units.saturating_sub(coin.value.units());

@@ -81,11 +81,7 @@ pub struct Payee {
 
 impl Payee {
     pub(super) const fn of(point: &OutPoint, coin: &Coin) -> Self {
-        Self {
-            vout: point.vout,
-            hash: coin.pubkey_hash,
-            value: coin.value,
-        }
+        Self { vout: point.vout, hash: coin.pubkey_hash, value: coin.value }
     }
 }
 
@@ -121,10 +117,7 @@ impl WalletTx {
     /// Returns the outpoint of one of the transaction's outputs.
     #[must_use]
     pub(crate) const fn outpoint(&self, output: &Payee) -> OutPoint {
-        OutPoint {
-            txid: self.txid,
-            vout: output.vout,
-        }
+        OutPoint { txid: self.txid, vout: output.vout }
     }
 
     pub(super) fn new(
@@ -134,21 +127,13 @@ impl WalletTx {
         credits: Vec<Payee>,
         debits: Vec<(OutPoint, Coin)>,
     ) -> Self {
-        let payees = if debits.is_empty() {
-            Vec::new()
-        } else {
-            payees(tx, txid, &credits)
-        };
+        let payees = if debits.is_empty() { Vec::new() } else { payees(tx, txid, &credits) };
         let spent = Amount::checked_sum(debits.iter().map(|(_, coin)| coin.value));
         let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
-        let made = outputs
-            .collect::<Option<Vec<_>>>()
-            .and_then(Amount::checked_sum);
+        let made = outputs.collect::<Option<Vec<_>>>().and_then(Amount::checked_sum);
         let all_ours = debits.len() == tx.inputs.len();
-        let fee = spent
-            .zip(made)
-            .filter(|_| all_ours)
-            .and_then(|(spent, made)| spent.checked_sub(made));
+        let fee =
+            spent.zip(made).filter(|_| all_ours).and_then(|(spent, made)| spent.checked_sub(made));
         let seen = match place {
             TxStatus::Block { time, .. } => u64::from(time),
             TxStatus::Mempool
@@ -231,11 +216,7 @@ impl WalletTx {
 fn payees(tx: &Transaction, txid: Txid, credits: &[Payee]) -> Vec<Payee> {
     coins_of(tx, txid, UNCONFIRMED, false)
         .map(|(point, coin)| Payee::of(&point, &coin))
-        .filter(|payee| {
-            credits
-                .binary_search_by_key(&payee.vout, |it| it.vout)
-                .is_err()
-        })
+        .filter(|payee| credits.binary_search_by_key(&payee.vout, |it| it.vout).is_err())
         .collect()
 }
 

@@ -80,11 +80,9 @@ impl Unconfirmed {
         } else if entry.view.is_outgoing() {
             self.dead_outgoing.insert(order, txid);
         }
-        self.spends
-            .extend(inputs(&entry.tx).map(|point| (point, txid)));
+        self.spends.extend(inputs(&entry.tx).map(|point| (point, txid)));
         let conflicts = entry.conflicts.iter();
-        self.double_spends
-            .extend(conflicts.map(|conflict| (conflict.spender, txid)));
+        self.double_spends.extend(conflicts.map(|conflict| (conflict.spender, txid)));
         if let Some(lock_time) = entry.view.tagged_lock_time() {
             self.tagged.insert((lock_time, txid));
         }
@@ -148,12 +146,7 @@ impl Unconfirmed {
             let Some(child) = self.entries.get_mut(txid).filter(|it| is_unaffected(it)) else {
                 return true;
             };
-            for (_, coin) in child
-                .view
-                .debits
-                .iter_mut()
-                .filter(|it| it.0.txid == reward)
-            {
+            for (_, coin) in child.view.debits.iter_mut().filter(|it| it.0.txid == reward) {
                 coin.height = height;
             }
             false
@@ -207,9 +200,7 @@ impl Unconfirmed {
 
     /// Returns the spender of each output of `txid`, so a transaction may appear more than once.
     pub(super) fn children(&self, txid: Txid) -> impl Iterator<Item = Txid> {
-        let spends = self
-            .spends
-            .range((OutPoint { txid, vout: 0 }, Txid::ZERO)..);
+        let spends = self.spends.range((OutPoint { txid, vout: 0 }, Txid::ZERO)..);
         spends.map_while(move |(spent, child)| (spent.txid == txid).then_some(*child))
     }
 

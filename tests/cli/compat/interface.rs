@@ -29,10 +29,7 @@ fn released_interface_is_still_available() {
 
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/interface.txt");
     let released = fs::read_to_string(&file).unwrap();
-    let missing: Vec<_> = released
-        .lines()
-        .filter(|fact| !facts.contains(*fact))
-        .collect();
+    let missing: Vec<_> = released.lines().filter(|fact| !facts.contains(*fact)).collect();
     assert!(missing.is_empty(), "missing {missing:#?}");
     if std::env::var_os("QUARRY_WRITE_INTERFACE").is_some() {
         let lines = facts.iter().flat_map(|fact| [fact, "\n"]);
@@ -60,9 +57,8 @@ fn add_command(datadir: &DataDir, path: &[&str], facts: &mut Facts) {
         facts.insert(format!("env {}", rest.split(['=', ']']).next().unwrap()));
     }
     for line in help.lines().filter(|line| line.starts_with(' ')) {
-        let mut words = line
-            .split_whitespace()
-            .skip_while(|word| word.len() == 3 && word.ends_with(','));
+        let mut words =
+            line.split_whitespace().skip_while(|word| word.len() == 3 && word.ends_with(','));
         if let Some(flag) = words.next().filter(|word| word.starts_with("--")) {
             let flag = flag.split(['[', '=']).next().unwrap();
             facts.insert(format!("flag {name} {flag}"));
@@ -110,17 +106,11 @@ fn add_offline_json(datadir: &DataDir, facts: &mut Facts) -> String {
 fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
     let node = datadir.up(&["--no-mine"]);
     add_json_keys(&datadir.json(&["status"]), "status", facts);
-    for method in datadir.json(&["rpc", "rpc.discover"])["methods"]
-        .as_array()
-        .unwrap()
-    {
+    for method in datadir.json(&["rpc", "rpc.discover"])["methods"].as_array().unwrap() {
         let name = method["name"].as_str().unwrap();
         facts.insert(format!("rpc {name}"));
         for (index, param) in method["params"].as_array().unwrap().iter().enumerate() {
-            facts.insert(format!(
-                "param {name} {index} {}",
-                param["name"].as_str().unwrap()
-            ));
+            facts.insert(format!("param {name} {index} {}", param["name"].as_str().unwrap()));
         }
         add_schema_keys(&method["result"]["schema"], name, facts);
     }

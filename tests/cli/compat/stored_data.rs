@@ -167,11 +167,7 @@ fn extract(archive: &Path, selection: &[&str], target: &Path) {
 
 fn check(archive: &Path, case: Case) {
     let mut datadir = DataDir::new();
-    extract(
-        archive,
-        &["--strip-components=1", &case.datadir],
-        datadir.path(),
-    );
+    extract(archive, &["--strip-components=1", &case.datadir], datadir.path());
     let chain: Vec<_> = case.chain.iter().map(String::as_str).collect();
     let mut node = datadir.up(&[&chain[..], &["--no-mine"]].concat());
     for (name, value) in case.env {
@@ -191,9 +187,7 @@ fn check(archive: &Path, case: Case) {
     }
     node.signal("-TERM");
     assert_eq!(node.wait(), Some(0));
-    datadir
-        .run(&[&chain[..], &["verify-chain", "--full"]].concat())
-        .ok();
+    datadir.run(&[&chain[..], &["verify-chain", "--full"]].concat()).ok();
 }
 
 /// Compares two results. Objects may have gained keys, and arrays may be in another order.
@@ -204,9 +198,7 @@ fn includes(actual: &Value, expected: &Value) -> bool {
             .all(|(key, value)| actual.get(key).is_some_and(|found| includes(found, value))),
         (Value::Array(actual), Value::Array(expected)) => {
             actual.len() == expected.len()
-                && expected
-                    .iter()
-                    .all(|value| actual.iter().any(|found| includes(found, value)))
+                && expected.iter().all(|value| actual.iter().any(|found| includes(found, value)))
         }
         (Value::Number(actual), Value::Number(expected)) => actual.as_f64() == expected.as_f64(),
         _ => actual == expected,

@@ -44,11 +44,7 @@ impl Node {
         command.args(["--chain", "regtest", "up", "--no-mine", "--no-mdns"]);
         let mut process = Process::spawn_logged(command.args(FREE_PORTS).args(flags));
         let file = process.wait_until_up(&dir.path().join("regtest"));
-        Self {
-            file: file.expect("the node starts"),
-            _process: process,
-            dir,
-        }
+        Self { file: file.expect("the node starts"), _process: process, dir }
     }
 
     /// Returns the JSON-RPC address, `127.0.0.1:PORT`.

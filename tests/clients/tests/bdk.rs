@@ -34,9 +34,7 @@ fn connect(node: &Node) -> Arc<Client> {
 /// Applies all blocks and mempool transactions that the wallet has not seen yet.
 fn sync(wallet: &mut Wallet, client: &Arc<Client>) {
     let tip = wallet.latest_checkpoint();
-    let unconfirmed = wallet
-        .transactions()
-        .filter(|tx| tx.chain_position.is_unconfirmed());
+    let unconfirmed = wallet.transactions().filter(|tx| tx.chain_position.is_unconfirmed());
     let mut emitter = Emitter::new(Arc::clone(client), tip, 0, unconfirmed);
     while let Some(event) = emitter.next_block().expect("blocks are emitted") {
         let connected_to = event.connected_to();
@@ -50,19 +48,14 @@ fn sync(wallet: &mut Wallet, client: &Arc<Client>) {
 }
 
 #[test]
-#[expect(
-    deprecated,
-    reason = "existing applications still sign through this deprecated BDK API"
-)]
+#[expect(deprecated, reason = "existing applications still sign through this deprecated BDK API")]
 fn bdk_wallet_syncs_sends_and_receives() {
     let node = Node::start();
     let client = connect(&node);
     let (mut alice, mut bob) = (wallet(1), wallet(2));
 
     let reward = alice.reveal_next_address(KeychainKind::External).address;
-    client
-        .generate_to_address(MATURITY, &reward)
-        .expect("generatetoaddress");
+    client.generate_to_address(MATURITY, &reward).expect("generatetoaddress");
     sync(&mut alice, &client);
     let balance = alice.balance();
     assert_eq!(balance.confirmed, Amount::from_int_btc(50));
@@ -72,19 +65,13 @@ fn bdk_wallet_syncs_sends_and_receives() {
     let amount = Amount::from_btc(12.5).expect("an amount");
     let rate = FeeRate::from_sat_per_vb(5).expect("a fee rate");
     let mut builder = alice.build_tx();
-    builder
-        .add_recipient(to.script_pubkey(), amount)
-        .fee_rate(rate);
+    builder.add_recipient(to.script_pubkey(), amount).fee_rate(rate);
     let mut psbt = builder.finish().expect("the wallet has enough funds");
-    let finished = alice
-        .sign(&mut psbt, SignOptions::default())
-        .expect("the wallet has the keys");
+    let finished = alice.sign(&mut psbt, SignOptions::default()).expect("the wallet has the keys");
     assert!(finished, "every input is signed");
     let fee = psbt.fee().expect("the inputs are known");
     let tx = psbt.extract_tx().expect("the fee is sensible");
-    let txid = client
-        .send_raw_transaction(&tx)
-        .expect("sendrawtransaction");
+    let txid = client.send_raw_transaction(&tx).expect("sendrawtransaction");
     assert_eq!(txid, tx.compute_txid());
 
     // Both wallets see the unconfirmed transaction.
@@ -95,9 +82,7 @@ fn bdk_wallet_syncs_sends_and_receives() {
     assert_eq!(alice.balance().trusted_pending, rest);
 
     // Both see it confirm, in a block that pays its fee to the miner.
-    client
-        .generate_to_address(1, &to)
-        .expect("generatetoaddress");
+    client.generate_to_address(1, &to).expect("generatetoaddress");
     sync(&mut alice, &client);
     sync(&mut bob, &client);
     assert_eq!(bob.balance().confirmed, amount);
@@ -108,9 +93,7 @@ fn bdk_wallet_syncs_sends_and_receives() {
     // A reorg returns the transaction to the mempool, and the next block confirms it again.
     let tip = client.get_best_block_hash().expect("getbestblockhash");
     client.invalidate_block(&tip).expect("invalidateblock");
-    client
-        .generate_to_address(1, &reward)
-        .expect("generatetoaddress");
+    client.generate_to_address(1, &reward).expect("generatetoaddress");
     sync(&mut bob, &client);
     assert_eq!(bob.balance().confirmed, amount, "mined again");
     assert_eq!(bob.balance().immature, Amount::ZERO);
@@ -167,8 +150,6 @@ fn bdk_wallet_on_esplora_follows_a_restore_once_the_chain_is_higher() {
     let esplora = Builder::new(&node.esplora_url()).build_blocking();
     check_restore(&node, |wallet| {
         let update = esplora.sync(wallet.start_sync_with_revealed_spks(), 1);
-        wallet
-            .apply_update(update.expect("a sync"))
-            .expect("the update connects");
+        wallet.apply_update(update.expect("a sync")).expect("the update connects");
     });
 }

@@ -38,9 +38,7 @@ impl Setup {
     /// Mines blocks that pay `to`, and returns the last.
     fn mine_to(&self, count: u64, to: &Address) -> Block {
         let hashes = self.rpc.generate_to_address(count, to).expect("blocks");
-        self.rpc
-            .get_block(&hashes[hashes.len() - 1])
-            .expect("the block")
+        self.rpc.get_block(&hashes[hashes.len() - 1]).expect("the block")
     }
 
     /// Mines blocks that pay none of the tests' wallets, and returns the last.
@@ -50,16 +48,12 @@ impl Setup {
 
     fn full_scan(&self, wallet: &mut Wallet) {
         let update = self.esplora.full_scan(wallet.start_full_scan(), 5, 2);
-        wallet
-            .apply_update(update.expect("a full scan"))
-            .expect("the update connects");
+        wallet.apply_update(update.expect("a full scan")).expect("the update connects");
     }
 
     fn sync(&self, wallet: &mut Wallet) {
         let update = self.esplora.sync(wallet.start_sync_with_revealed_spks(), 2);
-        wallet
-            .apply_update(update.expect("a sync"))
-            .expect("the update connects");
+        wallet.apply_update(update.expect("a sync")).expect("the update connects");
     }
 
     /// Returns a wallet with one mature coinbase output.
@@ -88,29 +82,18 @@ fn address(wallet: &Wallet, index: u32) -> Address {
     wallet.peek_address(KeychainKind::External, index).address
 }
 
-#[expect(
-    deprecated,
-    reason = "existing applications still sign through this deprecated BDK API"
-)]
+#[expect(deprecated, reason = "existing applications still sign through this deprecated BDK API")]
 fn pay(wallet: &mut Wallet, to: &Address, fee: Amount) -> Transaction {
     let mut builder = wallet.build_tx();
-    builder
-        .add_recipient(to.script_pubkey(), PAYMENT)
-        .fee_absolute(fee);
+    builder.add_recipient(to.script_pubkey(), PAYMENT).fee_absolute(fee);
     let mut psbt = builder.finish().expect("the wallet has enough funds");
-    assert!(
-        wallet
-            .sign(&mut psbt, SignOptions::default())
-            .expect("the wallet has the keys")
-    );
+    assert!(wallet.sign(&mut psbt, SignOptions::default()).expect("the wallet has the keys"));
     psbt.extract_tx().expect("the fee is sensible")
 }
 
 /// Returns whether a transaction is confirmed, or `None` if it is not in the wallet's history.
 fn is_confirmed(wallet: &Wallet, txid: Txid) -> Option<bool> {
-    wallet
-        .get_tx(txid)
-        .map(|tx| tx.chain_position.is_confirmed())
+    wallet.get_tx(txid).map(|tx| tx.chain_position.is_confirmed())
 }
 
 fn txids(list: &[Tx]) -> Vec<Txid> {
@@ -139,10 +122,7 @@ fn bdk_wallet_scans_a_paged_history_and_broadcasts() {
     assert_eq!(alice.latest_checkpoint().hash(), tip.block_hash());
 
     let tx = pay(&mut alice, &address(&bob, 1), FEE);
-    setup
-        .esplora
-        .broadcast(&tx)
-        .expect("the broadcast succeeds");
+    setup.esplora.broadcast(&tx).expect("the broadcast succeeds");
     setup.full_scan(&mut bob);
     assert_eq!(bob.balance().untrusted_pending, PAYMENT);
     assert_eq!(bob.calculate_fee(&tx).ok(), Some(FEE));
@@ -160,10 +140,7 @@ fn bdk_wallet_sees_its_transaction_unconfirmed_after_a_reorg_drops_it() {
     let mut alice = setup.funded_wallet();
     let tx = pay(&mut alice, &address(&wallet(2), 0), FEE);
     let txid = tx.compute_txid();
-    setup
-        .esplora
-        .broadcast(&tx)
-        .expect("the broadcast succeeds");
+    setup.esplora.broadcast(&tx).expect("the broadcast succeeds");
     setup.sync(&mut alice);
     assert_eq!(is_confirmed(&alice, txid), Some(false));
     setup.mine(2);
@@ -180,10 +157,7 @@ fn bdk_wallet_sees_its_transaction_unconfirmed_after_a_reorg_drops_it() {
     assert_eq!(is_confirmed(&alice, txid), None);
     assert_eq!(alice.balance().confirmed, REWARD);
 
-    setup
-        .esplora
-        .broadcast(&tx)
-        .expect("a dropped transaction can be submitted again");
+    setup.esplora.broadcast(&tx).expect("a dropped transaction can be submitted again");
     setup.mine(1);
     setup.sync(&mut alice);
     assert_eq!(is_confirmed(&alice, txid), Some(true));
@@ -205,10 +179,7 @@ fn bdk_wallet_sees_its_own_transaction_replaced_after_a_double_spend() {
     let mut alice = setup.funded_wallet();
     let tx = pay(&mut alice, &address(&wallet(2), 0), FEE);
     let txid = tx.compute_txid();
-    setup
-        .esplora
-        .broadcast(&tx)
-        .expect("the broadcast succeeds");
+    setup.esplora.broadcast(&tx).expect("the broadcast succeeds");
     setup.mine(1);
     setup.sync(&mut alice);
     assert_eq!(is_confirmed(&alice, txid), Some(true));
@@ -228,18 +199,14 @@ fn bdk_wallet_sees_its_own_transaction_replaced_after_a_double_spend() {
 fn bdk_wallet_sees_its_payment_replaced_after_a_double_spend() {
     let setup = Setup::new();
     let mut bob = wallet(2);
-    let paid = setup
-        .rpc
-        .call::<Value>("faucet", &[json!(address(&bob, 0)), json!(7)]);
+    let paid = setup.rpc.call::<Value>("faucet", &[json!(address(&bob, 0)), json!(7)]);
     paid.expect("the faucet pays");
     setup.full_scan(&mut bob);
     assert_eq!(bob.balance().confirmed, PAYMENT);
     let tx = bob.transactions().next().expect("the payment").tx_node.tx;
     let txid = tx.compute_txid();
 
-    let reorg = setup
-        .rpc
-        .call::<Value>("reorg", &[json!(1), json!([]), json!([txid])]);
+    let reorg = setup.rpc.call::<Value>("reorg", &[json!(1), json!([]), json!([txid])]);
     reorg.expect("the reorg succeeds");
     setup.sync(&mut bob);
     assert_eq!(is_confirmed(&bob, txid), None);
@@ -254,13 +221,7 @@ fn bdk_wallet_sees_its_payment_replaced_after_a_double_spend() {
     let [(0, replacement)] = conflicts[..] else {
         panic!("expected one replacement: {conflicts:?}");
     };
-    assert!(
-        setup
-            .esplora
-            .get_tx_status(&replacement)
-            .expect("a status")
-            .confirmed
-    );
+    assert!(setup.esplora.get_tx_status(&replacement).expect("a status").confirmed);
 }
 
 #[test]
@@ -274,10 +235,7 @@ fn esplora_client_reads_blocks() -> Result<(), Error> {
     let (hash, header) = (block.block_hash(), block.header);
     let expected: Vec<Txid> = block.txdata.iter().map(Transaction::compute_txid).collect();
 
-    assert_eq!(
-        (client.get_height()?, client.get_tip_hash()?),
-        (103, tip.block_hash())
-    );
+    assert_eq!((client.get_height()?, client.get_tip_hash()?), (103, tip.block_hash()));
     assert_eq!(client.get_block_hash(102)?, hash);
     assert_eq!(client.get_header_by_hash(&hash)?, header);
     assert_eq!(client.get_block_by_hash(&hash)?.as_ref(), Some(&block));
@@ -287,28 +245,16 @@ fn esplora_client_reads_blocks() -> Result<(), Error> {
     assert_eq!(client.get_txid_at_block_index(&hash, 2)?, None);
     for start in [None, Some(0)] {
         let listed = client.get_block_txs(&hash, start)?;
-        assert_eq!(
-            listed.iter().map(Tx::to_tx).collect::<Vec<_>>(),
-            block.txdata
-        );
+        assert_eq!(listed.iter().map(Tx::to_tx).collect::<Vec<_>>(), block.txdata);
     }
     let status = client.get_block_status(&hash)?;
     assert!(status.in_best_chain);
-    assert_eq!(
-        (status.height, status.next_best),
-        (Some(102), Some(tip.block_hash()))
-    );
+    assert_eq!((status.height, status.next_best), (Some(102), Some(tip.block_hash())));
 
     let info = client.get_block_info(&hash)?;
     assert_eq!((info.id, info.height, info.tx_count), (hash, 102, 2));
-    assert_eq!(
-        (info.size, info.weight),
-        (block.total_size(), block.weight().to_wu())
-    );
-    assert_eq!(
-        (info.version, info.bits, info.nonce),
-        (header.version, header.bits, header.nonce)
-    );
+    assert_eq!((info.size, info.weight), (block.total_size(), block.weight().to_wu()));
+    assert_eq!((info.version, info.bits, info.nonce), (header.version, header.bits, header.nonce));
     assert_eq!(
         (info.merkle_root, info.previousblockhash),
         (header.merkle_root, Some(header.prev_blockhash))
@@ -336,48 +282,25 @@ fn esplora_client_reads_transactions_addresses_and_the_mempool() -> Result<(), E
     let script = payee.script_pubkey();
     let tx = pay(&mut alice, &payee, FEE);
     let (txid, coin) = (tx.compute_txid(), tx.input[0].previous_output);
-    let vout = tx
-        .output
-        .iter()
-        .position(|output| output.script_pubkey == script);
+    let vout = tx.output.iter().position(|output| output.script_pubkey == script);
     let paid = OutPoint::new(txid, vout.expect("the payment") as u32);
     assert_eq!(client.get_tx(&txid)?, None);
-    assert_eq!(
-        client
-            .get_output_status(&coin.txid, 0)?
-            .map(|status| status.spent),
-        Some(false)
-    );
+    assert_eq!(client.get_output_status(&coin.txid, 0)?.map(|status| status.spent), Some(false));
     client.broadcast(&tx)?;
 
     let stats = client.get_mempool_stats()?;
-    assert_eq!(
-        (stats.count, stats.vsize, stats.total_fee),
-        (1, tx.vsize(), FEE.to_sat())
-    );
+    assert_eq!((stats.count, stats.vsize, stats.total_fee), (1, tx.vsize(), FEE.to_sat()));
     let (rate, size) = stats.fee_histogram[0];
     assert!(size == tx.vsize() && (rate - FEE.to_sat() as f64 / size as f64).abs() < 0.01);
     assert_eq!(client.get_mempool_txids()?, [txid]);
     let recent = &client.get_mempool_recent_txs()?[0];
-    assert_eq!(
-        (recent.txid, recent.fee, recent.vsize),
-        (txid, FEE.to_sat(), tx.vsize())
-    );
+    assert_eq!((recent.txid, recent.fee, recent.vsize), (txid, FEE.to_sat(), tx.vsize()));
     assert_eq!(recent.value, (REWARD - FEE).to_sat());
     let estimates = client.get_fee_estimates()?;
-    assert_eq!(
-        (estimates.len(), estimates[&1], estimates[&1008]),
-        (28, 1.0, 1.0)
-    );
+    assert_eq!((estimates.len(), estimates[&1], estimates[&1008]), (28, 1.0, 1.0));
     assert_eq!(txids(&client.get_mempool_address_txs(&payer)?), [txid]);
     assert_eq!(txids(&client.get_mempool_scripthash_txs(&script)?), [txid]);
-    assert_eq!(
-        client
-            .get_address_stats(&payer)?
-            .mempool_stats
-            .spent_txo_sum,
-        REWARD.to_sat()
-    );
+    assert_eq!(client.get_address_stats(&payer)?.mempool_stats.spent_txo_sum, REWARD.to_sat());
     assert_eq!(client.get_address_utxos(&payer)?, []);
     assert!(!client.get_tx_status(&txid)?.confirmed);
     assert_eq!(client.get_merkle_proof(&txid)?, None);
@@ -387,10 +310,7 @@ fn esplora_client_reads_transactions_addresses_and_the_mempool() -> Result<(), E
     assert_eq!(client.get_tx_no_opt(&txid)?, tx);
     assert_eq!(client.get_tx_status(&txid)?, status);
     let info = client.get_tx_info(&txid)?.expect("the transaction");
-    assert_eq!(
-        (info.to_tx(), info.fee(), info.weight()),
-        (tx.clone(), FEE, tx.weight())
-    );
+    assert_eq!((info.to_tx(), info.fee(), info.weight()), (tx.clone(), FEE, tx.weight()));
     let spent = client.get_tx_no_opt(&coin.txid)?.output.pop();
     assert_eq!(info.previous_outputs(), [spent]);
     let spend = client.get_output_status(&coin.txid, 0)?.expect("a status");
@@ -401,55 +321,23 @@ fn esplora_client_reads_transactions_addresses_and_the_mempool() -> Result<(), E
     assert_eq!(client.get_tx_outspends(&coin.txid)?, [spend]);
 
     let proof = client.get_merkle_proof(&txid)?.expect("a proof");
-    assert_eq!(
-        (proof.block_height, proof.pos, proof.merkle.len()),
-        (102, 1, 1)
-    );
+    assert_eq!((proof.block_height, proof.pos, proof.merkle.len()), (102, 1, 1));
     let root =
         sha256d::Hash::hash(&[proof.merkle[0].to_byte_array(), txid.to_byte_array()].concat());
     assert_eq!(root, block.header.merkle_root.to_raw_hash());
     let (mut matches, mut positions) = (Vec::new(), Vec::new());
     let proof = client.get_merkle_block(&txid)?.expect("a proof");
-    proof
-        .extract_matches(&mut matches, &mut positions)
-        .expect("the proof is valid");
-    assert_eq!(
-        (proof.header, matches, positions),
-        (block.header, vec![txid], vec![1])
-    );
+    proof.extract_matches(&mut matches, &mut positions).expect("the proof is valid");
+    assert_eq!((proof.header, matches, positions), (block.header, vec![txid], vec![1]));
 
     let stats = client.get_address_stats(&payer)?;
     let chain = stats.chain_stats;
-    assert_eq!(
-        (stats.address, stats.mempool_stats.tx_count),
-        (payer.to_string(), 0)
-    );
-    assert_eq!(
-        (
-            chain.tx_count,
-            chain.funded_txo_count,
-            chain.spent_txo_count
-        ),
-        (2, 1, 1)
-    );
-    assert_eq!(
-        [chain.funded_txo_sum, chain.spent_txo_sum],
-        [REWARD.to_sat(); 2]
-    );
-    assert_eq!(
-        client
-            .get_scripthash_stats(&payer.script_pubkey())?
-            .chain_stats,
-        chain
-    );
-    assert_eq!(
-        txids(&client.get_address_txs(&payer, None)?),
-        [txid, coin.txid]
-    );
-    assert_eq!(
-        txids(&client.get_address_txs(&payer, Some(txid))?),
-        [coin.txid]
-    );
+    assert_eq!((stats.address, stats.mempool_stats.tx_count), (payer.to_string(), 0));
+    assert_eq!((chain.tx_count, chain.funded_txo_count, chain.spent_txo_count), (2, 1, 1));
+    assert_eq!([chain.funded_txo_sum, chain.spent_txo_sum], [REWARD.to_sat(); 2]);
+    assert_eq!(client.get_scripthash_stats(&payer.script_pubkey())?.chain_stats, chain);
+    assert_eq!(txids(&client.get_address_txs(&payer, None)?), [txid, coin.txid]);
+    assert_eq!(txids(&client.get_address_txs(&payer, Some(txid))?), [coin.txid]);
     assert_eq!(client.scripthash_txs(&script, None)?, [info]);
     assert_eq!(client.scripthash_txs(&script, Some(txid))?, []);
     let utxos = client.get_address_utxos(&payee)?;
@@ -457,10 +345,7 @@ fn esplora_client_reads_transactions_addresses_and_the_mempool() -> Result<(), E
     let [utxo] = &utxos[..] else {
         panic!("expected one coin: {utxos:?}");
     };
-    assert_eq!(
-        (OutPoint::new(utxo.txid, utxo.vout), utxo.value),
-        (paid, PAYMENT)
-    );
+    assert_eq!((OutPoint::new(utxo.txid, utxo.vout), utxo.value), (paid, PAYMENT));
     assert_eq!(utxo.status.block_hash, status.block_hash);
     Ok(())
 }
@@ -479,9 +364,7 @@ fn esplora_client_submits_a_package_and_reads_a_rejection() -> Result<(), Error>
     assert!(status == 400 && message.contains("missing"), "{message}");
 
     let package = [parent, child];
-    let result = setup
-        .esplora
-        .submit_package(&package, Some(0.1), Some(0.0))?;
+    let result = setup.esplora.submit_package(&package, Some(0.1), Some(0.0))?;
     assert_eq!(result.package_msg, "success");
     for (tx, fee) in package.iter().zip([Amount::ZERO, FEE]) {
         let result = &result.tx_results[&tx.compute_wtxid()];

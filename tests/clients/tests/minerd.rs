@@ -32,9 +32,7 @@ impl RpcNode {
     }
 
     fn call(&self, method: &str, params: &[Value]) -> Value {
-        self.client
-            .call(method, params)
-            .unwrap_or_else(|error| panic!("{method}: {error}"))
+        self.client.call(method, params).unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
     fn height(&self) -> u64 {
@@ -70,10 +68,7 @@ fn cpuminer_mines_by_stratum_and_by_getblocktemplate() {
 
     let info = served.call("getstratuminfo", &[]);
     let stratum_address = info["listening"].as_str().expect("an address");
-    let (url, worker) = (
-        format!("stratum+tcp://{stratum_address}"),
-        format!("{ADDRESS}.rig"),
-    );
+    let (url, worker) = (format!("stratum+tcp://{stratum_address}"), format!("{ADDRESS}.rig"));
     let mining = minerd.mine(&["-o", &url, "-u", &worker, "-p", "x"]);
     assert_mines(mining, &served, &other);
     let info = served.call("getstratuminfo", &[]);

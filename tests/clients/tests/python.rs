@@ -36,9 +36,7 @@ fn embit_signs_offline() {
     let client =
         Client::new(&url, Auth::CookieFile(node.cookie_file())).expect("the cookie is readable");
     let call = |method: &str, params: &[Value]| -> Value {
-        client
-            .call(method, params)
-            .unwrap_or_else(|error| panic!("{method}: {error}"))
+        client.call(method, params).unwrap_or_else(|error| panic!("{method}: {error}"))
     };
     let hashes = call("generatetoaddress", &[json!(MATURITY + 1), json!(address)]);
     let block = call("getblock", &[hashes[0].clone(), json!(2)]);

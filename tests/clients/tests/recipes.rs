@@ -69,10 +69,7 @@ fn pytest(conftest: &str) -> (bool, String) {
     let directory = directory_with(&[
         ("conftest.py", conftest),
         ("test_example.py", example),
-        (
-            "test_fixture.py",
-            include_str!("../scripts/test_fixture.py"),
-        ),
+        ("test_fixture.py", include_str!("../scripts/test_fixture.py")),
     ]);
     run(command_in(directory.path())
         .arg(python())
@@ -131,9 +128,8 @@ fn electrum_recipe_receives_sends_and_follows_reorgs_and_a_restore() {
     // Without a namespace, the recipe's default port could belong to another server.
     let [port] = free_ports();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/electrum_wallet.sh");
-    let (passed, output) = run(command_in(directory.path())
-        .arg(script)
-        .env("ELECTRUMX_PORT", port.to_string()));
+    let (passed, output) =
+        run(command_in(directory.path()).arg(script).env("ELECTRUMX_PORT", port.to_string()));
     let log = fs::read_to_string(directory.path().join("electrumx.log")).unwrap_or_default();
     assert!(passed, "{output}\nElectrumX's log:\n{log}");
 }

@@ -20,9 +20,7 @@ fn client(node: &Node) -> Client {
 }
 
 fn on_regtest(address: Address<NetworkUnchecked>) -> Address {
-    address
-        .require_network(Network::Regtest)
-        .expect("the node's chain is regtest")
+    address.require_network(Network::Regtest).expect("the node's chain is regtest")
 }
 
 #[test]
@@ -34,15 +32,10 @@ fn wallet_transaction_is_broadcast_and_confirmed() {
     command.arg("--datadir").arg(node.directory());
     stdout_of(command.args(["--chain", "regtest", "create-wallet"]));
     let mine = on_regtest(client.get_new_address(None, None).expect("getnewaddress"));
-    client
-        .generate_to_address(MATURITY + 1, &mine)
-        .expect("generatetoaddress");
+    client.generate_to_address(MATURITY + 1, &mine).expect("generatetoaddress");
     // Like Bitcoin Core's wallet, Quarry's counts a coinbase as mature one block later than
     // consensus does, so only the first coinbase is in the balance.
-    assert_eq!(
-        client.get_balance(None, None).expect("getbalance"),
-        Amount::from_int_btc(50)
-    );
+    assert_eq!(client.get_balance(None, None).expect("getbalance"), Amount::from_int_btc(50));
 
     let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_btc(1.5).expect("an amount");
@@ -52,24 +45,15 @@ fn wallet_transaction_is_broadcast_and_confirmed() {
     assert_eq!(client.get_raw_mempool().expect("getrawmempool"), [txid]);
     let entry = client.get_mempool_entry(&txid).expect("getmempoolentry");
     assert_eq!(entry.ancestor_count, 1);
-    let tx = client
-        .get_raw_transaction(&txid, None)
-        .expect("getrawtransaction");
+    let tx = client.get_raw_transaction(&txid, None).expect("getrawtransaction");
     assert!(
         tx.output
             .iter()
             .any(|output| output.value == amount && output.script_pubkey == other.script_pubkey())
     );
-    let block = client
-        .generate_to_address(1, &mine)
-        .expect("generatetoaddress")[0];
-    let shown = client
-        .get_raw_transaction_info(&txid, Some(&block))
-        .expect("getrawtransaction");
-    assert_eq!(
-        (shown.blockhash, shown.confirmations),
-        (Some(block), Some(1))
-    );
+    let block = client.generate_to_address(1, &mine).expect("generatetoaddress")[0];
+    let shown = client.get_raw_transaction_info(&txid, Some(&block)).expect("getrawtransaction");
+    assert_eq!((shown.blockhash, shown.confirmations), (Some(block), Some(1)));
     assert_eq!(client.get_mempool_info().expect("getmempoolinfo").size, 0);
 }
 
@@ -82,9 +66,7 @@ fn results_deserialize_into_client_types() {
     let made = client.create_wallet("typed", None, None, None, None);
     assert_eq!(made.expect("createwallet").name, "typed");
     let mine = on_regtest(client.get_new_address(None, None).expect("getnewaddress"));
-    let blocks = client
-        .generate_to_address(MATURITY + 1, &mine)
-        .expect("generatetoaddress");
+    let blocks = client.generate_to_address(MATURITY + 1, &mine).expect("generatetoaddress");
     let other = on_regtest(EXTERNAL_ADDRESS.parse().expect("an address"));
     let amount = Amount::from_int_btc(1);
     let txid = client
@@ -92,39 +74,23 @@ fn results_deserialize_into_client_types() {
         .expect("sendtoaddress");
 
     let wallet = client.get_wallet_info().expect("getwalletinfo");
-    assert_eq!(
-        Some(wallet.balance),
-        client.get_balance(None, None).ok(),
-        "getbalance"
-    );
+    assert_eq!(Some(wallet.balance), client.get_balance(None, None).ok(), "getbalance");
     let paid = client.get_transaction(&txid, None).expect("gettransaction");
     assert_eq!(paid.info.txid, txid);
-    let listed = client
-        .list_transactions(None, Some(200), None, None)
-        .expect("listtransactions");
+    let listed = client.list_transactions(None, Some(200), None, None).expect("listtransactions");
     assert_eq!(listed.len(), blocks.len() + 1);
-    client
-        .list_since_block(None, None, None, None)
-        .expect("listsinceblock");
-    client
-        .list_unspent(None, None, None, None, None)
-        .expect("listunspent");
-    client
-        .list_received_by_address(None, None, None, None)
-        .expect("listreceivedbyaddress");
+    client.list_since_block(None, None, None, None).expect("listsinceblock");
+    client.list_unspent(None, None, None, None, None).expect("listunspent");
+    client.list_received_by_address(None, None, None, None).expect("listreceivedbyaddress");
     client.get_address_info(&mine).expect("getaddressinfo");
     client.get_balances().expect("getbalances");
 
     client.get_blockchain_info().expect("getblockchaininfo");
     client.get_block_info(&blocks[0]).expect("getblock");
-    client
-        .get_block_header_info(&blocks[0])
-        .expect("getblockheader");
+    client.get_block_header_info(&blocks[0]).expect("getblockheader");
     client.get_block_stats(1).expect("getblockstats");
     client.get_chain_tips().expect("getchaintips");
-    client
-        .get_tx_out_set_info(None, None, None)
-        .expect("gettxoutsetinfo");
+    client.get_tx_out_set_info(None, None, None).expect("gettxoutsetinfo");
     let output = client.get_tx_out(&txid, 0, None).expect("gettxout");
     assert!(output.is_some());
     client.get_mining_info().expect("getmininginfo");

@@ -21,10 +21,7 @@ pub async fn secure(address: SocketAddr, key: &Keypair) -> io::Result<Secure> {
     let mut socket = TcpStream(socket);
     negotiate(&mut socket, "/noise").await?;
     let noise = noise::Config::new(key).map_err(io::Error::other)?;
-    let (_, secure) = noise
-        .upgrade_outbound(socket, "/noise")
-        .await
-        .map_err(io::Error::other)?;
+    let (_, secure) = noise.upgrade_outbound(socket, "/noise").await.map_err(io::Error::other)?;
     Ok(secure)
 }
 
@@ -47,9 +44,7 @@ pub async fn negotiate(
     for expected in [MULTISTREAM, name] {
         let answer = read_line(io).await?;
         if answer != expected {
-            return Err(io::Error::other(format!(
-                "expected '{expected}', got '{answer}'"
-            )));
+            return Err(io::Error::other(format!("expected '{expected}', got '{answer}'")));
         }
     }
     Ok(())
@@ -59,8 +54,7 @@ pub async fn negotiate(
 pub async fn accept(io: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<String> {
     read_line(io).await?;
     let name = read_line(io).await?;
-    io.write_all(&[line(MULTISTREAM), line(&name)].concat())
-        .await?;
+    io.write_all(&[line(MULTISTREAM), line(&name)].concat()).await?;
     io.flush().await?;
     Ok(name)
 }

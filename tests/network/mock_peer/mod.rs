@@ -51,11 +51,9 @@ pub fn honest(chain: &ChainReader) -> Responder {
     let chain = chain.clone();
     Arc::new(move |request| match request {
         Request::Status(_) => Some(Response::Status(status(&chain))),
-        Request::Headers(request) => Some(Response::Headers(chain.headers_after(
-            &request.locator,
-            &request.stop,
-            2_000,
-        ))),
+        Request::Headers(request) => {
+            Some(Response::Headers(chain.headers_after(&request.locator, &request.stop, 2_000)))
+        }
         Request::Blocks { hashes, .. } => {
             let blocks = hashes.iter().filter_map(|hash| chain.raw_block(hash).ok()?);
             Some(Response::RawBlocks(blocks.collect()))
@@ -98,12 +96,8 @@ impl MockPeer {
         key: &Keypair,
         on_stream: impl FnMut(Stream) + Send + 'static,
     ) -> Self {
-        let mut io = secure(address, key)
-            .await
-            .expect("the node accepts the connection");
-        negotiate(&mut io, "/yamux/1.0.0")
-            .await
-            .expect("the node speaks yamux");
+        let mut io = secure(address, key).await.expect("the node accepts the connection");
+        negotiate(&mut io, "/yamux/1.0.0").await.expect("the node speaks yamux");
         let muxer = link::multiplex(io).await;
         let (opener, wanted) = mpsc::channel(16);
         let (closing, closed) = watch::channel(false);
@@ -168,12 +162,8 @@ impl MockPeer {
     async fn answer(&self, network: &str, request: &Request) -> Option<Response> {
         let protocol = request.protocol();
         let mut stream = self.stream().await?;
-        negotiate(&mut stream, &protocol_id(network, protocol))
-            .await
-            .ok()?;
-        link::write_frame(&mut stream, &request.encode())
-            .await
-            .ok()?;
+        negotiate(&mut stream, &protocol_id(network, protocol)).await.ok()?;
+        link::write_frame(&mut stream, &request.encode()).await.ok()?;
         let frame = link::read_frame(&mut stream).await.ok()?;
         Response::decode(protocol, &frame).ok()
     }
@@ -186,11 +176,7 @@ impl MockPeer {
     /// Returns all gossip messages that the node has sent to this peer.
     pub fn published(&self) -> Vec<Message> {
         self.received(|received| {
-            received
-                .gossip
-                .iter()
-                .flat_map(|rpc| rpc.publish.clone())
-                .collect()
+            received.gossip.iter().flat_map(|rpc| rpc.publish.clone()).collect()
         })
     }
 

@@ -78,14 +78,9 @@ impl Rpc {
     /// Subscribes to a topic and joins its mesh.
     pub fn join(topic: &str) -> Self {
         Self {
-            subscriptions: vec![Subscription {
-                subscribe: Some(true),
-                topic: Some(topic.into()),
-            }],
+            subscriptions: vec![Subscription { subscribe: Some(true), topic: Some(topic.into()) }],
             control: Some(Control {
-                graft: vec![Graft {
-                    topic: Some(topic.into()),
-                }],
+                graft: vec![Graft { topic: Some(topic.into()) }],
                 ..Control::default()
             }),
             ..Self::default()
@@ -95,11 +90,7 @@ impl Rpc {
     /// Publishes one message.
     pub fn message(topic: &str, data: Vec<u8>) -> Self {
         Self {
-            publish: vec![Message {
-                data: Some(data),
-                seqno: None,
-                topic: topic.into(),
-            }],
+            publish: vec![Message { data: Some(data), seqno: None, topic: topic.into() }],
             ..Self::default()
         }
     }
@@ -111,10 +102,7 @@ impl Rpc {
 
     /// Builds an RPC with only control messages.
     pub fn control(control: Control) -> Self {
-        Self {
-            control: Some(control),
-            ..Self::default()
-        }
+        Self { control: Some(control), ..Self::default() }
     }
 
     /// Returns the length-prefixed wire encoding.

@@ -34,20 +34,13 @@ impl Engine {
     /// Starts an engine with an empty database.
     pub fn new(spec: ChainSpec) -> Self {
         let dir = crate::scratch();
-        let mut engine = Self {
-            running: None,
-            spec,
-            dir,
-        };
+        let mut engine = Self { running: None, spec, dir };
         engine.start();
         engine
     }
 
     fn start(&mut self) {
-        let options = ChainOptions {
-            sync_writes: false,
-            ..ChainOptions::default()
-        };
+        let options = ChainOptions { sync_writes: false, ..ChainOptions::default() };
         let opened = open(self.dir.path(), self.spec.clone(), options);
         self.running = Some(opened.expect("the database opens"));
     }
@@ -67,11 +60,7 @@ impl Engine {
     }
 
     fn handle(&self) -> &ChainHandle {
-        &self
-            .running
-            .as_ref()
-            .expect("the engine runs between calls")
-            .0
+        &self.running.as_ref().expect("the engine runs between calls").0
     }
 
     /// Returns the read-only view of the chain.
@@ -81,9 +70,7 @@ impl Engine {
 
     /// Audits the UTXO set by comparing three independent computations of its statistics.
     pub fn audit(&self) -> Audit {
-        self.reader()
-            .audit(&mut |_| {})
-            .expect("database I/O succeeds")
+        self.reader().audit(&mut |_| {}).expect("database I/O succeeds")
     }
 
     /// Submits a serialized block.
@@ -101,11 +88,7 @@ impl Engine {
             Ok(header) => header,
             Err(error) => return SubmitResult::Undecodable(error.to_string()),
         };
-        answer(
-            self.handle()
-                .submit_headers_blocking(vec![header])
-                .map(|_| ()),
-        )
+        answer(self.handle().submit_headers_blocking(vec![header]).map(|_| ()))
     }
 }
 

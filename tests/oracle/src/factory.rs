@@ -88,28 +88,15 @@ impl Factory {
                 let public = PublicKey::from_secret_key(&curve, &secret);
                 let hash = hash160(&public.serialize());
                 let script = Script::p2pkh(&hash);
-                Key {
-                    secret,
-                    public,
-                    hash,
-                    script,
-                }
+                Key { secret, public, hash, script }
             })
             .collect();
-        Self {
-            curve,
-            keys,
-            signed: HashSet::new(),
-            salt: 0,
-        }
+        Self { curve, keys, signed: HashSet::new(), salt: 0 }
     }
 
     /// Builds a P2PKH output to a test key.
     pub fn output(&self, key: usize, value: u64) -> TxOut {
-        TxOut {
-            value: UncheckedAmount(value),
-            script_pubkey: self.keys[key].script.clone(),
-        }
+        TxOut { value: UncheckedAmount(value), script_pubkey: self.keys[key].script.clone() }
     }
 
     /// Returns the DER signature for one input, without the sighash type byte.
@@ -120,8 +107,7 @@ impl Factory {
 
     /// Returns a low-S signature of a digest.
     pub fn sign_digest(&self, digest: &[u8; 32], key: usize) -> ecdsa::Signature {
-        self.curve
-            .sign_ecdsa(&Message::from_digest(*digest), &self.keys[key].secret)
+        self.curve.sign_ecdsa(&Message::from_digest(*digest), &self.keys[key].secret)
     }
 
     /// Signs every input, and records the transaction in [`Self::signed`].
@@ -155,11 +141,7 @@ impl Factory {
                     sequence: *sequence,
                 })
                 .collect(),
-            outputs: payment
-                .outputs
-                .iter()
-                .map(|(key, value)| self.output(*key, *value))
-                .collect(),
+            outputs: payment.outputs.iter().map(|(key, value)| self.output(*key, *value)).collect(),
             lock_time: payment.lock_time,
         };
         self.sign(&mut tx, &coins);
@@ -179,10 +161,7 @@ impl Factory {
                 script_sig: Script::from(script),
                 sequence: FINAL,
             }],
-            outputs: outputs
-                .iter()
-                .map(|(key, value)| self.output(*key, *value))
-                .collect(),
+            outputs: outputs.iter().map(|(key, value)| self.output(*key, *value)).collect(),
             lock_time: 0,
         }
     }

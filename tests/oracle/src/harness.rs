@@ -80,11 +80,7 @@ impl Harness {
     /// Starts all three implementations on regtest. `on_disk` stores Bitcoin Core's databases on
     /// disk, so that they can be reopened.
     pub fn regtest(on_disk: bool) -> Self {
-        Self::new(
-            ChainSpec::regtest(),
-            Params::REGTEST,
-            Some(Kernel::new(on_disk)),
-        )
+        Self::new(ChainSpec::regtest(), Params::REGTEST, Some(Kernel::new(on_disk)))
     }
 
     /// Starts only Quarry and the reference model, on a custom chain.
@@ -104,10 +100,7 @@ impl Harness {
             engine: Engine::new(spec),
             kernel,
             steps: Vec::new(),
-            coverage: Coverage {
-                chains: 1,
-                ..Coverage::default()
-            },
+            coverage: Coverage { chains: 1, ..Coverage::default() },
             parents: HashMap::new(),
             core_only: HashSet::new(),
             compared: Vec::new(),
@@ -167,11 +160,7 @@ impl Harness {
         let taken = outcome == Outcome::Accepted || self.core_only.len() > before;
         let raw = raw.to_vec();
         let is_core_only = self.core_only.len() > before;
-        self.steps.push(if is_core_only {
-            Step::Restricted(raw)
-        } else {
-            Step::Block(raw)
-        });
+        self.steps.push(if is_core_only { Step::Restricted(raw) } else { Step::Block(raw) });
         Ok((outcome, taken))
     }
 
@@ -195,11 +184,7 @@ impl Harness {
         self.compare_with_model(&ours, &model)?;
         self.compare_tips()?;
         if self.model.disconnected > 0 {
-            *self
-                .coverage
-                .reorgs
-                .entry(self.model.disconnected)
-                .or_default() += 1;
+            *self.coverage.reorgs.entry(self.model.disconnected).or_default() += 1;
         }
         Ok(match ours {
             engine::SubmitResult::Undecodable(_) => Outcome::Undecodable,
@@ -207,11 +192,7 @@ impl Harness {
             engine::SubmitResult::Rejected { rule, reason, .. } => {
                 *self.coverage.rejected.entry(rule.to_owned()).or_default() += 1;
                 let kernel = kernel.and_then(|answer| answer.reason);
-                Outcome::Rejected {
-                    rule,
-                    reason,
-                    kernel,
-                }
+                Outcome::Rejected { rule, reason, kernel }
             }
         })
     }
@@ -225,9 +206,7 @@ impl Harness {
             (engine::SubmitResult::Undecodable(_), model::Outcome::Undecodable)
             | (engine::SubmitResult::Accepted, model::Outcome::Accepted)
             | (engine::SubmitResult::Rejected { .. }, model::Outcome::Rejected(_)) => Ok(()),
-            _ => Err(Divergence(format!(
-                "Quarry returned {ours:?}, the model returned {model:?}"
-            ))),
+            _ => Err(Divergence(format!("Quarry returned {ours:?}, the model returned {model:?}"))),
         }
     }
 
@@ -238,12 +217,8 @@ impl Harness {
         hash: Hash,
         agreement: Agreement,
     ) -> Result<(), Divergence> {
-        let found_bad: HashSet<Hash> = kernel
-            .checked
-            .iter()
-            .filter(|(_, valid, _)| !valid)
-            .map(|(hash, ..)| *hash)
-            .collect();
+        let found_bad: HashSet<Hash> =
+            kernel.checked.iter().filter(|(_, valid, _)| !valid).map(|(hash, ..)| *hash).collect();
         let taken = kernel.stored && !self.descends_from(hash, &found_bad);
         let differ = |what: &str| {
             Err(Divergence(format!(
@@ -299,9 +274,7 @@ impl Harness {
         let ours = self.engine.reader().tip().hash;
         let differs = |who: &str, tip: Hash| {
             let tip = quarry_core::primitives::BlockHash::from_bytes(tip);
-            Err(Divergence(format!(
-                "the engine's tip is {ours}, the {who}'s is {tip}"
-            )))
+            Err(Divergence(format!("the engine's tip is {ours}, the {who}'s is {tip}")))
         };
         if self.model.tip() != ours.to_bytes() {
             return differs("model", self.model.tip());
@@ -335,11 +308,9 @@ impl Harness {
         }
         self.compare_tips()?;
         Ok(match ours {
-            engine::SubmitResult::Rejected { rule, reason, .. } => Outcome::Rejected {
-                rule,
-                reason,
-                kernel: None,
-            },
+            engine::SubmitResult::Rejected { rule, reason, .. } => {
+                Outcome::Rejected { rule, reason, kernel: None }
+            }
             _ => Outcome::Accepted,
         })
     }
@@ -366,12 +337,8 @@ impl Harness {
     pub fn compare_all(&mut self) -> Result<(), Divergence> {
         self.coverage.whole += 1;
         let active = self.model.active().to_vec();
-        let same = self
-            .compared
-            .iter()
-            .zip(&active)
-            .take_while(|((old, _), new)| old == *new)
-            .count();
+        let same =
+            self.compared.iter().zip(&active).take_while(|((old, _), new)| old == *new).count();
         self.compared.truncate(same);
         for (height, hash) in active.iter().enumerate().skip(same) {
             let change = self.compare_block(height, hash)?;
@@ -383,35 +350,22 @@ impl Harness {
     /// Compares one active block. Returns its change to the money supply.
     fn compare_block(&self, height: usize, hash: &Hash) -> Result<i128, Divergence> {
         let id = quarry_core::primitives::BlockHash::from_bytes(*hash);
-        let differ = |what: &str| {
-            Err(Divergence(format!(
-                "{what} of block {id} at {height} differ"
-            )))
-        };
+        let differ =
+            |what: &str| Err(Divergence(format!("{what} of block {id} at {height} differ")));
         let reader = self.engine.reader();
         let at = u32::try_from(height).expect("heights are 32-bit");
         if reader.hash_at(at) != Some(id) {
             return differ("the hashes");
         }
         let expected = self.model.spent(hash);
-        let undo = reader
-            .undo(&id)
-            .expect("database I/O succeeds")
-            .unwrap_or_default();
+        let undo = reader.undo(&id).expect("database I/O succeeds").unwrap_or_default();
         let ours: Vec<Coin> = undo.spent.iter().map(plain_coin).collect();
         if ours != expected {
             return differ("the engine's and the model's spent coins");
         }
-        let raw = reader
-            .raw_block(&id)
-            .expect("database I/O succeeds")
-            .unwrap_or_default();
+        let raw = reader.raw_block(&id).expect("database I/O succeeds").unwrap_or_default();
         let Some(kernel) = self.kernel.as_ref().filter(|_| height > 0) else {
-            return Ok(if height == 0 {
-                0
-            } else {
-                supply_change(&raw, expected)
-            });
+            return Ok(if height == 0 { 0 } else { supply_change(&raw, expected) });
         };
         if kernel.hash_at(height) != Some(*hash) {
             return differ("the engine's and the kernel's hashes");
@@ -429,9 +383,7 @@ impl Harness {
     fn compare_coins(&self) -> Result<(), Divergence> {
         let audit = self.engine.audit();
         if !audit.is_consistent() {
-            return Err(Divergence(format!(
-                "Quarry's UTXO set audit failed: {audit:?}"
-            )));
+            return Err(Divergence(format!("Quarry's UTXO set audit failed: {audit:?}")));
         }
         let mut expected = CoinStats {
             tip: audit.recorded.tip,
@@ -439,10 +391,7 @@ impl Harness {
             ..CoinStats::EMPTY
         };
         for ((txid, vout), coin) in self.model.coins() {
-            let outpoint = OutPoint {
-                txid: Txid::from_bytes(*txid),
-                vout: *vout,
-            };
+            let outpoint = OutPoint { txid: Txid::from_bytes(*txid), vout: *vout };
             expected.add(&outpoint, &stored_coin(coin));
         }
         if expected != audit.recorded {
@@ -454,11 +403,7 @@ impl Harness {
         // The supply is summed from Bitcoin Core's blocks and undo data, if Core takes part.
         let supply: i128 = self.compared.iter().map(|(_, change)| change).sum();
         // On a custom chain, the genesis output may be spendable.
-        let genesis = if self.kernel.is_some() {
-            0
-        } else {
-            self.genesis_coins()
-        };
+        let genesis = if self.kernel.is_some() { 0 } else { self.genesis_coins() };
         if supply + genesis != i128::from(expected.total) {
             return Err(Divergence(format!(
                 "the blocks add up to {supply}, the coins to {}",
@@ -471,25 +416,15 @@ impl Harness {
     fn genesis_coins(&self) -> i128 {
         let block = self.engine.reader().spec().genesis_block();
         let outputs = &block.transactions[0].outputs;
-        let coins = outputs
-            .iter()
-            .filter(|output| output.script_pubkey.as_p2pkh().is_some());
+        let coins = outputs.iter().filter(|output| output.script_pubkey.as_p2pkh().is_some());
         coins.map(|output| i128::from(output.value.0)).sum()
     }
 }
 
 fn supply_change(raw: &[u8], spent: &[Coin]) -> i128 {
     let body = bytes::block(raw).expect("a stored block is a block");
-    let made = body
-        .txs
-        .iter()
-        .flat_map(|tx| &tx.outputs)
-        .map(|output| i128::from(output.value));
-    made.sum::<i128>()
-        - spent
-            .iter()
-            .map(|coin| i128::from(coin.value))
-            .sum::<i128>()
+    let made = body.txs.iter().flat_map(|tx| &tx.outputs).map(|output| i128::from(output.value));
+    made.sum::<i128>() - spent.iter().map(|coin| i128::from(coin.value)).sum::<i128>()
 }
 
 fn plain_coin(coin: &StoredCoin) -> Coin {

@@ -43,14 +43,12 @@ struct Reasons;
 
 impl Log for Reasons {
     fn log(&self, message: &str) {
-        let reason = match (
-            message.split_once("AcceptBlock FAILED ("),
-            message.split_once(" failed, "),
-        ) {
-            (Some((_, rest)), _) => rest.trim_end().strip_suffix(')').unwrap_or(rest),
-            (None, Some((head, rest))) if head.contains("ConnectBlock") => rest.trim_end(),
-            _ => return,
-        };
+        let reason =
+            match (message.split_once("AcceptBlock FAILED ("), message.split_once(" failed, ")) {
+                (Some((_, rest)), _) => rest.trim_end().strip_suffix(')').unwrap_or(rest),
+                (None, Some((head, rest))) if head.contains("ConnectBlock") => rest.trim_end(),
+                _ => return,
+            };
         REASON.with_borrow_mut(|last| *last = Some(reason.to_owned()));
     }
 }
@@ -95,13 +93,7 @@ impl Kernel {
             .build()
             .expect("the kernel starts");
         let dir = crate::scratch();
-        let mut kernel = Self {
-            chain: None,
-            context,
-            checked,
-            on_disk,
-            dir,
-        };
+        let mut kernel = Self { chain: None, context, checked, on_disk, dir };
         kernel.start();
         kernel
     }
@@ -138,11 +130,7 @@ impl Kernel {
         };
         self.clear_notifications();
         let result = self.chain().process_block(&block);
-        SubmitResult {
-            decoded: true,
-            stored: !result.is_rejected(),
-            ..self.heard()
-        }
+        SubmitResult { decoded: true, stored: !result.is_rejected(), ..self.heard() }
     }
 
     /// Submits a serialized header.
@@ -161,19 +149,12 @@ impl Kernel {
 
     fn clear_notifications(&self) {
         REASON.set(None);
-        self.checked
-            .lock()
-            .expect("the mutex is not poisoned")
-            .clear();
+        self.checked.lock().expect("the mutex is not poisoned").clear();
     }
 
     fn heard(&self) -> SubmitResult {
         SubmitResult {
-            checked: self
-                .checked
-                .lock()
-                .expect("the mutex is not poisoned")
-                .clone(),
+            checked: self.checked.lock().expect("the mutex is not poisoned").clone(),
             reason: REASON.take(),
             ..SubmitResult::default()
         }
@@ -200,18 +181,10 @@ impl Kernel {
     /// # Panics
     /// If the block or its undo data is not stored.
     pub fn block_and_spent(&self, hash: &Hash) -> (Vec<u8>, Vec<Coin>) {
-        let entry = self
-            .chain()
-            .get_block_tree_entry(&BlockHash::from(*hash))
-            .expect("a known block");
-        let block = self
-            .chain()
-            .read_block_data(&entry)
-            .expect("a stored block");
-        let undo = self
-            .chain()
-            .read_spent_outputs(&entry)
-            .expect("stored undo data");
+        let entry =
+            self.chain().get_block_tree_entry(&BlockHash::from(*hash)).expect("a known block");
+        let block = self.chain().read_block_data(&entry).expect("a stored block");
+        let undo = self.chain().read_spent_outputs(&entry).expect("stored undo data");
         let mut spent = Vec::new();
         for tx in undo.iter() {
             for coin in tx.coins() {
@@ -224,9 +197,6 @@ impl Kernel {
                 });
             }
         }
-        (
-            block.consensus_encode().expect("a block can be encoded"),
-            spent,
-        )
+        (block.consensus_encode().expect("a block can be encoded"), spent)
     }
 }

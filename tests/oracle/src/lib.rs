@@ -40,7 +40,5 @@ pub fn scratch() -> tempfile::TempDir {
         std::env::var_os("ORACLE_SCRATCH")
             .map_or_else(|| memory.to_path_buf(), std::path::PathBuf::from),
     );
-    in_memory
-        .or_else(|_| builder.tempdir())
-        .expect("a temporary directory can be created")
+    in_memory.or_else(|_| builder.tempdir()).expect("a temporary directory can be created")
 }

@@ -70,9 +70,7 @@ pub fn work(worker: &Worker) -> ExitCode {
             saved: None,
         };
         if let Err(divergence) = &outcome {
-            let path = worker
-                .save
-                .join(format!("divergence-{}-{number}.steps", worker.seed));
+            let path = worker.save.join(format!("divergence-{}-{number}.steps", worker.seed));
             let saved = record::save(&path, &generator.harness.steps, &generator.factory.signed);
             report.divergence = Some(divergence.to_string());
             report.saved = saved.is_ok().then_some(path);
@@ -123,18 +121,12 @@ pub fn run(run: &Run) -> ExitCode {
                 let job = (report.number - run.first) % run.jobs.max(1);
                 last_of_job[usize::try_from(job).unwrap_or(0)] = Some(report.number);
                 if let Some(divergence) = report.divergence {
-                    failure = Some(describe(
-                        run,
-                        report.number,
-                        &divergence,
-                        report.saved.as_deref(),
-                    ));
+                    failure =
+                        Some(describe(run, report.number, &divergence, report.saved.as_deref()));
                 }
             }
             Ok(Err(text)) => {
-                failure = Some(format!(
-                    "{text}; last completed chain per job: {last_of_job:?}"
-                ));
+                failure = Some(format!("{text}; last completed chain per job: {last_of_job:?}"));
             }
             Err(_) => failure = Some("no job is left".into()),
         }
@@ -153,12 +145,7 @@ pub fn run(run: &Run) -> ExitCode {
     }
     println!("{}", coverage.table());
     println!("divergences           {:>12}", u8::from(failure.is_some()));
-    println!(
-        "seed {}, {} jobs, {:.1} s",
-        run.seed,
-        run.jobs,
-        start.elapsed().as_secs_f64()
-    );
+    println!("seed {}, {} jobs, {:.1} s", run.seed, run.jobs, start.elapsed().as_secs_f64());
     match failure {
         None => ExitCode::SUCCESS,
         Some(text) => {

@@ -10,32 +10,21 @@ use quarry_oracle::mutations::{self, Core, subsidy};
 use quarry_oracle::view::{MATURITY, Owned};
 
 fn accepted(chain: &mut Generator, raw: &[u8]) {
-    let outcome = chain
-        .submit(raw)
-        .unwrap_or_else(|divergence| panic!("{divergence}"));
+    let outcome = chain.submit(raw).unwrap_or_else(|divergence| panic!("{divergence}"));
     assert_eq!(outcome, Outcome::Accepted);
 }
 
 fn rejected(chain: &mut Generator, raw: &[u8], rule: &str) {
-    let outcome = chain
-        .submit(raw)
-        .unwrap_or_else(|divergence| panic!("{divergence}"));
+    let outcome = chain.submit(raw).unwrap_or_else(|divergence| panic!("{divergence}"));
     assert_eq!(outcome.rule(), Some(rule), "{outcome:?}");
 }
 
 /// Applies every mutation that violates one of these rules.
 fn apply_mutations(chain: &mut Generator, rules: &[&str]) {
-    for mutation in mutations::all()
-        .into_iter()
-        .filter(|mutation| rules.contains(&mutation.rule))
-    {
-        mutation
-            .try_on(chain)
-            .unwrap_or_else(|divergence| panic!("{divergence}"));
+    for mutation in mutations::all().into_iter().filter(|mutation| rules.contains(&mutation.rule)) {
+        mutation.try_on(chain).unwrap_or_else(|divergence| panic!("{divergence}"));
         if mutation.core == Core::Accepts {
-            chain
-                .grow(2)
-                .expect("two blocks reorg Bitcoin Core back to the common chain");
+            chain.grow(2).expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
 }
@@ -68,10 +57,8 @@ fn duplicate_inputs_are_rejected() {
     apply_mutations(&mut chain, &["DuplicateInput"]);
     let fresh = chain.block_with(|draft, ctx| {
         let (parent, made) = spend_and_coin(ctx, 1);
-        let twice = TxSpec {
-            inputs: vec![(made, FINAL), (made, FINAL)],
-            ..TxSpec::plain(&[made], 1, 0)
-        };
+        let twice =
+            TxSpec { inputs: vec![(made, FINAL), (made, FINAL)], ..TxSpec::plain(&[made], 1, 0) };
         let child = ctx.factory.pay(&twice).0;
         draft.block.transactions.extend([parent, child]);
     });
@@ -86,10 +73,7 @@ fn spend_and_coin(
     let coin = ctx.left.pop().expect("a coin");
     let (tx, _) = ctx.factory.pay(&TxSpec::plain(&[coin], key, 0));
     let made = Owned {
-        outpoint: OutPoint {
-            txid: tx.txid(),
-            vout: 0,
-        },
+        outpoint: OutPoint { txid: tx.txid(), vout: 0 },
         key,
         height: ctx.height(),
         coinbase: false,
@@ -127,21 +111,11 @@ fn coinbase_may_claim_at_most_subsidy_plus_fees() {
 /// Covers scenario B5.
 #[test]
 fn subsidy_halves_at_the_exact_height() {
-    let mut chain = Generator::new(
-        105,
-        1,
-        Shape {
-            steps: 0,
-            payments: 1,
-            depth: 1,
-        },
-    );
+    let mut chain = Generator::new(105, 1, Shape { steps: 0, payments: 1, depth: 1 });
     chain.grow(148).expect("the implementations agree");
     for height in [149, 150, 299, 300] {
         let view = chain.current();
-        chain
-            .grow(height - 1 - view.height as usize)
-            .expect("the implementations agree");
+        chain.grow(height - 1 - view.height as usize).expect("the implementations agree");
         let claim = |more: u64| {
             move |draft: &mut mutations::Draft, ctx: &mut mutations::MutationContext<'_>| {
                 assert_eq!(ctx.height() as usize, height);
@@ -158,10 +132,7 @@ fn subsidy_halves_at_the_exact_height() {
 /// Covers scenario B6.
 #[test]
 fn only_the_first_transaction_is_a_coinbase() {
-    apply_mutations(
-        &mut Generator::ready(106),
-        &["CoinbaseMissing", "CoinbaseNotFirst"],
-    );
+    apply_mutations(&mut Generator::ready(106), &["CoinbaseMissing", "CoinbaseNotFirst"]);
 }
 
 /// Covers scenario B7.
@@ -193,11 +164,7 @@ fn coinbase_matures_after_100_blocks() {
     apply_mutations(&mut chain, &["ImmatureCoinbase"]);
     let oldest_young = chain.current().height + 1 - MATURITY;
     let view = chain.current();
-    let coin = view
-        .coins
-        .iter()
-        .find(|coin| coin.coinbase && coin.height == oldest_young)
-        .copied();
+    let coin = view.coins.iter().find(|coin| coin.coinbase && coin.height == oldest_young).copied();
     let raw = chain.block_with(|draft, ctx| {
         ctx.spent = vec![coin.expect("the newest mature coinbase is unspent")];
         ctx.respend(draft, |_| {});
@@ -237,10 +204,7 @@ fn ordered_transaction_chain_in_a_block_is_accepted() {
         draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + fees;
     });
     accepted(&mut chain, &raw);
-    chain
-        .harness
-        .compare_all()
-        .expect("the implementations agree");
+    chain.harness.compare_all().expect("the implementations agree");
 }
 
 // base ── a (makes a coin) ── tip
@@ -283,27 +247,17 @@ fn a_block_has_at_most_1000000_bytes() {
     let full = chain.block_with(|draft, ctx| fill(draft, ctx, &coins, 1_000_000));
     assert_eq!(full.len(), 1_000_000);
     accepted(&mut chain, &full);
-    chain
-        .harness
-        .compare_all()
-        .expect("the implementations agree");
+    chain.harness.compare_all().expect("the implementations agree");
 }
 
 /// Mines a block that creates `count` coins for key 0.
 fn many_coins(chain: &mut Generator, count: u32) -> Vec<Owned> {
     let mut coins = Vec::new();
     let raw = chain.block_with(|draft, ctx| {
-        let largest = ctx
-            .left
-            .iter()
-            .chain(&ctx.spent)
-            .max_by_key(|coin| coin.value)
-            .copied();
+        let largest = ctx.left.iter().chain(&ctx.spent).max_by_key(|coin| coin.value).copied();
         ctx.spent = largest.into_iter().collect();
         let each = ctx.spent[0].value / u64::from(count);
-        ctx.respend(draft, |payment| {
-            payment.outputs = vec![(0, each); count as usize]
-        });
+        ctx.respend(draft, |payment| payment.outputs = vec![(0, each); count as usize]);
         let txid = draft.block.transactions[1].txid();
         coins = (0..count)
             .map(|vout| Owned {
@@ -332,12 +286,7 @@ fn fill(
         // An output takes 34 bytes and an input about 148. This ratio stays below the sigop limit.
         let outputs = vec![(1, 1); 780];
         let inputs = part.iter().map(|coin| (*coin, FINAL)).collect();
-        let payment = TxSpec {
-            version: 2,
-            lock_time: 0,
-            inputs,
-            outputs,
-        };
+        let payment = TxSpec { version: 2, lock_time: 0, inputs, outputs };
         let (tx, _) = ctx.factory.pay(&payment);
         if draft.block.encoded_len() + tx.encoded_len() > size - 200 {
             break;
@@ -347,9 +296,7 @@ fn fill(
     while size - draft.block.encoded_len() > 60 {
         let output = ctx.factory.output(4, 0);
         let room = (size - draft.block.encoded_len() - 26) / 34;
-        draft.block.transactions[0]
-            .outputs
-            .extend(vec![output; room.max(1)]);
+        draft.block.transactions[0].outputs.extend(vec![output; room.max(1)]);
     }
     let rest = size - draft.block.encoded_len();
     let coinbase = &mut draft.block.transactions[0].inputs[0].script_sig;
@@ -431,17 +378,12 @@ fn a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
                 }
             });
             parent = chain.view_at(Block::from_bytes(&raw).expect("a block").hash());
-            let outcome = chain
-                .submit(&raw)
-                .unwrap_or_else(|divergence| panic!("{divergence}"));
+            let outcome = chain.submit(&raw).unwrap_or_else(|divergence| panic!("{divergence}"));
             assert_eq!(outcome == Outcome::Accepted, place < 2, "{outcome:?}");
         }
         assert_eq!(chain.harness.model.tip(), tip);
         assert_eq!(digest(&chain), stats);
-        chain
-            .harness
-            .compare_all()
-            .expect("the old chain is fully restored");
+        chain.harness.compare_all().expect("the old chain is fully restored");
     }
 }
 
@@ -476,16 +418,11 @@ fn of_equal_branches_the_first_received_wins() {
             let base = chain.current();
             let parent = chain.block_after(&base, |_, _| {});
             let view = chain.view_at(Block::from_bytes(&parent).expect("a block").hash());
-            let mut siblings = [
-                chain.block_after(&view, |_, _| {}),
-                chain.block_after(&view, |_, _| {}),
-            ];
+            let mut siblings =
+                [chain.block_after(&view, |_, _| {}), chain.block_after(&view, |_, _| {})];
             if headers_first {
                 for raw in [&parent, &siblings[0], &siblings[1]] {
-                    chain
-                        .harness
-                        .header(raw[..80].to_vec())
-                        .expect("the implementations agree");
+                    chain.harness.header(raw[..80].to_vec()).expect("the implementations agree");
                 }
             } else {
                 accepted(&mut chain, &parent);
@@ -511,22 +448,14 @@ fn truncated_padded_and_non_canonical_blocks_do_not_decode() {
     let mut chain = Generator::ready(124);
     let raw = chain.block_with(|_, _| {});
     for length in 0..raw.len() {
-        let outcome = chain
-            .submit(&raw[..length])
-            .unwrap_or_else(|error| panic!("{length}: {error}"));
+        let outcome =
+            chain.submit(&raw[..length]).unwrap_or_else(|error| panic!("{length}: {error}"));
         assert_eq!(outcome, Outcome::Undecodable, "{length} bytes");
     }
     // Non-canonical CompactSize encodings of the transaction count (2).
-    for count in [
-        &[0xfd, 2, 0][..],
-        &[0xfe, 2, 0, 0, 0],
-        &[0xff, 2, 0, 0, 0, 0, 0, 0, 0],
-    ] {
+    for count in [&[0xfd, 2, 0][..], &[0xfe, 2, 0, 0, 0], &[0xff, 2, 0, 0, 0, 0, 0, 0, 0]] {
         let long = [&raw[..80], count, &raw[81..]].concat();
-        assert_eq!(
-            chain.submit(&long).expect("the implementations agree"),
-            Outcome::Undecodable
-        );
+        assert_eq!(chain.submit(&long).expect("the implementations agree"), Outcome::Undecodable);
     }
     // `bitcoinkernel` ignores trailing bytes, so it is left out here. Bitcoin Core's P2P and RPC
     // layers reject them, as Quarry does.
@@ -568,10 +497,7 @@ fn a_block_is_at_most_two_hours_ahead() {
             draft.block.header.time = time
         }
     };
-    let (early, fine) = (
-        chain.block_with(at(now + 7_260)),
-        chain.block_with(at(now + 7_140)),
-    );
+    let (early, fine) = (chain.block_with(at(now + 7_260)), chain.block_with(at(now + 7_140)));
     rejected(&mut chain, &early, "TimeTooNew");
     // A future block is not marked invalid: resubmitting it gives `TimeTooNew` again.
     rejected(&mut chain, &early, "TimeTooNew");
@@ -581,17 +507,13 @@ fn a_block_is_at_most_two_hours_ahead() {
 /// Covers scenario B18.
 #[test]
 fn high_s_is_rejected_as_a_restriction() {
-    let mutation = mutations::all()
-        .into_iter()
-        .find(|mutation| mutation.name == "a high S");
+    let mutation = mutations::all().into_iter().find(|mutation| mutation.name == "a high S");
     let mut chain = Generator::ready(118);
     mutation
         .expect("the table has it")
         .try_on(&mut chain)
         .expect("Quarry rejects it and Bitcoin Core accepts it");
-    chain
-        .grow(2)
-        .expect("two blocks reorg Bitcoin Core back to the common chain");
+    chain.grow(2).expect("two blocks reorg Bitcoin Core back to the common chain");
     let next = chain.block_with(|_, _| {});
     accepted(&mut chain, &next);
 }

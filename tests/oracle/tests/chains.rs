@@ -14,10 +14,7 @@ fn run(seed: u64, numbers: std::ops::Range<u64>) {
         }
     }
     println!("{}", coverage.table());
-    assert!(
-        coverage.reorgs.keys().any(|depth| *depth > 20),
-        "no deep reorg was made"
-    );
+    assert!(coverage.reorgs.keys().any(|depth| *depth > 20), "no deep reorg was made");
     assert!(
         coverage.mutations > 100
             && coverage.restricted > 0
@@ -34,26 +31,17 @@ fn implementations_agree_on_fixed_seeds() {
 // Scenario B21 within the oracle's limits: forks up to 30 blocks deep.
 #[test]
 fn implementations_agree_on_deep_forks() {
-    let shape = Shape {
-        steps: 60,
-        payments: 3,
-        depth: 30,
-    };
+    let shape = Shape { steps: 60, payments: 3, depth: 30 };
     for number in 0..6 {
         let mut chain = Generator::new(21, number, shape);
-        chain
-            .run()
-            .unwrap_or_else(|divergence| panic!("chain {number}: {divergence}"));
+        chain.run().unwrap_or_else(|divergence| panic!("chain {number}: {divergence}"));
     }
 }
 
 #[test]
 fn same_seed_generates_the_same_steps() {
     let steps = |number| {
-        let shape = Shape {
-            steps: 30,
-            ..Shape::DEFAULT
-        };
+        let shape = Shape { steps: 30, ..Shape::DEFAULT };
         let mut chain = Generator::new(5, number, shape);
         chain.run().expect("the implementations agree");
         chain.harness.steps

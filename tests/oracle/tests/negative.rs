@@ -11,10 +11,7 @@ use quarry_oracle::mutations;
 fn disabling_any_rule_is_detected() {
     let mut unnoticed = Vec::new();
     for name in RuleError::NAMES {
-        for mutation in mutations::all()
-            .iter()
-            .filter(|mutation| mutation.rule == *name)
-        {
+        for mutation in mutations::all().iter().filter(|mutation| mutation.rule == *name) {
             let mut chain = Generator::ready(9);
             rule_switch::switch_off(Some(name));
             let outcome = mutation.try_on(&mut chain);
@@ -27,7 +24,5 @@ fn disabling_any_rule_is_detected() {
     }
     assert!(unnoticed.is_empty(), "not noticed: {unnoticed:?}");
     // With all rules enabled again, the implementations agree.
-    Generator::ready(9)
-        .grow(1)
-        .expect("the implementations agree");
+    Generator::ready(9).grow(1).expect("the implementations agree");
 }

@@ -12,38 +12,24 @@ fn every_rule_has_a_mutation() {
     let mut chain = Generator::ready(3);
     let mut reached = BTreeSet::new();
     for mutation in mutations::all() {
-        mutation
-            .try_on(&mut chain)
-            .unwrap_or_else(|divergence| panic!("{divergence}"));
+        mutation.try_on(&mut chain).unwrap_or_else(|divergence| panic!("{divergence}"));
         reached.insert(mutation.rule);
         if mutation.core == Core::Accepts {
-            chain
-                .grow(2)
-                .expect("two blocks reorg Bitcoin Core back to the common chain");
+            chain.grow(2).expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
-    chain
-        .harness
-        .compare_all()
-        .expect("a rejected block changes nothing");
+    chain.harness.compare_all().expect("a rejected block changes nothing");
     let all: BTreeSet<&str> = RuleError::NAMES.iter().copied().collect();
-    assert_eq!(
-        reached, all,
-        "some rule has no mutation, or some mutation names no rule"
-    );
+    assert_eq!(reached, all, "some rule has no mutation, or some mutation names no rule");
 }
 
 /// Every rule that Quarry enforces and Bitcoin Core does not is a documented restriction.
 #[test]
 fn every_restriction_is_documented() {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/reference/consensus.md"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/consensus.md");
     let document = std::fs::read_to_string(path).unwrap();
-    let (_, restrictions) = document
-        .split_once("\n## Deliberate restrictions\n")
-        .expect("there is a section");
+    let (_, restrictions) =
+        document.split_once("\n## Deliberate restrictions\n").expect("there is a section");
     let (restrictions, _) = restrictions.split_once("\n## ").expect("others follow");
     for mutation in mutations::all() {
         if mutation.core == Core::Accepts {
@@ -68,9 +54,6 @@ fn invalid_side_branch_is_detected_on_reorg() {
         if mutation.core == Core::Accepts {
             continue;
         }
-        chain
-            .harness
-            .compare_all()
-            .expect("the old chain is fully restored");
+        chain.harness.compare_all().expect("the old chain is fully restored");
     }
 }

@@ -23,23 +23,15 @@ fn probe(
         }
         let (mut tx, _) = ctx.factory.pay(&TxSpec::plain(&coins, 1, 0));
         let index = inputs - 1;
-        let made = script(&mut ScriptContext {
-            factory: ctx.factory,
-            tx: &tx,
-            index,
-            coin: coins[index],
-        });
+        let made =
+            script(&mut ScriptContext { factory: ctx.factory, tx: &tx, index, coin: coins[index] });
         tx.inputs[index].script_sig = made;
         draft.block.transactions[1] = tx;
     });
-    let (outcome, taken) = chain
-        .harness
-        .probe(&raw, &chain.factory.signed)
-        .unwrap_or_else(|error| panic!("{error}"));
+    let (outcome, taken) =
+        chain.harness.probe(&raw, &chain.factory.signed).unwrap_or_else(|error| panic!("{error}"));
     if taken && outcome != Outcome::Accepted {
-        chain
-            .grow(2)
-            .expect("two blocks reorg Bitcoin Core back to the common chain");
+        chain.grow(2).expect("two blocks reorg Bitcoin Core back to the common chain");
     }
     (outcome.rule(), taken)
 }
@@ -54,8 +46,7 @@ struct ScriptContext<'a> {
 
 impl ScriptContext<'_> {
     fn der(&self, hash_type: u8) -> Vec<u8> {
-        self.factory
-            .signature(self.tx, self.index, self.coin.key, hash_type)
+        self.factory.signature(self.tx, self.index, self.coin.key, hash_type)
     }
 
     fn key(&self) -> [u8; 33] {
@@ -74,21 +65,15 @@ fn only_sighash_all_is_accepted() {
     let mut chain = Generator::ready(12);
     for hash_type in 0..=u8::MAX {
         for inputs in [1, 2] {
-            let outcome = probe(&mut chain, inputs, |made| {
-                made.with(&made.der(hash_type), hash_type)
-            });
-            let expected = if hash_type == sighash::ALL {
-                (None, true)
-            } else {
-                (Some("InputScript"), true)
-            };
+            let outcome =
+                probe(&mut chain, inputs, |made| made.with(&made.der(hash_type), hash_type));
+            let expected =
+                if hash_type == sighash::ALL { (None, true) } else { (Some("InputScript"), true) };
             assert_eq!(outcome, expected, "type {hash_type:#04x}, {inputs} inputs");
         }
     }
     // Both implementations reject a signature labelled with the wrong sighash type.
-    let lie = probe(&mut chain, 1, |made| {
-        made.with(&made.der(sighash::NONE), sighash::ALL)
-    });
+    let lie = probe(&mut chain, 1, |made| made.with(&made.der(sighash::NONE), sighash::ALL));
     assert_eq!(lie, (Some("BadSignature"), false));
 }
 
@@ -106,12 +91,8 @@ fn non_strict_der_is_rejected_by_both() {
         ("S zero", |der| rebuild(der, |_, s| *s = vec![0])),
         ("R empty", |der| rebuild(der, |r, _| r.clear())),
         ("S empty", |der| rebuild(der, |_, s| s.clear())),
-        ("R of 33 digits", |der| {
-            rebuild(der, |r, _| *r = vec![1; 33])
-        }),
-        ("S of 33 digits", |der| {
-            rebuild(der, |_, s| *s = vec![1; 33])
-        }),
+        ("R of 33 digits", |der| rebuild(der, |r, _| *r = vec![1; 33])),
+        ("S of 33 digits", |der| rebuild(der, |_, s| *s = vec![1; 33])),
         ("S is the order", |der| {
             rebuild(der, |_, s| {
                 *s = hex::decode(
@@ -128,29 +109,18 @@ fn non_strict_der_is_rejected_by_both() {
         ("cut off", |der| der[..der.len() - 1].to_vec()),
     ];
     for (name, variant) in variants {
-        let (rule, taken) = probe(&mut chain, 1, |made| {
-            made.with(&variant(&made.der(sighash::ALL)), sighash::ALL)
-        });
+        let (rule, taken) =
+            probe(&mut chain, 1, |made| made.with(&variant(&made.der(sighash::ALL)), sighash::ALL));
         assert!(!taken, "{name}: Bitcoin Core accepted it");
-        assert!(
-            matches!(rule, Some("InputScript" | "BadSignature")),
-            "{name}: {rule:?}"
-        );
+        assert!(matches!(rule, Some("InputScript" | "BadSignature")), "{name}: {rule:?}");
     }
-    let empty = probe(&mut chain, 1, |made| {
-        Script::from([&[0, 33][..], &made.key()].concat())
-    });
+    let empty = probe(&mut chain, 1, |made| Script::from([&[0, 33][..], &made.key()].concat()));
     assert_eq!(empty, (Some("InputScript"), false), "no signature");
     let long = probe(&mut chain, 1, |made| pushes(&[&[0x30; 74], &made.key()]));
     assert_eq!(long, (Some("InputScript"), false), "74 bytes");
-    let high = probe(&mut chain, 1, |made| {
-        made.with(&high_s(&made.der(sighash::ALL)), sighash::ALL)
-    });
-    assert_eq!(
-        high,
-        (Some("InputScript"), true),
-        "b18: only Quarry rejects a high S"
-    );
+    let high =
+        probe(&mut chain, 1, |made| made.with(&high_s(&made.der(sighash::ALL)), sighash::ALL));
+    assert_eq!(high, (Some("InputScript"), true), "b18: only Quarry rejects a high S");
 }
 
 fn change(der: &[u8], at: usize, by: u8) -> Vec<u8> {
@@ -193,31 +163,17 @@ fn non_canonical_script_sigs_are_rejected() {
         let length = u8::try_from(signature.len()).expect("short");
         Script::from([&[76, length][..], &signature, &[33], &made.key()].concat())
     });
-    assert_eq!(
-        long_push,
-        (Some("InputScript"), true),
-        "a signature pushed in a longer form"
-    );
+    assert_eq!(long_push, (Some("InputScript"), true), "a signature pushed in a longer form");
     let long_key = probe(&mut chain, 1, |made| {
         let signature = [made.der(sighash::ALL), vec![sighash::ALL]].concat();
         let pushed = pushes(&[&signature]);
         Script::from([pushed.as_bytes(), &[76, 33], &made.key()].concat())
     });
-    assert_eq!(
-        long_key,
-        (Some("InputScript"), true),
-        "a key pushed in a longer form"
-    );
+    assert_eq!(long_key, (Some("InputScript"), true), "a key pushed in a longer form");
     let swapped = probe(&mut chain, 1, |made| {
-        pushes(&[
-            &made.key(),
-            &[made.der(sighash::ALL), vec![sighash::ALL]].concat(),
-        ])
+        pushes(&[&made.key(), &[made.der(sighash::ALL), vec![sighash::ALL]].concat()])
     });
-    assert!(
-        !swapped.1 && swapped.0.is_some(),
-        "key before signature: {swapped:?}"
-    );
+    assert!(!swapped.1 && swapped.0.is_some(), "key before signature: {swapped:?}");
     let cut = probe(&mut chain, 1, |made| {
         let script = made.with(&made.der(sighash::ALL), sighash::ALL);
         Script::from(script.as_bytes()[..script.len() - 1].to_vec())
@@ -248,17 +204,9 @@ fn uncompressed_and_invalid_keys_are_rejected() {
     let variants: [(&str, Vec<u8>, bool); 9] = [
         ("uncompressed", full.to_vec(), true),
         ("hybrid", with_first(&full, hybrid), true),
-        (
-            "hybrid of the other parity",
-            with_first(&full, hybrid ^ 1),
-            false,
-        ),
+        ("hybrid of the other parity", with_first(&full, hybrid ^ 1), false),
         ("another first byte", with_first(&compressed, 5), false),
-        (
-            "the other parity",
-            with_first(&compressed, compressed[0] ^ 1),
-            false,
-        ),
+        ("the other parity", with_first(&compressed, compressed[0] ^ 1), false),
         ("not on the curve", off_curve, false),
         ("the point at infinity", vec![0], false),
         ("all zero", vec![0; 33], false),
@@ -298,9 +246,7 @@ fn uncompressed_and_invalid_keys_are_rejected() {
         );
         assert_eq!(taken, kernel, "{name}");
         if taken {
-            chain
-                .grow(2)
-                .expect("two blocks reorg Bitcoin Core back to the common chain");
+            chain.grow(2).expect("two blocks reorg Bitcoin Core back to the common chain");
         }
     }
 }

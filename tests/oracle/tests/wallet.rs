@@ -37,9 +37,7 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
     let mut wallet = Wallet::create(dir.path().join("wallet.json"), None).expect("a wallet");
     let owned: Vec<PubkeyHash> = (0..20)
         .map(|_| {
-            wallet
-                .new_address(ChainId::ZERO, spec.coin_type, Branch::External)
-                .expect("an address")
+            wallet.new_address(ChainId::ZERO, spec.coin_type, Branch::External).expect("an address")
         })
         .collect();
     let mut random = ChaCha20Rng::seed_from_u64(8);
@@ -81,19 +79,13 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
         for (index, input) in signed.tx.inputs.iter().enumerate() {
             let mut spent = coins.iter();
             let coin = spent.find(|coin| coin.outpoint == input.previous_output);
-            let owner = coin
-                .expect("the input is one of the supplied coins")
-                .coin
-                .pubkey_hash;
+            let owner = coin.expect("the input is one of the supplied coins").coin.pubkey_hash;
             let script = ScriptPubkey::try_from(Script::p2pkh(&owner).as_bytes());
             let script = script.expect("Bitcoin Core decodes it");
             let flags = Some(VERIFY_ALL_PRE_TAPROOT);
             verify(&script, None, &tx, index, flags, &data).expect("the signature verifies");
             let (r, s) = numbers(&input.script_sig);
-            assert!(
-                r.len() <= 33 && s.len() <= 32,
-                "S is low, so it has no padding"
-            );
+            assert!(r.len() <= 33 && s.len() <= 32, "S is low, so it has no padding");
             let padded = [vec![0; 32 - s.len()], s].concat();
             assert!(padded.as_slice() <= HALF.as_slice(), "S is low");
             inputs += 1;

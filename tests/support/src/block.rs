@@ -94,10 +94,7 @@ impl OwnCoin {
     /// The first output of a transaction.
     pub fn first_of(transaction: &Transaction) -> Self {
         Self {
-            outpoint: OutPoint {
-                txid: transaction.txid(),
-                vout: 0,
-            },
+            outpoint: OutPoint { txid: transaction.txid(), vout: 0 },
             value: transaction.outputs[0].value.0,
         }
     }

@@ -63,9 +63,7 @@ impl DataDir {
     pub fn with_network() -> (Self, String, String) {
         let datadir = Self::new();
         let addresses = [(); 2].map(|()| datadir.new_address());
-        datadir
-            .run(&["init-blockchain", "--address", &addresses[0]])
-            .ok();
+        datadir.run(&["init-blockchain", "--address", &addresses[0]]).ok();
         let [a, b] = addresses;
         (datadir, a, b)
     }
@@ -126,9 +124,8 @@ impl DataDir {
 
     pub fn new_address(&self) -> String {
         let line = self.run(&["create-wallet"]).ok();
-        let address = line
-            .strip_prefix("New address: 1")
-            .expect("the output has the expected prefix");
+        let address =
+            line.strip_prefix("New address: 1").expect("the output has the expected prefix");
         format!("1{address}")
     }
 
@@ -144,9 +141,7 @@ impl DataDir {
         let output = self.run(&["get-balance", "--address", address]).ok();
         let line = output.lines().next().unwrap_or_default();
         let start = format!("Balance of '{address}': ");
-        line.strip_prefix(&start)
-            .expect("the output has the expected prefix")
-            .to_owned()
+        line.strip_prefix(&start).expect("the output has the expected prefix").to_owned()
     }
 
     /// Starts a node on ephemeral loopback ports without mDNS, and waits until it is up.
@@ -219,10 +214,7 @@ impl DataDir {
 fn run_to_completion(command: &mut Command, input: &str) -> Run {
     let output = harness::output_with_input(command, input);
     Run {
-        status: output
-            .status
-            .code()
-            .expect("the process was not killed by a signal"),
+        status: output.status.code().expect("the process was not killed by a signal"),
         stdout: String::from_utf8(output.stdout).expect("stdout is UTF-8"),
         stderr: String::from_utf8(output.stderr).expect("stderr is UTF-8"),
     }
@@ -236,10 +228,7 @@ pub struct Node {
 
 impl Node {
     fn spawn(command: &mut Command) -> Self {
-        Self {
-            process: Process::spawn(command),
-            summary: Value::Null,
-        }
+        Self { process: Process::spawn(command), summary: Value::Null }
     }
 
     pub fn pid(&self) -> u32 {
@@ -265,9 +254,7 @@ impl Node {
 
     /// Sends keystrokes to the process's pseudo-terminal.
     pub fn type_in(&mut self, keys: &str) {
-        self.process
-            .write_input(keys)
-            .expect("write to the terminal");
+        self.process.write_input(keys).expect("write to the terminal");
     }
 
     /// Sends a signal, named as for kill(1), such as `-TERM`.

@@ -6,10 +6,7 @@ use std::process::{Command, Stdio};
 /// them. The caller appends the program and its arguments. Returns `None` if `unshare` or `ip` is missing or
 /// not permitted.
 pub fn command(setup: &str) -> Option<Command> {
-    let ways: [&[&str]; 2] = [
-        &["--net", "--mount"],
-        &["--net", "--mount", "--map-root-user"],
-    ];
+    let ways: [&[&str]; 2] = [&["--net", "--mount"], &["--net", "--mount", "--map-root-user"]];
     let begin = |way: &[&str], line: &str| {
         let mut command = Command::new("unshare");
         command.args(way).args(["sh", "-c", line]);

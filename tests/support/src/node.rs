@@ -69,10 +69,7 @@ impl Node {
             port: 0,
         });
         let path: PathBuf = datadir.dir.path().join("db");
-        let options = ChainOptions {
-            sync_writes: false,
-            ..ChainOptions::default()
-        };
+        let options = ChainOptions { sync_writes: false, ..ChainOptions::default() };
         let (chain, writer) =
             quarry_chain::open(&path, spec.clone(), options).expect("the chain opens");
         let (mempool, mempool_task) =
@@ -93,23 +90,10 @@ impl Node {
         let (network, task) =
             quarry_network::start(config, chain.clone(), mempool.clone(), cancel.clone())
                 .expect("the network starts");
-        until("the node listens", || {
-            network.listen_addresses().len() == places
-        })
-        .await;
+        until("the node listens", || network.listen_addresses().len() == places).await;
         let port = on_loopback(&network).split('/').nth(4).map(str::parse);
         datadir.port = port.expect("a port").expect("a number");
-        Self {
-            chain,
-            writer,
-            mempool,
-            mempool_task,
-            network,
-            task,
-            cancel,
-            datadir,
-            spec,
-        }
+        Self { chain, writer, mempool, mempool_task, network, task, cancel, datadir, spec }
     }
 
     pub fn address(&self) -> String {
@@ -174,10 +158,7 @@ impl Node {
     }
 
     pub async fn submit(&self, block: &Block) {
-        self.chain
-            .submit_block(block.clone())
-            .await
-            .expect("our own block is valid");
+        self.chain.submit_block(block.clone()).await.expect("our own block is valid");
     }
 
     /// Mines a block padded with `outputs` zero-value outputs of 34 bytes each.
@@ -196,10 +177,7 @@ impl Node {
         self.submit(&block).await;
         self.mine(salt, 0).await;
         let txid = block.transactions[0].txid();
-        let coin = |vout| OwnCoin {
-            outpoint: OutPoint { txid, vout },
-            value,
-        };
+        let coin = |vout| OwnCoin { outpoint: OutPoint { txid, vout }, value };
         (0..).map(coin).take(count).collect()
     }
 
@@ -227,10 +205,7 @@ impl Node {
 
     pub async fn stop(self) -> DataDir {
         self.cancel.cancel();
-        self.task
-            .await
-            .expect("the task does not panic")
-            .expect("the network task stops cleanly");
+        self.task.await.expect("the task does not panic").expect("the network task stops cleanly");
         Self::end(self.chain, self.writer, self.mempool, self.mempool_task).await;
         self.datadir
     }
@@ -280,10 +255,7 @@ pub async fn until(what: &str, condition: impl Fn() -> bool) -> Duration {
 }
 
 pub async fn agree(what: &str, nodes: &[&Node]) -> Duration {
-    until(what, || {
-        nodes.iter().all(|node| node.tip() == nodes[0].tip())
-    })
-    .await
+    until(what, || nodes.iter().all(|node| node.tip() == nodes[0].tip())).await
 }
 
 /// Returns the node's loopback TCP multiaddr.
@@ -306,15 +278,7 @@ pub fn spend(block: &Block, fee: u64) -> Transaction {
 /// Waits until the mempools of all nodes hold `count` transactions.
 pub async fn all_hold(what: &str, count: usize, nodes: &[&Node]) {
     for node in nodes {
-        let is_full = async || {
-            node.mempool
-                .info()
-                .await
-                .is_some_and(|info| info.count == count)
-        };
-        assert!(
-            holds_within(LIMIT, is_full).await,
-            "timed out waiting for: {what}"
-        );
+        let is_full = async || node.mempool.info().await.is_some_and(|info| info.count == count);
+        assert!(holds_within(LIMIT, is_full).await, "timed out waiting for: {what}");
     }
 }

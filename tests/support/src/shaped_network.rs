@@ -109,12 +109,8 @@ impl Network {
     /// no node has measured a faster link.
     pub fn new(nodes: Vec<Client>, link: Link) -> Self {
         let peer_id = |node| text(&call(node, "getnodeinfo", json!([]))["peerid"]);
-        let mut network = Self {
-            peer_ids: nodes.iter().map(peer_id).collect(),
-            nodes,
-            link,
-            coins: Vec::new(),
-        };
+        let mut network =
+            Self { peer_ids: nodes.iter().map(peer_id).collect(), nodes, link, coins: Vec::new() };
         let latency = link.latency.as_millis();
         let rule = json!({ "peer": "*", "latency": latency, "bandwidth": link.bandwidth });
         for node in &network.nodes {
@@ -215,10 +211,7 @@ impl Network {
         if has_arrived {
             self.await_quiet();
         }
-        Transfer {
-            arrival,
-            traffic: self.traffic_since(&block.traffic_before),
-        }
+        Transfer { arrival, traffic: self.traffic_since(&block.traffic_before) }
     }
 
     /// Returns a node's `getpeerinfo`.
@@ -266,8 +259,7 @@ fn address() -> String {
 }
 
 fn call(node: &Client, method: &str, params: Value) -> Value {
-    node.call(method, params)
-        .unwrap_or_else(|error| panic!("{method} failed: {error}"))
+    node.call(method, params).unwrap_or_else(|error| panic!("{method} failed: {error}"))
 }
 
 fn text(value: &Value) -> String {

@@ -75,11 +75,7 @@ impl Store {
     ) -> impl Iterator<Item = Result<(u32, BlockHash, SideSummary), StorageError>> {
         self.list(meta::SIDE, heights).map(|entry| {
             let (height, hash, value) = entry?;
-            Ok((
-                height,
-                hash,
-                codec::decode(column::META, hash.as_bytes(), &value)?,
-            ))
+            Ok((height, hash, codec::decode(column::META, hash.as_bytes(), &value)?))
         })
     }
 
@@ -103,12 +99,7 @@ impl Store {
         self.list(meta::BY_HEIGHT, heights).map(|entry| {
             let (height, hash, value) = entry?;
             let (time, tx_count) = codec::decode(column::META, hash.as_bytes(), &value)?;
-            Ok(ListedHeader {
-                hash,
-                height,
-                time,
-                tx_count,
-            })
+            Ok(ListedHeader { hash, height, time, tx_count })
         })
     }
 

@@ -16,12 +16,10 @@ impl Store {
     pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
         // RocksDB copies by itself only after `EXDEV` or `ENOTSUP`, but file systems without hard
         // links, such as exFAT and VirtualBox's shared folders, return `EPERM`.
-        Checkpoint::new(&self.db)?
-            .create_checkpoint(dir)
-            .or_else(|error| {
-                log::debug!(%error, "cannot link the database's files; copying them");
-                self.copy(dir)
-            })
+        Checkpoint::new(&self.db)?.create_checkpoint(dir).or_else(|error| {
+            log::debug!(%error, "cannot link the database's files; copying them");
+            self.copy(dir)
+        })
     }
 
     fn copy(&self, dir: &Path) -> Result<(), StorageError> {
@@ -39,11 +37,7 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     let kinds: [fn(&str) -> bool; 3] = [
         |name| name == "CURRENT",
         |name| name.starts_with("MANIFEST-"),
-        |name| {
-            [".log", ".sst", ".blob"]
-                .iter()
-                .any(|end| name.ends_with(end))
-        },
+        |name| [".log", ".sst", ".blob"].iter().any(|end| name.ends_with(end)),
     ];
     fs::create_dir(to)?;
     for is_kind in kinds {

@@ -94,11 +94,7 @@ impl Store {
         let columns = column_descriptors();
         let db = DB::open_cf_descriptors(&options, path, columns)
             .map_err(|error| StorageError::from_open(error, path))?;
-        let store = Self {
-            write_buffers,
-            needs_sync: needs_sync(path),
-            ..Self::from_db(db, path)
-        };
+        let store = Self { write_buffers, needs_sync: needs_sync(path), ..Self::from_db(db, path) };
         store.resize_buffers();
         store.check_identity(id, spec)?;
         store.compact_small_files()?;
@@ -127,11 +123,7 @@ impl Store {
             .map_err(|_| StorageError::corrupt(column::META, meta::SCHEMA, "not 4 bytes".into()))?;
         let known = SCHEMA_VERSION;
         if found > known {
-            return Err(StorageError::NewerSchema {
-                path: path(),
-                found,
-                known,
-            });
+            return Err(StorageError::NewerSchema { path: path(), found, known });
         }
         if found < UPGRADABLE_SCHEMA {
             let reason = format!("no release has written schema version {found}");
@@ -178,8 +170,7 @@ impl Store {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         let all = None::<&[u8]>;
-        self.db
-            .compact_range_cf_opt(self.column(name), all, all, &options);
+        self.db.compact_range_cf_opt(self.column(name), all, all, &options);
     }
 
     fn resize_buffers(&self) {
@@ -265,9 +256,7 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn coin_stats(&self) -> Result<Option<CoinStats>, StorageError> {
-        self.get(column::META, meta::COIN_STATS)?
-            .map(|bytes| decode_stats(&bytes))
-            .transpose()
+        self.get(column::META, meta::COIN_STATS)?.map(|bytes| decode_stats(&bytes)).transpose()
     }
 
     /// Iterates over all header records, in unspecified order.
@@ -459,8 +448,7 @@ impl Store {
         let keys: Vec<_> = outpoints.iter().map(keys::outpoint).collect();
         let options = self.read_options();
         let entries =
-            self.db
-                .batched_multi_get_cf_opt(self.column(column::COINS), &keys, false, &options);
+            self.db.batched_multi_get_cf_opt(self.column(column::COINS), &keys, false, &options);
         entries
             .into_iter()
             .zip(&keys)
@@ -506,9 +494,8 @@ impl Store {
     /// Bytes used by this database's memtables and the process-wide block cache. Both are bounded.
     pub fn memory(&self) -> u64 {
         let buffers = column::ALL.into_iter().filter_map(|name| {
-            let bytes = self
-                .db
-                .property_int_value_cf(self.column(name), properties::SIZE_ALL_MEM_TABLES);
+            let bytes =
+                self.db.property_int_value_cf(self.column(name), properties::SIZE_ALL_MEM_TABLES);
             bytes.ok().flatten()
         });
         buffers.sum::<u64>() + shared_cache().get_usage() as u64

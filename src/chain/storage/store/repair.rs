@@ -107,9 +107,7 @@ impl Store {
     /// Fails on an I/O error or a corrupt record.
     pub(crate) fn identity(&self) -> Result<Identity, StorageError> {
         let schema = self.get(column::META, meta::SCHEMA)?;
-        let schema = schema
-            .and_then(|bytes| bytes.try_into().ok())
-            .map(u32::from_be_bytes);
+        let schema = schema.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes);
         let read = |key| match schema {
             Some(found) if found > SCHEMA_VERSION => Ok(None),
             Some(_) | None => self.get(column::META, key),
@@ -118,9 +116,7 @@ impl Store {
         let spec = read(meta::SPEC)?;
         Ok(Identity {
             schema,
-            chain_id: chain_id
-                .and_then(|bytes| bytes.try_into().ok())
-                .map(ChainId::from_bytes),
+            chain_id: chain_id.and_then(|bytes| bytes.try_into().ok()).map(ChainId::from_bytes),
             spec: spec.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
         })
     }
@@ -175,9 +171,7 @@ impl Store {
         };
         let mut files = std::fs::read_dir(path).into_iter().flatten().flatten();
         let is_table = |path: PathBuf| path.extension().is_some_and(|extension| extension == "sst");
-        let has_all = column::ALL
-            .iter()
-            .all(|name| existing.iter().any(|found| found == name));
+        let has_all = column::ALL.iter().all(|name| existing.iter().any(|found| found == name));
         !has_all && !files.any(|file| is_table(file.path()))
     }
 
@@ -372,11 +366,8 @@ impl Store {
         let mut found = Vec::new();
         let mut total = 0;
         for name in DERIVED {
-            let [actual, expected] = [self, expected].map(|store| {
-                store
-                    .db
-                    .iterator_cf(store.column(name), IteratorMode::Start)
-            });
+            let [actual, expected] = [self, expected]
+                .map(|store| store.db.iterator_cf(store.column(name), IteratorMode::Start));
             // An error sorts first, so that it ends the comparison at once.
             let pairs = actual.merge_join_by(expected, |left, right| {
                 let (left, right) = (left.as_ref().ok(), right.as_ref().ok());
@@ -391,11 +382,7 @@ impl Store {
                 };
                 total += 1;
                 if found.len() < max {
-                    found.push(Difference {
-                        column: name,
-                        key: hex::encode(entry.0),
-                        what,
-                    });
+                    found.push(Difference { column: name, key: hex::encode(entry.0), what });
                 }
             }
         }

@@ -32,9 +32,7 @@ pub(super) fn require_running(context: &Context, name: Option<&ClassName>) -> Cl
         return Ok(());
     }
     let start = context.command(&format!("network --class-name {name}"));
-    Err(CliError::failure(format!(
-        "the class '{name}' is not running; start it with `{start}`"
-    )))
+    Err(CliError::failure(format!("the class '{name}' is not running; start it with `{start}`")))
 }
 
 /// Runs a subcommand. Those that only read also work on a class that is not running.
@@ -56,9 +54,7 @@ pub(super) fn run(
     let running = running.filter(|class| name.is_none_or(|name| class.name == name.to_string()));
     if let Some(action) = command.and_then(action) {
         require_running(context, name)?;
-        let outcome = client
-            .and_then(|client| client.apply(&action))
-            .map_err(explain)?;
+        let outcome = client.and_then(|client| client.apply(&action)).map_err(explain)?;
         return context.out.show(|| json!(outcome), || outcome.done.clone());
     }
     let class = match running {
@@ -82,14 +78,9 @@ fn list(context: &Context, running: Option<&ClassStatus>) -> CliResult {
             "students": students.as_ref().ok(),
             "running": is_running,
         }));
-        let students = students.map_or_else(
-            |error| error.to_string(),
-            |count| format::count(count, "student"),
-        );
-        lines.push(format!(
-            "{name}: {students}{}",
-            if is_running { ", running" } else { "" }
-        ));
+        let students = students
+            .map_or_else(|error| error.to_string(), |count| format::count(count, "student"));
+        lines.push(format!("{name}: {students}{}", if is_running { ", running" } else { "" }));
     }
     lines.extend(objects.is_empty().then(|| "no class is stored".to_owned()));
     context.out.show(|| json!(objects), || lines.join("\n"))
@@ -137,17 +128,12 @@ fn write_csv(context: &Context, class: &ClassStatus, file: Option<&Path>) -> Cli
     let csv = export(class);
     match file {
         Some(path) => write_own_file(context, path, &csv, |old| old.starts_with(EXPORT_COLUMNS)),
-        None => context
-            .out
-            .show(|| json!(class.students), || csv.trim_end().to_owned()),
+        None => context.out.show(|| json!(class.students), || csv.trim_end().to_owned()),
     }
 }
 
 fn table(class: &ClassStatus) -> String {
-    let names = class
-        .students
-        .iter()
-        .map(|own| measure_text_width(&own.name));
+    let names = class.students.iter().map(|own| measure_text_width(&own.name));
     let width = names.fold("NAME".len(), usize::max);
     let row = |[node, name, blocks, sent, received, balance, tasks, state]: [&str; 8]| {
         let name = pad_str(name, width, Alignment::Left, None);
@@ -158,14 +144,12 @@ fn table(class: &ClassStatus) -> String {
     };
     let mut lines = vec![join_line(class)];
     if !class.students.is_empty() {
-        lines.push(row([
-            "NODE", "NAME", "BLOCKS", "SENT", "RECEIVED", "BALANCE", "TASKS", "STATE",
-        ]));
+        lines
+            .push(row(["NODE", "NAME", "BLOCKS", "SENT", "RECEIVED", "BALANCE", "TASKS", "STATE"]));
     }
     lines.extend(class.students.iter().map(|own| {
         row([
-            &own.node
-                .map_or_else(|| "-".to_owned(), |node| node.to_string()),
+            &own.node.map_or_else(|| "-".to_owned(), |node| node.to_string()),
             &own.name,
             &own.blocks.to_string(),
             &own.payments_sent.to_string(),
@@ -178,17 +162,9 @@ fn table(class: &ClassStatus) -> String {
     lines.push(format!(
         "{}{}{}; attacks are {}",
         format::count(class.students.len(), "student"),
-        class
-            .url
-            .as_ref()
-            .map(|_| format!(" of at most {}", class.size))
-            .unwrap_or_default(),
+        class.url.as_ref().map(|_| format!(" of at most {}", class.size)).unwrap_or_default(),
         if class.paused { ", paused" } else { "" },
-        if class.attacks {
-            "allowed"
-        } else {
-            "forbidden"
-        },
+        if class.attacks { "allowed" } else { "forbidden" },
     ));
     if class.readmitting {
         lines.push(
@@ -218,8 +194,6 @@ fn state(student: &StudentStatus) -> String {
         (student.returned, "back in a new browser"),
         (student.waiting, "another browser asks for the seat"),
     ];
-    let words = words
-        .into_iter()
-        .filter_map(|(applies, word)| applies.then_some(word));
+    let words = words.into_iter().filter_map(|(applies, word)| applies.then_some(word));
     Vec::from_iter(words).join(", ")
 }

@@ -45,12 +45,7 @@ pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
 pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let explain = |error| explain(context, error);
     let mut client = connect(context);
-    if let NetworkCommand::Exec {
-        credentials,
-        node,
-        words,
-    } = command
-    {
+    if let NetworkCommand::Exec { credentials, node, words } = command {
         return exec(context, client, credentials, node, words);
     }
     let action = action(command);
@@ -62,9 +57,7 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
         }
     }
     // A value that only a simulation takes is a usage error everywhere else.
-    if let Some(Err(error)) = action
-        .as_ref()
-        .map(|action| check_action(action, BackendKind::Nodes))
+    if let Some(Err(error)) = action.as_ref().map(|action| check_action(action, BackendKind::Nodes))
     {
         let status = client.as_ref().ok().and_then(|client| client.status().ok());
         if status.is_none_or(|status| status.simulation.is_none()) {
@@ -89,11 +82,7 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     })?;
     context.out.show(
         || json!(outcome),
-        || {
-            outcome
-                .txid
-                .map_or_else(|| outcome.done.clone(), |txid| txid.to_string())
-        },
+        || outcome.txid.map_or_else(|| outcome.done.clone(), |txid| txid.to_string()),
     )
 }
 
@@ -115,10 +104,9 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             groups: groups.iter().map(|group| group.0.clone()).collect(),
         },
         NetworkCommand::Heal => Action::Heal { students: None },
-        NetworkCommand::Wait { timeout, nodes } => Action::Wait(Wait {
-            timeout: *timeout,
-            nodes: *nodes,
-        }),
+        NetworkCommand::Wait { timeout, nodes } => {
+            Action::Wait(Wait { timeout: *timeout, nodes: *nodes })
+        }
         NetworkCommand::Link(link) => Action::Link(LinkChange {
             a: link.a.clone(),
             b: link.b.clone(),
@@ -127,13 +115,10 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             bandwidth: link.bandwidth,
             up: (link.up || link.down).then_some(link.up),
         }),
-        NetworkCommand::Shares { shares } => Action::Shares {
-            shares: shares.clone(),
-        },
-        NetworkCommand::HashRate { factor, node } => Action::HashRate {
-            factor: *factor,
-            node: node.clone(),
-        },
+        NetworkCommand::Shares { shares } => Action::Shares { shares: shares.clone() },
+        NetworkCommand::HashRate { factor, node } => {
+            Action::HashRate { factor: *factor, node: node.clone() }
+        }
         NetworkCommand::Pause => Action::Mining { on: false },
         NetworkCommand::Resume => Action::Mining { on: true },
         NetworkCommand::Speed { change } => {
@@ -145,10 +130,7 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             Action::Speed { speed, paused }
         }
         NetworkCommand::Traffic { rate } => Action::Traffic { rate: *rate },
-        NetworkCommand::Mine { node, count } => Action::Mine {
-            node: node.clone(),
-            count: *count,
-        },
+        NetworkCommand::Mine { node, count } => Action::Mine { node: node.clone(), count: *count },
         NetworkCommand::Pay(pay) => Action::Pay(Payment {
             from: pay.from.clone(),
             to: pay.to.clone(),
@@ -181,10 +163,7 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
     let text = || {
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
         let share = table::share_lines(endpoint, status).map(|line| format!("\n{line}"));
-        let (url, share) = (
-            published::url(&endpoint.control_url()),
-            String::from_iter(share),
-        );
+        let (url, share) = (published::url(&endpoint.control_url()), String::from_iter(share));
         let groups = table::census(status).map(|table| format!("{table}\n"));
         let groups = groups.unwrap_or_default();
         let conditions = table::conditions(status);
@@ -216,15 +195,9 @@ fn wait_until_ready(context: &Context, client: &Client) -> CliResult {
 
 fn wait_for_exit(context: &Context) -> CliResult {
     let begin = Instant::now();
-    while context
-        .lab()
-        .is_locked()
-        .or_fail_to("wait for the network to stop")?
-    {
+    while context.lab().is_locked().or_fail_to("wait for the network to stop")? {
         if begin.elapsed() > DOWN_TIMEOUT {
-            return Err(CliError::failure(LabError::Timeout(
-                "the network to stop".to_owned(),
-            )));
+            return Err(CliError::failure(LabError::Timeout("the network to stop".to_owned())));
         }
         sleep(Duration::from_millis(20));
     }
@@ -241,11 +214,7 @@ fn exec(
     words: &[OsString],
 ) -> CliResult {
     let mut words = words.to_vec();
-    let stored = node
-        .0
-        .parse::<usize>()
-        .ok()
-        .map(|number| context.lab().node_dir(number));
+    let stored = node.0.parse::<usize>().ok().map(|number| context.lab().node_dir(number));
     let datadir = match (client, stored.filter(|datadir| datadir.path().exists())) {
         (Err(LabError::NotRunning(_)), Some(datadir)) => Ok(datadir.path().to_owned()),
         (client, _) => client.and_then(|client| {
@@ -272,13 +241,8 @@ fn exec(
     };
     let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
     // The node's directory has its own chain spec and settings.
-    command.env(
-        "QUARRY_DATADIR",
-        datadir.map_err(|error| explain(context, error))?,
-    );
-    command
-        .env_remove("QUARRY_CHAIN")
-        .env_remove("QUARRY_CONFIG");
+    command.env("QUARRY_DATADIR", datadir.map_err(|error| explain(context, error))?);
+    command.env_remove("QUARRY_CHAIN").env_remove("QUARRY_CONFIG");
     if let Some(wallet) = context.named_wallet() {
         command.env("QUARRY_WALLET", wallet);
     }
@@ -291,12 +255,7 @@ fn exec(
 /// Returns the flags with which `quarry rpc` calls an attached node.
 fn remote_flags(rpc: SocketAddr, credentials: &Credentials) -> Vec<OsString> {
     let user = credentials.user.iter().map(|it| format!("--user={it}"));
-    let file = credentials
-        .password_file
-        .iter()
-        .map(|it| format!("--password-file={}", it.display()));
-    user.chain(file)
-        .chain([format!("--connect={rpc}")])
-        .map(OsString::from)
-        .collect()
+    let file =
+        credentials.password_file.iter().map(|it| format!("--password-file={}", it.display()));
+    user.chain(file).chain([format!("--connect={rpc}")]).map(OsString::from).collect()
 }

@@ -46,11 +46,7 @@ pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) 
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),
         Some(NetworkCommand::Class { name, command }) => {
             context.start_logs()?;
-            class::run(
-                &context,
-                name.as_ref().or(args.class.class_name.as_ref()),
-                command.as_ref(),
-            )
+            class::run(&context, name.as_ref().or(args.class.class_name.as_ref()), command.as_ref())
         }
         Some(command) => {
             context.start_logs()?;
@@ -65,10 +61,7 @@ fn explain(context: &Context, error: LabError) -> CliError {
     let advice = match &error {
         LabError::NotRunning(_) => format!("; start one with `{}`", context.command("network")),
         LabError::AlreadyRunning(_) => {
-            format!(
-                ", or stop it with `{}`",
-                quarry_command(&context.selected, "", "network down")
-            )
+            format!(", or stop it with `{}`", quarry_command(&context.selected, "", "network down"))
         }
         _ => String::new(),
     };

@@ -30,10 +30,7 @@ fn time_left(elapsed: Duration, fraction: f64) -> Option<String> {
 
 fn send(message: &Value, stop: &CancellationToken) {
     // With a single write, the output of a strategy's program cannot split the line.
-    if io::stderr()
-        .write_all(format!("{message}\n").as_bytes())
-        .is_err()
-    {
+    if io::stderr().write_all(format!("{message}\n").as_bytes()).is_err() {
         stop.cancel();
     }
 }
@@ -99,8 +96,7 @@ impl Display {
         });
         if bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
             self.last_line = Instant::now();
-            self.out
-                .note(format_args!("{:3.0} %  {text}", fraction * 100.0));
+            self.out.note(format_args!("{:3.0} %  {text}", fraction * 100.0));
         }
         bar.set_position((fraction * BAR_STEPS as f64) as u64);
         bar.set_message(text);
@@ -135,10 +131,7 @@ impl Progress for Display {
 
 impl ExperimentProgress for Display {
     fn advance_sweep(&mut self, fraction: f64, finished: usize, runs: usize) {
-        self.show(
-            fraction,
-            format!("{finished} of {}", format::count(runs, "run")),
-        );
+        self.show(fraction, format!("{finished} of {}", format::count(runs, "run")));
     }
 
     fn note(&mut self, text: &str) {

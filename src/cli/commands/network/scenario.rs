@@ -28,24 +28,14 @@ use crate::cli::term::output::Output;
 pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliResult {
     if let Some(key) = args.set.iter().map(|(key, _)| key).duplicates().next() {
         let remedy = format!("to sweep it, write --set {key}=V1,V2");
-        return Err(CliError::usage(format!(
-            "--set {key} is given twice; {remedy}"
-        )));
+        return Err(CliError::usage(format!("--set {key} is given twice; {remedy}")));
     }
-    let backend = if args.simulate {
-        BackendKind::Simulator
-    } else {
-        BackendKind::Nodes
-    };
+    let backend = if args.simulate { BackendKind::Simulator } else { BackendKind::Nodes };
     let mut values = args.set.clone();
-    let has_seed = values
-        .iter()
-        .any(|(key, _)| key == "seed" || key == "network.seed");
+    let has_seed = values.iter().any(|(key, _)| key == "seed" || key == "network.seed");
     match seed.map(i64::try_from) {
         Some(_) if has_seed => {
-            return Err(CliError::usage(
-                "--seed and --set both give the seed; remove one of them",
-            ));
+            return Err(CliError::usage("--seed and --set both give the seed; remove one of them"));
         }
         Some(Ok(seed)) => values.push(("network.seed".to_owned(), vec![seed.to_string()])),
         Some(Err(_)) => return Err(CliError::usage("--seed must be less than 2^63")),
@@ -72,10 +62,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
     } else {
         experiment.attach(&context.spec).map_err(CliError::usage)?;
         let attachment = attach::for_scenario(&args.attach, &args.credentials)?;
-        (
-            Some(attachment),
-            Some(ScenarioLock::acquire(&context.lab()).or_fail()?),
-        )
+        (Some(attachment), Some(ScenarioLock::acquire(&context.lab()).or_fail()?))
     };
     context.start_logs()?;
     let out = context.out;
@@ -85,10 +72,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
             overwrite: args.overwrite,
             record: experiment.record(),
             writes_graph: args.write_graph,
-            shortcuts: Shortcuts {
-                skip_propagation: !args.propagate_all,
-                ..Shortcuts::ALL
-            },
+            shortcuts: Shortcuts { skip_propagation: !args.propagate_all, ..Shortcuts::ALL },
             sampled_arrivals: SAMPLED_ARRIVALS,
             finds: None,
             log_level: context.settings.log_level.clone(),
@@ -103,18 +87,8 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
 }
 
 fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliResult {
-    let Conclusion {
-        status,
-        error,
-        report,
-        mut lines,
-        runs,
-    } = conclusion;
-    lines.extend(
-        report
-            .iter()
-            .map(|(_, path)| format!("report: {}", path.display())),
-    );
+    let Conclusion { status, error, report, mut lines, runs } = conclusion;
+    lines.extend(report.iter().map(|(_, path)| format!("report: {}", path.display())));
     let object = || match &report {
         Some((summary, _)) => json!(summary),
         None => {
@@ -147,10 +121,9 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
             ))
         })?;
         let text = source.text.trim_end();
-        return context.out.show(
-            || json!({ "name": name, "file": &*source.text }),
-            || text.to_owned(),
-        );
+        return context
+            .out
+            .show(|| json!({ "name": name, "file": &*source.text }), || text.to_owned());
     }
     let all = scenario::BUILT_IN.iter().map(|(name, _)| {
         let load = |backend| Scenario::load(name, &[], &[], backend);
@@ -172,18 +145,8 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
             list if list.is_empty() => String::new(),
             list => format!("\n{:20}parameters: {}", "", list.join(" ")),
         };
-        let remark = if needs_simulator(found) {
-            " Needs --simulate."
-        } else {
-            ""
-        };
-        format!(
-            "{:20}{}{remark}{parameters}",
-            found.source.name, found.description
-        )
+        let remark = if needs_simulator(found) { " Needs --simulate." } else { "" };
+        format!("{:20}{}{remark}{parameters}", found.source.name, found.description)
     };
-    context.out.show(
-        || all.iter().map(object).collect(),
-        || all.iter().map(entry).join("\n"),
-    )
+    context.out.show(|| all.iter().map(object).collect(), || all.iter().map(entry).join("\n"))
 }

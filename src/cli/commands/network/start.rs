@@ -44,11 +44,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             "--scenario creates a chain of its own and cannot be combined with --chain",
         ));
     }
-    let backend = if args.simulate {
-        BackendKind::Simulator
-    } else {
-        BackendKind::Nodes
-    };
+    let backend = if args.simulate { BackendKind::Simulator } else { BackendKind::Nodes };
     let scenario = scenario(flags, backend)?;
     let class_network = (args.class.class || args.class.class_name.is_some())
         .then(|| class_config(context, flags))
@@ -60,9 +56,9 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
     };
     DesiredState::initial(&config).map_err(CliError::usage)?;
     let source = match backend {
-        BackendKind::Simulator => Source::Simulator {
-            speed: args.speed.map_or(1.0, |speed| speed.0),
-        },
+        BackendKind::Simulator => {
+            Source::Simulator { speed: args.speed.map_or(1.0, |speed| speed.0) }
+        }
         BackendKind::Nodes => Source::Nodes(NodeSource::Processes(ProcessOptions {
             free_ports: flags.dashboard_listen.is_some_and(|at| at.port == Some(0)),
             reset: args.fresh.then_some(match class_network {
@@ -79,10 +75,7 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
     if class_network.is_some() {
         let ClassArgs { class_url: url, .. } = &*args.class;
         session.home = class_network;
-        session
-            .listen
-            .ip
-            .get_or_insert(Ipv4Addr::UNSPECIFIED.into());
+        session.listen.ip.get_or_insert(Ipv4Addr::UNSPECIFIED.into());
         (session.access.hosts).extend(url.iter().map(|url| url.host.clone()));
         session.class = Some(ClassSettings {
             name: args.class.class_name.clone().unwrap_or_default(),
@@ -114,11 +107,7 @@ fn class_config(context: &Context, flags: &LabArgs) -> CliResult<LabConfig> {
 /// Reads who may use the dashboard.
 pub(super) fn access(flags: &LabArgs) -> CliResult<Access> {
     let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
-    Ok(Access {
-        token: token()?,
-        hosts: hosts.collect(),
-        ticket: Ticket::default(),
-    })
+    Ok(Access { token: token()?, hosts: hosts.collect(), ticket: Ticket::default() })
 }
 
 /// Adds the dashboard's flags to the other parts of a session.
@@ -145,9 +134,7 @@ pub(super) fn scenario(args: &LabArgs, backend: BackendKind) -> CliResult<Option
     let Some(name) = &args.scenario else {
         return Ok(None);
     };
-    let seed = args
-        .seed
-        .map(|seed| ("network.seed".to_owned(), seed.to_string()));
+    let seed = args.seed.map(|seed| ("network.seed".to_owned(), seed.to_string()));
     Scenario::load(name, seed.as_slice(), &args.strategies.programs(), backend)
         .map(Some)
         .map_err(CliError::usage)
@@ -189,20 +176,14 @@ pub(super) fn config_on(
         && chain.coinbase_maturity <= MAX_MATURITY_FOR_DEFAULT_TRAFFIC
         && chain.subsidy >= ChainSpec::dev().subsidy;
     let default_traffic = if has_traffic { DEFAULT_TRAFFIC } else { 0.0 };
-    let node = |(number, share)| LabNodeConfig {
-        name: default_name(number),
-        share,
-    };
+    let node = |(number, share)| LabNodeConfig { name: default_name(number), share };
     let nodes = Vec::from_iter((1..).zip(shares).map(node));
     Ok(LabConfig {
         backend,
         model: Model::default(),
         groups: Vec::from_iter(config::remaining_group(&nodes, &[], 0)),
         nodes,
-        topology: args
-            .topology
-            .clone()
-            .unwrap_or(Topology::default_for(count)),
+        topology: args.topology.clone().unwrap_or(Topology::default_for(count)),
         link: LinkShape {
             latency: args.latency.map_or(Duration::ZERO, |delay| delay.0),
             ..LinkShape::default()

@@ -42,12 +42,8 @@ pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
         (" ", Extras::Explorers),
         ("  ", Extras::None),
     ];
-    let mut tables = layouts
-        .iter()
-        .map(|(gap, extras)| rows(nodes, gap, *extras));
-    tables
-        .find(fits)
-        .unwrap_or_else(|| rows(nodes, " ", Extras::None))
+    let mut tables = layouts.iter().map(|(gap, extras)| rows(nodes, gap, *extras));
+    tables.find(fits).unwrap_or_else(|| rows(nodes, " ", Extras::None))
 }
 
 /// Formats the nodes' conditions, each on a line of its own after a line break.
@@ -74,19 +70,14 @@ fn rows(nodes: &[NodeStatus], gap: &str, extras: Extras) -> String {
         }
         _ => String::new(),
     };
-    let width = nodes
-        .iter()
-        .map(|node| measure_text_width(&node.name))
-        .fold("NAME".len(), usize::max);
+    let width =
+        nodes.iter().map(|node| measure_text_width(&node.name)).fold("NAME".len(), usize::max);
     let digits = nodes.last().map_or(0, |last| last.node.to_string().len());
     let digits = digits.max("NODE".len());
     // Simulated nodes are up without an explorer.
     let is_simulated = nodes.iter().any(|node| node.up && node.explorer.is_none());
-    let explorer = if has_explorers && !is_simulated {
-        format!("{gap}EXPLORER")
-    } else {
-        String::new()
-    };
+    let explorer =
+        if has_explorers && !is_simulated { format!("{gap}EXPLORER") } else { String::new() };
     let mut lines = vec![format!(
         "{:>digits$}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{}{explorer}",
         "NODE",
@@ -134,15 +125,10 @@ fn rows(nodes: &[NodeStatus], gap: &str, extras: Extras) -> String {
 /// Formats one row per group of a network whose `nodes` are a sample, and the title of that sample.
 pub(super) fn census(status: &Status) -> Option<String> {
     let census = status.census()?;
-    let names = census
-        .groups
-        .iter()
-        .map(|group| measure_text_width(&group.name));
+    let names = census.groups.iter().map(|group| measure_text_width(&group.name));
     let width = names.fold("GROUP".len(), usize::max);
-    let mut lines = vec![format!(
-        "{:<width$}  {:>6}  {:>6}  {:>6}  TIPS",
-        "GROUP", "NODES", "UP", "SHARE"
-    )];
+    let mut lines =
+        vec![format!("{:<width$}  {:>6}  {:>6}  {:>6}  TIPS", "GROUP", "NODES", "UP", "SHARE")];
     for (index, group) in census.groups.iter().enumerate() {
         let tips = census.tips.iter().filter_map(|tip| {
             let nodes = *tip.nodes.get(index).filter(|nodes| **nodes > 0)?;
@@ -151,11 +137,7 @@ pub(super) fn census(status: &Status) -> Option<String> {
         let (mut listed, mut rest) = (Vec::new(), group.running);
         for (nodes, tip) in tips.take(MAX_LISTED_TIPS) {
             let hash = tip.hash.to_string();
-            listed.push(format!(
-                "{nodes} at {} ({})",
-                tip.height,
-                format::tail(&hash)
-            ));
+            listed.push(format!("{nodes} at {} ({})", tip.height, format::tail(&hash)));
             rest = rest.saturating_sub(nodes);
         }
         listed.extend((rest > 0).then(|| format!("{rest} elsewhere")));
@@ -169,9 +151,8 @@ pub(super) fn census(status: &Status) -> Option<String> {
         ));
     }
     let (shown, all) = (status.nodes.len(), census.nodes);
-    lines.push(format!(
-        "\nA sample of {shown} of the {all} nodes, with their peers in the sample:"
-    ));
+    lines
+        .push(format!("\nA sample of {shown} of the {all} nodes, with their peers in the sample:"));
     Some(lines.join("\n"))
 }
 
@@ -187,9 +168,7 @@ pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator
             .filter(|_| published::port().is_none())
             .map(|url| format!("Share (read-only): {url}")),
     };
-    first
-        .into_iter()
-        .chain(status.class.as_ref().map(join_line))
+    first.into_iter().chain(status.class.as_ref().map(join_line))
 }
 
 /// Describes the network in one line.
@@ -259,14 +238,8 @@ mod tests {
         .unwrap();
         for (width, has_url) in [(120, true), (79, true), (70, false), (55, false)] {
             let table = nodes_within(std::slice::from_ref(&node), width);
-            assert!(
-                table.lines().all(|row| row.chars().count() <= width),
-                "{table}"
-            );
-            assert_eq!(
-                (table.contains(url), table.contains("http")),
-                (has_url, has_url)
-            );
+            assert!(table.lines().all(|row| row.chars().count() <= width), "{table}");
+            assert_eq!((table.contains(url), table.contains("http")), (has_url, has_url));
         }
     }
 
@@ -309,20 +282,11 @@ mod tests {
         }))
         .unwrap();
         let table = nodes(&status.nodes);
-        let ends = [
-            "FOUND  VERSION     EXPLORER",
-            "0  0.7.0       http://x/",
-            "0  0.8.0-rc.1  http://x/",
-        ];
-        assert!(
-            table.lines().zip(ends).all(|(row, end)| row.ends_with(end)),
-            "{table}"
-        );
+        let ends =
+            ["FOUND  VERSION     EXPLORER", "0  0.7.0       http://x/", "0  0.8.0-rc.1  http://x/"];
+        assert!(table.lines().zip(ends).all(|(row, end)| row.ends_with(end)), "{table}");
         let narrow = nodes_within(&status.nodes, 70);
-        assert!(
-            narrow.contains("http") && !narrow.contains("0.7.0"),
-            "{narrow}"
-        );
+        assert!(narrow.contains("http") && !narrow.contains("0.7.0"), "{narrow}");
         assert_eq!(
             summary(&status),
             "one tip, blocks are slow; nodes 1-2 report slow_blocks; node 2 reports alone"
@@ -352,16 +316,10 @@ mod tests {
         .unwrap();
         assert_eq!(summary(&status), "one tip, 25.0% of the hash rate is down");
         let rows = nodes(&status.nodes);
-        assert!(
-            rows.contains("failed: disk") && !rows.contains('\u{1b}'),
-            "{rows}"
-        );
+        assert!(rows.contains("failed: disk") && !rows.contains('\u{1b}'), "{rows}");
         assert_eq!(rows.lines().count(), 4);
         status.nodes[1].up = true;
         status.partition = vec![vec![1, 3], vec![2]];
-        assert_eq!(
-            summary(&status),
-            "cut: nodes 1, 3 | 2 (2 tips), a block every 2 s"
-        );
+        assert_eq!(summary(&status), "cut: nodes 1, 3 | 2 (2 tips), a block every 2 s");
     }
 }

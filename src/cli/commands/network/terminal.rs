@@ -90,21 +90,13 @@ pub(super) fn run(
 /// `pace` is that of a simulation.
 fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
     let scaled = |pace: Pace, factor: f64| Action::Speed {
-        speed: Some(Speed(
-            (pace.speed * factor).clamp(*SPEEDS.start(), *SPEEDS.end()),
-        )),
+        speed: Some(Speed((pace.speed * factor).clamp(*SPEEDS.start(), *SPEEDS.end()))),
         paused: None,
     };
     Some(match key {
-        'c' => Action::Cut {
-            groups: Vec::new(),
-            fund: None,
-        },
+        'c' => Action::Cut { groups: Vec::new(), fund: None },
         'h' => Action::Heal { students: None },
-        'p' => Action::Speed {
-            speed: None,
-            paused: Some(!pace?.paused),
-        },
+        'p' => Action::Speed { speed: None, paused: Some(!pace?.paused) },
         'f' => scaled(pace?, SPEED_STEP),
         's' => scaled(pace?, 1.0 / SPEED_STEP),
         'n' => Action::Next {},
@@ -176,10 +168,7 @@ impl Terminal<'_> {
             open_browser(&self.ticket, endpoint, note);
         }
         let students = status.class.as_ref().map_or(0, |own| own.students.len());
-        let added = status
-            .nodes
-            .len()
-            .saturating_sub(self.configured_nodes + students);
+        let added = status.nodes.len().saturating_sub(self.configured_nodes + students);
         if added > 0 && !status.attached {
             let added = format::count(added, "node");
             note(&format!(
@@ -211,9 +200,7 @@ fn open_browser(ticket: &Ticket, endpoint: &Endpoint, note: impl Fn(&str)) {
     match url.and_then(|url| spawn_in_own_group(command.arg(url))) {
         // The program may run as long as the browser does.
         Ok(mut child) => drop(thread::spawn(move || child.wait())),
-        Err(error) => note(&format!(
-            "note: cannot open a browser with {URL_OPENER}: {error}"
-        )),
+        Err(error) => note(&format!("note: cannot open a browser with {URL_OPENER}: {error}")),
     }
 }
 
@@ -229,10 +216,7 @@ mod tests {
             ('s', Some(Speed(300_000.0)), None),
             ('f', Some(Speed(1e6)), None),
         ] {
-            let expected = Action::Speed {
-                speed: new_speed,
-                paused: new_paused,
-            };
+            let expected = Action::Speed { speed: new_speed, paused: new_paused };
             assert_eq!(action_of(key, Some(Pace { speed, paused })), Some(expected));
             assert_eq!(action_of(key, None), None);
         }

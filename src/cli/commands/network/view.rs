@@ -76,11 +76,7 @@ impl<'a> View<'a> {
             } else {
                 "h heals the network"
             };
-            let quit = if status.attached {
-                "q detaches the lab"
-            } else {
-                "q stops it"
-            };
+            let quit = if status.attached { "q detaches the lab" } else { "q stops it" };
             let time_keys = match &status.simulation {
                 Some(own) if own.paused => "\np resumes time, f is faster, s is slower",
                 Some(_) => "\np pauses time, f is faster, s is slower",
@@ -100,12 +96,7 @@ impl<'a> View<'a> {
 
     fn show_event(&mut self, event: &Event) -> CliResult {
         match event {
-            Event::Node {
-                node,
-                state,
-                reason,
-                ..
-            } if *state != NodeState::Starting => {
+            Event::Node { node, state, reason, .. } if *state != NodeState::Starting => {
                 if let Some(reason) = reason.as_ref().filter(|_| *state == NodeState::Failed) {
                     self.message(&format!("node {node} has failed: {reason}"));
                 }
@@ -117,9 +108,9 @@ impl<'a> View<'a> {
                     self.print_change(node, 0)?;
                 }
             }
-            Event::Reorg {
-                node, disconnected, ..
-            } => *self.replaced.entry(*node).or_default() += disconnected,
+            Event::Reorg { node, disconnected, .. } => {
+                *self.replaced.entry(*node).or_default() += disconnected
+            }
             Event::Tip { node, hash, height } => {
                 let replaced = self.replaced.remove(node).unwrap_or(0);
                 self.print_change(*node, replaced)?;
@@ -160,9 +151,8 @@ impl<'a> View<'a> {
                     0 => String::new(),
                     _ => format!("{step}/{steps} "),
                 };
-                if let Some(answer) = resolution
-                    .as_ref()
-                    .and_then(|asked| asked.choices.get(asked.answer? - 1))
+                if let Some(answer) =
+                    resolution.as_ref().and_then(|asked| asked.choices.get(asked.answer? - 1))
                 {
                     self.message(&format!("Answer: {answer}"));
                 }
@@ -182,25 +172,15 @@ impl<'a> View<'a> {
                     self.message(&format!("Hint: {hint}"));
                 }
             }
-            Event::Task {
-                title,
-                node,
-                met,
-                goals,
-                ..
-            } if met == goals => {
+            Event::Task { title, node, met, goals, .. } if met == goals => {
                 let learner = node.and_then(|node| self.observed.node(node));
                 let by = learner.map(|node| format!(" by {}", node.name));
                 self.message(&format!("Task done{}: {title}", by.unwrap_or_default()));
             }
-            Event::Note {
-                level: Level::Info,
-                text,
-            } => self.message(text),
-            Event::Note {
-                level: Level::Warning,
-                text,
-            } => self.message(&format!("warning: {text}")),
+            Event::Note { level: Level::Info, text } => self.message(text),
+            Event::Note { level: Level::Warning, text } => {
+                self.message(&format!("warning: {text}"))
+            }
             _ => {}
         }
         Ok(())
@@ -240,10 +220,7 @@ impl<'a> View<'a> {
         } else if status.simulation.is_some() {
             ("simulated".to_owned(), "network speed 60")
         } else {
-            (
-                format!("in {}", self.context.lab().path().display()),
-                "network exec 1 -- status",
-            )
+            (format!("in {}", self.context.lab().path().display()), "network exec 1 -- status")
         };
         let nodes = (status.census()).map_or(self.observed.nodes.len(), |census| census.nodes);
         let lines = [
@@ -283,20 +260,13 @@ impl<'a> View<'a> {
         };
         let out = self.context.out;
         if node.state != NodeState::Up {
-            let state = if node.state.is_down() {
-                NodeState::Stopped
-            } else {
-                node.state
-            };
+            let state = if node.state.is_down() { NodeState::Stopped } else { node.state };
             return out.show_line(
                 || json!({ "node": number, "up": false }),
                 || format!("node {number}: {state}"),
             );
         }
-        let (tip, explorer) = (
-            node.tip.to_string(),
-            node.explorer.as_deref().unwrap_or_default(),
-        );
+        let (tip, explorer) = (node.tip.to_string(), node.explorer.as_deref().unwrap_or_default());
         let json = || {
             json!({
                 "node": number,

@@ -163,11 +163,7 @@ impl Container {
         let mut host_file = File::create(self.volume.host_file(node))?;
         writeln!(host_file, "{}", self.host)?;
         let is_ours = lock_with_retries(&host_file)?;
-        Ok(is_ours.then_some(Claim {
-            node,
-            host_file,
-            _lock: lock,
-        }))
+        Ok(is_ours.then_some(Claim { node, host_file, _lock: lock }))
     }
 }
 
@@ -277,10 +273,7 @@ mod tests {
                 return;
             }
             let waited = now - self.waiting_since;
-            self.claim = self
-                .container
-                .try_claim(self.previous, waited, now)
-                .unwrap();
+            self.claim = self.container.try_claim(self.previous, waited, now).unwrap();
             if let Some(claim) = &self.claim {
                 self.previous = Some(claim.node);
             }
@@ -361,12 +354,7 @@ mod tests {
     #[test]
     fn containers_without_numbers_take_the_free_nodes_at_once() {
         let service = Service::with(&[]);
-        let claims = [
-            "172.18.0.2",
-            "quarry_node_run_3fa9",
-            "quarry-node-run-123456",
-        ]
-        .map(|host| {
+        let claims = ["172.18.0.2", "quarry_node_run_3fa9", "quarry-node-run-123456"].map(|host| {
             let mut container = Container::announce(&service.volume(), host, service.now).unwrap();
             let claim = container.try_claim(None, Duration::ZERO, service.now);
             claim.unwrap().unwrap()

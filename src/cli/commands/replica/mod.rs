@@ -53,10 +53,7 @@ pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
     let prepared = replica.volume.prepare(args.block_time);
     prepared.or_fail_to(format!("prepare {}", args.volume.display()))?;
     match command {
-        Ok(Args {
-            mut global,
-            command: Command::Up(up),
-        }) => replica.supervise(&mut global, &up),
+        Ok(Args { mut global, command: Command::Up(up) }) => replica.supervise(&mut global, &up),
         // The command itself reports its usage errors.
         Ok(_) | Err(_) => replica.exec_on_first_node(),
     }

@@ -40,11 +40,7 @@ pub(super) struct Pacer {
 
 impl Pacer {
     pub(super) const fn new(spec: ChainSpec, network_dir: PathBuf, initial_rate: f64) -> Self {
-        Self {
-            spec,
-            network_dir,
-            applied: Some(initial_rate),
-        }
+        Self { spec, network_dir, applied: Some(initial_rate) }
     }
 
     /// The next call repeats an update that has failed.

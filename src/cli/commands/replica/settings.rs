@@ -42,11 +42,7 @@ impl<'a> Settings<'a> {
                 context.spec.name
             )));
         }
-        Ok(Self {
-            args,
-            given: &up.settings,
-            context,
-        })
+        Ok(Self { args, given: &up.settings, context })
     }
 
     /// On regtest, one thread would find thousands of blocks a second, and halve the rewards away.

@@ -86,11 +86,8 @@ impl Volume {
         let lock = self.lock()?;
         let mut trial = None;
         if !self.0.join(CREDENTIALS).exists() {
-            trial = Some(Trial {
-                volume: self.clone(),
-                earlier_entries: self.entries()?,
-                _lock: lock,
-            });
+            trial =
+                Some(Trial { volume: self.clone(), earlier_entries: self.entries()?, _lock: lock });
         }
         self.create_missing(block_time)?;
         Ok(trial)

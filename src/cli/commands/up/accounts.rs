@@ -17,10 +17,7 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
         return Ok(());
     }
     let keys = test_keys(Branch::External, count);
-    let hashes: Vec<_> = keys
-        .iter()
-        .map(|key| key.public_key().pubkey_hash())
-        .collect();
+    let hashes: Vec<_> = keys.iter().map(|key| key.public_key().pubkey_hash()).collect();
     let made = Wallet::restore(
         context.datadir.wallet_file(),
         context.datadir.path(),
@@ -30,12 +27,9 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
     )
     .and_then(|mut wallet| {
         wallet.ensure_account(context.spec.coin_type)?;
-        wallet.discover(context.spec.coin_type, LOOKAHEAD, |hash| {
-            hashes.contains(hash)
-        })
+        wallet.discover(context.spec.coin_type, LOOKAHEAD, |hash| hashes.contains(hash))
     });
-    made.map(drop)
-        .or_fail_to("create the wallet of the test accounts")
+    made.map(drop).or_fail_to("create the wallet of the test accounts")
 }
 
 /// The funded accounts. The serialized fields are part of the output of `up --json`.
@@ -70,10 +64,7 @@ impl Accounts {
                 balance: coins(view.spendable(&hash).or_fail_to("read a test account")?),
             });
         }
-        Ok(Some(Self {
-            recovery_phrase: TEST_PHRASE,
-            accounts,
-        }))
+        Ok(Some(Self { recovery_phrase: TEST_PHRASE, accounts }))
     }
 
     /// Formats the accounts as a table.
@@ -84,12 +75,7 @@ impl Accounts {
             format!("  phrase: {}", self.recovery_phrase),
         ];
         lines.extend(self.accounts.iter().enumerate().map(|(index, account)| {
-            let Account {
-                address,
-                private_key,
-                balance,
-                ..
-            } = account;
+            let Account { address, private_key, balance, .. } = account;
             format!("  {index:>2}  {address:<34}  {private_key}  {balance} coins")
         }));
         lines

@@ -110,24 +110,17 @@ impl Summary {
             )
         });
         // A node that does not mine does not create a wallet.
-        let wallet = if context.wallet_file.exists() {
-            "list-addresses"
-        } else {
-            "create-wallet"
-        };
+        let wallet = if context.wallet_file.exists() { "list-addresses" } else { "create-wallet" };
         let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
-        let mut notes: Vec<_> = published::explorer_note(endpoints.explorer)
-            .into_iter()
-            .collect();
+        let mut notes: Vec<_> = published::explorer_note(endpoints.explorer).into_iter().collect();
         if config.mine_to.is_some() && config.hash_rate.is_none() && context.spec.is_regtest() {
             notes
                 .push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
         }
         // With `--no-mine`, a rate would suggest that the node mines.
-        let limit = config
-            .guest
-            .filter(|limit| *limit == GuestMining::Off || config.mine_to.is_some());
+        let limit =
+            config.guest.filter(|limit| *limit == GuestMining::Off || config.mine_to.is_some());
         notes.extend(limit.map(|limit| limit.describe().to_owned()));
         let lacks_wallet = context.named_wallet().is_some() && !context.wallet_file.exists();
         if config.faucet.is_some() && !spec.is_regtest() && lacks_wallet {
@@ -139,9 +132,7 @@ impl Summary {
             network: spec.name.clone(),
             chain_id: spec.chain_id().to_string(),
             datadir: config.datadir.path().to_owned(),
-            mining_address: config
-                .mine_to
-                .map(|hash| context.address_of(hash).to_string()),
+            mining_address: config.mine_to.map(|hash| context.address_of(hash).to_string()),
             threads: config.threads.get().get(),
             cpu_share: config.cpu_share.get(),
             guest: config.guest,
@@ -184,10 +175,7 @@ impl Summary {
     fn peer_address(&self) -> Option<&str> {
         let is_local =
             |address: &&String| address.contains("/127.0.0.1/") || address.contains("/::1/");
-        let other = self
-            .peer_addresses
-            .iter()
-            .find(|address| !is_local(address));
+        let other = self.peer_addresses.iter().find(|address| !is_local(address));
         other.or(self.peer_addresses.first()).map(String::as_str)
     }
 
@@ -239,10 +227,7 @@ impl Summary {
             None => self.auto_mining.clone().unwrap_or_else(|| "off".to_owned()),
         };
         let rows = [
-            (
-                "network",
-                format!("{} (chain id {}…)", self.network, &self.chain_id[..16]),
-            ),
+            ("network", format!("{} (chain id {}…)", self.network, &self.chain_id[..16])),
             ("data dir", self.datadir.display().to_string()),
             ("mining", mining),
             ("P2P", format!("{} (tcp)", self.p2p)),
@@ -251,10 +236,7 @@ impl Summary {
             ("explorer", published::url(&self.explorer)),
             ("Esplora API", published::url(&self.esplora)),
         ];
-        let stratum = self
-            .stratum
-            .as_ref()
-            .map(|at| ("Stratum", format!("stratum+tcp://{at}")));
+        let stratum = self.stratum.as_ref().map(|at| ("Stratum", format!("stratum+tcp://{at}")));
         let faucet = self.faucet.as_ref();
         let faucet = faucet.map(|faucet| ("faucet", faucet.describe()));
         let rows = rows.into_iter().chain(faucet).chain(stratum);
@@ -277,10 +259,7 @@ impl Summary {
         let Some(invitation) = self.invitation.as_ref().filter(|_| !self.is_restricted) else {
             return Vec::new();
         };
-        let key = self
-            .network_key
-            .as_ref()
-            .map_or("", |_| " --network-key-file KEY");
+        let key = self.network_key.as_ref().map_or("", |_| " --network-key-file KEY");
         let (introduction, place) = if self.has_mdns {
             (
                 "Nodes of this network on the same LAN find each other by mDNS.\n\
@@ -336,12 +315,8 @@ mod tests {
     /// Returns the banner for the command line `words` followed by `up --no-mine`.
     fn banner(words: &[&str]) -> String {
         let words = words.iter().copied().chain(["up", "--no-mine"]);
-        let Args {
-            global, command, ..
-        } = Args::try_parse_from(words).expect("valid arguments");
-        let Command::Up(up) = command else {
-            panic!("up")
-        };
+        let Args { global, command, .. } = Args::try_parse_from(words).expect("valid arguments");
+        let Command::Up(up) = command else { panic!("up") };
         let context = Context::new(&global, *up).expect("valid context");
         let config = super::super::config(&context).expect("valid settings");
         let address = "10.0.0.7:1".parse().expect("valid address");
@@ -365,17 +340,12 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let datadir = tmp.path().join("a node");
         std::fs::create_dir(&datadir).expect("create a directory");
-        let own = ChainSpec {
-            name: "mine".into(),
-            ..ChainSpec::regtest()
-        };
+        let own = ChainSpec { name: "mine".into(), ..ChainSpec::regtest() };
         std::fs::write(datadir.join("network.toml"), own.to_toml()).expect("write the file");
         let datadir = datadir.to_str().expect("valid UTF-8");
-        for (chain, spec) in [
-            (Some("dev"), ChainSpec::dev()),
-            (Some("regtest"), ChainSpec::regtest()),
-            (None, own),
-        ] {
+        for (chain, spec) in
+            [(Some("dev"), ChainSpec::dev()), (Some("regtest"), ChainSpec::regtest()), (None, own)]
+        {
             let mut words = vec!["quarry", "--datadir", datadir];
             words.extend(chain.iter().flat_map(|chain| ["--chain", *chain]));
             let banner = banner(&words);
@@ -383,16 +353,9 @@ mod tests {
             let here = format!("quarry --datadir '{datadir}'{chosen}");
             let status = format!("  {here} status\n");
             let another = format!("  quarry up --join {}@10.0.0.7:1\n", spec.chain_id());
-            assert!(
-                banner.contains(&status) && banner.contains(&another),
-                "{banner}"
-            );
+            assert!(banner.contains(&status) && banner.contains(&another), "{banner}");
             assert!(banner.contains(" --peer 10.0.0.7:1\n"), "{banner}");
-            assert_eq!(
-                banner.contains("mDNS"),
-                chain != Some("regtest"),
-                "{banner}"
-            );
+            assert_eq!(banner.contains("mDNS"), chain != Some("regtest"), "{banner}");
             // There is no wallet yet, so `list-addresses` would fail.
             assert!(banner.contains("create-wallet\n"), "{banner}");
         }
@@ -407,9 +370,6 @@ mod tests {
         let banner = banner(&["quarry", "--datadir", datadir]);
         let another = "  quarry up --network-key-file KEY --join ";
         let copy = format!("  KEY is a copy of {}\n", key.display());
-        assert!(
-            banner.contains(another) && banner.contains(&copy),
-            "{banner}"
-        );
+        assert!(banner.contains(another) && banner.contains(&copy), "{banner}");
     }
 }

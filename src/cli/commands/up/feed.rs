@@ -82,9 +82,7 @@ fn topic(activity: &Activity) -> Topic {
 
 /// Returns the lines in the order of the activities. A summary stands in place of its last one.
 fn describe(activities: &[Activity]) -> Vec<(Topic, String)> {
-    let groups = activities
-        .iter()
-        .into_group_map_by(|activity| topic(activity));
+    let groups = activities.iter().into_group_map_by(|activity| topic(activity));
     let line = |activity| {
         let topic = topic(activity);
         let group = &groups[&topic];
@@ -101,11 +99,7 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
     let (mut amounts, mut mined, mut all_reorgs) = (Vec::new(), 0, Vec::new());
     for activity in group {
         match activity {
-            Activity::Block {
-                is_mined_here,
-                reward,
-                ..
-            } => {
+            Activity::Block { is_mined_here, reward, .. } => {
                 amounts.push(*reward);
                 mined += usize::from(*is_mined_here);
             }
@@ -163,10 +157,9 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
             "The node left {blocks} after height {}, because that branch is marked invalid.",
             only.fork_height
         ),
-        [only] => format!(
-            "A chain with more work replaced {blocks} after height {}.",
-            only.fork_height
-        ),
+        [only] => {
+            format!("A chain with more work replaced {blocks} after height {}.", only.fork_height)
+        }
         _ => format!(
             "The node switched to a better chain {} times, which replaced {blocks}.",
             reorgs.len()
@@ -197,10 +190,7 @@ mod tests {
     use super::*;
 
     fn lines(activities: &[Activity]) -> Vec<String> {
-        describe(activities)
-            .into_iter()
-            .map(|(_, line)| line)
-            .collect()
+        describe(activities).into_iter().map(|(_, line)| line).collect()
     }
 
     fn payment(direction: Direction, coins: &str, state: PaymentState) -> Activity {
@@ -216,11 +206,7 @@ mod tests {
 
     fn block(height: u32, is_mined_here: bool) -> Activity {
         let reward = if is_mined_here { "50" } else { "0" }.parse().unwrap();
-        Activity::Block {
-            height,
-            is_mined_here,
-            reward,
-        }
+        Activity::Block { height, is_mined_here, reward }
     }
 
     #[test]
@@ -242,10 +228,7 @@ mod tests {
 
     #[test]
     fn burst_takes_one_line_per_topic_and_hides_no_other_topic() {
-        let peer = |has_joined| Activity::Peer {
-            name: "X".into(),
-            has_joined,
-        };
+        let peer = |has_joined| Activity::Peer { name: "X".into(), has_joined };
         let mut activities = vec![peer(false)];
         for height in 1..=1_000 {
             let sent = payment(Direction::Sent, "0.5", PaymentState::Confirmed);
@@ -262,15 +245,8 @@ mod tests {
 
     #[test]
     fn reorg_names_its_cause_and_counts_each_loss_once() {
-        let lost = (0..37)
-            .map(|id| (Txid::from_bytes([id; 32]), "50".parse().unwrap()))
-            .collect();
-        let reorg = Reorg {
-            fork_height: 0,
-            disconnected: 38,
-            is_invalidated: false,
-            lost,
-        };
+        let lost = (0..37).map(|id| (Txid::from_bytes([id; 32]), "50".parse().unwrap())).collect();
+        let reorg = Reorg { fork_height: 0, disconnected: 38, is_invalidated: false, lost };
         let losses = "You lost 1850 coins from 37 block rewards.";
         let one = format!("A chain with more work replaced 38 blocks after height 0. {losses}");
         assert!(reorgs(&[&reorg]).starts_with(&one));

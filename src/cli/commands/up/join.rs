@@ -30,10 +30,8 @@ pub(in crate::cli::commands) fn join(
     let datadir = &context.selected;
     let known = default_network::known(context).find(|spec| spec.chain_id() == invitation.chain_id);
     // A file that cannot be read is about to be replaced.
-    let before = known
-        .as_ref()
-        .and_then(|spec| remembered(&datadir.network(spec)).ok())
-        .unwrap_or_default();
+    let before =
+        known.as_ref().and_then(|spec| remembered(&datadir.network(spec)).ok()).unwrap_or_default();
     let key = given_key(context)?;
     let is_repeated =
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
@@ -51,10 +49,7 @@ pub(in crate::cli::commands) fn join(
     }
     if spec != context.spec {
         default_network::replace(context, &spec)?;
-        context.out.note(format_args!(
-            "note: {}",
-            default_network::describe(context, &spec)
-        ));
+        context.out.note(format_args!("note: {}", default_network::describe(context, &spec)));
     }
     let is_guest = is_paced && guest::can_have_guests(&spec);
     let joined = NodeSettings {
@@ -92,14 +87,9 @@ pub(super) fn with_remembered(
             peers.push(peer);
         }
     }
-    let has_containers = peers
-        .iter()
-        .chain(settings.bootnode.iter().flatten())
-        .any(|it| is_container(it));
-    settings.no_mdns = settings
-        .no_mdns
-        .or(joined.no_mdns)
-        .or(has_containers.then_some(true));
+    let has_containers =
+        peers.iter().chain(settings.bootnode.iter().flatten()).any(|it| is_container(it));
+    settings.no_mdns = settings.no_mdns.or(joined.no_mdns).or(has_containers.then_some(true));
     if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
         check_network_key(&key).or_fail_to(format!(
             "use the key named in {file} (if it has moved, pass --network-key-file; to make the \
@@ -108,18 +98,14 @@ pub(super) fn with_remembered(
         tracing::info!(%file, "the network is private until its key is removed from this file");
         settings.network_key_file = Some(key);
     }
-    let installation = Installation {
-        remembered: condition,
-        ..Installation::default()
-    };
+    let installation = Installation { remembered: condition, ..Installation::default() };
     Ok((settings, installation))
 }
 
 /// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the
 /// node would relay the chain of its LAN to the containers.
 fn is_container(peer: &str) -> bool {
-    peer.split(['/', ':'])
-        .any(|part| part.parse().is_ok_and(is_in_docker_network))
+    peer.split(['/', ':']).any(|part| part.parse().is_ok_and(is_in_docker_network))
 }
 
 /// Formats `quarry up` for joining another network in `datadir`.
@@ -150,11 +136,7 @@ fn datadir_of(network: &NetworkDir) -> &Path {
 }
 
 fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
-    let key = context
-        .settings
-        .network_key_file
-        .as_ref()
-        .map(path::absolute);
+    let key = context.settings.network_key_file.as_ref().map(path::absolute);
     key.transpose().or_bad("--network-key-file")
 }
 
@@ -166,10 +148,7 @@ pub(super) fn remember_key(context: &Context) -> CliResult {
     if key.is_none() || is_pod() || context.is_ephemeral() {
         return Ok(());
     }
-    let joined = NodeSettings {
-        network_key_file: key,
-        ..before
-    };
+    let joined = NodeSettings { network_key_file: key, ..before };
     remember(&context.network(), joined)
 }
 
@@ -218,9 +197,7 @@ fn fetch(
     known: Option<ChainSpec>,
     may_use_lan: bool,
 ) -> CliResult<(ChainSpec, bool)> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.or_fail_to("start the async runtime")?;
     let address = invitation.address();
     let advice = match (runtime.block_on(fetch_spec(invitation, key)), known) {
@@ -239,7 +216,5 @@ fn fetch(
         ));
         return Ok((info.spec, info.is_paced));
     }
-    Err(CliError::Failure(format!(
-        "cannot join through the node at {address}: {advice}"
-    )))
+    Err(CliError::Failure(format!("cannot join through the node at {address}: {advice}")))
 }

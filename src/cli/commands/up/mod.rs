@@ -90,10 +90,7 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
 
 fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
     // Commands could reach only one of the two nodes.
-    require_stopped(
-        &context.selected.network(&context.spec),
-        &context.command("stop"),
-    )?;
+    require_stopped(&context.selected.network(&context.spec), &context.command("stop"))?;
     let what = format!("use the directory {}", context.datadir.path().display());
     Ephemeral::create(&context.selected, &context.spec).or_fail_to(what)
 }
@@ -136,10 +133,7 @@ pub(super) fn run_as_child(mut context: Context) -> CliResult {
     // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
     run_with_workers(1, |stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
-        let mut report = Report {
-            is_supervised: true,
-            ..Report::default()
-        };
+        let mut report = Report { is_supervised: true, ..Report::default() };
         start_and_run(Arc::new(context), None, &mut report, stop).await
     })
 }
@@ -151,10 +145,7 @@ fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
         stop.cancel();
     };
     // The blocking read cannot be interrupted, so the thread is detached and ends with the process.
-    thread::Builder::new()
-        .name("input".into())
-        .spawn(read)
-        .map(drop)
+    thread::Builder::new().name("input".into()).spawn(read).map(drop)
 }
 
 async fn start_and_run(
@@ -208,9 +199,8 @@ async fn start_and_run(
 fn open_log(context: &Context) -> CliResult<File> {
     let network = context.network();
     let path = network.log_file();
-    let opened = network
-        .create()
-        .and_then(|()| File::options().create(true).append(true).open(&path));
+    let opened =
+        network.create().and_then(|()| File::options().create(true).append(true).open(&path));
     opened.or_fail_to(format!("open the log {}", path.display()))
 }
 
@@ -224,10 +214,7 @@ fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option
     let is_from_file = given.no_mine.is_none();
     let has_stratum = merged.stratum_listen.is_some();
     let flags = [
-        (
-            "--mining-address",
-            given.mining_address.is_some() && !has_stratum,
-        ),
+        ("--mining-address", given.mining_address.is_some() && !has_stratum),
         ("--threads", given.threads.is_some() && is_from_file),
         ("--hash-rate", given.hash_rate.is_some() && is_from_file),
     ];
@@ -288,11 +275,7 @@ async fn run_node(
     }
     let handover = ended.or_fail()?;
     if let Some(screen) = &screen {
-        screen.line(if handover.is_some() {
-            "Restoring a snapshot."
-        } else {
-            "Stopped."
-        });
+        screen.line(if handover.is_some() { "Restoring a snapshot." } else { "Stopped." });
     }
     shown.map(|()| handover)
 }

@@ -66,10 +66,8 @@ impl Plan {
             None => Payout::plan(context).map(Some),
         };
         // Stratum can use `--mining-address` even if CPU mining is off.
-        let stratum = settings.stratum_listen.map(|listen| StratumSettings {
-            listen,
-            payout: given,
-        });
+        let stratum =
+            settings.stratum_listen.map(|listen| StratumSettings { listen, payout: given });
         let config = Config {
             stratum,
             guest: limit,
@@ -153,12 +151,8 @@ mod tests {
         let datadir = datadir.to_str().expect("valid UTF-8");
         let words = ["quarry", "--datadir", datadir, "--chain", chain, "up"];
         let words = words.iter().chain(flags);
-        let Args {
-            global, command, ..
-        } = Args::try_parse_from(words).expect("valid arguments");
-        let Command::Up(up) = command else {
-            panic!("up")
-        };
+        let Args { global, command, .. } = Args::try_parse_from(words).expect("valid arguments");
+        let Command::Up(up) = command else { panic!("up") };
         Context::new(&global, *up).expect("valid context")
     }
 
@@ -197,10 +191,7 @@ mod tests {
     #[test]
     fn only_the_command_line_makes_a_guest_mine() {
         use GuestMining::{Off, Rate, Share};
-        let team = ChainSpec {
-            name: "team".into(),
-            ..ChainSpec::dev()
-        };
+        let team = ChainSpec { name: "team".into(), ..ChainSpec::dev() };
         let address = "1BoatSLRHtKNngkdXEeobR76b53LETtpyT";
         let limits =
             format!("threads = 1\nhash-rate = '1M'\nno-mine = false\nmining-address = '{address}'");
@@ -220,11 +211,7 @@ mod tests {
                 (&["--hash-rate=0"], (None, true)),
                 (&["--no-mine=false"], (None, true)),
             ] {
-                assert_eq!(
-                    after_a_paced_join(&team, file, flags),
-                    expected,
-                    "{flags:?} {file}"
-                );
+                assert_eq!(after_a_paced_join(&team, file, flags), expected, "{flags:?} {file}");
             }
         }
     }
@@ -232,10 +219,7 @@ mod tests {
     #[test]
     fn built_in_networks_have_no_guests() {
         assert_eq!(after_a_paced_join(&ChainSpec::dev(), "", &[]), (None, true));
-        assert_eq!(
-            after_a_paced_join(&ChainSpec::regtest(), "", &[]),
-            (None, false)
-        );
+        assert_eq!(after_a_paced_join(&ChainSpec::regtest(), "", &[]), (None, false));
     }
 
     /// Unthrottled mining on regtest would halve the block subsidy to zero within seconds.

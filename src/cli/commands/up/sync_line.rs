@@ -29,22 +29,13 @@ impl SyncLine {
 
     fn seconds_left(&mut self, progress: SyncProgress, now: Duration) -> Option<u64> {
         // The height falls when the download of another branch begins.
-        self.heights
-            .retain(|(at, height)| now <= *at + SPEED_TIME && *height <= progress.height);
-        if self
-            .heights
-            .back()
-            .is_none_or(|(_, height)| *height < progress.height)
-        {
+        self.heights.retain(|(at, height)| now <= *at + SPEED_TIME && *height <= progress.height);
+        if self.heights.back().is_none_or(|(_, height)| *height < progress.height) {
             self.heights.push_back((now, progress.height));
         }
         let ((begin, first), (_, last)) = (*self.heights.front()?, *self.heights.back()?);
         let each = (now - begin).checked_div(last - first)?;
-        Some(
-            each.saturating_mul(progress.target.saturating_sub(last))
-                .as_secs()
-                .max(1),
-        )
+        Some(each.saturating_mul(progress.target.saturating_sub(last)).as_secs().max(1))
     }
 }
 
@@ -68,9 +59,6 @@ mod tests {
             bar.render(progress, Duration::from_secs(second), 50)
         };
         assert!(line(0, 400).ends_with("░ syncing blocks, 400 of 1000 (40 %)"));
-        assert_eq!(
-            line(4, 500),
-            "██░░ syncing blocks, 500 of 1000 (50 %), 20 s left"
-        );
+        assert_eq!(line(4, 500), "██░░ syncing blocks, 500 of 1000 (50 %), 20 s left");
     }
 }

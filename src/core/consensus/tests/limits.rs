@@ -27,11 +27,8 @@ impl UtxoView for CountingView {
     }
 }
 
-const CONTEXT: ConnectContext<'_> = ConnectContext {
-    height: 1,
-    median_time_past: 0,
-    median_time_at: &|_| 0,
-};
+const CONTEXT: ConnectContext<'_> =
+    ConnectContext { height: 1, median_time_past: 0, median_time_at: &|_| 0 };
 
 fn connect(view: &CountingView, block: Block) -> Result<usize, RuleError> {
     let spec = ChainSpec::regtest();
@@ -43,10 +40,7 @@ fn connect(view: &CountingView, block: Block) -> Result<usize, RuleError> {
 
 fn view(coins: &[(OutPoint, Amount)]) -> CountingView {
     CountingView {
-        coins: coins
-            .iter()
-            .map(|(at, value)| (*at, coin(*value)))
-            .collect(),
+        coins: coins.iter().map(|(at, value)| (*at, coin(*value))).collect(),
         lookups: Cell::default(),
     }
 }
@@ -57,13 +51,8 @@ fn view(coins: &[(OutPoint, Amount)]) -> CountingView {
 /// Covers scenario B17.
 #[test]
 fn no_height_push_is_a_prefix_of_another() {
-    let heights = (0..70_000).chain([
-        8_388_607,
-        8_388_608,
-        16_777_216,
-        i32::MAX.unsigned_abs(),
-        u32::MAX,
-    ]);
+    let heights =
+        (0..70_000).chain([8_388_607, 8_388_608, 16_777_216, i32::MAX.unsigned_abs(), u32::MAX]);
     let mut pushes: Vec<Vec<u8>> = heights.map(height_push).collect();
     pushes.sort();
     for pair in pushes.windows(2) {
@@ -100,10 +89,8 @@ fn validation_cost_is_linear_in_inputs() {
         let coins: Vec<OutPoint> = (0..txs * inputs).map(outpoint).collect();
         let ten = Amount::from_units(10).unwrap();
         let priced: Vec<_> = coins.iter().map(|at| (*at, ten)).collect();
-        let txs: Vec<Transaction> = coins
-            .chunks(usize::from(inputs))
-            .map(|coins| spend_tx(coins, &[10]))
-            .collect();
+        let txs: Vec<Transaction> =
+            coins.chunks(usize::from(inputs)).map(|coins| spend_tx(coins, &[10])).collect();
         let small = view(&priced);
         let checks = connect(&small, block(txs)).unwrap();
         (small.lookups.get(), checks)
@@ -119,10 +106,7 @@ fn validation_cost_is_linear_in_inputs() {
         let family: Vec<Transaction> = (0..len)
             .map(|_| {
                 let tx = spend_tx(&[at], &[10]);
-                at = OutPoint {
-                    txid: tx.txid(),
-                    vout: 0,
-                };
+                at = OutPoint { txid: tx.txid(), vout: 0 };
                 tx
             })
             .collect();
@@ -148,11 +132,7 @@ fn non_canonical_block_encodings_do_not_decode() {
     }
     // The three non-canonical CompactSize encodings of the transaction count 2. Other counts and
     // lengths use the same decoder.
-    for count in [
-        &[0xfd, 2, 0][..],
-        &[0xfe, 2, 0, 0, 0],
-        &[0xff, 2, 0, 0, 0, 0, 0, 0, 0],
-    ] {
+    for count in [&[0xfd, 2, 0][..], &[0xfe, 2, 0, 0, 0], &[0xff, 2, 0, 0, 0, 0, 0, 0, 0]] {
         let longer = [&bytes[..80], count, &bytes[81..]].concat();
         assert!(Block::from_bytes(&longer).is_err(), "{count:?}");
     }
@@ -186,26 +166,14 @@ fn oversized_transaction_is_rejected() {
     let mut tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = vec![0; 1_000_000].into();
     for max_block_size in [1_000_000, 4_000_000] {
-        let spec = ChainSpec {
-            max_block_size,
-            ..ChainSpec::regtest()
-        };
+        let spec = ChainSpec { max_block_size, ..ChainSpec::regtest() };
         let rejected = crate::consensus::check_transaction_context_free(&spec, &tx);
-        assert!(matches!(
-            rejected,
-            Err(RuleError::TransactionTooLarge {
-                limit: 1_000_000,
-                ..
-            })
-        ));
+        assert!(matches!(rejected, Err(RuleError::TransactionTooLarge { limit: 1_000_000, .. })));
     }
     tx.outputs[0].value = UncheckedAmount(u64::MAX);
     tx.inputs[0].script_sig = Script::default();
     let rejected = crate::consensus::check_transaction_context_free(&ChainSpec::regtest(), &tx);
-    assert!(matches!(
-        rejected,
-        Err(RuleError::OutputValue { index: 0, .. })
-    ));
+    assert!(matches!(rejected, Err(RuleError::OutputValue { index: 0, .. })));
 }
 
 /// H9: boundary values of times, heights and work produce a validation result, never an overflow.
@@ -233,10 +201,7 @@ fn boundary_values_do_not_overflow() {
                     header.time = time;
                     for now in [0, u64::from(u32::MAX), u64::MAX] {
                         let result = check_header_contextual(spec, &header, &parent, now);
-                        assert!(
-                            result.is_err(),
-                            "the genesis header has the obsolete version 1"
-                        );
+                        assert!(result.is_err(), "the genesis header has the obsolete version 1");
                     }
                 }
             }

@@ -20,19 +20,11 @@ fn key_hash() -> PubkeyHash {
 
 /// A non-coinbase coin of [`key`], spendable at any time.
 fn coin(value: Amount) -> Coin {
-    Coin {
-        value,
-        pubkey_hash: key_hash(),
-        height: 0,
-        is_coinbase: false,
-    }
+    Coin { value, pubkey_hash: key_hash(), height: 0, is_coinbase: false }
 }
 
 fn outpoint(number: u8) -> OutPoint {
-    OutPoint {
-        txid: Txid::from_bytes([number; 32]),
-        vout: 0,
-    }
+    OutPoint { txid: Txid::from_bytes([number; 32]), vout: 0 }
 }
 
 /// A signed transaction that spends `coins`.

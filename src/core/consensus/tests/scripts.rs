@@ -13,10 +13,7 @@ use crate::primitives::hash160;
 fn verify_script(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
     let mut tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = script.to_vec().into();
-    let spent = Coin {
-        pubkey_hash: owner,
-        ..coin(Amount::MAX)
-    };
+    let spent = Coin { pubkey_hash: owner, ..coin(Amount::MAX) };
     verify_both_ways(&[ScriptChecks::new(&tx, &[spent])]).remove(0)
 }
 
@@ -87,10 +84,7 @@ fn only_sighash_all_is_accepted() {
     let mut one = [0; 32];
     one[0] = 1;
     let single = [&key().sign(&one).to_der()[..], &[3]].concat();
-    assert_eq!(
-        reject_reason(&with_signature(&single)),
-        ScriptSigError::HashType(3)
-    );
+    assert_eq!(reject_reason(&with_signature(&single)), ScriptSigError::HashType(3));
 }
 
 /// Covers scenario T3.
@@ -172,10 +166,7 @@ fn signature_of_other_data_is_rejected() {
     let wrong = Err(RuleError::BadSignature { index: 0 });
     assert_eq!(verify_script(other, key_hash()), wrong);
     // A well-formed signature with arbitrary r and s.
-    assert_eq!(
-        verify_script(&with_signature(&der(&[1], &[1])), key_hash()),
-        wrong
-    );
+    assert_eq!(verify_script(&with_signature(&der(&[1], &[1])), key_hash()), wrong);
     let valid_tx = spend_tx(&[outpoint(1)], &[5]);
     let digest = signature_hash(&valid_tx, 0, &Script::p2pkh(&key_hash()));
     assert_eq!(key().sign(&digest).to_der(), valid_der(), "RFC 6979");
@@ -214,10 +205,7 @@ fn input_scripts_are_exactly_two_direct_pushes() {
     ] {
         let found = reject_reason(&script);
         assert!(
-            matches!(
-                found,
-                ScriptSigError::NotTwoPushes | ScriptSigError::HashType(_)
-            ),
+            matches!(found, ScriptSigError::NotTwoPushes | ScriptSigError::HashType(_)),
             "{}: {found}",
             hex::encode(&script)
         );
@@ -276,10 +264,7 @@ fn batch_reports_the_first_failure_of_each_transaction() {
     let mut cases = Vec::new();
     for number in 0..125 {
         let (mut tx, mut key_hashes) = (valid.clone(), vec![key_hash(); 3]);
-        for (at, kind) in [number % 5, number / 5 % 5, number / 25]
-            .into_iter()
-            .enumerate()
-        {
+        for (at, kind) in [number % 5, number / 5 % 5, number / 25].into_iter().enumerate() {
             let script = &mut tx.inputs[at].script_sig;
             match kind {
                 0 => {}
@@ -294,15 +279,10 @@ fn batch_reports_the_first_failure_of_each_transaction() {
         }
         cases.push((tx, key_hashes));
     }
-    let all = cases.iter().map(|(tx, key_hashes)| ScriptChecks {
-        tx,
-        key_hashes: key_hashes.clone(),
-    });
+    let all =
+        cases.iter().map(|(tx, key_hashes)| ScriptChecks { tx, key_hashes: key_hashes.clone() });
     let results = verify_both_ways(&all.collect::<Vec<_>>());
     assert_eq!(results[0], Ok(()));
     assert!(results[1..].iter().all(Result::is_err));
-    assert_eq!(
-        results[3 * 5 + 25],
-        Err(RuleError::BadSignature { index: 1 })
-    );
+    assert_eq!(results[3 * 5 + 25], Err(RuleError::BadSignature { index: 1 }));
 }

@@ -27,10 +27,7 @@ pub(super) fn decode<'a>(
     checks: &[SignatureCheck],
 ) -> (Vec<Equation<'a>>, Vec<&'a Claim>) {
     let parse = |claim: &Claim| Element::from_bytes(&checks[claim.index].hint.to_bytes());
-    let hints: Vec<_> = claims
-        .iter()
-        .map(|claim| parse(claim).unwrap_or(Element::ZERO))
-        .collect();
+    let hints: Vec<_> = claims.iter().map(|claim| parse(claim).unwrap_or(Element::ZERO)).collect();
     if hints.iter().all(|hint| hint.is_zero()) {
         return (Vec::new(), claims.iter().collect());
     }
@@ -53,13 +50,8 @@ fn to_equation(claim: &Claim, hint: Element, inverse: Element) -> Option<Equatio
     // The hint is y(R) + y(Q), and the curve equation gives y(R)² − y(Q)².
     let difference = (y_squared(claim.nonce_x) - y_squared(claim.key_x)) * inverse;
     let key = claim.key_with((hint - difference).half())?;
-    let nonce = Affine {
-        x: claim.nonce_x,
-        y: hint - key.y,
-    };
-    nonce
-        .is_on_curve()
-        .then_some(Equation { claim, key, nonce })
+    let nonce = Affine { x: claim.nonce_x, y: hint - key.y };
+    nonce.is_on_curve().then_some(Equation { claim, key, nonce })
 }
 
 impl<'a> Equation<'a> {
@@ -115,10 +107,7 @@ struct Terms {
 
 impl Terms {
     fn with_capacity(capacity: usize) -> Self {
-        Self {
-            points: Vec::with_capacity(capacity),
-            scalars: Vec::with_capacity(capacity),
-        }
+        Self { points: Vec::with_capacity(capacity), scalars: Vec::with_capacity(capacity) }
     }
 
     fn push(&mut self, point: Affine, scalar: u128) {

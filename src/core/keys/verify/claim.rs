@@ -25,10 +25,7 @@ impl Claim {
     /// Returns the claims of the checks whose key has a compressed prefix and an x below p.
     pub(super) fn parse_all(checks: &[SignatureCheck]) -> Vec<Self> {
         // The type `Signature` guarantees 0 < r < n and 0 < s < n / 2.
-        let s: Vec<_> = checks
-            .iter()
-            .map(|check| check.signature.scalars().1)
-            .collect();
+        let s: Vec<_> = checks.iter().map(|check| check.signature.scalars().1).collect();
         let inverses = scalar::inverses(&s);
         let parse = |(index, check): (usize, &SignatureCheck)| {
             let [prefix @ (2 | 3), x @ ..] = &check.key else {

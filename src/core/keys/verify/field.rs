@@ -63,12 +63,7 @@ impl Element {
         let mask = (self.0[0] & 1).wrapping_neg();
         let ([a, b, c, d], carry) = add_limbs(self.0, [P[0] & mask, mask, mask, mask]);
         let shift = |low: u64, high: u64| (low >> 1) | (high << 63);
-        Self([
-            shift(a, b),
-            shift(b, c),
-            shift(c, d),
-            shift(d, carry.into()),
-        ])
+        Self([shift(a, b), shift(b, c), shift(c, d), shift(d, carry.into())])
     }
 
     #[inline(always)]
@@ -131,10 +126,7 @@ impl Element {
         let x88 = x44.append(44, x44);
         let x223 = x88.append(88, x88).append(44, x44).append(3, x3);
         // In binary, p − 2 is 223 ones, a zero, 22 ones and 00001 011 01.
-        x223.append(23, x22)
-            .append(5, self)
-            .append(3, x2)
-            .append(2, self)
+        x223.append(23, x22).append(5, self).append(3, x2).append(2, self)
     }
 
     /// Shifts the exponent left by `bits` and adds the exponent of `low`.

@@ -74,10 +74,7 @@ pub fn tweaked_key_hashes(key: &VerifyingKey, tweaks: &[[u8; 32]]) -> Option<Vec
         sum.add(&key);
         (!sum.is_infinity()).then_some(sum)
     };
-    let sums = scalars
-        .chunks(TWEAKS_AT_ONCE)
-        .flat_map(multiples)
-        .map(add_key);
+    let sums = scalars.chunks(TWEAKS_AT_ONCE).flat_map(multiples).map(add_key);
     let hash = |point: Affine| {
         let mut compressed = [2 + u8::from(point.y.is_odd()); 33];
         compressed[1..].copy_from_slice(&point.x.to_bytes());

@@ -16,10 +16,8 @@ use super::{Hint, generator};
 pub(super) fn prove(claims: &[&Claim]) -> Vec<Option<Hint>> {
     let u1: Vec<_> = claims.iter().map(|claim| claim.u1).collect();
     let generator_parts = generator::multiples(&u1);
-    let key_parts: Vec<_> = claims
-        .iter()
-        .map(|claim| multiply_key(claim).unwrap_or(Jacobian::INFINITY))
-        .collect();
+    let key_parts: Vec<_> =
+        claims.iter().map(|claim| multiply_key(claim).unwrap_or(Jacobian::INFINITY)).collect();
 
     let mut inverses: Vec<_> = claims
         .iter()
@@ -35,10 +33,7 @@ pub(super) fn prove(claims: &[&Claim]) -> Vec<Option<Hint>> {
         |sum: &Option<Sum>| sum.as_ref().map_or([Element::ZERO; 2], Sum::denominators);
     let mut inverses: Vec<_> = sums.iter().map(denominators).collect();
     invert_all(inverses.as_flattened_mut());
-    sums.into_iter()
-        .zip(inverses)
-        .map(|(sum, inverses)| sum?.prove(inverses))
-        .collect()
+    sums.into_iter().zip(inverses).map(|(sum, inverses)| sum?.prove(inverses)).collect()
 }
 
 /// Returns u₂·Q in Jacobian coordinates, except that z lacks the unknown factor y(Q).
@@ -46,10 +41,7 @@ fn multiply_key(claim: &Claim) -> Option<Jacobian> {
     let digits = scalar::split(&claim.u2)?.map(scalar::non_adjacent_form);
     // Q scaled by y(Q) is (x·y², y⁴), which only needs y².
     let square = y_squared(claim.key_x);
-    let (table, table_z) = odd_multiples(Affine {
-        x: claim.key_x * square,
-        y: square.square(),
-    });
+    let (table, table_z) = odd_multiples(Affine { x: claim.key_x * square, y: square.square() });
     let tables = [table, table.map(Affine::endomorphism)];
     let mut product = Jacobian::INFINITY;
     for position in (0..SIGNED_BITS).rev() {
@@ -105,12 +97,7 @@ impl<'a> Sum<'a> {
         let square = y_squared(claim.key_x);
         let scaled = key_part.without_z().scale(inverse);
         let (x, ratio) = (scaled.x * square, scaled.y * square);
-        (!key_part.is_infinity() && x != known.x).then_some(Self {
-            claim,
-            known,
-            x,
-            ratio,
-        })
+        (!key_part.is_infinity() && x != known.x).then_some(Self { claim, known, x, ratio })
     }
 
     fn denominators(&self) -> [Element; 2] {
@@ -119,22 +106,14 @@ impl<'a> Sum<'a> {
 
     /// Finishes the verification, given the inverses of the [denominators](Self::denominators).
     fn prove(self, [inverse_product, inverse_dx]: [Element; 2]) -> Option<Hint> {
-        let Self {
-            claim,
-            known,
-            x,
-            ratio,
-        } = self;
+        let Self { claim, known, x, ratio } = self;
         // x(R) = r means (ratio·y(Q) − known.y)² = (r + x + known.x)·(x − known.x)², which is linear
         // in y(Q) because y(Q)² is known. Soundness does not rest on this guess.
         let left = y_squared(claim.key_x) * ratio.square() + known.y.square();
         let right = (claim.nonce_x + x + known.x) * (x - known.x).square();
         let key = claim.key_with(((left - right) * inverse_product).half())?;
 
-        let key_part = Affine {
-            x,
-            y: ratio * key.y,
-        };
+        let key_part = Affine { x, y: ratio * key.y };
         let nonce = known.add_along(&key_part, (key_part.y - known.y) * inverse_dx);
         (nonce.x == claim.nonce_x).then(|| Hint::from_bytes((nonce.y + key.y).to_bytes()))
     }

@@ -55,9 +55,7 @@ fn fill_buckets(
 fn append_windows(total: &mut Jacobian, buckets: &[Option<Affine>], width: usize) {
     let columns = 1 << (width / 2);
     let rows = bucket_count(width).div_ceil(columns);
-    let weights: Vec<_> = (0..columns)
-        .chain((0..rows).map(|row| row * columns))
-        .collect();
+    let weights: Vec<_> = (0..columns).chain((0..rows).map(|row| row * columns)).collect();
 
     let mut points = Vec::with_capacity(buckets.len());
     let mut summands = Vec::with_capacity(2 * buckets.len());
@@ -65,11 +63,7 @@ fn append_windows(total: &mut Jacobian, buckets: &[Option<Affine>], width: usize
         for (magnitude, bucket) in buckets.iter().enumerate() {
             let Some(point) = bucket else { continue };
             for line in [magnitude % columns, columns + magnitude / columns] {
-                summands.push(Summand::new(
-                    window * weights.len() + line,
-                    points.len(),
-                    false,
-                ));
+                summands.push(Summand::new(window * weights.len() + line, points.len(), false));
             }
             points.push(*point);
         }

@@ -76,10 +76,7 @@ impl Affine {
     #[inline]
     pub(super) fn scale(self, factor: Element) -> Self {
         let square = factor.square();
-        Self {
-            x: self.x * square,
-            y: self.y * square * factor,
-        }
+        Self { x: self.x * square, y: self.y * square * factor }
     }
 
     /// Adds `other`, given the slope of the line through both points.
@@ -100,11 +97,7 @@ impl From<Affine> for Jacobian {
 }
 
 impl Jacobian {
-    pub(super) const INFINITY: Self = Self {
-        x: Element::ZERO,
-        y: Element::ZERO,
-        z: Element::ZERO,
-    };
+    pub(super) const INFINITY: Self = Self { x: Element::ZERO, y: Element::ZERO, z: Element::ZERO };
 
     #[inline]
     pub(super) fn is_infinity(&self) -> bool {
@@ -154,10 +147,7 @@ pub(super) fn add_with_common_z(p: &Affine, q: &Affine) -> (Affine, Affine, Elem
     let (dx, dy) = (q.x - p.x, q.y - p.y);
     let square = dx.square();
     let (px, qx) = (p.x * square, q.x * square);
-    let p = Affine {
-        x: px,
-        y: p.y * (qx - px),
-    };
+    let p = Affine { x: px, y: p.y * (qx - px) };
     let x = dy.square() - px - qx;
     let y = dy * (px - x) - p.y;
     (Affine { x, y }, p, dx)

@@ -15,20 +15,12 @@ const MINUS_B1: u128 = 0xe443_7ed6_010e_8828_6f54_7fa9_0abf_e4c3;
 const B2: u128 = 0x3086_d221_a7d4_6bcd_e86c_90e4_9284_eb15;
 
 /// 2^384 · b₂ / n, rounded.
-const B2_OVER_N: Limbs = [
-    0xe893_209a_45db_b031,
-    0x3daa_8a14_71e8_ca7f,
-    0xe86c_90e4_9284_eb15,
-    0x3086_d221_a7d4_6bcd,
-];
+const B2_OVER_N: Limbs =
+    [0xe893_209a_45db_b031, 0x3daa_8a14_71e8_ca7f, 0xe86c_90e4_9284_eb15, 0x3086_d221_a7d4_6bcd];
 
 /// 2^384 · −b₁ / n, rounded.
-const MINUS_B1_OVER_N: Limbs = [
-    0x1571_b4ae_8ac4_7f71,
-    0x2212_08ac_9df5_06c6,
-    0x6f54_7fa9_0abf_e4c4,
-    0xe443_7ed6_010e_8828,
-];
+const MINUS_B1_OVER_N: Limbs =
+    [0x1571_b4ae_8ac4_7f71, 0x2212_08ac_9df5_06c6, 0x6f54_7fa9_0abf_e4c4, 0xe443_7ed6_010e_8828];
 
 /// Number of bit positions that the signed digits of a 128-bit integer can occupy.
 pub(super) const SIGNED_BITS: usize = 129;
@@ -68,10 +60,7 @@ fn to_half(k: Scalar) -> Option<Half> {
     let [low, high, 0, 0] = to_limbs(&magnitude.to_bytes().into()) else {
         return None;
     };
-    Some(Half {
-        magnitude: join(low, high),
-        is_negative,
-    })
+    Some(Half { magnitude: join(low, high), is_negative })
 }
 
 fn join(low: u64, high: u64) -> u128 {

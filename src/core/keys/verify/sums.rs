@@ -18,11 +18,7 @@ impl Summand {
     #[inline]
     pub(super) fn new(sum: usize, point: usize, is_negated: bool) -> Self {
         let narrow = |index| u32::try_from(index).expect("batches are bounded");
-        Self {
-            sum: narrow(sum),
-            point: narrow(point),
-            is_negated,
-        }
+        Self { sum: narrow(sum), point: narrow(point), is_negated }
     }
 }
 

@@ -29,16 +29,9 @@ pub(super) fn render(site: &Site, found: &Found, spends: &[Spend]) -> Markup {
     // A coinbase, or an input of unknown value, gets an equal part.
     let equal_part = total / tx.inputs.len() as f64;
     let inputs = found.spent.iter().take(LISTED);
-    let inputs: Vec<f64> = inputs
-        .map(|spent| spent.as_ref().map_or(equal_part, satoshis))
-        .collect();
-    let outputs: Vec<f64> = tx
-        .outputs
-        .iter()
-        .take(LISTED)
-        .map(satoshis)
-        .chain(fee)
-        .collect();
+    let inputs: Vec<f64> =
+        inputs.map(|spent| spent.as_ref().map_or(equal_part, satoshis)).collect();
+    let outputs: Vec<f64> = tx.outputs.iter().take(LISTED).map(satoshis).chain(fee).collect();
     let coin = |output: &TxOut| {
         html! {
             div.pair {

@@ -107,13 +107,7 @@ impl Lookup<'_> {
             Some(spent) => spent.into_iter().map(Some).collect(),
             None => spent_outputs(self.site, self.index, &tx)?,
         };
-        Ok(Some(Found {
-            txid,
-            tx,
-            status,
-            side_blocks,
-            spent,
-        }))
+        Ok(Some(Found { txid, tx, status, side_blocks, spent }))
     }
 
     /// Returns a transaction that `reorg` dropped. `stale` is its copy on a side branch, if any.
@@ -155,10 +149,7 @@ impl Lookup<'_> {
                 store.transaction(txid)?.map(|found| found.tx),
             ),
             (None, Some(hash)) => {
-                let mut all = reader
-                    .block(&hash)?
-                    .into_iter()
-                    .flat_map(|block| block.transactions);
+                let mut all = reader.block(&hash)?.into_iter().flat_map(|block| block.transactions);
                 (vec![hash], all.find(|tx| tx.txid() == *txid))
             }
             (None, None) => (Vec::new(), None),
@@ -188,9 +179,7 @@ impl Lookup<'_> {
         candidates.extend(unconfirmed.filter_map(|(txid, coin)| Some((txid?, *coin))));
         let coins: HashSet<OutPoint> = coins.into_iter().collect();
         for removed in self.site.mempool_log.current().removed() {
-            let shared = coins_of(&removed.tx)
-                .into_iter()
-                .find(|coin| coins.contains(coin));
+            let shared = coins_of(&removed.tx).into_iter().find(|coin| coins.contains(coin));
             candidates.extend(shared.map(|coin| (removed.txid, coin)));
         }
 
@@ -205,19 +194,11 @@ impl Lookup<'_> {
 
     /// Returns the spend status of each listed output.
     pub(super) fn spends(&self, found: &Found) -> Result<Vec<Spend>, StorageError> {
-        let Found {
-            txid, tx, status, ..
-        } = found;
+        let Found { txid, tx, status, .. } = found;
         let listed = (0..).zip(tx.outputs.iter().take(LISTED));
-        let outpoints: Vec<_> = listed
-            .map(|(vout, _)| OutPoint { txid: *txid, vout })
-            .collect();
+        let outpoints: Vec<_> = listed.map(|(vout, _)| OutPoint { txid: *txid, vout }).collect();
         let coins = self.site.reader().coins(&outpoints)?;
-        let spenders = self
-            .site
-            .context
-            .mempool
-            .spenders_blocking(outpoints.clone());
+        let spenders = self.site.context.mempool.spenders_blocking(outpoints.clone());
         // A stopped mempool returns an empty list, so pad it with `None`.
         let spenders = spenders.into_iter().chain(iter::repeat(None));
         let outputs = itertools::izip!(&tx.outputs, &outpoints, coins, spenders);
@@ -227,10 +208,7 @@ impl Lookup<'_> {
                 (_, Some(spender)) => Spend::Unconfirmed(spender),
                 _ if output.script_pubkey.as_p2pkh().is_none() => Spend::Unspendable,
                 (Status::Confirmed(_), None) if coin.is_none() => {
-                    let spender = self
-                        .index
-                        .map(|index| index.spender(outpoint))
-                        .transpose()?;
+                    let spender = self.index.map(|index| index.spender(outpoint)).transpose()?;
                     Spend::Confirmed(spender.flatten().map(|(txid, ..)| txid))
                 }
                 (Status::Confirmed(_) | Status::Unconfirmed, None) => Spend::Unspent,

@@ -44,10 +44,7 @@ pub(super) async fn transaction(
     })?;
     let index = index_of(&site).await;
     site.blocking(move |site| {
-        let lookup = Lookup {
-            site,
-            index: index.as_ref().ok(),
-        };
+        let lookup = Lookup { site, index: index.as_ref().ok() };
         let Some(found) = lookup.find(txid, block)? else {
             let missing = RequestError::not_found(format!("Transaction {txid} not found."));
             return Err(index.err().unwrap_or(missing));

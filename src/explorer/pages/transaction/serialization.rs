@@ -29,11 +29,7 @@ pub(super) fn render(site: &Site, tx: &Transaction) -> Markup {
     });
     let lock_time = match tx.lock_time {
         0 => "None".to_owned(),
-        _ if tx
-            .inputs
-            .iter()
-            .all(|input| input.sequence == SEQUENCE_FINAL) =>
-        {
+        _ if tx.inputs.iter().all(|input| input.sequence == SEQUENCE_FINAL) => {
             "Ignored, because all inputs are final".to_owned()
         }
         height @ ..LOCK_TIME_THRESHOLD => format!("Valid in blocks above height {height}"),
@@ -51,38 +47,22 @@ fn list<T: Encode>(
     annotate: impl Fn(&mut Annotated<'_>, &str, &T),
 ) {
     let length = items.len();
-    fields.field(
-        compact_size_len(length),
-        Role::Structure,
-        format!("{noun} count"),
-        length,
-    );
+    fields.field(compact_size_len(length), Role::Structure, format!("{noun} count"), length);
     let (listed, others) = items.split_at(length.min(LISTED));
     for (index, item) in listed.iter().enumerate() {
         annotate(fields, &format!("{noun} {index}"), item);
     }
     let bytes = others.iter().map(Encode::encoded_len).sum();
     let meaning = format!("{} more", others.len());
-    fields.field(
-        bytes,
-        Role::Structure,
-        format!("{noun}s from {LISTED}"),
-        meaning,
-    );
+    fields.field(bytes, Role::Structure, format!("{noun}s from {LISTED}"), meaning);
 }
 
 fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool) {
     let coin = input.previous_output;
     let (txid, vout) = if is_coinbase {
-        (
-            "None: a coinbase spends no coin".to_owned(),
-            "None".to_owned(),
-        )
+        ("None: a coinbase spends no coin".to_owned(), "None".to_owned())
     } else {
-        (
-            format!("…{}", tail(&coin.txid.to_string())),
-            coin.vout.to_string(),
-        )
+        (format!("…{}", tail(&coin.txid.to_string())), coin.vout.to_string())
     };
     fields.field(32, Role::Hash, format!("{name}: previous txid"), txid);
     fields.field(4, Role::Number, "Previous output", vout);
@@ -95,20 +75,10 @@ fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool
             fields.field(length, Role::Proof, "Signature", "ECDSA r and s, in DER");
             fields.field(1, Role::Number, "Sighash type", "SIGHASH_ALL");
             fields.field(1, Role::Structure, "Push", "33 bytes");
-            fields.field(
-                33,
-                Role::Proof,
-                "Public key",
-                "A compressed secp256k1 point",
-            );
+            fields.field(33, Role::Proof, "Public key", "A compressed secp256k1 point");
         }
         Ok(_) | Err(_) => {
-            fields.field(
-                script.len(),
-                Role::Proof,
-                "Script",
-                readable(script.as_bytes()),
-            );
+            fields.field(script.len(), Role::Proof, "Script", readable(script.as_bytes()));
         }
     }
     let sequence = match input.sequence {
@@ -126,12 +96,7 @@ fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
     let Some(hash) = script.as_p2pkh() else {
         return fields.field(script.len(), Role::Hash, "Script", "Not P2PKH");
     };
-    fields.field(
-        3,
-        Role::Structure,
-        "Opcodes",
-        "OP_DUP OP_HASH160, push 20 bytes",
-    );
+    fields.field(3, Role::Structure, "Opcodes", "OP_DUP OP_HASH160, push 20 bytes");
     let address = Address::new(hash, site.reader().spec().address_version);
     let owner = match regtest::label(site, hash) {
         Some(label) => format!("{address} ({label})"),
@@ -143,10 +108,5 @@ fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
 
 fn script_length(fields: &mut Annotated<'_>, script: &Script) {
     let length = script.len();
-    fields.field(
-        compact_size_len(length),
-        Role::Structure,
-        "Script length",
-        count(length, "byte"),
-    );
+    fields.field(compact_size_len(length), Role::Structure, "Script length", count(length, "byte"));
 }

@@ -28,10 +28,7 @@ fn written_graph_gives_the_same_blocks() {
             fs::write(directory.path().join(&name), &first.0[&name]).unwrap();
             format!("network.{key} = {:?}", directory.path().join(name))
         });
-        assert!(
-            first.0["blocks.csv"].contains("true"),
-            "some blocks are stale"
-        );
+        assert!(first.0["blocks.csv"].contains("true"), "some blocks are stale");
         for text in [nodes, format!("{common}\nnode = [{kept}]\n{node_file}")] {
             let again = with_graph(&format!("{text}\n{link_file}"));
             for name in ["blocks.csv", "graph-links.csv", "graph-nodes.csv"] {
@@ -48,10 +45,7 @@ fn each_seed_changes_only_its_own_part() {
             "end.blocks = 20\n[network]\nnodes = 20\nregions = 'internet-2019'\nseed = {seed}\n\
              topology_seed = {topology}"
         ));
-        (
-            files.0["graph-links.csv"].clone(),
-            files.rows("blocks.csv", &["miner", "found_at"]),
-        )
+        (files.0["graph-links.csv"].clone(), files.rows("blocks.csv", &["miner", "found_at"]))
     });
     assert!(first.0 == other_luck.0 && first.1 != other_luck.1);
     assert!(first.0 != other_network.0 && first.1 == other_network.1);

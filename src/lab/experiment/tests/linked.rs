@@ -30,10 +30,7 @@ fn attacker_answers_when_the_rival_has_reached_it_and_does_not_relay_the_rival()
 
 #[test]
 fn attacker_relays_a_block_that_it_adopts() {
-    assert_eq!(
-        arrivals(&triangle("500ms", "", &[(1_000, 1)])),
-        "a 1., x 1.01, b 1.023"
-    );
+    assert_eq!(arrivals(&triangle("500ms", "", &[(1_000, 1)])), "a 1., x 1.01, b 1.023");
 }
 
 #[test]
@@ -46,9 +43,7 @@ fn faster_path_decides_the_tie_with_each_relay() {
                 &[(1_000, 3), (2_000, 1), (3_000, 2)],
             );
             assert!(
-                files
-                    .rows("blocks.csv", &["miner", "stale"])
-                    .contains(&stale.to_owned()),
+                files.rows("blocks.csv", &["miner", "stale"]).contains(&stale.to_owned()),
                 "{relay} {latency}"
             );
         }
@@ -58,11 +53,7 @@ fn faster_path_decides_the_tie_with_each_relay() {
 #[test]
 fn heal_reveals_no_private_block() {
     let steps = "step = [{ action = 'cut', groups = [[2]] }, { at = '4s', action = 'heal' }]";
-    let files = triangle(
-        "500ms",
-        steps,
-        &[(1_000, 1), (2_000, 3), (3_000, 3), (9_000, 3)],
-    );
+    let files = triangle("500ms", steps, &[(1_000, 1), (2_000, 3), (3_000, 3), (9_000, 3)]);
     assert!(
         arrivals(&files).starts_with("a 1., x 1.01, x 2., x 3., b 4.06, x 9., "),
         "{}",

@@ -51,26 +51,16 @@ fn node_mines_on_the_old_tip_until_it_has_validated_the_new_one() {
 #[test]
 fn first_block_received_stays_the_tip_until_a_rival_has_more_work() {
     let files = run_finds(line(END), &[(1_000, 1), (1_001, 3), (2_000, 3)]);
-    let reorgs = files.rows(
-        "reorgs.csv",
-        &["node", "reorged_at", "disconnected", "connected"],
-    );
+    let reorgs = files.rows("reorgs.csv", &["node", "reorged_at", "disconnected", "connected"]);
     assert_eq!(reorgs, ["b 2.111000 1 2", "a 2.212000 1 2"]);
 }
 
 #[test]
 fn blocks_queue_for_the_bandwidth_of_a_link() {
-    let files = run_finds(
-        line(&format!("bandwidth = '10kbit'{END}")),
-        &[(1_000, 1), (1_001, 1)],
-    );
+    let files = run_finds(line(&format!("bandwidth = '10kbit'{END}")), &[(1_000, 1), (1_001, 1)]);
     let size: f64 = files.rows("blocks.csv", &["size"])[0].parse().unwrap();
     let at_b = |blocks: f64| format!("b {:.6}", 1.101 + blocks * size * 8.0 / 10_000.0);
-    let rows = Vec::from_iter(
-        arrivals(&files)
-            .into_iter()
-            .filter(|row| row.starts_with('b')),
-    );
+    let rows = Vec::from_iter(arrivals(&files).into_iter().filter(|row| row.starts_with('b')));
     assert_eq!(rows, [at_b(1.0), at_b(2.0)]);
 }
 
@@ -79,16 +69,10 @@ fn jitter_varies_the_delay_evenly_and_keeps_the_order() {
     let finds =
         Vec::from_iter((0..1_000).flat_map(|pair| [(1_000 * pair, 1), (1_000 * pair + 1, 1)]));
     let files = run_finds(line(&format!("jitter = '50ms'{END}")), &finds);
-    let at_b = arrivals(&files)
-        .into_iter()
-        .filter_map(|row| row.strip_prefix("b ")?.parse().ok());
+    let at_b = arrivals(&files).into_iter().filter_map(|row| row.strip_prefix("b ")?.parse().ok());
     let delays = Vec::from_iter(at_b.step_by(2).map(|time: f64| time.fract()));
     assert_eq!(delays.len(), 1_000);
-    assert!(
-        delays
-            .iter()
-            .all(|delay| (0.050_999..=0.151_001).contains(delay))
-    );
+    assert!(delays.iter().all(|delay| (0.050_999..=0.151_001).contains(delay)));
     let short = delays.iter().filter(|delay| **delay < 0.076).count();
     assert!((200..300).contains(&short), "{short}");
 }
@@ -98,10 +82,7 @@ fn cut_loses_what_is_in_flight_and_heal_takes_three_round_trips() {
     let steps = "[[step]]\nat = '1150ms'\naction = 'cut'\ngroups = [['c']]\n\
                  [[step]]\nat = '5s'\naction = 'heal'";
     let files = run_finds(line(steps), &[(1_000, 1), (9_000, 1)]);
-    assert_eq!(
-        arrivals(&files)[..3],
-        ["a 1.000000", "b 1.101000", "c 5.606000"]
-    );
+    assert_eq!(arrivals(&files)[..3], ["a 1.000000", "b 1.101000", "c 5.606000"]);
 }
 
 #[test]
@@ -109,10 +90,7 @@ fn message_that_would_have_been_late_arrives_when_the_first_is_lost() {
     let rest = "[[link]]\na = 'a'\nb = 'c'\nup = true\nlatency = '150ms'\n\
                 [[step]]\nat = '1120ms'\naction = 'link'\na = 'a'\nb = 'c'\nup = false";
     let files = run_finds(line(rest), &[(1_000, 1), (9_000, 1)]);
-    assert_eq!(
-        arrivals(&files)[..3],
-        ["a 1.000000", "b 1.101000", "c 1.202000"]
-    );
+    assert_eq!(arrivals(&files)[..3], ["a 1.000000", "b 1.101000", "c 1.202000"]);
 }
 
 #[test]
@@ -131,21 +109,14 @@ fn traffic_fills_blocks_up_to_their_limit() {
     let rest = format!("traffic = 10\n[chain]\nmax_block_size = 10000{END}");
     let files = run_finds(line(&rest), &[(1_000, 1), (100_000, 1)]);
     assert_eq!(files.rows("blocks.csv", &["transactions"])[0], "11");
-    let largest = files.summary()["results"]["largest_block"]
-        .as_u64()
-        .unwrap();
+    let largest = files.summary()["results"]["largest_block"].as_u64().unwrap();
     assert!((9_500..=10_000).contains(&largest), "{largest}");
 }
 
 fn mempool_of_c(files: &Files) -> Vec<String> {
-    let records = files.0["events.jsonl"]
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap());
+    let records = files.0["events.jsonl"].lines().map(|line| serde_json::from_str(line).unwrap());
     let own = |record: &serde_json::Value| record["type"] == "mempool" && record["node"] == 3;
-    records
-        .filter(own)
-        .map(|record| record["state"].as_str().unwrap().to_owned())
-        .collect()
+    records.filter(own).map(|record| record["state"].as_str().unwrap().to_owned()).collect()
 }
 
 const PAYMENT: &str = "mining = false\n[[step]]\naction = 'fund'\nnode = 'a'\n\
@@ -155,11 +126,7 @@ const RIVAL: &str = "[[step]]\nafter = '1s'\naction = 'pay'\nfrom = 'a'\nto = 'b
 
 #[test]
 fn double_spend_replaces_its_rival_in_a_mempool_but_not_in_a_block() {
-    let files = run(
-        &line(&format!("{PAYMENT}{RIVAL}")),
-        RecordLevel::Events,
-        Shortcuts::ALL,
-    );
+    let files = run(&line(&format!("{PAYMENT}{RIVAL}")), RecordLevel::Events, Shortcuts::ALL);
     assert_eq!(mempool_of_c(&files), ["added", "replaced", "added"]);
     let text = format!("{PAYMENT}[[step]]\naction = 'mine'\nnode = 'a'\n{RIVAL}");
     let summary = run(&line(&text), RecordLevel::Summary, Shortcuts::ALL).summary();
@@ -174,11 +141,7 @@ fn reorg_returns_a_payment_to_the_mempool() {
                  [[step]]\naction = 'kill'\nnode = 'a'\n[[step]]\naction = 'kill'\nnode = 'b'\n\
                  [[step]]\naction = 'start'\nnode = 'b'\n\
                  [[step]]\naction = 'mine'\nnode = 'b'\ncount = 2\n[[step]]\naction = 'heal'";
-    let files = run(
-        &line(&format!("{PAYMENT}{steps}")),
-        RecordLevel::Events,
-        Shortcuts::ALL,
-    );
+    let files = run(&line(&format!("{PAYMENT}{steps}")), RecordLevel::Events, Shortcuts::ALL);
     assert_eq!(mempool_of_c(&files), ["added", "confirmed", "added"]);
 }
 
@@ -190,10 +153,7 @@ fn confirmations_count_on_after_the_block_has_left_the_memory() {
     let mut scenario = line(&format!("block_time = '1h'\n{PAYMENT}{steps}"));
     scenario.config.chain.coinbase_maturity = 1;
     let summary = run(&scenario, RecordLevel::Summary, Shortcuts::ALL).summary();
-    assert_eq!(
-        (&summary["status"], &summary["error"]),
-        (&json!("passed"), &json!(null))
-    );
+    assert_eq!((&summary["status"], &summary["error"]), (&json!("passed"), &json!(null)));
 }
 
 #[test]

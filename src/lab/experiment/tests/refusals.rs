@@ -123,13 +123,7 @@ fn setting_may_lack_its_effect_in_a_control_or_because_of_a_flag() {
     let replaced = format!("{latency}\nnetwork.links = 'full.csv'");
     assert_refused(&[
         [text, honest, "`gamma`", text, both],
-        [
-            "model.gamma = 0.5",
-            "nodes=5",
-            "`gamma`",
-            &with_gamma,
-            "strategy=honest",
-        ],
+        ["model.gamma = 0.5", "nodes=5", "`gamma`", &with_gamma, "strategy=honest"],
         [&replaced, "", "`latency`", latency, "links=full.csv"],
         // The value 0 needs nothing, which does not excuse the other one.
         ["", "miss_rate=0,0.5", "`miss_rate`", "", "miss_rate=0"],
@@ -158,13 +152,7 @@ fn scenario_that_leaves_something_open_is_refused() {
         [outside, graph, "`linked = false`", &confirmed, graph],
         [SELFISH, instant, "simultaneous", SELFISH, &tied],
         [&reorgs, given, "counts reorgs", &reorgs, ""],
-        [
-            "",
-            jitter,
-            "exceeds its latency",
-            "",
-            "jitter=1s latency=1s",
-        ],
+        ["", jitter, "exceeds its latency", "", "jitter=1s latency=1s"],
         [
             "",
             "jitter=1s regions=internet-2019",
@@ -181,22 +169,10 @@ fn scenario_that_leaves_something_open_is_refused() {
 fn run_that_would_end_before_what_it_asks_for_is_refused() {
     let step = "step = [{ height = 101, action = 'hash_rate', factor = 2 }]";
     assert_refused(&[
-        [
-            step,
-            "",
-            "step 1 waits for height = 101",
-            step,
-            "blocks=200",
-        ],
+        [step, "", "step 1 waits for height = 101", step, "blocks=200"],
         ["", "time=10s,1d", "before the `time`", "", "time=10s,100s"],
         ["", "height=101", "end.blocks=", "", "height=101 blocks=1e3"],
-        [
-            "end.time = '200s'",
-            "blocks=1e3",
-            "end.time=",
-            "end.time = '200s'",
-            "blocks=150",
-        ],
+        ["end.time = '200s'", "blocks=1e3", "end.time=", "end.time = '200s'", "blocks=150"],
     ]);
 }
 
@@ -204,61 +180,22 @@ fn run_that_would_end_before_what_it_asks_for_is_refused() {
 fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
     let pair = "parameters.alpha = 0.3\nnode = [{ share = '$alpha' }, {}]";
     let share = "parameters.alpha = 0.3\nnode = [{}, { share = '$alpha' }]";
-    let (random, seeds) = (
-        "topology=random:2 nodes=9",
-        "repeat=20 topology=random:2 nodes=9",
-    );
+    let (random, seeds) = ("topology=random:2 nodes=9", "repeat=20 topology=random:2 nodes=9");
     // One of these links exists with the first seed.
     let mut links = (2..=9).map(|b| format!("link = [{{ a = 1, b = {b}, latency = '1s' }}]"));
     let link = links.find(|text| refusal(text, random).is_empty()).unwrap();
     let created = link.replace(" }", ", up = true }");
     assert_refused(&[
-        [
-            "",
-            "nodes=16,17",
-            "default topology",
-            "",
-            "nodes=16,17 topology=mesh",
-        ],
-        [
-            "",
-            "seed=1,2 repeat=2",
-            "same run as seed 2",
-            "",
-            "seed=1,3 repeat=2",
-        ],
+        ["", "nodes=16,17", "default topology", "", "nodes=16,17 topology=mesh"],
+        ["", "seed=1,2 repeat=2", "same run as seed 2", "", "seed=1,3 repeat=2"],
         [&link, seeds, "set `topology_seed`", &created, seeds],
         ["", "finds blocks=5,6", "replaces [end]", "", "finds"],
-        [
-            "",
-            "finds block_time=1s,2s",
-            "the block time",
-            "",
-            "finds latency=1s,2s",
-        ],
+        ["", "finds block_time=1s,2s", "the block time", "", "finds latency=1s,2s"],
         [share, "finds alpha=0.1,0.2", "the shares", share, "finds"],
         ["", "finds blocks=5", "[end]", "", "finds blocks=400"],
-        [
-            "",
-            "finds height=5",
-            "[end]",
-            "",
-            "finds height=150 blocks=5000",
-        ],
-        [
-            "",
-            "finds block_time=5s",
-            "the block time",
-            "",
-            "finds block_time=1.1s",
-        ],
-        [
-            pair,
-            "finds alpha=0.1",
-            "the shares",
-            pair,
-            "finds alpha=0.45",
-        ],
+        ["", "finds height=5", "[end]", "", "finds height=150 blocks=5000"],
+        ["", "finds block_time=5s", "the block time", "", "finds block_time=1.1s"],
+        [pair, "finds alpha=0.1", "the shares", pair, "finds alpha=0.45"],
     ]);
 }
 

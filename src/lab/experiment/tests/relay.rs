@@ -14,11 +14,7 @@ fn delays_from(start: u64, network: &str, model: &str) -> Vec<f64> {
     let text = format!("[network]\n{network}\n{NO_PROCESSING}{model}\n[end]\nblocks = 1");
     let arrivals =
         run_finds(scenario(&text), &[(start * 1_000, 1)]).rows("arrivals.csv", &["seen_at"]);
-    Vec::from_iter(
-        arrivals[1..]
-            .iter()
-            .map(|time| time.parse::<f64>().unwrap() - start as f64),
-    )
+    Vec::from_iter(arrivals[1..].iter().map(|time| time.parse::<f64>().unwrap() - start as f64))
 }
 
 #[test]
@@ -29,10 +25,7 @@ fn each_relay_takes_its_round_trips_and_its_bytes() {
         ("'flood'", 0.1 + 0.360_177),
         ("'announce'", 0.3 + 0.360_177),
         ("'compact'", 0.3 + 0.006_177),
-        (
-            "'compact'\nmiss_rate = 1\nmiss_size = 0.5",
-            0.5 + 0.006_177 + 0.180_088,
-        ),
+        ("'compact'\nmiss_rate = 1\nmiss_size = 0.5", 0.5 + 0.006_177 + 0.180_088),
     ] {
         let found = delays(line, &format!("block_size = 360177\nrelay = {relay}"));
         assert!(
@@ -73,13 +66,7 @@ fn region_gives_a_link_its_latency_and_a_node_its_bandwidth() {
     let nodes = "[[node]]\nregion = 'Japan'\n[[node]]\nregion = 'north america'";
     let network = "regions = 'internet-2015'\nlatency = '83ms'";
     // Japan sends 3.4 Mbit/s, and is 77 ms from North America.
-    assert_eq!(
-        delays(network, &format!("block_size = 425000\n{nodes}")),
-        [1.16]
-    );
+    assert_eq!(delays(network, &format!("block_size = 425000\n{nodes}")), [1.16]);
     let faster = "[[region]]\nname = 'japan'\nupload = '6800kbit'";
-    assert_eq!(
-        delays(network, &format!("block_size = 425000\n{nodes}\n{faster}")),
-        [0.66]
-    );
+    assert_eq!(delays(network, &format!("block_size = 425000\n{nodes}\n{faster}")), [0.66]);
 }

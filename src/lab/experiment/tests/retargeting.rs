@@ -22,26 +22,14 @@ fn quarry_difficulty_equals_what_a_node_requires() {
     let spec = scenario.config.chain.clone();
     // The gaps include two emergency adjustments.
     let seconds = [3, 4, 4, 30, 31, 175, 180, 900, 905, 906];
-    let finds = Vec::from_iter(
-        (0..)
-            .zip(seconds)
-            .map(|(index, at)| (at * 1_000 + index, 1)),
-    );
-    let mut parent = ParentContext {
-        base: TARGET,
-        ..*HeaderChain::from_genesis(&spec).tip_context()
-    };
-    for (at, found) in seconds
-        .into_iter()
-        .zip(column(&run_finds(scenario, &finds), "difficulty"))
-    {
+    let finds = Vec::from_iter((0..).zip(seconds).map(|(index, at)| (at * 1_000 + index, 1)));
+    let mut parent =
+        ParentContext { base: TARGET, ..*HeaderChain::from_genesis(&spec).tip_context() };
+    for (at, found) in seconds.into_iter().zip(column(&run_finds(scenario, &finds), "difficulty")) {
         let time = spec.genesis.time + at as u32;
         let required = required_bits(&spec, &parent, time);
         let work = required.bits.to_target().unwrap().work().to_f64();
-        assert!(
-            (found - work / BLOCK_WORK as f64).abs() < 1e-6,
-            "{at} s: {found}"
-        );
+        assert!((found - work / BLOCK_WORK as f64).abs() < 1e-6, "{at} s: {found}");
         (parent.base, parent.latest_time_before) = (required.base, Some(parent.latest_time));
         parent.latest_time = time;
     }
@@ -57,12 +45,9 @@ fn bitcoin_difficulty_changes_every_2016_blocks_by_at_most_four() {
     let files = run_finds(scenario(&one_miner("bitcoin", "[end]\nblocks = 1")), &finds);
     let difficulty = column(&files, "difficulty");
     let halved = 0.5 * 2_016.0 / 2_015.0;
-    for (height, expected) in [
-        (2_015, 1.0),
-        (2_016, halved),
-        (4_031, halved),
-        (4_032, 4.0 * halved),
-    ] {
+    for (height, expected) in
+        [(2_015, 1.0), (2_016, halved), (4_031, halved), (4_032, 4.0 * halved)]
+    {
         assert!((difficulty[height - 1] - expected).abs() < 1e-4, "{height}");
     }
 }
@@ -71,41 +56,27 @@ fn bitcoin_difficulty_changes_every_2016_blocks_by_at_most_four() {
 /// holds for the integral of the rate of finds.
 #[test]
 fn finds_come_at_the_hash_rate_divided_by_the_difficulty() {
-    for (retarget, factor, tolerance) in [
-        ("none", 3.0, 0.02),
-        ("bitcoin", 3.0, 0.02),
-        ("quarry", 0.25, 0.02),
-    ] {
+    for (retarget, factor, tolerance) in
+        [("none", 3.0, 0.02), ("bitcoin", 3.0, 0.02), ("quarry", 0.25, 0.02)]
+    {
         let rest =
             format!("[[step]]\naction = 'hash_rate'\nfactor = {factor}\n[end]\nblocks = 40000");
-        let files = run(
-            &scenario(&one_miner(retarget, &rest)),
-            RecordLevel::Blocks,
-            Shortcuts::ALL,
-        );
+        let files =
+            run(&scenario(&one_miner(retarget, &rest)), RecordLevel::Blocks, Shortcuts::ALL);
         let (times, difficulty) = (column(&files, "found_at"), column(&files, "difficulty"));
         let hashes = times[times.len() - 1] / 10.0 * factor;
         let ratio = difficulty.iter().sum::<f64>() / hashes;
         assert!((ratio - 1.0).abs() < tolerance, "{retarget}: {ratio}");
         let late_interval = (times[39_999] - times[19_999]) / 20_000.0;
-        let expected = if retarget == "none" {
-            10.0 / factor
-        } else {
-            10.0
-        };
-        assert!(
-            (late_interval / expected - 1.0).abs() < tolerance,
-            "{retarget}: {late_interval}"
-        );
+        let expected = if retarget == "none" { 10.0 / factor } else { 10.0 };
+        assert!((late_interval / expected - 1.0).abs() < tolerance, "{retarget}: {late_interval}");
     }
 }
 
 #[test]
 fn emergency_adjustment_ends_a_stall_when_the_rule_says() {
-    let text = one_miner(
-        "quarry",
-        "[[step]]\naction = 'hash_rate'\nfactor = 0.01\n[end]\nblocks = 1",
-    );
+    let text =
+        one_miner("quarry", "[[step]]\naction = 'hash_rate'\nfactor = 0.01\n[end]\nblocks = 1");
     // The chance of no block until each step of the adjustment, which begins after 130 s.
     let (mut expected, mut survival, mut rate) = (0.0, 1.0, 0.001);
     for length in [130.0].into_iter().chain([10.0; 30]) {
@@ -116,10 +87,7 @@ fn emergency_adjustment_ends_a_stall_when_the_rule_says() {
     let mut scenario = scenario(&text);
     let times = (0..400).map(|seed| {
         scenario.config.seed = seed;
-        column(
-            &run(&scenario, RecordLevel::Blocks, Shortcuts::ALL),
-            "found_at",
-        )[0]
+        column(&run(&scenario, RecordLevel::Blocks, Shortcuts::ALL), "found_at")[0]
     });
     let mean = times.sum::<f64>() / 400.0;
     assert!((mean - expected).abs() < 7.0, "{mean} s, not {expected} s");
@@ -139,8 +107,5 @@ fn selfish_mining_pays_only_after_the_first_retarget() {
         }
     }
     // An honest miner with 40 % earns 2.4 blocks per hour. The theory is 2.046 and 2.899.
-    assert!(
-        (sums[0] - 2.046).abs() < 0.07 && (sums[1] - 2.899).abs() < 0.1,
-        "{sums:?}"
-    );
+    assert!((sums[0] - 2.046).abs() < 0.07 && (sums[1] - 2.899).abs() < 0.1, "{sums:?}");
 }

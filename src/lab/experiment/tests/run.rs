@@ -23,10 +23,7 @@ impl Progress for Silent {
 }
 
 pub(super) fn scenario(text: &str) -> Scenario {
-    let source = Source {
-        name: "test".to_owned(),
-        text: text.into(),
-    };
+    let source = Source { name: "test".to_owned(), text: text.into() };
     let scenario = Scenario::from_source(&source, &[], &[], BackendKind::Simulator);
     scenario.unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
@@ -48,9 +45,7 @@ impl Files {
 
     /// The rows of a CSV file, each with the values of `columns`, joined by spaces.
     pub(super) fn rows(&self, name: &str, columns: &[&str]) -> Vec<String> {
-        let mut lines = self.0[name]
-            .lines()
-            .map(|line| Vec::from_iter(line.split(',')));
+        let mut lines = self.0[name].lines().map(|line| Vec::from_iter(line.split(',')));
         let header = lines.next().unwrap();
         let index = |column| header.iter().position(|name| name == column).unwrap();
         let row =
@@ -80,29 +75,16 @@ pub(super) fn run_with(scenario: &Scenario, change: impl FnOnce(&mut Settings)) 
         let name = entry.file_name().into_string().unwrap();
         (name, fs::read_to_string(entry.path()).unwrap())
     };
-    Files(
-        fs::read_dir(directory.path())
-            .unwrap()
-            .flatten()
-            .map(file)
-            .collect(),
-    )
+    Files(fs::read_dir(directory.path()).unwrap().flatten().map(file).collect())
 }
 
 pub(super) fn run(scenario: &Scenario, record: RecordLevel, shortcuts: Shortcuts) -> Files {
-    run_with(scenario, |settings| {
-        (settings.record, settings.shortcuts) = (record, shortcuts)
-    })
+    run_with(scenario, |settings| (settings.record, settings.shortcuts) = (record, shortcuts))
 }
 
 /// Runs a scenario with finds that are given as milliseconds and miners.
 pub(super) fn run_finds(mut scenario: Scenario, finds: &[(u64, usize)]) -> Files {
     scenario.end_after_finds(finds.len() as u32).unwrap();
-    let find = |&(millis, miner)| GivenFind {
-        time: Duration::from_millis(millis),
-        miner,
-    };
-    run_with(&scenario, |settings| {
-        settings.finds = Some(finds.iter().map(find).collect())
-    })
+    let find = |&(millis, miner)| GivenFind { time: Duration::from_millis(millis), miner };
+    run_with(&scenario, |settings| settings.finds = Some(finds.iter().map(find).collect()))
 }

@@ -9,11 +9,8 @@ use quarry_sim::simulator::Shortcuts;
 
 use super::run::{run, scenario};
 
-const NONE: Shortcuts = Shortcuts {
-    drop_messages: false,
-    skip_propagation: false,
-    drop_final_blocks: false,
-};
+const NONE: Shortcuts =
+    Shortcuts { drop_messages: false, skip_propagation: false, drop_final_blocks: false };
 
 fn pick<'a>(random: &mut Random, choices: &[&'a str]) -> &'a str {
     choices[random.below(choices.len())]
@@ -26,14 +23,8 @@ fn random_steps(random: &mut Random, honest: usize) -> String {
         let (node, delay) = (1 + random.below(honest), random.below(60_000));
         let wait = match random.below(6) {
             0 => format!("height = {}", random.below(300)),
-            1 => format!(
-                "until = {{ metric = 'height', node = 1, min = {} }}",
-                random.below(300)
-            ),
-            2 => format!(
-                "until = {{ metric = 'blocks', min = {} }}",
-                random.below(400)
-            ),
+            1 => format!("until = {{ metric = 'height', node = 1, min = {} }}", random.below(300)),
+            2 => format!("until = {{ metric = 'blocks', min = {} }}", random.below(400)),
             3 => format!("after = '{delay}ms'\nuntil = {{ metric = 'tips', min = 2 }}"),
             _ => format!("after = '{delay}ms'"),
         };
@@ -41,10 +32,9 @@ fn random_steps(random: &mut Random, honest: usize) -> String {
         let action = match (random.below(10), stopped) {
             (0 | 1, _) => format!("'cut'\ngroups = [{:?}]", Vec::from_iter(1..node.max(2))),
             (2 | 3, _) => "'heal'".to_owned(),
-            (4, _) => format!(
-                "'link'\na = {node}\nb = {other}\nup = true\nlatency = '{}ms'",
-                delay % 400
-            ),
+            (4, _) => {
+                format!("'link'\na = {node}\nb = {other}\nup = true\nlatency = '{}ms'", delay % 400)
+            }
             (5, _) => "'add'".to_owned(),
             (_, Some(node)) => {
                 stopped = None;
@@ -101,26 +91,16 @@ fn random_scenario(seed: u64) -> Scenario {
         },
         "[[node]]\n".repeat(honest),
     );
-    let strategy = pick(
-        random,
-        &["", "", "", "'selfish'", "'race'\nconfirmations = 2"],
-    );
+    let strategy = pick(random, &["", "", "", "'selfish'", "'race'\nconfirmations = 2"]);
     if !strategy.is_empty() {
         let (share, peers) = (
             pick(random, &["0.2", "0.45", "0.55"]),
             pick(random, &["", "peers = [1, 3]", "linked = true"]),
         );
-        writeln!(
-            text,
-            "[[node]]\nstrategy = {strategy}\nshare = {share}\n{peers}"
-        )
-        .unwrap();
+        writeln!(text, "[[node]]\nstrategy = {strategy}\nshare = {share}\n{peers}").unwrap();
     }
     if is_research && random.below(4) == 0 {
-        let strategy = pick(
-            random,
-            &["lead-stubborn", "equal-fork-stubborn", "trail-stubborn"],
-        );
+        let strategy = pick(random, &["lead-stubborn", "equal-fork-stubborn", "trail-stubborn"]);
         writeln!(
             text,
             "[[node]]\nstrategy = '{strategy}'\nshare = 0.3\ncount = 2\nlinked = {}",
@@ -130,20 +110,11 @@ fn random_scenario(seed: u64) -> Scenario {
     }
     if is_research {
         let factor = pick(random, &["0.05", "0.5", "4"]);
-        writeln!(
-            text,
-            "[[step]]\nheight = 20\naction = 'hash_rate'\nfactor = {factor}"
-        )
-        .unwrap();
+        writeln!(text, "[[step]]\nheight = 20\naction = 'hash_rate'\nfactor = {factor}").unwrap();
     }
     text += &random_steps(random, honest);
     let is_long = text.contains("'bitcoin'");
-    writeln!(
-        text,
-        "[end]\nblocks = {}",
-        if is_long { 4_000 } else { 1_500 }
-    )
-    .unwrap();
+    writeln!(text, "[end]\nblocks = {}", if is_long { 4_000 } else { 1_500 }).unwrap();
     let mut scenario = scenario(&text);
     let model = &mut scenario.config.model;
     for delay in [&mut model.hop, &mut model.validation, &mut model.reaction] {
@@ -166,18 +137,9 @@ fn each_shortcut_gives_the_same_files_long_variant() {
 fn compare_shortcuts(seeds: std::ops::Range<u64>) {
     let each = [
         Shortcuts::ALL,
-        Shortcuts {
-            drop_messages: true,
-            ..NONE
-        },
-        Shortcuts {
-            skip_propagation: true,
-            ..NONE
-        },
-        Shortcuts {
-            drop_final_blocks: true,
-            ..NONE
-        },
+        Shortcuts { drop_messages: true, ..NONE },
+        Shortcuts { skip_propagation: true, ..NONE },
+        Shortcuts { drop_final_blocks: true, ..NONE },
     ];
     for seed in seeds {
         let scenario = random_scenario(seed);
@@ -187,10 +149,7 @@ fn compare_shortcuts(seeds: std::ops::Range<u64>) {
         for shortcuts in each {
             let fast = run(&scenario, RecordLevel::Blocks, shortcuts);
             for (name, content) in &plain.0 {
-                assert!(
-                    fast.0[name] == *content,
-                    "{name} differs with {shortcuts:?}:\n{text}"
-                );
+                assert!(fast.0[name] == *content, "{name} differs with {shortcuts:?}:\n{text}");
             }
         }
     }
@@ -201,11 +160,9 @@ fn record_level_changes_only_which_files_are_written() {
     for seed in 0..20 {
         let scenario = random_scenario(seed);
         let all = run(&scenario, RecordLevel::Events, Shortcuts::ALL);
-        for (level, files) in [
-            (RecordLevel::Summary, 2),
-            (RecordLevel::Blocks, 5),
-            (RecordLevel::Arrivals, 8),
-        ] {
+        for (level, files) in
+            [(RecordLevel::Summary, 2), (RecordLevel::Blocks, 5), (RecordLevel::Arrivals, 8)]
+        {
             let some = run(&scenario, level, Shortcuts::ALL);
             let plots = all.0.keys().filter(|name| name.ends_with(".svg")).count();
             assert_eq!(some.0.len(), files + plots);

@@ -19,11 +19,7 @@ fn built_in_scenarios_pass_without_a_warning() {
         let scenario = built_in(name, &[]);
         assert_eq!((scenario.doubt(), scenario.inputs.notes()), (None, vec![]));
         let is_short = scenario.expected_blocks() * (scenario.config.nodes.len() as u64) < 100_000;
-        let level = if is_short {
-            RecordLevel::Events
-        } else {
-            RecordLevel::Summary
-        };
+        let level = if is_short { RecordLevel::Events } else { RecordLevel::Summary };
         let summary = run(&scenario, level, Shortcuts::ALL).summary();
         assert_eq!(summary["status"], "passed", "{name}: {summary:#}");
         assert_eq!(summary["warnings"], serde_json::json!([]), "{name}");
@@ -35,24 +31,12 @@ fn built_in_scenarios_pass_without_a_warning() {
 fn results_agree_with_the_theory_when_blocks_are_slow_beside_the_delays() {
     let slow = ("block_time", "10m");
     for (name, key, settings) in [
-        (
-            "selfish-mining",
-            "revenue",
-            &[slow, ("blocks", "100000"), ("alpha", "0.3")][..],
-        ),
-        (
-            "race-attack",
-            "success_rate",
-            &[slow, ("trials", "5000"), ("give_up", "15")],
-        ),
+        ("selfish-mining", "revenue", &[slow, ("blocks", "100000"), ("alpha", "0.3")][..]),
+        ("race-attack", "success_rate", &[slow, ("trials", "5000"), ("give_up", "15")]),
         (
             "stale-rate",
             "stale_rate",
-            &[
-                ("block_time", "1m"),
-                ("latency", "1s"),
-                ("blocks", "100000"),
-            ],
+            &[("block_time", "1m"), ("latency", "1s"), ("blocks", "100000")],
         ),
     ] {
         let found = measurement(&built_in(name, settings), key);
@@ -83,10 +67,7 @@ fn files_of_a_seed_have_a_fixed_digest() {
     digest.update(files.0["events.jsonl"].split_once('\n').unwrap().1);
     // The rates of reorg events follow from `reorgs.csv`; see the module `reorgs`.
     let mut measurements = files.summary()["measurements"].take();
-    measurements
-        .as_object_mut()
-        .unwrap()
-        .retain(|key, _| !key.starts_with("reorg_rate."));
+    measurements.as_object_mut().unwrap().retain(|key, _| !key.starts_with("reorg_rate."));
     digest.update(measurements.to_string());
     assert_eq!(
         hex::encode(digest.finalize()),

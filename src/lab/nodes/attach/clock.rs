@@ -15,10 +15,7 @@ impl Clock {
     /// Adds a call that was sent and answered at these times of the lab, and in which the node's
     /// clock showed `theirs`.
     pub(crate) fn add(&mut self, sent: f64, theirs: f64, answered: f64) {
-        let (offset, error) = (
-            theirs - sent.midpoint(answered),
-            (answered - sent).abs() / 2.0,
-        );
+        let (offset, error) = (theirs - sent.midpoint(answered), (answered - sent).abs() / 2.0);
         self.best = match self.best {
             // Estimates that exclude each other mean that one of the clocks has been set.
             Some((old, bound)) if bound < error && (old - offset).abs() <= bound + error => {

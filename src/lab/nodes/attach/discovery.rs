@@ -61,10 +61,7 @@ pub(super) fn missing_before(name: Option<&str>, count: usize) -> Vec<String> {
 
 impl Discovery {
     pub(super) fn new(attachment: Attachment) -> Self {
-        Self {
-            attachment,
-            reported: Mutex::default(),
-        }
+        Self { attachment, reported: Mutex::default() }
     }
 
     /// Connects to the targets' addresses and to `more`, except those in `known`. The nodes are in
@@ -87,9 +84,7 @@ impl Discovery {
                     let new = resolved.into_iter().filter(|at| !known.contains(at));
                     addresses.extend(new.map(|at| Arc::new((index, at))));
                 }
-                Err(error) => found
-                    .absent
-                    .push(format!("cannot resolve {target}: {error}")),
+                Err(error) => found.absent.push(format!("cannot resolve {target}: {error}")),
             }
         }
         let chain = &cluster.config.chain;
@@ -104,18 +99,12 @@ impl Discovery {
             }
         }
         nodes.sort_by_cached_key(|(index, node)| {
-            (
-                node.name.as_deref().map(name_order),
-                *index,
-                node.rpc_address(),
-            )
+            (node.name.as_deref().map(name_order), *index, node.rpc_address())
         });
         // A node may have several addresses.
         let mut ids = HashSet::new();
         let nodes = nodes.into_iter().map(|(_, node)| node);
-        found.nodes = nodes
-            .filter(|node| ids.insert(node.peer_id.clone()))
-            .collect();
+        found.nodes = nodes.filter(|node| ids.insert(node.peer_id.clone())).collect();
         found
     }
 
@@ -148,10 +137,8 @@ impl Discovery {
                 deadline.get_or_insert_with(|| Instant::now() + GATHER_TIMEOUT);
             }
             let why = found.absent.first().map(|why| format!(" ({why})"));
-            let text = format!(
-                "waiting for nodes: found {count} of {wanted}{}",
-                why.unwrap_or_default()
-            );
+            let text =
+                format!("waiting for nodes: found {count} of {wanted}{}", why.unwrap_or_default());
             self.report(cluster, Level::Info, vec![text]);
             cluster.sleep(SEARCH_INTERVAL / 2)?;
         };

@@ -34,10 +34,7 @@ pub(super) struct Follower {
 
 impl Follower {
     pub(super) fn new(node: Arc<Node>) -> Self {
-        Self {
-            node,
-            state: Mutex::default(),
-        }
+        Self { node, state: Mutex::default() }
     }
 
     /// Starts to follow a run of the node. Does not wait until the node is up.
@@ -85,18 +82,9 @@ impl Follower {
         let mut state = lock(&self.state);
         state.client = None;
         let was_up = node.disconnect();
-        let reason = result
-            .err()
-            .filter(|_| !was_up)
-            .map(|error| error.to_string());
-        let new = if reason.is_some() {
-            NodeState::Failed
-        } else {
-            NodeState::Stopped
-        };
-        let logged = node
-            .log
-            .observed(|observed| Some(observed.node(node.number)?.state));
+        let reason = result.err().filter(|_| !was_up).map(|error| error.to_string());
+        let new = if reason.is_some() { NodeState::Failed } else { NodeState::Stopped };
+        let logged = node.log.observed(|observed| Some(observed.node(node.number)?.state));
         if logged != Some(new) {
             node.report(new, None, reason);
         }

@@ -107,12 +107,7 @@ impl RunningNode {
         let miner = client.get_within::<GetMiningStatus>("getminingstatus", json!([]), TIMEOUT);
         let payout = miner.map_err(classify)?.address;
         Ok(Self {
-            address: format!(
-                "/{family}/{}/tcp/{}/p2p/{}",
-                p2p.ip(),
-                p2p.port(),
-                info.peerid
-            ),
+            address: format!("/{family}/{}/tcp/{}/p2p/{}", p2p.ip(), p2p.port(), info.peerid),
             explorer: locate(rpc, explorer, "--explorer-listen")?,
             payout: payout.filter(|_| attachment.paces_miners),
             peer_id: info.peerid,
@@ -148,10 +143,7 @@ impl RunningNode {
     /// expired.
     pub(crate) fn renew_lease(&self) -> bool {
         let params = json!([LEASE.as_secs()]);
-        matches!(
-            self.rpc.get_within("leaseallowedpeers", params, TIMEOUT),
-            Ok(false)
-        )
+        matches!(self.rpc.get_within("leaseallowedpeers", params, TIMEOUT), Ok(false))
     }
 
     /// Returns true if the same run of the node still responds. Also measures its clock.
@@ -175,14 +167,9 @@ impl RunningNode {
     /// Restores the allowed peers, link shapes and hash rate with which the node was started.
     pub(crate) fn restore_settings(&self) -> Result<(), ClientError> {
         let own = &self.configured;
-        let controls = [
-            ("setallowedpeers", json!([own.allowedpeers])),
-            ("setlinks", json!([own.links])),
-        ];
-        let rate = self
-            .payout
-            .is_some()
-            .then(|| ("sethashrate", json!([own.hashrate])));
+        let controls =
+            [("setallowedpeers", json!([own.allowedpeers])), ("setlinks", json!([own.links]))];
+        let rate = self.payout.is_some().then(|| ("sethashrate", json!([own.hashrate])));
         for (method, params) in controls.into_iter().chain(rate) {
             self.rpc.call_within(method, params, RESTORE_TIMEOUT)?;
         }

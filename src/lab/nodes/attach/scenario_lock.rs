@@ -77,11 +77,7 @@ impl AttachedLabLocks {
         let (lab_lock, path) = (lab.lock()?, path(lab));
         let created = File::options().create(true).append(true).open(&path);
         created.map_err(LabError::file("write", &path))?;
-        Ok(Self {
-            path,
-            mark: Mutex::default(),
-            _lab_lock: lab_lock,
-        })
+        Ok(Self { path, mark: Mutex::default(), _lab_lock: lab_lock })
     }
 
     /// Keeps scenarios out until the result is dropped. Fails if one has the nodes.

@@ -144,14 +144,9 @@ impl AttachSupervisor {
         if lost.is_empty() {
             return Vec::new();
         }
-        let peers: Vec<_> = for_each(in_use, RunningNode::peers)
-            .into_iter()
-            .flatten()
-            .collect();
+        let peers: Vec<_> = for_each(in_use, RunningNode::peers).into_iter().flatten().collect();
         let locate = |follower: &Arc<Follower>| {
-            let peer = peers
-                .iter()
-                .find(|peer| follower.has_peer_id(&peer.peerid))?;
+            let peer = peers.iter().find(|peer| follower.has_peer_id(&peer.peerid))?;
             let ip = peer.addr.parse::<SocketAddr>().ok()?.ip();
             // A peer's loopback interface need not be the lab's.
             (!ip.is_loopback()).then(|| SocketAddr::new(ip, follower.rpc_port()))
@@ -165,11 +160,8 @@ impl AttachSupervisor {
         while cluster.sleep(SEARCH_INTERVAL).is_ok() {
             let in_use = self.in_use();
             let known = in_use.iter().map(|known| known.rpc_address()).collect();
-            let mut found = self
-                .discovery
-                .search(cluster, &self.locate_lost(&in_use), &known);
-            self.has_all_targets
-                .store(found.is_complete(), Ordering::Relaxed);
+            let mut found = self.discovery.search(cluster, &self.locate_lost(&in_use), &known);
+            self.has_all_targets.store(found.is_complete(), Ordering::Relaxed);
             for running in found.nodes {
                 if in_use.iter().any(|known| known.peer_id == running.peer_id) {
                     continue;
@@ -183,8 +175,7 @@ impl AttachSupervisor {
             if cluster.stop.is_cancelled() {
                 return;
             }
-            self.discovery
-                .report(cluster, Level::Warning, found.unusable);
+            self.discovery.report(cluster, Level::Warning, found.unusable);
         }
     }
 
@@ -193,9 +184,7 @@ impl AttachSupervisor {
         let by_id = (followers.iter()).find(|follower| follower.has_peer_id(&running.peer_id));
         // A pod without a persistent volume returns with its name and a new peer ID.
         let by_name = || {
-            let mut down = followers
-                .iter()
-                .filter(|follower| follower.running().is_none());
+            let mut down = followers.iter().filter(|follower| follower.running().is_none());
             down.find(|follower| running.name == Some(follower.node.name()))
         };
         match by_id.or_else(by_name) {

@@ -54,11 +54,7 @@ impl FromStr for Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port } = self;
-        if host.contains(':') {
-            write!(f, "[{host}]:{port}")
-        } else {
-            write!(f, "{host}:{port}")
-        }
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }
 
@@ -78,15 +74,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), shown);
         }
-        for text in [
-            "",
-            "7668",
-            "node:",
-            "node:0",
-            "node:70000",
-            "http://node",
-            "a:b@node",
-        ] {
+        for text in ["", "7668", "node:", "node:0", "node:70000", "http://node", "a:b@node"] {
             assert!(text.parse::<Target>().is_err(), "{text}");
         }
     }

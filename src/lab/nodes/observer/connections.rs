@@ -22,11 +22,7 @@ pub(crate) struct Connections {
 
 impl Connections {
     pub(super) fn new(log: Log) -> Self {
-        Self {
-            log,
-            numbers: Mutex::default(),
-            peers: Mutex::default(),
-        }
+        Self { log, numbers: Mutex::default(), peers: Mutex::default() }
     }
 
     /// Records which node has this client's peer ID.
@@ -44,15 +40,9 @@ impl Connections {
     pub(super) fn set_peer(&self, client: &NodeClient, peer: &str, connected: bool) {
         let mut peers = lock(&self.peers);
         let own = peers.entry(client.peer_id.clone()).or_default();
-        let has_changed = if connected {
-            own.insert(peer.to_owned())
-        } else {
-            own.remove(peer)
-        };
+        let has_changed = if connected { own.insert(peer.to_owned()) } else { own.remove(peer) };
         if has_changed
-            && peers
-                .get(peer)
-                .is_some_and(|theirs| theirs.contains(&client.peer_id))
+            && peers.get(peer).is_some_and(|theirs| theirs.contains(&client.peer_id))
             && let Some(peer) = lock(&self.numbers).get(peer)
         {
             let (a, b) = edge(client.number, *peer);
@@ -62,11 +52,7 @@ impl Connections {
 
     pub(super) fn set_peers(&self, client: &NodeClient, peers: &HashSet<&str>) {
         let known = lock(&self.peers).get(&client.peer_id).cloned();
-        for peer in known
-            .iter()
-            .flatten()
-            .filter(|peer| !peers.contains(peer.as_str()))
-        {
+        for peer in known.iter().flatten().filter(|peer| !peers.contains(peer.as_str())) {
             self.set_peer(client, peer, false);
         }
         for peer in peers {

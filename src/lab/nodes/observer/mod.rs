@@ -110,11 +110,7 @@ impl Observer {
             && logged.replace(balances) != Some(balances)
         {
             let [confirmed, pending] = balances.map(Amount::to_decimal_string8);
-            self.log.push(Event::Balance {
-                node: client.number,
-                confirmed,
-                pending,
-            });
+            self.log.push(Event::Balance { node: client.number, confirmed, pending });
         }
     }
 
@@ -170,20 +166,8 @@ impl Observer {
                 Event::Tip { node, hash, height }
             }
             StreamEvent::Reorg {
-                fork_height,
-                old_tip,
-                new_tip,
-                disconnected,
-                connected,
-                ..
-            } => Event::Reorg {
-                node,
-                fork_height,
-                old_tip,
-                new_tip,
-                disconnected,
-                connected,
-            },
+                fork_height, old_tip, new_tip, disconnected, connected, ..
+            } => Event::Reorg { node, fork_height, old_tip, new_tip, disconnected, connected },
             StreamEvent::TxAdded { txid, .. }
                 if self.describe_transaction(client, txid, None, t)? =>
             {
@@ -286,8 +270,7 @@ impl Observer {
         self.blocks.get_or_try(hash, || {
             let block: GetBlock = client.get("getblock", json!([hash]))?;
             let is_logged = |txid: &&Txid| {
-                self.describe_transaction(client, **txid, Some(hash), t)
-                    .unwrap_or(false)
+                self.describe_transaction(client, **txid, Some(hash), t).unwrap_or(false)
             };
             let payments = block.tx.iter().skip(1).filter(is_logged).copied().collect();
             self.log.push_at(t, block_event(hash, &block, payments));
@@ -308,10 +291,7 @@ impl Observer {
             let (inputs, outputs) = (inputs(&tx.decoded), self.outputs(&tx.decoded));
             let owners = lock(&self.owners);
             let is_traffic = |output: &Output| {
-                let owner = output
-                    .address
-                    .as_ref()
-                    .and_then(|address| owners.get(address));
+                let owner = output.address.as_ref().and_then(|address| owners.get(address));
                 owner.is_some_and(|owner| owner.is_traffic)
             };
             if outputs.iter().all(is_traffic) {
@@ -320,14 +300,7 @@ impl Observer {
             let mut nodes = outputs.iter().filter_map(|output| output.node);
             let recipients = [(); MAX_RECIPIENTS].map(|()| nodes.next().unwrap_or(0));
             self.recipients.set(txid, recipients);
-            self.log.push_at(
-                t,
-                Event::Transaction {
-                    txid,
-                    inputs,
-                    outputs,
-                },
-            );
+            self.log.push_at(t, Event::Transaction { txid, inputs, outputs });
             Ok(true)
         })
     }

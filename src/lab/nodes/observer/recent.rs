@@ -28,10 +28,7 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
         if new.len() >= REMEMBERED {
             *old = mem::take(new);
         }
-        Arc::clone(
-            new.entry(key)
-                .or_insert_with(|| old.remove(&key).unwrap_or_default()),
-        )
+        Arc::clone(new.entry(key).or_insert_with(|| old.remove(&key).unwrap_or_default()))
     }
 
     pub(super) fn get(&self, key: K) -> Option<V> {
@@ -44,9 +41,7 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
 
     /// Like [`Self::get`], but does not start to remember an unknown key.
     pub(super) fn peek(&self, key: K) -> Option<V> {
-        let slot = lock(&self.0)
-            .iter()
-            .find_map(|map| map.get(&key).cloned())?;
+        let slot = lock(&self.0).iter().find_map(|map| map.get(&key).cloned())?;
         *lock(&slot)
     }
 

@@ -22,19 +22,11 @@ pub(crate) fn inspector<'a>(
     history: &Mutex<History>,
     payment: &str,
 ) -> Result<Inspector<'a>, LabError> {
-    Inspector::new(
-        &cluster.config.chain,
-        &cluster.stop,
-        &lock(history),
-        payment,
-    )
+    Inspector::new(&cluster.config.chain, &cluster.stop, &lock(history), payment)
 }
 
 pub(crate) fn inspect(cluster: &Cluster, inspector: &Inspector<'_>) -> Result<Outcome, LabError> {
-    let nodes = cluster
-        .clients()
-        .into_iter()
-        .map(|client| RealNode { cluster, client });
+    let nodes = cluster.clients().into_iter().map(|client| RealNode { cluster, client });
     Ok(log(cluster, inspector.inspect(nodes)?))
 }
 
@@ -46,10 +38,7 @@ pub(crate) fn tamper(
     via: &NodeRef,
 ) -> Result<Outcome, LabError> {
     let client = cluster.client(via)?;
-    Ok(log(
-        cluster,
-        inspector.tamper(what, amount, &RealNode { cluster, client })?,
-    ))
+    Ok(log(cluster, inspector.tamper(what, amount, &RealNode { cluster, client })?))
 }
 
 fn log(cluster: &Cluster, (outcome, events): (Outcome, Vec<Event>)) -> Outcome {
@@ -83,22 +72,14 @@ impl InspectedNode for RealNode<'_> {
 
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
         let data = hex::encode(tx.to_bytes());
-        match self
-            .client
-            .get::<Txid>("sendrawtransaction", json!([data, 0]))
-        {
+        match self.client.get::<Txid>("sendrawtransaction", json!([data, 0])) {
             Ok(_) => Ok(None),
-            Err(error) => rejection(&error)
-                .map(|it| Some(it.message.clone()))
-                .ok_or(error),
+            Err(error) => rejection(&error).map(|it| Some(it.message.clone())).ok_or(error),
         }
     }
 
     fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError> {
-        self.cluster
-            .observer
-            .credit_block(block.hash(), self.number());
-        self.client
-            .get("submitblock", json!([hex::encode(block.to_bytes())]))
+        self.cluster.observer.credit_block(block.hash(), self.number());
+        self.client.get("submitblock", json!([hex::encode(block.to_bytes())]))
     }
 }

@@ -60,10 +60,7 @@ pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<U
     unspent.retain(|entry| entry.spendable);
     unspent.sort_by_key(|it| (it.confirmations == 0, it.origin, Reverse(it.confirmations)));
     let utxo = |entry: UnspentEntry| Utxo {
-        outpoint: OutPoint {
-            txid: entry.txid,
-            vout: entry.vout,
-        },
+        outpoint: OutPoint { txid: entry.txid, vout: entry.vout },
         amount: entry.amount.0,
         script: entry.script_pubkey,
     };
@@ -80,9 +77,7 @@ pub(super) fn sign(
 ) -> Result<String, LabError> {
     let hash = |address| {
         let parsed = Address::parse(address, spec.address_version);
-        parsed
-            .map(|address| address.pubkey_hash())
-            .map_err(LabError::invalid)
+        parsed.map(|address| address.pubkey_hash()).map_err(LabError::invalid)
     };
     let tx = funding.transaction([hash(from)?, hash(to)?], amount);
     // The coins of a double spend may be spent in the sender's chain, so they are described.
@@ -97,8 +92,5 @@ pub(super) fn sign(
         return Ok(signed.hex);
     }
     let reason = signed.errors.first().map_or("", |first| &first.error);
-    Err(LabError::invalid(format!(
-        "node {} cannot sign the payment: {reason:?}",
-        sender.number
-    )))
+    Err(LabError::invalid(format!("node {} cannot sign the payment: {reason:?}", sender.number)))
 }

@@ -79,10 +79,7 @@ pub(crate) struct Wallets<'a> {
 
 impl<'a> Wallets<'a> {
     pub(crate) const fn new(reconciler: &'a Reconciler) -> Self {
-        Self {
-            reconciler,
-            cluster: &reconciler.cluster,
-        }
+        Self { reconciler, cluster: &reconciler.cluster }
     }
 
     pub(crate) fn address(&self, client: &NodeClient) -> Result<String, LabError> {
@@ -115,10 +112,9 @@ impl<'a> Wallets<'a> {
         let is_at_tip = |observed: &ObservedState| {
             observed.mining || observed.node(node).map(|node| &node.tip) == blocks.last()
         };
-        self.cluster
-            .wait_until(Duration::from_secs(2), |observed| {
-                found(observed) >= logged && is_at_tip(observed)
-            })?;
+        self.cluster.wait_until(Duration::from_secs(2), |observed| {
+            found(observed) >= logged && is_at_tip(observed)
+        })?;
         Ok(Outcome::mined(node, blocks))
     }
 
@@ -241,11 +237,7 @@ impl<'a> Wallets<'a> {
         let coins = wallet_rpc::confirmed(sender, confirmations)?;
         let mut others = self.other_sides(sender.number);
         others.truncate(MAX_SIDES);
-        others.retain(|node| {
-            node.rpc
-                .call_within("uptime", json!([]), LOOKUP_TIMEOUT)
-                .is_ok()
-        });
+        others.retain(|node| node.rpc.call_within("uptime", json!([]), LOOKUP_TIMEOUT).is_ok());
         if !others.is_empty() {
             let shared = self.shared(&coins, &others);
             if let Ok(funding) = select_first(shared.cloned().collect(), amount, fee) {
@@ -370,13 +362,8 @@ impl<'a> Wallets<'a> {
             (None, Shortfall::Fail) => self.own_funding(&sender, amount, fee)?,
         };
         let chain = &self.cluster.config.chain;
-        let hex = wallet_rpc::sign(
-            &funding,
-            &sender,
-            chain,
-            [&addresses[0], &addresses[1]],
-            amount,
-        )?;
+        let hex =
+            wallet_rpc::sign(&funding, &sender, chain, [&addresses[0], &addresses[1]], amount)?;
         approve(&Signed::new(hex.clone())?)?;
         // The second parameter lifts the limit on the fee rate, because the user has chosen the fee.
         let txid = relay

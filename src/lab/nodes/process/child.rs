@@ -38,11 +38,7 @@ pub(super) struct NodeProcess {
 
 impl NodeProcess {
     pub(super) fn new(node: Arc<Node>, owner: Owner) -> Self {
-        Self {
-            node,
-            owner,
-            state: Mutex::default(),
-        }
+        Self { node, owner, state: Mutex::default() }
     }
 
     /// Returns the process ID, if there is a process.
@@ -84,10 +80,7 @@ impl NodeProcess {
         };
         let (child, ignored) = spawn()
             .inspect_err(|error| node.report(NodeState::Failed, None, Some(error.to_string())))?;
-        *state = State {
-            child: Some(child),
-            is_terminated: false,
-        };
+        *state = State { child: Some(child), is_terminated: false };
         node.report(NodeState::Starting, None, None);
         for key in ignored {
             let file = datadir.settings_file();
@@ -108,9 +101,7 @@ impl NodeProcess {
         let kill = kill || self.node.is_unresponsive();
         let child = state.child.as_mut().ok_or(LabError::NodeDown(number))?;
         if kill {
-            child
-                .kill()
-                .map_err(LabError::io(format!("kill node {number}")))?;
+            child.kill().map_err(LabError::io(format!("kill node {number}")))?;
         }
         drop(child.stdin.take());
         state.is_terminated = true;

@@ -103,10 +103,7 @@ impl Launcher {
 
     /// Returns the launcher of the network that follows this one in the same lab.
     pub(crate) fn successor(&self, config: &LabConfig) -> Result<Self, LabError> {
-        let options = ProcessOptions {
-            reset: None,
-            ..self.options.clone()
-        };
+        let options = ProcessOptions { reset: None, ..self.options.clone() };
         Self::with_lock(&self.lab, Arc::clone(&self.lock), config, &options)
     }
 
@@ -121,11 +118,7 @@ impl Launcher {
         let launcher = Self {
             lock,
             lab: lab.clone(),
-            root: if is_scenario {
-                scenario_dir
-            } else {
-                lab.home()
-            },
+            root: if is_scenario { scenario_dir } else { lab.home() },
             spec: config.chain.clone(),
             has_miners: config.interval().is_some(),
             is_large: config.nodes.len() > MAX_FOREGROUND_NODES,
@@ -192,11 +185,7 @@ impl Launcher {
         while let Some(pid) = holder_of_foreign(&dir.network(&spec).database().join("LOCK")) {
             if begin.elapsed() > UNLOCK_TIMEOUT {
                 let datadir = self.lab.datadir().to_owned();
-                return Err(LabError::NodeInUse {
-                    datadir,
-                    number,
-                    pid,
-                });
+                return Err(LabError::NodeInUse { datadir, number, pid });
             }
             sleep(POLL_INTERVAL);
         }
@@ -251,11 +240,8 @@ impl Launcher {
         // A flag would override the node's own file. The node reports a file that is invalid.
         let own = read_small_file(&datadir.settings_file()).unwrap_or_default();
         let own: toml::Table = own.parse().unwrap_or_default();
-        let listen = if self.options.free_ports || is_student {
-            "127.0.0.1:0"
-        } else {
-            "127.0.0.1"
-        };
+        let listen =
+            if self.options.free_ports || is_student { "127.0.0.1:0" } else { "127.0.0.1" };
         for (key, value) in [
             ("listen", listen),
             ("rpc-listen", listen),
@@ -269,12 +255,8 @@ impl Launcher {
             }
         }
         // Ctrl-C must not reach the node. The lab stops it instead.
-        let child = spawn_in_own_group(
-            command
-                .stdin(Stdio::piped())
-                .stdout(Stdio::null())
-                .stderr(log),
-        );
+        let child =
+            spawn_in_own_group(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log));
         let child = child.map_err(LabError::io(format!("start node {number}")))?;
         if self.is_large {
             lower_child_priority(&child, BACKGROUND_NICENESS);

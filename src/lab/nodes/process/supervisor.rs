@@ -40,10 +40,7 @@ pub(crate) struct ProcessSupervisor {
 
 impl ProcessSupervisor {
     pub(crate) fn new(launcher: Launcher) -> Self {
-        Self {
-            launcher,
-            processes: Mutex::default(),
-        }
+        Self { launcher, processes: Mutex::default() }
     }
 
     fn is_added(&self, number: usize) -> bool {
@@ -170,9 +167,7 @@ impl ProcessSupervisor {
         let (number, name) = (&process.node.number, process.node.name());
         let is_killed = process.terminate(kill)?;
         let is_down = |observed: &ObservedState| {
-            observed
-                .node(*number)
-                .is_some_and(|node| node.state.is_down())
+            observed.node(*number).is_some_and(|node| node.state.is_down())
         };
         if !cluster.wait_until(STOP_TIMEOUT, is_down)? {
             return Err(LabError::Timeout(format!("node {number} to exit")));
@@ -221,9 +216,7 @@ impl ProcessSupervisor {
             return Ok(());
         }
         terminate_all(true);
-        Err(LabError::Killed {
-            seconds: STOP_TIMEOUT.as_secs(),
-        })
+        Err(LabError::Killed { seconds: STOP_TIMEOUT.as_secs() })
     }
 }
 
@@ -233,8 +226,5 @@ fn link_and_sync(reconciler: &Reconciler, node: &Node, verb: &str) -> Result<Out
     reconciler.send_controls()?;
     reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
     let done = format!("{verb} node {} ({})", node.number, node.name());
-    Ok(Outcome {
-        node: Some(node.number),
-        ..Outcome::done(done)
-    })
+    Ok(Outcome { node: Some(node.number), ..Outcome::done(done) })
 }

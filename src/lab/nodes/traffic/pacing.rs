@@ -103,9 +103,7 @@ impl Traffic {
         }
         let (cluster, sender) = (&reconciler.cluster, choices.sender);
         let mut wallets = self.wallets(cluster);
-        let tip = cluster
-            .log
-            .observed(|observed| observed.node(sender).map(|node| node.tip));
+        let tip = cluster.log.observed(|observed| observed.node(sender).map(|node| node.tip));
         let tip = tip.unwrap_or(BlockHash::ZERO);
         let sent =
             (cluster.client(&sender.into())).and_then(|client| wallets.pay(&client, tip, choices));

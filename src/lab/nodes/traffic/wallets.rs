@@ -41,12 +41,7 @@ struct Wallet {
 impl Wallet {
     fn new(node: usize, spec: &ChainSpec) -> Self {
         let (key, address) = keys::derive(node, spec);
-        Self {
-            key,
-            address,
-            coins: VecDeque::new(),
-            read_at: None,
-        }
+        Self { key, address, coins: VecDeque::new(), read_at: None }
     }
 
     /// Reads the confirmed coins that no mempool transaction spends.
@@ -60,10 +55,8 @@ impl Wallet {
             [] => Vec::new(),
             _ => client.get("gettxspendingprevout", json!([outpoints]))?,
         };
-        let unspent = coins
-            .into_iter()
-            .zip(spenders)
-            .filter(|(_, spender)| spender.spendingtxid.is_none());
+        let unspent =
+            coins.into_iter().zip(spenders).filter(|(_, spender)| spender.spendingtxid.is_none());
         self.coins = unspent.map(|(coin, _)| coin).collect();
         Ok(())
     }
@@ -91,10 +84,7 @@ fn confirmed(
 ) -> Result<Vec<Utxo>, LabError> {
     let mut coins = Vec::new();
     for chunk in addresses.chunks(SCAN_LIMIT) {
-        let descriptors: Vec<_> = chunk
-            .iter()
-            .map(|address| format!("addr({address})"))
-            .collect();
+        let descriptors: Vec<_> = chunk.iter().map(|address| format!("addr({address})")).collect();
         let scan: ScanTxOutSet = client.get("scantxoutset", json!(["start", descriptors]))?;
         let mature = (scan.unspents.into_iter())
             .filter(|coin| !coin.coinbase || coin.confirmations >= maturity.into());
@@ -130,11 +120,7 @@ pub(super) struct TrafficWallets {
 
 impl TrafficWallets {
     pub(super) fn new(spec: ChainSpec, seed: u64) -> Self {
-        Self {
-            spec,
-            wallets: Vec::new(),
-            random: Random::new(seed, "traffic"),
-        }
+        Self { spec, wallets: Vec::new(), random: Random::new(seed, "traffic") }
     }
 
     /// Adds wallets until each of `nodes` nodes has one.
@@ -161,10 +147,8 @@ impl TrafficWallets {
                 "the block subsidy is too small to fund the traffic wallets",
             ));
         }
-        let outputs: Vec<_> = addresses
-            .iter()
-            .map(|address| (address.pubkey_hash(), each))
-            .collect();
+        let outputs: Vec<_> =
+            addresses.iter().map(|address| (address.pubkey_hash(), each)).collect();
         wallet.send(client, &inputs, &outputs)?;
         mine(client, 1, &payout).map(drop)
     }
@@ -192,12 +176,7 @@ impl TrafficWallets {
         tip: BlockHash,
         choices: &Choices,
     ) -> Result<bool, LabError> {
-        let Choices {
-            recipient,
-            part,
-            fee_rate,
-            ..
-        } = *choices;
+        let Choices { recipient, part, fee_rate, .. } = *choices;
         let wallet = &mut self.wallets[client.number - 1];
         if wallet.read_at.replace(tip) != Some(tip) {
             wallet.read_coins(client, self.spec.coinbase_maturity)?;
@@ -210,34 +189,19 @@ impl TrafficWallets {
             };
             inputs.push(coin);
         }
-        let Some(value) = total(&inputs)
-            .checked_sub(fee_rate * size(inputs.len(), 2))
-            .filter(|value| *value > 0)
+        let Some(value) =
+            total(&inputs).checked_sub(fee_rate * size(inputs.len(), 2)).filter(|value| *value > 0)
         else {
             return Ok(false);
         };
-        let paid = if value < SMALL {
-            value
-        } else {
-            (value as f64 * part) as u64
-        };
-        let outputs = [
-            (recipient, paid),
-            (wallet.address.pubkey_hash(), value - paid),
-        ];
+        let paid = if value < SMALL { value } else { (value as f64 * part) as u64 };
+        let outputs = [(recipient, paid), (wallet.address.pubkey_hash(), value - paid)];
         // If the mempool refuses, as at its ancestor limit, the next block brings the coins back.
         let tx = wallet.send(client, &inputs, &outputs)?;
-        if let Some(change) = Amount::from_units(value - paid)
-            .ok()
-            .filter(|change| *change > Amount::ZERO)
+        if let Some(change) =
+            Amount::from_units(value - paid).ok().filter(|change| *change > Amount::ZERO)
         {
-            wallet.coins.push_back(Utxo::new(
-                OutPoint {
-                    txid: tx.txid(),
-                    vout: 1,
-                },
-                change,
-            ));
+            wallet.coins.push_back(Utxo::new(OutPoint { txid: tx.txid(), vout: 1 }, change));
         }
         Ok(true)
     }

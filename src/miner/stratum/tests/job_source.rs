@@ -15,13 +15,7 @@ use super::super::jobs::Work;
 use crate::testing::{Node, TEST_TIMEOUT, sleep_briefly, unminable, unminable_with_tx, wait_until};
 
 /// Returns a job source for `node`, the sender that enables it, and the receiver of its work.
-fn source_of(
-    node: &Node,
-) -> (
-    JobSource,
-    watch::Sender<bool>,
-    watch::Receiver<Option<Arc<Work>>>,
-) {
+fn source_of(node: &Node) -> (JobSource, watch::Sender<bool>, watch::Receiver<Option<Arc<Work>>>) {
     let (enabled, is_enabled) = watch::channel(true);
     let (sender, work) = watch::channel(None);
     let source = JobSource {
@@ -50,12 +44,7 @@ impl Running {
         let (source, enabled, work) = source_of(node);
         let cancel = CancellationToken::new();
         runtime.spawn(source.run(mpsc::channel(1).1, cancel.clone()));
-        Self {
-            runtime,
-            enabled,
-            work,
-            cancel,
-        }
+        Self { runtime, enabled, work, cancel }
     }
 
     /// Waits for the next update: new work, or `None` if the work was withdrawn.
@@ -133,10 +122,7 @@ fn work_is_withdrawn_during_ibd() {
     assert!(running.next().is_none());
     node.generate(1);
     sleep_briefly();
-    assert!(
-        !running.work.has_changed().unwrap(),
-        "no work is published while paused"
-    );
+    assert!(!running.work.has_changed().unwrap(), "no work is published while paused");
     running.enabled.send_replace(true);
     let work = running.next().unwrap();
     assert_eq!(work.template.parent(), node.chain.reader().tip().hash);
@@ -147,9 +133,7 @@ fn work_is_withdrawn_during_ibd() {
 fn stopped_mempool_is_retried_once_per_tick() {
     let mut node = unminable();
     node.mempool().stop_blocking();
-    wait_until("the mempool to stop", || {
-        node.mempool().info_blocking().is_none()
-    });
+    wait_until("the mempool to stop", || node.mempool().info_blocking().is_none());
     let reads = node.count_clock_reads();
     let running = Running::start(&node);
     let reads = || reads.load(Ordering::Relaxed);

@@ -38,10 +38,7 @@ fn share_meeting_block_target_yields_valid_block() {
     assert!(matches!(event, Event::Accepted { .. }) && *who == *name);
     let block = block_of(&mut rig.last);
     assert_eq!(block.hash().to_bytes(), expected);
-    assert_eq!(
-        block.transactions[0].outputs[0].script_pubkey,
-        Script::p2pkh(&MINER)
-    );
+    assert_eq!(block.transactions[0].outputs[0].script_pubkey, Script::p2pkh(&MINER));
     check_block_context_free(&spec, Arc::new(block)).expect("the block is valid");
 }
 
@@ -69,12 +66,7 @@ fn non_address_name_pays_the_node() {
 fn out_of_order_requests_get_standard_error_codes() {
     let spec = ChainSpec::regtest();
     let mut rig = Rig::new(&work_on(&spec, parent(&spec), true), &spec);
-    let share = Share {
-        extra_nonce2: 0,
-        time: 0,
-        nonce: 0,
-        version_bits: 0,
-    };
+    let share = Share { extra_nonce2: 0, time: 0, nonce: 0, version_bits: 0 };
     let code = |response: &Value| response["error"][0].as_u64();
     assert_eq!(code(&rig.send_to("worker", "0", share)), Some(25));
     rig.ok("mining.authorize", json!(["worker", ""]));
@@ -106,11 +98,7 @@ fn duplicate_stale_and_low_difficulty_shares_are_rejected() {
     assert_eq!(rig.send_to("worker", "no number", share)["error"][0], 21);
 
     let spec = ChainSpec::regtest();
-    let next = ParentContext {
-        hash: BlockHash::from_bytes([9; 32]),
-        height: 1,
-        ..parent(&spec)
-    };
+    let next = ParentContext { hash: BlockHash::from_bytes([9; 32]), height: 1, ..parent(&spec) };
     let old = rig.job().id;
     rig.work(Some(work_on(&spec, next, true)));
     assert!(rig.job().clean && rig.job().id != old);
@@ -210,19 +198,13 @@ fn older_jobs_stay_valid_up_to_max_jobs() {
 #[test]
 fn only_the_agreed_bits_of_the_version_are_rolled() {
     let mut rig = Rig::mining();
-    let rolled = Share {
-        version_bits: 0x0000_2000,
-        ..rig.good()
-    };
+    let rolled = Share { version_bits: 0x0000_2000, ..rig.good() };
     assert_eq!(rig.code(rolled), 20, "version rolling was not negotiated");
     let asked = json!([["version-rolling"], { "version-rolling.mask": "1fffffff" }]);
     let agreed = rig.ok("mining.configure", asked);
     assert_eq!(agreed["version-rolling"], true);
     assert_eq!(agreed["version-rolling.mask"], "1fffe000");
-    let outside = Share {
-        version_bits: 1,
-        ..rolled
-    };
+    let outside = Share { version_bits: 1, ..rolled };
     assert_eq!(rig.code(outside), 20);
     let job = rig.job();
     let good = (0..1000)
@@ -238,35 +220,19 @@ fn only_the_agreed_bits_of_the_version_are_rolled() {
 #[test]
 fn ntime_rolling_is_limited_to_same_target() {
     let spec = ChainSpec::dev();
-    let hard = ParentContext {
-        base: CompactTarget(0x1d00_ffff),
-        ..parent(&spec)
-    };
+    let hard = ParentContext { base: CompactTarget(0x1d00_ffff), ..parent(&spec) };
     let mut rig = Rig::new(&work_on(&spec, hard, true), &spec);
     rig.join("worker");
     let genesis = spec.genesis.time;
     let mut at = |time: u32, unix: u32| {
         rig.now.unix = unix.into();
-        let share = Share {
-            extra_nonce2: 0,
-            time,
-            nonce: 0,
-            version_bits: 0,
-        };
+        let share = Share { extra_nonce2: 0, time, nonce: 0, version_bits: 0 };
         rig.code(share)
     };
     // Error 23 (low difficulty) means that the timestamp was accepted.
     assert_eq!(at(genesis + 1, genesis + 10), 23);
-    assert_eq!(
-        at(genesis, genesis + 10),
-        20,
-        "not after the median time past"
-    );
-    assert_eq!(
-        at(genesis + 70, genesis + 10),
-        23,
-        "at the future time limit"
-    );
+    assert_eq!(at(genesis, genesis + 10), 20, "not after the median time past");
+    assert_eq!(at(genesis + 70, genesis + 10), 23, "at the future time limit");
     assert_eq!(at(genesis + 71, genesis + 10), 20);
     assert_eq!(at(genesis + 129, genesis + 130), 23);
     assert_eq!(at(genesis + 130, genesis + 130), 20, "an easier target");
@@ -274,14 +240,8 @@ fn ntime_rolling_is_limited_to_same_target() {
 
 /// Returns a retargeting chain, and a parent whose child block has difficulty 65536.
 fn hard_chain() -> (ChainSpec, ParentContext) {
-    let spec = ChainSpec {
-        pow_limit: CompactTarget(0x1d00_ffff),
-        ..ChainSpec::dev()
-    };
-    let hard = ParentContext {
-        base: CompactTarget(0x1b00_ffff),
-        ..parent(&spec)
-    };
+    let spec = ChainSpec { pow_limit: CompactTarget(0x1d00_ffff), ..ChainSpec::dev() };
+    let hard = ParentContext { base: CompactTarget(0x1b00_ffff), ..parent(&spec) };
     (spec, hard)
 }
 
@@ -297,34 +257,19 @@ fn difficulty_precedes_job_and_is_capped_at_block_difficulty() {
     rig.ok("mining.suggest_difficulty", json!([100]));
     assert_eq!((rig.difficulty, rig.jobs.len()), (Some(100.0), 2));
     assert!(rig.last.lines[1].contains("[100]"), "a whole number");
-    rig.ok(
-        "mining.suggest_target",
-        json!(["00000000ffff".to_owned() + &"00".repeat(26)]),
-    );
+    rig.ok("mining.suggest_target", json!(["00000000ffff".to_owned() + &"00".repeat(26)]));
     assert_eq!(rig.difficulty, Some(1.0));
     rig.ok("mining.suggest_difficulty", json!([1e12]));
-    assert_eq!(
-        rig.difficulty,
-        Some(65535.0),
-        "just below the block's 65536"
-    );
+    assert_eq!(rig.difficulty, Some(65535.0), "just below the block's 65536");
     let floor = json!([["minimum-difficulty"], { "minimum-difficulty.value": 70000 }]);
     rig.ok("mining.configure", floor);
-    assert_eq!(
-        rig.difficulty,
-        Some(70000.0),
-        "the miner's minimum overrides the block difficulty"
-    );
+    assert_eq!(rig.difficulty, Some(70000.0), "the miner's minimum overrides the block difficulty");
     let mut other = Rig::new(&work_on(&spec, hard, true), &spec);
     other.ok("mining.subscribe", json!([]));
     other.ok("mining.authorize", json!(["worker", "x,d=2.5"]));
     assert_eq!(other.difficulty, Some(2.0));
     other.ok("mining.suggest_difficulty", json!([1]));
-    assert_eq!(
-        other.difficulty,
-        Some(2.0),
-        "the password overrides suggestions"
-    );
+    assert_eq!(other.difficulty, Some(2.0), "the password overrides suggestions");
     // After a minute without shares, vardiff lowers the difficulty unless the password fixed it.
     let mut eased = Rig::new(&work_on(&spec, hard, true), &spec);
     eased.join("worker");
@@ -413,26 +358,12 @@ fn ntime_can_roll_to_the_future_limit_on_a_fresh_chain() {
     let spec = ChainSpec::dev();
     let now = spec.genesis.time + 1_000_000;
     let template = Template::assemble(&spec, parent(&spec), Vec::new(), NODE, now.into()).unwrap();
-    let mut rig = Rig::new(
-        &Arc::new(Work {
-            template,
-            urgent: true,
-        }),
-        &spec,
-    );
+    let mut rig = Rig::new(&Arc::new(Work { template, urgent: true }), &spec);
     rig.join("worker");
-    for (time, is_in_range) in [
-        (now - 15, true),
-        (now + 15, true),
-        (now + 60, true),
-        (now + 61, false),
-    ] {
-        let share = Share {
-            extra_nonce2: 0,
-            time,
-            nonce: 0,
-            version_bits: 0,
-        };
+    for (time, is_in_range) in
+        [(now - 15, true), (now + 15, true), (now + 60, true), (now + 61, false)]
+    {
+        let share = Share { extra_nonce2: 0, time, nonce: 0, version_bits: 0 };
         // Error 23 (low difficulty) means that the timestamp was accepted.
         assert_eq!(rig.code(share), if is_in_range { 23 } else { 20 }, "{time}");
     }
@@ -460,10 +391,7 @@ fn notification_takes_effect_without_a_response() {
         rig.receive(output)
     };
     let params = json!([["minimum-difficulty"], { "minimum-difficulty.value": 8 }]);
-    assert_eq!(
-        send(json!({ "id": null, "method": "mining.configure", "params": params })),
-        None
-    );
+    assert_eq!(send(json!({ "id": null, "method": "mining.configure", "params": params })), None);
     assert_eq!(send(json!({ "method": "mining.unknown" })), None);
     assert_eq!(send(json!("no request")).unwrap()["error"][0], 20);
     assert_eq!(rig.difficulty, Some(8.0));

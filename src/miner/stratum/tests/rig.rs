@@ -33,10 +33,7 @@ pub(in super::super) fn work_on(
 ) -> Arc<Work> {
     let now = u64::from(parent.latest_time) + 10;
     let template = Template::assemble(spec, parent, Vec::new(), PubkeyHash::ZERO, now);
-    Arc::new(Work {
-        template: template.expect("the timestamp is valid"),
-        urgent,
-    })
+    Arc::new(Work { template: template.expect("the timestamp is valid"), urgent })
 }
 
 /// A job as parsed from `mining.notify`.
@@ -77,9 +74,10 @@ impl Job {
     pub(super) fn hash(&self, extra_nonce: &str, share: &Share) -> [u8; 32] {
         let extra_nonce = hex::decode(format!("{extra_nonce}{:08x}", share.extra_nonce2));
         let coinbase = [&self.head[..], &extra_nonce.expect("hex"), &self.tail].concat();
-        let root = self.branch.iter().fold(sha256d(&coinbase), |root, node| {
-            sha256d(&[&root[..], node].concat())
-        });
+        let root = self
+            .branch
+            .iter()
+            .fold(sha256d(&coinbase), |root, node| sha256d(&[&root[..], node].concat()));
         let mut header = (self.version ^ share.version_bits).to_le_bytes().to_vec();
         for word in self.previous.chunks(4) {
             header.extend(word.iter().rev());
@@ -112,14 +110,8 @@ pub(super) struct Rig {
 
 impl Rig {
     pub(super) fn new(work: &Arc<Work>, spec: &ChainSpec) -> Self {
-        let now = Now {
-            unix: u64::from(work.template.time()),
-            uptime: Duration::ZERO,
-        };
-        let payouts = Payouts {
-            address_version: spec.address_version,
-            node: Some(NODE),
-        };
+        let now = Now { unix: u64::from(work.template.time()), uptime: Duration::ZERO };
+        let payouts = Payouts { address_version: spec.address_version, node: Some(NODE) };
         let work = Some(Arc::clone(work));
         Self {
             session: Session::new(Arc::new(spec.clone()), payouts, [1, 2, 3, 4], work, now),
@@ -196,17 +188,9 @@ impl Rig {
     /// Finds a share for the latest job whose hash satisfies `fits`.
     pub(super) fn find(&self, fits: impl Fn(BlockHash) -> bool) -> Share {
         let job = self.job();
-        let share = |nonce| Share {
-            extra_nonce2: 7,
-            time: job.time,
-            nonce,
-            version_bits: 0,
-        };
+        let share = |nonce| Share { extra_nonce2: 7, time: job.time, nonce, version_bits: 0 };
         let hash = |share| BlockHash::from_bytes(job.hash(&self.extra_nonce, &share));
-        (0..100_000)
-            .map(share)
-            .find(|share| fits(hash(*share)))
-            .expect("a matching share exists")
+        (0..100_000).map(share).find(|share| fits(hash(*share))).expect("a matching share exists")
     }
 
     /// Finds a share that solves a block on regtest.
@@ -216,13 +200,8 @@ impl Rig {
 
     pub(super) fn send_to(&mut self, worker: &str, job: &str, share: Share) -> Value {
         let hex = |number: u32| format!("{number:08x}");
-        let mut params = json!([
-            worker,
-            job,
-            hex(share.extra_nonce2),
-            hex(share.time),
-            hex(share.nonce)
-        ]);
+        let mut params =
+            json!([worker, job, hex(share.extra_nonce2), hex(share.time), hex(share.nonce)]);
         if let (true, Some(list)) = (share.version_bits != 0, params.as_array_mut()) {
             list.push(json!(hex(share.version_bits)));
         }

@@ -194,9 +194,7 @@ impl AddressBook {
     /// The known addresses of `peer` other than `current`, oldest first, and then `current`.
     pub(crate) fn addresses_up_to(&self, peer: &PeerId, current: Multiaddr) -> Vec<Multiaddr> {
         let entry = self.peers.get(peer);
-        let mut addresses = entry
-            .map(|entry| entry.addresses.clone())
-            .unwrap_or_default();
+        let mut addresses = entry.map(|entry| entry.addresses.clone()).unwrap_or_default();
         addresses.retain(|address| *address != current);
         addresses.push(current);
         addresses
@@ -319,11 +317,7 @@ impl AddressBook {
         let of_group = new().filter(|entry| entry.group() == group).count();
         let of_source = new().filter(|entry| entry.source == source).count();
         let max = |group, public| {
-            if group == NetGroup::Local {
-                MAX_LOCAL
-            } else {
-                public
-            }
+            if group == NetGroup::Local { MAX_LOCAL } else { public }
         };
         if of_group >= max(group, MAX_PER_GROUP) || of_source >= max(source, MAX_PER_SOURCE) {
             return false;
@@ -331,12 +325,8 @@ impl AddressBook {
         if self.addresses() >= MAX_ADDRESSES && !self.evict_new() {
             return false;
         }
-        let entry = Entry {
-            addresses: vec![address.clone()],
-            last_seen: seen,
-            source,
-            ..Entry::default()
-        };
+        let entry =
+            Entry { addresses: vec![address.clone()], last_seen: seen, source, ..Entry::default() };
         self.peers.insert(peer, entry);
         true
     }
@@ -365,13 +355,9 @@ impl AddressBook {
 
     /// The latest [`PERMANENT_PEERS`]. Tried peers come first, because anyone can connect to us.
     fn permanent(&self) -> Vec<PeerId> {
-        let former = self
-            .peers
-            .iter()
-            .filter(|(_, entry)| entry.tried > 0 || entry.identified);
-        let latest = former.k_largest_by_key(PERMANENT_PEERS, |(_, entry)| {
-            (entry.tried > 0, entry.last_seen)
-        });
+        let former = self.peers.iter().filter(|(_, entry)| entry.tried > 0 || entry.identified);
+        let latest = former
+            .k_largest_by_key(PERMANENT_PEERS, |(_, entry)| (entry.tried > 0, entry.last_seen));
         latest.map(|(peer, _)| *peer).collect()
     }
 
@@ -410,10 +396,7 @@ impl AddressBook {
     pub(crate) fn all_tried(&self) -> Vec<PeerAddresses> {
         let mut tried: Vec<_> = self.peers.iter().filter(|(_, k)| k.tried > 0).collect();
         tried.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.tried));
-        tried
-            .into_iter()
-            .map(|(peer, entry)| (*peer, entry.addresses.clone()))
-            .collect()
+        tried.into_iter().map(|(peer, entry)| (*peer, entry.addresses.clone())).collect()
     }
 
     /// Samples up to `max` peers to dial, spread over netgroups and randomized by `salt`.
@@ -426,14 +409,10 @@ impl AddressBook {
     ) -> Vec<PeerAddresses> {
         let is_backing_off =
             |entry: &Entry| entry.failures > 0 && entry.failed.abs_diff(now) < RETRY;
-        let usable = self
-            .peers
-            .iter()
-            .filter(|(peer, entry)| !is_backing_off(entry) && !skip(peer));
+        let usable =
+            self.peers.iter().filter(|(peer, entry)| !is_backing_off(entry) && !skip(peer));
         let chosen = spread(usable.collect(), salt, max);
-        let located = chosen
-            .into_iter()
-            .map(|(peer, entry)| (*peer, entry.addresses.clone()));
+        let located = chosen.into_iter().map(|(peer, entry)| (*peer, entry.addresses.clone()));
         located.collect()
     }
 
@@ -459,9 +438,7 @@ impl AddressBook {
             public => public.hash(&mut hasher),
         }
         let chosen = spread(usable.collect(), hasher.finish(), max);
-        let given = chosen
-            .into_iter()
-            .filter_map(|(peer, entry)| shared(peer, entry));
+        let given = chosen.into_iter().filter_map(|(peer, entry)| shared(peer, entry));
         given.collect()
     }
 
@@ -469,18 +446,14 @@ impl AddressBook {
     /// sample.
     pub(crate) fn all(&self, salt: u64) -> Vec<SharedAddress> {
         let all = spread(self.peers.iter().collect(), salt, usize::MAX);
-        let shared = all
-            .into_iter()
-            .filter_map(|(peer, entry)| entry.shared(peer, |_| true));
+        let shared = all.into_iter().filter_map(|(peer, entry)| entry.shared(peer, |_| true));
         shared.collect()
     }
 
     /// Converts to the stored format.
     pub(crate) fn to_file(&self) -> FilePeers {
         let peers = self.peers.iter();
-        peers
-            .map(|(id, entry)| (id.to_string(), entry.clone()))
-            .collect()
+        peers.map(|(id, entry)| (id.to_string(), entry.clone())).collect()
     }
 
     /// Converts from the stored format, dropping entries that are invalid or over the limits.
@@ -531,10 +504,7 @@ fn spread<'a>(
     }
     placed.sort_by_key(|member| member.0);
     placed.truncate(max);
-    placed
-        .into_iter()
-        .map(|(_, peer, entry)| (peer, entry))
-        .collect()
+    placed.into_iter().map(|(_, peer, entry)| (peer, entry)).collect()
 }
 
 #[cfg(test)]

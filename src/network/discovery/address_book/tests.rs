@@ -22,9 +22,8 @@ fn advertise(table: &mut AddressBook, advertised: [u8; 4], source: &str) -> bool
 #[test]
 fn address_flood_is_limited_per_netgroup() {
     let mut table = AddressBook::default();
-    let honest: Vec<_> = (1..=50_u8)
-        .filter(|i| advertise(&mut table, [40 + i, 1, 1, 1], "30.1.1.1"))
-        .collect();
+    let honest: Vec<_> =
+        (1..=50_u8).filter(|i| advertise(&mut table, [40 + i, 1, 1, 1], "30.1.1.1")).collect();
     assert_eq!(honest.len(), 50);
     let taken = (0..10_000_u32)
         .filter(|i| {
@@ -49,11 +48,7 @@ fn address_flood_is_limited_per_source() {
             .count()
     };
     assert_eq!(advertised(&mut table, "9.9.0.1"), MAX_PER_SOURCE);
-    assert_eq!(
-        advertised(&mut table, "9.9.255.1"),
-        0,
-        "same source netgroup"
-    );
+    assert_eq!(advertised(&mut table, "9.9.255.1"), 0, "same source netgroup");
     assert_eq!(advertised(&mut table, "9.8.0.1"), MAX_PER_SOURCE);
 }
 
@@ -74,20 +69,12 @@ fn new_entries_do_not_displace_tried_entries() {
     for source in 0..50_u8 {
         for advertised in 0..200_u8 {
             let source = format!("{}.{source}.1.1", 130 + source);
-            advertise(
-                &mut table,
-                [131 + advertised % 90, advertised, 1, 1],
-                &source,
-            );
+            advertise(&mut table, [131 + advertised % 90, advertised, 1, 1], &source);
         }
     }
     assert_eq!(table.addresses(), MAX_ADDRESSES);
     let tried = table.all_tried();
-    assert!(
-        friends
-            .iter()
-            .all(|friend| tried.iter().any(|(peer, _)| peer == friend))
-    );
+    assert!(friends.iter().all(|friend| tried.iter().any(|(peer, _)| peer == friend)));
 }
 
 /// Covers scenario P14.
@@ -96,21 +83,12 @@ fn timestamps_are_capped_and_old_addresses_ignored() {
     let mut table = AddressBook::default();
     let source = ip("30.1.1.1");
     let mut advertise = |last: u8, claimed| {
-        table.add_advertised(
-            PeerId::random(),
-            &address([40, last, 1, 1]),
-            claimed,
-            NOW,
-            source,
-        )
+        table.add_advertised(PeerId::random(), &address([40, last, 1, 1]), claimed, NOW, source)
     };
     assert!(advertise(1, u64::MAX) && advertise(2, NOW + 599));
     assert!(!advertise(3, NOW - MAX_AGE) && !advertise(4, 0));
     let seen: Vec<_> = table.peers.values().map(|entry| entry.last_seen).collect();
-    assert!(
-        seen.iter().all(|seen| *seen <= NOW - TIME_PENALTY),
-        "{seen:?}"
-    );
+    assert!(seen.iter().all(|seen| *seen <= NOW - TIME_PENALTY), "{seen:?}");
     table.expire(NOW + MAX_AGE);
     assert_eq!(table.len(), 0);
 }
@@ -133,11 +111,7 @@ fn private_addresses_stay_within_their_scope() {
         ("30.1.1.1", [224, 0, 0, 1], false),
     ] {
         let mut table = AddressBook::default();
-        assert_eq!(
-            advertise(&mut table, advertised, source),
-            taken,
-            "{source} {advertised:?}"
-        );
+        assert_eq!(advertise(&mut table, advertised, source), taken, "{source} {advertised:?}");
         // An accepted address is shared only with peers in its scope.
         let given = |to| table.sample_for(0, 64, ip(to), &PeerId::random()).len() == 1;
         assert_eq!(given(source), taken);
@@ -164,16 +138,8 @@ fn lan_of_five_hundred_nodes_fits() {
     let advertised = |salt, to| table.sample_for(salt, 64, ip("10.0.9.9"), to);
     assert_eq!(advertised(7, &one).len(), 64);
     assert_eq!(advertised(7, &one), advertised(7, &one));
-    assert_ne!(
-        advertised(7, &one),
-        advertised(8, &one),
-        "the sample depends on the salt"
-    );
-    assert_ne!(
-        advertised(7, &one),
-        advertised(7, &another),
-        "the sample depends on the requester"
-    );
+    assert_ne!(advertised(7, &one), advertised(8, &one), "the sample depends on the salt");
+    assert_ne!(advertised(7, &one), advertised(7, &another), "the sample depends on the requester");
 }
 
 /// P14: requests under different peer IDs must not reveal the whole book.
@@ -202,11 +168,7 @@ fn newest_tcp_address_is_shared() {
         given[0].1.clone()
     };
     table.mark_tried(peer, &quic, NOW);
-    assert_eq!(
-        shared(&table),
-        quic,
-        "QUIC is used if there is no TCP address"
-    );
+    assert_eq!(shared(&table), quic, "QUIC is used if there is no TCP address");
     for last in 1..=2_u8 {
         let tcp = address([40, 1, 1, last]);
         table.mark_tried(peer, &tcp, NOW);
@@ -232,9 +194,7 @@ fn full_listing_is_interleaved_by_netgroup() {
     }
     let all = table.all(5);
     assert_eq!(all.len(), 23);
-    let groups = all[..4]
-        .iter()
-        .map(|shared| NetGroup::of_address(&shared.1));
+    let groups = all[..4].iter().map(|shared| NetGroup::of_address(&shared.1));
     let mut groups: Vec<_> = groups.collect();
     groups.sort_unstable();
     groups.dedup();
@@ -271,9 +231,8 @@ fn candidates_are_spread_over_netgroups() {
     }
     for salt in 0..50 {
         let chosen = table.candidates(NOW, salt, 8, |_| false);
-        let attackers = chosen
-            .iter()
-            .filter(|(_, addresses)| addresses[0].to_string().starts_with("/ip4/9."));
+        let attackers =
+            chosen.iter().filter(|(_, addresses)| addresses[0].to_string().starts_with("/ip4/9."));
         assert!(chosen.len() == 8 && attackers.count() <= 2, "{chosen:?}");
     }
 }

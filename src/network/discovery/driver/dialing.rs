@@ -51,12 +51,7 @@ pub(crate) struct DialManager {
 
 impl DialManager {
     pub(crate) fn new(dialer: Dialer) -> Self {
-        Self {
-            dialer,
-            dials: HashMap::new(),
-            unreachable: None,
-            salt: RandomState::new(),
-        }
+        Self { dialer, dials: HashMap::new(), unreachable: None, salt: RandomState::new() }
     }
 
     /// Dials all due targets. Does nothing while networking is disabled, so that no peer
@@ -83,10 +78,7 @@ impl DialManager {
                 Route::Name { host, port, .. } => {
                     ctx.tasks.spawn(async move {
                         let addresses = tokio::net::lookup_host((host.as_str(), port)).await;
-                        TaskResult::Resolved {
-                            target,
-                            addresses: addresses.map(Iterator::collect),
-                        }
+                        TaskResult::Resolved { target, addresses: addresses.map(Iterator::collect) }
                     });
                 }
             }
@@ -124,9 +116,7 @@ impl DialManager {
         peer: Option<PeerId>,
     ) {
         // libp2p would skip these addresses, and report only that there are none.
-        let own: Vec<_> = addresses
-            .extract_if(.., |at| is_own_listener(ctx, at))
-            .collect();
+        let own: Vec<_> = addresses.extract_if(.., |at| is_own_listener(ctx, at)).collect();
         if addresses.is_empty() {
             self.dial_failed(ctx, discovery, target, peer);
         }
@@ -169,11 +159,7 @@ impl DialManager {
                 for address in addresses {
                     let reuses_port = is_quic(&address);
                     let options = DialOpts::unknown_peer_id().address(address);
-                    let options = if reuses_port {
-                        options
-                    } else {
-                        options.allocate_new_port()
-                    };
+                    let options = if reuses_port { options } else { options.allocate_new_port() };
                     self.start_dial(ctx, discovery, target, options.build(), None);
                 }
             }
@@ -211,9 +197,7 @@ impl DialManager {
         self.dialer.failed(now, target);
         if let Some(peer) = peer {
             let connected: Vec<_> = ctx.swarm.connected_peers().copied().collect();
-            discovery
-                .finder(&mut self.dialer, now)
-                .failed(&peer, &connected);
+            discovery.finder(&mut self.dialer, now).failed(&peer, &connected);
         }
     }
 
@@ -305,9 +289,7 @@ impl DialManager {
             ctx.last_failure = None;
         }
         let connected = |peer: &PeerId| ctx.peers.contains(peer);
-        let addresses = self
-            .dialer
-            .resolved(ctx.now(), target, addresses, connected);
+        let addresses = self.dialer.resolved(ctx.now(), target, addresses, connected);
         if !addresses.is_empty() {
             self.dial(ctx, discovery, target, addresses, peer);
         }
@@ -325,10 +307,7 @@ impl DialManager {
         log::debug!(?peer, %error, "dial failed");
         let is_unreachable = matches!(error, DialError::Transport(_));
         let target = match self.dials.remove(&connection) {
-            Some(Dial {
-                target,
-                then: Some(then),
-            }) if is_unreachable => {
+            Some(Dial { target, then: Some(then) }) if is_unreachable => {
                 self.start_dial(ctx, discovery, target, then, None);
                 return;
             }
@@ -362,19 +341,13 @@ impl DialManager {
                 let address = strip_peer_id(&address);
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
-                    discovery
-                        .store
-                        .address_book_mut()
-                        .forget(&expected, &address);
+                    discovery.store.address_book_mut().forget(&expected, &address);
                 }
                 self.dialer.learn(Source::Known, obtained, address, now);
             }
             DialError::LocalPeerId { address } => {
                 let address = strip_peer_id(&address);
-                let is_external = discovery
-                    .own_addresses
-                    .external()
-                    .any(|own| *own == address);
+                let is_external = discovery.own_addresses.external().any(|own| *own == address);
                 let is_listener = is_external || is_own_listener(ctx, &address);
                 match target {
                     Some(target) if is_listener => self.drop_own_address(target, &address),
@@ -472,11 +445,9 @@ impl DialManager {
     pub(crate) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
         let peers = match target {
             RemoveTarget::Route(route) => self.dialer.remove(&route),
-            RemoveTarget::Peer(id) => id
-                .parse()
-                .ok()
-                .filter(|id| ctx.peers.contains(id))
-                .map(|id| vec![id]),
+            RemoveTarget::Peer(id) => {
+                id.parse().ok().filter(|id| ctx.peers.contains(id)).map(|id| vec![id])
+            }
         };
         let found = peers.is_some();
         for peer in peers.unwrap_or_default() {
@@ -514,22 +485,14 @@ fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> Di
     } else {
         PeerCondition::DisconnectedAndNotDialing
     };
-    let options = DialOpts::peer_id(peer)
-        .condition(condition)
-        .addresses(addresses);
-    if reuses_port {
-        options.build()
-    } else {
-        options.allocate_new_port().build()
-    }
+    let options = DialOpts::peer_id(peer).condition(condition).addresses(addresses);
+    if reuses_port { options.build() } else { options.allocate_new_port().build() }
 }
 
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
 pub(crate) fn check_mdns_flood(ctx: &mut Context) {
     let mdns = &mut ctx.swarm.behaviour_mut().mdns;
-    let known = mdns
-        .as_ref()
-        .map_or(0, |mdns| mdns.0.discovered_nodes().len());
+    let known = mdns.as_ref().map_or(0, |mdns| mdns.0.discovered_nodes().len());
     if known > MAX_MDNS_PEERS {
         *mdns = Toggle::from(None);
         log::warn!(
@@ -556,11 +519,7 @@ fn is_remote_failure(error: &DialError) -> bool {
 /// Whether `address` certainly leads to this node.
 fn is_own_listener(ctx: &Context, address: &Multiaddr) -> bool {
     // A wildcard listener also accepts connections to all of 127.0.0.0/8, and to 0.0.0.0.
-    let is_wildcard = ctx
-        .config
-        .listen
-        .iter()
-        .any(|own| own.ip().is_unspecified());
+    let is_wildcard = ctx.config.listen.iter().any(|own| own.ip().is_unspecified());
     let is_this_host = ip_of(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
     let is_alias = |own: &Multiaddr| {
         let version = |address| ip_of(address).map(|ip| ip.is_ipv4());
@@ -581,9 +540,7 @@ mod tests {
         let cause = ConnectionDenied::new(io::Error::other("no free slot"));
         let condition = PeerCondition::DisconnectedAndNotDialing;
         assert!(!is_remote_failure(&DialError::Denied { cause }));
-        assert!(!is_remote_failure(&DialError::DialPeerConditionFalse(
-            condition
-        )));
+        assert!(!is_remote_failure(&DialError::DialPeerConditionFalse(condition)));
         assert!(!is_remote_failure(&DialError::Aborted));
         assert!(is_remote_failure(&DialError::NoAddresses));
         assert!(is_remote_failure(&DialError::Transport(Vec::new())));

@@ -70,12 +70,7 @@ impl Discovery {
         dialer: &'a mut Dialer,
         now: Duration,
     ) -> PeerFinder<'a> {
-        PeerFinder {
-            book: self.store.address_book_mut(),
-            dialer,
-            now,
-            unix: unix_now(),
-        }
+        PeerFinder { book: self.store.address_book_mut(), dialer, now, unix: unix_now() }
     }
 
     /// Builds an addresses response from our own addresses and the address book, limited to the
@@ -88,10 +83,7 @@ impl Discovery {
         let own = advertisable(ip, self.own_addresses.external()).into_iter();
         let own = own.take(MAX_OWN_ADDRESSES);
         let own = own.map(|address| (local, address.clone(), unix_now()));
-        let known = self
-            .store
-            .address_book()
-            .sample_for(self.salt, max, ip, &id);
+        let known = self.store.address_book().sample_for(self.salt, max, ip, &id);
         own.chain(known)
             .take(max)
             .map(|(peer, address, last_seen)| PeerAddress {
@@ -117,14 +109,8 @@ impl Discovery {
         let Some(source) = source else { return };
         // Skip entries that do not parse; they may use a newer format.
         let parsed = list.iter().filter_map(|one| {
-            let peer = PeerId::from_bytes(&one.peer)
-                .ok()
-                .filter(|peer| may_dial(ctx, peer))?;
-            Some((
-                peer,
-                Multiaddr::try_from(one.address.clone()).ok()?,
-                one.last_seen,
-            ))
+            let peer = PeerId::from_bytes(&one.peer).ok().filter(|peer| may_dial(ctx, peer))?;
+            Some((peer, Multiaddr::try_from(one.address.clone()).ok()?, one.last_seen))
         });
         let finder = self.finder(dialer, ctx.now());
         let news = finder.advertised(source, parsed, |peer| ctx.peers.contains(peer));
@@ -139,8 +125,7 @@ impl Discovery {
         let skip = |peer: &PeerId| ctx.peers.contains(peer) || !may_dial(ctx, peer);
         // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.salt.wrapping_add(millis(now));
-        self.finder(dialer, now)
-            .top_up(ctx.peers.outbound(), salt, skip);
+        self.finder(dialer, now).top_up(ctx.peers.outbound(), salt, skip);
     }
 
     /// Records a peer's listen addresses, and the address at which it observes us.
@@ -160,14 +145,11 @@ impl Discovery {
         };
         let listens = reachable(&seen, &info.listen_addrs);
         peer.listens = listens.first().cloned();
-        peer.kademlia = info
-            .protocols
-            .contains(&kademlia_protocol_id(&ctx.network.chain_id));
+        peer.kademlia = info.protocols.contains(&kademlia_protocol_id(&ctx.network.chain_id));
         let is_inbound = peer.inbound();
         let unsolicited = !peer.is_outbound_or_local();
         for address in listens {
-            self.finder(dialer, now)
-                .identified(id, address, unsolicited);
+            self.finder(dialer, now).identified(id, address, unsolicited);
         }
         let observed = strip_peer_id(&info.observed_addr);
         let ours = if is_inbound {
@@ -200,12 +182,8 @@ impl Discovery {
         let is_due = now >= self.next_walk || is_seeking && changed;
         if is_due && kademlia.has_members() {
             kademlia.walk();
-            self.next_walk = now
-                + if is_seeking {
-                    WALK_INTERVAL_SEEKING
-                } else {
-                    WALK_INTERVAL_IDLE
-                };
+            self.next_walk =
+                now + if is_seeking { WALK_INTERVAL_SEEKING } else { WALK_INTERVAL_IDLE };
         }
     }
 
@@ -220,10 +198,7 @@ impl Discovery {
         let Some(source) = widest_peer_ip(ctx).filter(|_| may_dial(ctx, &peer)) else {
             return;
         };
-        let list = discovered
-            .addresses
-            .iter()
-            .map(|at| (peer, strip_peer_id(at), unix_now()));
+        let list = discovered.addresses.iter().map(|at| (peer, strip_peer_id(at), unix_now()));
         let finder = self.finder(dialer, ctx.now());
         if finder.advertised(source, list, |peer| ctx.peers.contains(peer)) > 0 {
             log::debug!(%peer, "found by Kademlia");
@@ -264,13 +239,11 @@ impl Discovery {
         let chosen = |peer: &Peer| !peer.inbound() && !peer.manual && peer.status.is_some();
         let mut outbound: Vec<_> = ctx.peers.iter().filter(|(_, p)| chosen(p)).collect();
         outbound.sort_by_key(|(_, peer)| peer.key);
-        self.store
-            .set_anchors(outbound.into_iter().map(|(id, _)| *id));
+        self.store.set_anchors(outbound.into_iter().map(|(id, _)| *id));
         if let Some((path, content)) = self.store.take_changes() {
             self.is_saving = true;
             let write = move || write_atomic(&path, &content, Readers::AsUsual);
-            ctx.tasks
-                .spawn_blocking(move || TaskResult::PeersFileSaved(write()));
+            ctx.tasks.spawn_blocking(move || TaskResult::PeersFileSaved(write()));
         }
     }
 }
@@ -294,9 +267,7 @@ pub(crate) fn request_addresses(ctx: &mut Context, now: Duration) {
     let outbound = ctx.peers.outbound();
     let mut due = Vec::new();
     for (id, peer) in ctx.peers.iter_mut() {
-        let elapsed = peer
-            .addresses_at
-            .map_or(Duration::MAX, |at| now.saturating_sub(at));
+        let elapsed = peer.addresses_at.map_or(Duration::MAX, |at| now.saturating_sub(at));
         if peer.status.is_some() && wants_addresses(outbound, peer.inbound(), elapsed) {
             peer.addresses_at = Some(now);
             peer.exchanges_addresses = true;

@@ -66,11 +66,7 @@ impl PeerStore {
         };
         let has_had_peers = file.has_had_peers();
         // mDNS finds the other containers. Any further address may lead to a node on the host.
-        let peers = if is_replica() {
-            FilePeers::default()
-        } else {
-            file.peers
-        };
+        let peers = if is_replica() { FilePeers::default() } else { file.peers };
         Self {
             path: path.into(),
             has_had_peers,
@@ -116,10 +112,7 @@ impl PeerStore {
 
     /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors, unless there are none.
     pub(crate) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
-        let anchors: Vec<_> = peers
-            .take(MAX_ANCHORS)
-            .map(|peer| peer.to_string())
-            .collect();
+        let anchors: Vec<_> = peers.take(MAX_ANCHORS).map(|peer| peer.to_string()).collect();
         if !anchors.is_empty() && anchors != self.anchors {
             self.anchors = anchors;
             self.changed = true;
@@ -240,17 +233,9 @@ mod tests {
         fs::write(&path, &content).unwrap();
 
         let peers_file = PeerStore::load(&path);
-        let order: Vec<_> = peers_file
-            .tried()
-            .into_iter()
-            .map(|(peer, _)| peer)
-            .collect();
+        let order: Vec<_> = peers_file.tried().into_iter().map(|(peer, _)| peer).collect();
         assert_eq!(order, [anchor, new, old]);
-        let ban = BanEntry {
-            created: 1_000,
-            until: 4_600,
-            times: 1,
-        };
+        let ban = BanEntry { created: 1_000, until: 4_600, times: 1 };
         assert_eq!(peers_file.bans(1_001), [(BanTarget::Peer(old), ban)]);
         assert!(peers_file.bans(4_600).is_empty(), "the ban has expired");
     }
@@ -301,15 +286,11 @@ mod tests {
             };
             connected.connect(peer, link, false);
         }
-        peers_file
-            .address_book_mut()
-            .mark_tried(chosen, &address(1), 100);
+        peers_file.address_book_mut().mark_tried(chosen, &address(1), 100);
         let later = 8 * 86_400;
         peers_file.renew(&connected, later);
         for attempt in 1..=10 {
-            peers_file
-                .address_book_mut()
-                .failed(&chosen, later + 10 * attempt);
+            peers_file.address_book_mut().failed(&chosen, later + 10 * attempt);
         }
         assert_eq!(peers_file.tried(), [(chosen, vec![address(1)])]);
     }

@@ -22,10 +22,7 @@ impl PortMapping {
         event: upnp::Event,
     ) {
         match event {
-            upnp::Event::NewExternalAddr {
-                external_addr,
-                local_addr,
-            } => {
+            upnp::Event::NewExternalAddr { external_addr, local_addr } => {
                 log::info!(address = %external_addr, "the router forwards the port (UPnP)");
                 addresses.mapped.insert(external_addr, local_addr);
                 self.0 = None;

@@ -80,10 +80,7 @@ async fn from_inviter(
         match request(address, network_key.as_ref()).await {
             Err(FetchError::Unreachable(reason)) => reasons.push(reason),
             Ok(Info { spec, .. }) if spec.chain_id() != invitation.chain_id => {
-                return Err(FetchError::WrongId {
-                    found: spec.chain_id(),
-                    name: spec.name,
-                });
+                return Err(FetchError::WrongId { found: spec.chain_id(), name: spec.name });
             }
             result => return result,
         }
@@ -103,15 +100,12 @@ pub fn fetch_spec_on_lan<'a>(
 async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<Info> {
     let network_key = network_key_file.map(NetworkKey::load).transpose().ok()?;
     let by_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
-    let specs = stream::select(
-        announced(by_ipv4),
-        announced(MdnsIpv6::new(PeerId::random())),
-    )
-    .take_until(sleep(LAN_TIME))
-    .take(MAX_LAN_NODES)
-    .map(|address| request(address, network_key.as_ref()))
-    .buffer_unordered(MAX_LAN_NODES)
-    .filter_map(async |info| info.ok().filter(|info| info.spec.chain_id() == *chain));
+    let specs = stream::select(announced(by_ipv4), announced(MdnsIpv6::new(PeerId::random())))
+        .take_until(sleep(LAN_TIME))
+        .take(MAX_LAN_NODES)
+        .map(|address| request(address, network_key.as_ref()))
+        .buffer_unordered(MAX_LAN_NODES)
+        .filter_map(async |info| info.ok().filter(|info| info.spec.chain_id() == *chain));
     std::pin::pin!(specs).next().await
 }
 
@@ -124,9 +118,7 @@ fn announced(
             ToSwarm::GenerateEvent(mdns::Event::Discovered(found)) => found,
             _ => Vec::new(),
         };
-        let addresses = found
-            .into_iter()
-            .map(|(_, address)| strip_peer_id(&address));
+        let addresses = found.into_iter().map(|(_, address)| strip_peer_id(&address));
         stream::iter(addresses.filter(|address| is_from_lan(address) && !is_quic(address)))
     })
 }
@@ -134,13 +126,8 @@ fn announced(
 /// Connects with a temporary identity. The timeouts of the dial and the request end the loop.
 async fn request(address: Multiaddr, network_key: Option<&NetworkKey>) -> Result<Info, FetchError> {
     let (key, quic) = (Keypair::generate_ed25519(), is_quic(&address));
-    let transport = transport::build(
-        &key,
-        network_key,
-        quic,
-        Bandwidth::default(),
-        Shaper::new(quic),
-    )?;
+    let transport =
+        transport::build(&key, network_key, quic, Bandwidth::default(), Shaper::new(quic))?;
     let mut swarm = Swarm::new(
         TransportTimeout::new(transport, DIAL_TIMEOUT).boxed(),
         info::behaviour(ProtocolSupport::Outbound),
@@ -198,8 +185,7 @@ mod tests {
             key.public().into(),
             swarm::Config::with_tokio_executor(),
         );
-        peer.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())
-            .unwrap();
+        peer.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
         let SwarmEvent::NewListenAddr { address, .. } = peer.select_next_some().await else {
             panic!("the first event is the address");
         };

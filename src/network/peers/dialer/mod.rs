@@ -100,32 +100,21 @@ impl Dialer {
     /// Dials `address` once, to learn who is there. Without a peer ID, a false address can neither
     /// delay the dials of a peer nor count against it.
     pub(crate) fn probe(&mut self, address: Multiaddr, now: Duration) {
-        if self
-            .targets
-            .values()
-            .filter(|target| target.is_probe())
-            .count()
-            < MAX_PROBES
-        {
+        if self.targets.values().filter(|target| target.is_probe()).count() < MAX_PROBES {
             self.add(Source::Advertised, Route::via(address, None), now);
         }
     }
 
     /// Ends the backoff of unreachable targets, because this node's own network has changed.
     pub(crate) fn retry_all(&mut self, now: Duration) {
-        for target in self
-            .targets
-            .values_mut()
-            .filter(|t| t.failures > 0 && !t.is_rejecting)
-        {
+        for target in self.targets.values_mut().filter(|t| t.failures > 0 && !t.is_rejecting) {
             (target.failures, target.next) = (0, now);
         }
     }
 
     /// Stops dialing a peer that has left the address book, unless the operator or mDNS has given it.
     pub(crate) fn give_up(&mut self, peer: &PeerId) {
-        self.targets
-            .retain(|_, target| !(target.is_discovered() && target.leads_to(peer)));
+        self.targets.retain(|_, target| !(target.is_discovered() && target.leads_to(peer)));
     }
 
     fn insert(&mut self, target: Target) -> TargetId {
@@ -162,9 +151,7 @@ impl Dialer {
             .iter()
             .filter(|(_, t)| (t.is_discovered() || t.source == Source::Mdns) && t.in_flight == 0);
         let worst = idle.max_by_key(|(_, target)| target.failures);
-        let worst = worst
-            .filter(|(_, target)| target.failures > 0)
-            .map(|(id, _)| *id);
+        let worst = worst.filter(|(_, target)| target.failures > 0).map(|(id, _)| *id);
         worst.is_some_and(|id| self.targets.remove(&id).is_some())
     }
 
@@ -186,9 +173,7 @@ impl Dialer {
     /// Number of targets that are not suspended.
     fn known(&self, now: Duration) -> usize {
         let targets = self.targets.values();
-        targets
-            .filter(|t| t.suspended_until <= now && !t.is_probe())
-            .count()
+        targets.filter(|t| t.suspended_until <= now && !t.is_probe()).count()
     }
 
     /// The desired number of outbound connections, or `None` to connect to all known peers.
@@ -221,12 +206,10 @@ impl Dialer {
         when: Duration,
     ) {
         let others = self.targets.values_mut();
-        let known = others
-            .filter(|target| target.source != Source::Allowed)
-            .find(|target| {
-                matches!(&target.route, Route::Addresses { peer: p, .. }
+        let known = others.filter(|target| target.source != Source::Allowed).find(|target| {
+            matches!(&target.route, Route::Addresses { peer: p, .. }
                 if *p == Some(peer))
-            });
+        });
         let Some(target) = known else {
             self.add(source, Route::via(address, Some(peer)), when);
             return;
@@ -254,11 +237,7 @@ impl Dialer {
 
     /// When to dial a peer found by mDNS: now if our peer ID is smaller, otherwise after a delay.
     pub(crate) fn mdns_dial_time(now: Duration, ours: &PeerId, theirs: &PeerId) -> Duration {
-        if ours < theirs {
-            now
-        } else {
-            now + MDNS_DIAL_DELAY
-        }
+        if ours < theirs { now } else { now + MDNS_DIAL_DELAY }
     }
 
     /// Whether a target that the user has given is neither connected nor being dialled.
@@ -269,11 +248,7 @@ impl Dialer {
 
     /// Whether a peer that was configured or found on the LAN still awaits its first dial.
     pub(crate) fn has_untried(&self, connected: impl Fn(&PeerId) -> bool) -> bool {
-        let lowest = if self.is_restricted {
-            Source::Allowed
-        } else {
-            Source::Mdns
-        };
+        let lowest = if self.is_restricted { Source::Allowed } else { Source::Mdns };
         self.targets.values().any(|target| {
             target.source <= lowest
                 && !(target.is_tried || target.is_self)
@@ -295,10 +270,7 @@ impl Dialer {
         connected: impl Fn(&PeerId) -> bool,
     ) -> Vec<(TargetId, Route)> {
         if self.is_restricted {
-            let given = self
-                .targets
-                .iter()
-                .filter(|(_, t)| t.source <= Source::OneShot);
+            let given = self.targets.iter().filter(|(_, t)| t.source <= Source::OneShot);
             let ready = given.filter(|(_, target)| target.is_ready(now, &connected));
             let ready: Vec<_> = ready.map(|(id, _)| *id).collect();
             return ready.into_iter().filter_map(|id| self.begin(id)).collect();
@@ -344,10 +316,7 @@ impl Dialer {
             };
             // A second connection would take the slot that the peer keeps for our reconnects.
             if !target.is_persistent()
-                && self
-                    .targets
-                    .values()
-                    .any(|other| other.may_be_reaching(target))
+                && self.targets.values().any(|other| other.may_be_reaching(target))
             {
                 continue;
             }
@@ -387,10 +356,7 @@ impl Dialer {
 
     /// Starts an attempt, unless one is in flight.
     fn begin(&mut self, id: TargetId) -> Option<(TargetId, Route)> {
-        let target = self
-            .targets
-            .get_mut(&id)
-            .filter(|target| target.in_flight == 0)?;
+        let target = self.targets.get_mut(&id).filter(|target| target.in_flight == 0)?;
         target.in_flight = 1;
         Some((id, target.route.clone()))
     }
@@ -437,10 +403,7 @@ impl Dialer {
     /// [`FAILURE_LOG_INTERVAL`]. A DNS name that is connected is not logged for its other addresses.
     pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
         let name = self.failure_to_report(id)?;
-        let target = self
-            .targets
-            .get_mut(&id)
-            .filter(|target| now >= target.quiet_until)?;
+        let target = self.targets.get_mut(&id).filter(|target| now >= target.quiet_until)?;
         target.quiet_until = now + FAILURE_LOG_INTERVAL;
         Some(name)
     }
@@ -478,11 +441,7 @@ impl Dialer {
 
     /// Records which peer a service name's `address` leads to.
     pub(crate) fn reached(&mut self, id: TargetId, address: &Multiaddr, peer: PeerId) {
-        if let Some(target) = self
-            .targets
-            .get_mut(&id)
-            .filter(|target| target.is_service())
-        {
+        if let Some(target) = self.targets.get_mut(&id).filter(|target| target.is_service()) {
             target.reached.push((address.clone(), peer));
         }
     }
@@ -624,10 +583,9 @@ impl Dialer {
                 Route::Addresses { addresses, .. } if addresses.contains(address)
             );
             match &mut target.route {
-                Route::Addresses {
-                    addresses,
-                    peer: Some(p),
-                } if p == peer && !(is_manual && is_given) => {
+                Route::Addresses { addresses, peer: Some(p) }
+                    if p == peer && !(is_manual && is_given) =>
+                {
                     addresses.retain(|other| other != address);
                     !addresses.is_empty() || is_manual
                 }

@@ -159,9 +159,7 @@ impl Target {
                 (Route::Name { .. }, _) => self.failures == 0 && self.peers.is_empty(),
                 (
                     Route::Addresses { addresses, .. },
-                    Route::Addresses {
-                        addresses: theirs, ..
-                    },
+                    Route::Addresses { addresses: theirs, .. },
                 ) => addresses.iter().any(|address| theirs.contains(address)),
                 (Route::Addresses { .. }, Route::Name { .. }) => false,
             }
@@ -179,11 +177,7 @@ impl Target {
     pub(super) fn delay(&self, now: Duration) -> Duration {
         if self.source == Source::Allowed {
             let is_quick = self.failures < ALLOWED_QUICK_RETRIES;
-            return if is_quick {
-                Duration::ZERO
-            } else {
-                ALLOWED_DELAY
-            };
+            return if is_quick { Duration::ZERO } else { ALLOWED_DELAY };
         }
         let urgent = self.source == Source::Manual
             || self.lost_until > now
@@ -264,10 +258,6 @@ impl Target {
                 UNWANTED_DELAY
             }
         };
-        self.next = if self.is_service() {
-            now + pause
-        } else {
-            self.next.max(now + pause)
-        };
+        self.next = if self.is_service() { now + pause } else { self.next.max(now + pause) };
     }
 }

@@ -8,10 +8,7 @@ fn address(last: u8) -> Multiaddr {
 }
 
 fn route(last: u8) -> Route {
-    Route::Addresses {
-        addresses: vec![address(last)],
-        peer: None,
-    }
+    Route::Addresses { addresses: vec![address(last)], peer: None }
 }
 
 /// The times, in milliseconds, at which an unreachable target is dialed.
@@ -49,19 +46,10 @@ fn lost_peer_is_redialed_quickly_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peer = PeerId::random();
     for i in 0..20 {
-        dialer.learn(
-            Source::Known,
-            PeerId::random(),
-            address(100 + i),
-            ms(u64::MAX),
-        );
+        dialer.learn(Source::Known, PeerId::random(), address(100 + i), ms(u64::MAX));
     }
     dialer.learn(Source::Known, peer, address(1), ms(0));
-    assert!(
-        dialer
-            .due(ms(0), OUTBOUND_TARGET, &[], |_| false)
-            .is_empty()
-    );
+    assert!(dialer.due(ms(0), OUTBOUND_TARGET, &[], |_| false).is_empty());
     let (id, _) = dialer.due(ms(0), 0, &[], |_| false)[0];
     dialer.connected(ms(0), id, peer);
     dialer.ended(ms(50_000), &peer, DisconnectReason::Lost);
@@ -131,17 +119,11 @@ fn fake_mdns_peers_do_not_starve_other_targets() {
 fn unreachable_manual_peer_is_logged_periodically() {
     let mut dialer = Dialer::default();
     let given = Route::parse("127.0.0.1:1").expect("a valid address");
-    let id = dialer
-        .add(Source::Manual, given, ms(0))
-        .expect("the target list is not full");
+    let id = dialer.add(Source::Manual, given, ms(0)).expect("the target list is not full");
     let mut logged = Vec::new();
     for now in (0..1_500_000).step_by(100) {
         for (id, _) in dialer.due(ms(now), 0, &[], |_| false) {
-            assert_eq!(
-                dialer.failure_to_log(ms(now), id),
-                None,
-                "the dial is in flight"
-            );
+            assert_eq!(dialer.failure_to_log(ms(now), id), None, "the dial is in flight");
             dialer.failed(ms(now), id);
             logged.extend(dialer.failure_to_log(ms(now), id).map(|name| (now, name)));
         }
@@ -152,15 +134,9 @@ fn unreachable_manual_peer_is_logged_periodically() {
     assert_eq!(dialer.failure_to_log(ms(2_000_001), id), None);
 
     let found = Route::parse("127.0.0.1:2").expect("a valid address");
-    let id = dialer
-        .add(Source::Known, found, ms(0))
-        .expect("the target list is not full");
+    let id = dialer.add(Source::Known, found, ms(0)).expect("the target list is not full");
     dialer.failed(ms(0), id);
-    assert_eq!(
-        dialer.failure_to_log(ms(0), id),
-        None,
-        "discovered peers are not logged"
-    );
+    assert_eq!(dialer.failure_to_log(ms(0), id), None, "discovered peers are not logged");
 }
 
 #[test]
@@ -169,16 +145,9 @@ fn connected_peers_are_not_dialed() {
     let peer = PeerId::random();
     let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
     assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
-    assert!(
-        dialer.due(ms(0), 0, &[], |_| false).is_empty(),
-        "one attempt at a time"
-    );
+    assert!(dialer.due(ms(0), 0, &[], |_| false).is_empty(), "one attempt at a time");
     dialer.connected(ms(0), id, peer);
-    assert!(
-        dialer
-            .due(ms(99_999), 0, &[], |other| *other == peer)
-            .is_empty()
-    );
+    assert!(dialer.due(ms(99_999), 0, &[], |other| *other == peer).is_empty());
     assert!(dialer.leads_to(Source::Manual, &peer));
     dialer.ended(ms(100_000), &peer, DisconnectReason::Lost);
     assert!(dialer.due(ms(100_999), 0, &[], |_| false).is_empty());
@@ -221,19 +190,12 @@ fn one_shot_target_is_dialed_once_without_a_slot() {
     let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
     assert_eq!(dialer.due(ms(0), OUTBOUND_TARGET, &[], |_| false).len(), 1);
     dialer.failed(ms(0), id);
-    assert!(
-        dialer
-            .due(ms(999_999), OUTBOUND_TARGET, &[], |_| false)
-            .is_empty()
-    );
+    assert!(dialer.due(ms(999_999), OUTBOUND_TARGET, &[], |_| false).is_empty());
     assert!(dialer.route(id).is_none(), "the target is removed");
     let id = dialer.add(Source::OneShot, route(1), ms(0)).unwrap();
     dialer.connected(ms(0), id, PeerId::random());
     dialer.failed(ms(0), id);
-    assert!(
-        dialer.route(id).is_some(),
-        "the target is kept after connecting"
-    );
+    assert!(dialer.route(id).is_some(), "the target is kept after connecting");
 }
 
 /// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.
@@ -254,13 +216,9 @@ fn outbound_slots_are_shared_by_netgroup() {
         dialer.learn(Source::Known, peer, address_of(text), ms(0));
         peers.push(peer);
     }
-    peers[..100]
-        .iter()
-        .for_each(|peer| dialer.ended(ms(0), peer, DisconnectReason::Lost));
+    peers[..100].iter().for_each(|peer| dialer.ended(ms(0), peer, DisconnectReason::Lost));
     let due = dialer.due(ms(5_000), 0, &[], |_| false);
-    let attackers = due
-        .iter()
-        .filter(|(_, route)| peers[..100].contains(&route.peer().unwrap()));
+    let attackers = due.iter().filter(|(_, route)| peers[..100].contains(&route.peer().unwrap()));
     assert_eq!((due.len(), attackers.count()), (9, 2));
     assert!(dialer.due(ms(5_001), 0, &[], |_| false).is_empty());
     for (id, route) in due {
@@ -299,15 +257,8 @@ fn disconnected_inbound_peer_is_not_dialed() {
     dialer.ended(ms(0), &honest[0], DisconnectReason::InboundClosed);
     let due = dialer.due(ms(5_000), 0, &[], |_| false);
     assert_eq!(due.len(), OUTBOUND_TARGET);
-    assert!(
-        due.iter()
-            .all(|(_, route)| honest.contains(&route.peer().unwrap()))
-    );
-    assert!(
-        dialer
-            .due(ms(5_000), OUTBOUND_TARGET, &[], |_| false)
-            .is_empty()
-    );
+    assert!(due.iter().all(|(_, route)| honest.contains(&route.peer().unwrap())));
+    assert!(dialer.due(ms(5_000), OUTBOUND_TARGET, &[], |_| false).is_empty());
 }
 
 /// A peer without free slots closes at once. That must not count as a lost connection, which would
@@ -449,10 +400,7 @@ fn service_name_is_resolved_again_and_only_its_new_addresses_are_dialed() {
         let dialed = dialer.resolved(ms(now), id, (1..=hosts).map(address).collect(), |_| true);
         dialer.set_attempts(id, dialed.len());
         for address in &dialed {
-            assert!(
-                reached.insert(address.clone()),
-                "{address} is already connected"
-            );
+            assert!(reached.insert(address.clone()), "{address} is already connected");
             let peer = PeerId::random();
             dialer.reached(id, address, peer);
             dialer.connected(ms(now), id, peer);
@@ -480,11 +428,7 @@ fn peer_known_by_address_and_by_id_is_dialed_once() {
         assert_eq!(dialer.due(ms(0), 0, &[], |_| false), [(id, given)]);
         dialer.failed(ms(0), id);
         let due = dialer.due(ms(500), 0, &[], |_| false);
-        assert_eq!(
-            due[0].1.peer(),
-            Some(peer),
-            "the other target gets its turn"
-        );
+        assert_eq!(due[0].1.peer(), Some(peer), "the other target gets its turn");
     }
 }
 
@@ -514,10 +458,7 @@ fn manual_target_with_our_own_id_is_dropped() {
 #[test]
 fn manual_target_keeps_its_configured_route() {
     let (mut dialer, peer) = (Dialer::default(), PeerId::random());
-    let given = Route::Addresses {
-        addresses: vec![address(1)],
-        peer: Some(peer),
-    };
+    let given = Route::Addresses { addresses: vec![address(1)], peer: Some(peer) };
     dialer.add(Source::Manual, given.clone(), ms(0));
     dialer.learn(Source::Known, peer, address(2), ms(0));
     dialer.forget(&peer, &address(1));

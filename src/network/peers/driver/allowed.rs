@@ -23,11 +23,7 @@ pub(crate) struct AllowList {
 
 impl AllowList {
     pub(crate) const fn new(entries: watch::Sender<Option<Vec<AllowedPeer>>>) -> Self {
-        Self {
-            entries,
-            lease_end: None,
-            has_expired: false,
-        }
+        Self { entries, lease_end: None, has_expired: false }
     }
 
     /// Lets the list expire at `end`. Returns false if it has expired already.

@@ -96,9 +96,8 @@ impl ConnectionManager {
             ConnectedPoint::Listener { local_addr, .. } => ip_of(local_addr),
             ConnectedPoint::Dialer { .. } => None,
         };
-        let own_ip = own_ip
-            .filter(|ip| !ip.is_unspecified())
-            .or_else(|| source_for(ip_of(&address)?));
+        let own_ip =
+            own_ip.filter(|ip| !ip.is_unspecified()).or_else(|| source_for(ip_of(&address)?));
         self.own_ips.extend(own_ip.map(|ip| (connection, (id, ip))));
         if manual {
             ctx.swarm.behaviour_mut().gate.add_manual(&id);
@@ -107,12 +106,7 @@ impl ConnectionManager {
         let earlier = ctx.peers.get(&id).and_then(|peer| peer.connections.first());
         let is_old = earlier.is_some_and(|first| {
             let has_moved = ip_of(&first.address) != ip_of(&address);
-            now.saturating_sub(first.since)
-                > if has_moved {
-                    CROSSING_TIME
-                } else {
-                    restart_age
-                }
+            now.saturating_sub(first.since) > if has_moved { CROSSING_TIME } else { restart_age }
         });
         let first = ctx.peers.connect(
             id,
@@ -171,10 +165,7 @@ pub(crate) fn on_disconnected(
         && !peer.is_on_other_network
         && !peer.inbound()
         && (cause.is_some() || peer.is_full);
-    let rejection = is_rejected.then(|| Rejection {
-        at: peer.location(),
-        is_full: peer.is_full,
-    });
+    let rejection = is_rejected.then(|| Rejection { at: peer.location(), is_full: peer.is_full });
     let now = ctx.now();
     dialer.set_rejection(&id, rejection.as_ref());
     if let Some(rejection) = rejection {
@@ -198,10 +189,7 @@ pub(crate) fn on_disconnected(
         // The node's event logger logs this event.
         ctx.chain
             .events()
-            .publish(NodeEvent::Peer(PeerEvent::Disconnected {
-                peer: id.to_string(),
-                reason,
-            }));
+            .publish(NodeEvent::Peer(PeerEvent::Disconnected { peer: id.to_string(), reason }));
     }
     Some(peer)
 }
@@ -327,9 +315,7 @@ fn matching_peers(ctx: &Context, choice: &PeerChoice) -> Vec<PeerId> {
         }
     };
     let all = ctx.peers.iter();
-    all.filter(|(id, peer)| is_meant(id, peer))
-        .map(|(id, _)| *id)
-        .collect()
+    all.filter(|(id, peer)| is_meant(id, peer)).map(|(id, _)| *id).collect()
 }
 
 /// Enables or disables networking. Disabling closes all connections.

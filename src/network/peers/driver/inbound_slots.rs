@@ -20,10 +20,7 @@ use crate::wire::Status;
 pub(super) fn on_new_peer(ctx: &mut Context, id: PeerId) {
     let is_full = !ctx.is_restricted() && ctx.peers.used_inbound_slots() > ctx.config.inbound_slots;
     let until = ctx.now() + REJECTION_TIME;
-    let waiting = ctx
-        .peers
-        .get_mut(&id)
-        .filter(|it| is_full && it.inbound() && !it.manual);
+    let waiting = ctx.peers.get_mut(&id).filter(|it| is_full && it.inbound() && !it.manual);
     let Some(peer) = waiting else {
         return status_exchange::start_handshake(ctx, id);
     };
@@ -33,10 +30,7 @@ pub(super) fn on_new_peer(ctx: &mut Context, id: PeerId) {
 
 /// Decides about the peers that have waited too long, or are the oldest of too many.
 pub(crate) fn check_waiting(ctx: &mut Context, now: Duration) {
-    let waiting = ctx
-        .peers
-        .iter()
-        .filter(|it| it.1.lacks_slot && !it.1.evicted);
+    let waiting = ctx.peers.iter().filter(|it| it.1.lacks_slot && !it.1.evicted);
     let mut waiting: Vec<_> = waiting.map(|(id, it)| (it.handshake_until, *id)).collect();
     waiting.sort_unstable();
     let surplus = waiting.len().saturating_sub(MAX_REJECTED);
@@ -89,10 +83,7 @@ pub(super) fn close_uncovered_duplicates(ctx: &mut Context) {
         let link = peer.connections.get(1).filter(|link| link.inbound)?;
         Some((*id, link.id, link.is_reconnect))
     });
-    let free = ctx
-        .config
-        .inbound_slots
-        .saturating_sub(ctx.peers.used_inbound_slots());
+    let free = ctx.config.inbound_slots.saturating_sub(ctx.peers.used_inbound_slots());
     for (id, link, is_reconnect) in duplicates.skip(free).collect::<Vec<_>>() {
         if is_reconnect {
             // The first connection is dead, so the peer must start again.

@@ -74,10 +74,7 @@ impl StatusExchange {
             let pause = peer.status_at.saturating_sub(since).max(SEARCH_DELAY);
             if now >= peer.status_at.max(since) + pause
                 && peer.status_request.is_none()
-                && peer
-                    .status
-                    .as_ref()
-                    .is_some_and(|it| it.total_work <= tip.chainwork)
+                && peer.status.as_ref().is_some_and(|it| it.total_work <= tip.chainwork)
             {
                 peer.schedule_status(now);
             }
@@ -142,10 +139,7 @@ pub(crate) fn start_handshake(ctx: &mut Context, id: PeerId) {
 fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
     let (now, interval) = (ctx.now(), poll_interval(ctx));
     if let Some(peer) = ctx.peers.get_mut(&id) {
-        peer.status_request = Some(StatusRequest {
-            is_poll,
-            is_crossed: false,
-        });
+        peer.status_request = Some(StatusRequest { is_poll, is_crossed: false });
         peer.status_due = None;
         peer.next_poll = now + interval;
         peer.status_requests.try_acquire(now, 1);
@@ -254,30 +248,21 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     if peer.status.is_none() {
         // The node's event logger logs the connection at a higher level.
         log::debug!(peer = %id, agent = %status.agent, height = status.best_height, "status handshake completed");
-        ctx.chain
-            .events()
-            .publish(NodeEvent::Peer(PeerEvent::Connected {
-                peer: id.to_string(),
-                address: peer.address().map_or_else(String::new, ToString::to_string),
-                inbound: peer.inbound(),
-            }));
+        ctx.chain.events().publish(NodeEvent::Peer(PeerEvent::Connected {
+            peer: id.to_string(),
+            address: peer.address().map_or_else(String::new, ToString::to_string),
+            inbound: peer.inbound(),
+        }));
     } else if ahead && at_tip && !is_gossiped && peer.ungossiped_tip.is_none() {
         // Gossip should have delivered this block, or should do so shortly.
         peer.ungossiped_tip = Some((now, status.best_hash));
     }
-    let was_behind = peer
-        .status
-        .as_ref()
-        .is_none_or(|before| before.total_work < tip.chainwork);
+    let was_behind = peer.status.as_ref().is_none_or(|before| before.total_work < tip.chainwork);
     let needs_rebroadcast = was_behind && status.best_hash == tip.hash && peer.is_basic;
     peer.agent.clone_from(&status.agent);
     peer.next_poll = poll.map_or(peer.next_poll, |poll| now + poll);
     // The status may have crossed our gossip.
-    if peer
-        .relayed
-        .take()
-        .is_some_and(|it| it.work > status.total_work)
-    {
+    if peer.relayed.take().is_some_and(|it| it.work > status.total_work) {
         peer.schedule_status(now + RETRY_DELAY);
     }
     (peer.status, peer.status_at) = (Some(status), now);
@@ -287,10 +272,7 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     if let Some(status) = chain_up_to(ctx.chain.reader(), &claim.best_hash) {
         ctx.notify_sync(SyncEvent::PeerHas { peer: key, status });
     }
-    ctx.notify_sync(SyncEvent::PeerStatus {
-        peer: key,
-        status: claim,
-    });
+    ctx.notify_sync(SyncEvent::PeerStatus { peer: key, status: claim });
     if needs_rebroadcast {
         // The peer can now validate transactions that it may have missed, but compares no digests.
         ctx.emit(Effect::RebroadcastSoon);
@@ -316,12 +298,7 @@ fn poll_interval(ctx: &Context) -> Duration {
 /// Disconnects peers that have not completed the status handshake in time.
 pub(crate) fn check_handshakes(ctx: &mut Context, now: Duration) {
     let late = |peer: &Peer| peer.status.is_none() && now >= peer.handshake_until;
-    let late: Vec<_> = ctx
-        .peers
-        .iter()
-        .filter(|(_, peer)| late(peer))
-        .map(|(id, _)| *id)
-        .collect();
+    let late: Vec<_> = ctx.peers.iter().filter(|(_, peer)| late(peer)).map(|(id, _)| *id).collect();
     for id in late {
         log::debug!(peer = %id, "status handshake timed out");
         ctx.disconnect(id);

@@ -51,10 +51,7 @@ impl PeerFinder<'_> {
     ) -> usize {
         let (mut added, mut probes) = (0, 0);
         for (peer, address, seen) in list {
-            if self
-                .book
-                .add_advertised(peer, &address, seen, self.unix, source)
-            {
+            if self.book.add_advertised(peer, &address, seen, self.unix, source) {
                 added += 1;
             } else if probes < MAX_PROBES_PER_RESPONSE
                 && !is_connected(&peer)
@@ -105,8 +102,7 @@ impl PeerFinder<'_> {
         let skip = |peer: &PeerId| skip(peer) || self.dialer.knows(peer);
         for (peer, addresses) in self.book.candidates(self.unix, salt, wanted, skip) {
             for address in addresses {
-                self.dialer
-                    .learn(Source::Advertised, peer, address, self.now);
+                self.dialer.learn(Source::Advertised, peer, address, self.now);
             }
         }
     }

@@ -99,21 +99,10 @@ impl World {
         node.book = AddressBook::from_file(serde_json::from_str(&file).unwrap());
         (node.dialer, node.failing, node.is_running) = (Dialer::default(), Vec::new(), true);
         if at != 0 {
-            node.dialer.add(
-                Source::Manual,
-                Route::from_multiaddr(&address(0, 0)).unwrap(),
-                now,
-            );
+            node.dialer.add(Source::Manual, Route::from_multiaddr(&address(0, 0)).unwrap(), now);
         }
         for (peer, addresses) in node.book.all_tried() {
-            node.dialer.add(
-                Source::Known,
-                Route::Addresses {
-                    addresses,
-                    peer: Some(peer),
-                },
-                now,
-            );
+            node.dialer.add(Source::Known, Route::Addresses { addresses, peer: Some(peer) }, now);
         }
     }
 
@@ -165,20 +154,14 @@ impl World {
         let Some(to) =
             (0..NODES).find(|to| self.accepts(from, *to) && addresses.contains(&listens(*to)))
         else {
-            return self.nodes[from]
-                .failing
-                .push((unix + DIAL_TIMEOUT.as_secs(), target, peer));
+            return self.nodes[from].failing.push((unix + DIAL_TIMEOUT.as_secs(), target, peer));
         };
         let reached = listens(to);
         self.nodes[from].dialer.connected(now, target, id(to));
         self.nodes[from].finder(unix).reached(id(to), reached);
         for (node, peer, is_inbound, requested_at) in [(from, to, false, 0), (to, from, true, unix)]
         {
-            let link = Link {
-                is_inbound,
-                since: unix,
-                requested_at,
-            };
+            let link = Link { is_inbound, since: unix, requested_at };
             self.nodes[node].links.entry(peer).or_insert(link);
             self.identify(node, peer);
         }
@@ -187,8 +170,7 @@ impl World {
     fn identify(&mut self, at: usize, peer: usize) {
         let (place, node) = (self.nodes[peer].place, &mut self.nodes[at]);
         let is_inbound = node.links[&peer].is_inbound;
-        node.finder(self.unix)
-            .identified(id(peer), address(peer, place), is_inbound);
+        node.finder(self.unix).identified(id(peer), address(peer, place), is_inbound);
         node.met.insert(peer, place);
     }
 
@@ -199,14 +181,8 @@ impl World {
         let connected = node.links.keys().copied().map(id).collect_vec();
         let is_connected = |peer: &PeerId| connected.contains(peer);
         let outbound = node.links.iter().filter(|(_, link)| !link.is_inbound);
-        let groups = outbound
-            .map(|(peer, _)| NetGroup::of(ip(*peer, 0)))
-            .collect_vec();
-        for (_, target, peer) in node
-            .failing
-            .extract_if(.., |dial| dial.0 <= unix)
-            .collect_vec()
-        {
+        let groups = outbound.map(|(peer, _)| NetGroup::of(ip(*peer, 0))).collect_vec();
+        for (_, target, peer) in node.failing.extract_if(.., |dial| dial.0 <= unix).collect_vec() {
             node.dialer.failed(now, target);
             if let Some(peer) = peer {
                 node.finder(unix).failed(&peer, &connected);
@@ -215,8 +191,7 @@ impl World {
         if self.has_liar && node.is_online() && unix % SEEKING_INTERVAL.as_secs() == 0 {
             let others = (0..NODES).filter(|other| *other != at);
             let lies = others.map(|other| (id(other), address(NODES + other, salt as u8), unix));
-            node.finder(unix)
-                .advertised(ip(NODES, 1), lies, is_connected);
+            node.finder(unix).advertised(ip(NODES, 1), lies, is_connected);
         }
         for peer in node.links.keys().copied().collect_vec() {
             let link = self.nodes[at].links.get_mut(&peer).unwrap();
@@ -226,12 +201,8 @@ impl World {
                 Duration::from_secs(unix - link.requested_at),
             ) {
                 link.requested_at = unix;
-                let list = self.nodes[peer]
-                    .book
-                    .sample_for(1, MAX_ADDRESSES, own_ip, &id(at));
-                self.nodes[at]
-                    .finder(unix)
-                    .advertised(ip(peer, 0), list, is_connected);
+                let list = self.nodes[peer].book.sample_for(1, MAX_ADDRESSES, own_ip, &id(at));
+                self.nodes[at].finder(unix).advertised(ip(peer, 0), list, is_connected);
             }
         }
         let node = &mut self.nodes[at];
@@ -317,9 +288,7 @@ fn dialer_gets_the_earlier_addresses_of_a_peer() {
     let mut node = Node::default();
     node.finder(START).identified(id(1), address(1, 0), true);
     node.finder(START).reached(id(1), address(1, 1));
-    let due = node
-        .dialer
-        .due(Duration::from_secs(START), 0, &[], |_| false);
+    let due = node.dialer.due(Duration::from_secs(START), 0, &[], |_| false);
     let (addresses, peer) = (vec![address(1, 1), address(1, 0)], Some(id(1)));
     assert_eq!(due[0].1, Route::Addresses { addresses, peer });
 }
@@ -331,9 +300,7 @@ fn advertisements_do_not_displace_an_address_that_has_worked() {
     for probes in [0, MAX_PROBES_PER_RESPONSE] {
         let lies = (0..64).map(|place| (id(1), address(9, place), START));
         node.finder(START).advertised(ip(9, 0), lies, |_| false);
-        let due = node
-            .dialer
-            .due(Duration::from_secs(START), 0, &[], |_| true);
+        let due = node.dialer.due(Duration::from_secs(START), 0, &[], |_| true);
         assert_eq!(due.len(), probes);
         assert_eq!(node.book.all_tried(), [(id(1), vec![address(1, 0)])]);
         node.finder(START).failed(&id(1), &[id(2)]);
@@ -343,8 +310,7 @@ fn advertisements_do_not_displace_an_address_that_has_worked() {
 #[test]
 fn node_without_peers_forgets_no_address() {
     let mut node = Node::default();
-    node.finder(START)
-        .advertised(ip(2, 0), [(id(1), address(1, 0), START)], |_| false);
+    node.finder(START).advertised(ip(2, 0), [(id(1), address(1, 0), START)], |_| false);
     (0..100).for_each(|day| node.finder(START + day * DAY).failed(&id(1), &[]));
     assert_eq!(node.book.len(), 1);
     node.finder(START + 100 * DAY).failed(&id(1), &[id(2)]);

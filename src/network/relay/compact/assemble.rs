@@ -24,14 +24,9 @@ pub(crate) fn assemble(
     if bytes > MAX_BLOCK_BYTES {
         return None;
     }
-    let (txids, transactions) = parts
-        .iter()
-        .map(|(txid, tx)| (txid.unwrap_or_else(|| tx.txid()), (**tx).clone()))
-        .unzip();
-    let block = Block {
-        header,
-        transactions,
-    };
+    let (txids, transactions) =
+        parts.iter().map(|(txid, tx)| (txid.unwrap_or_else(|| tx.txid()), (**tx).clone())).unzip();
+    let block = Block { header, transactions };
     let mut block = PreparedBlock::received(Arc::new(block)).with_txids(txids);
     block.matches_header(spec).then_some(block)
 }
@@ -42,9 +37,5 @@ pub(crate) fn pick(block: &Block, indexes: &[u32]) -> Vec<Transaction> {
         let index = usize::try_from(*index).ok()?;
         block.transactions.get(index).cloned()
     };
-    indexes
-        .iter()
-        .map(at)
-        .collect::<Option<_>>()
-        .unwrap_or_default()
+    indexes.iter().map(at).collect::<Option<_>>().unwrap_or_default()
 }

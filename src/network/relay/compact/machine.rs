@@ -47,10 +47,7 @@ pub(crate) enum Action {
         ids: Vec<ShortId>,
     },
     /// Request missing transactions from the announcing peer.
-    Request {
-        fill: ReconstructionId,
-        request: BlockTransactionsRequest,
-    },
+    Request { fill: ReconstructionId, request: BlockTransactionsRequest },
     /// Assemble the block and check its merkle root.
     Assemble {
         fill: ReconstructionId,
@@ -185,9 +182,7 @@ impl CompactBlocks {
     /// The reconstructions of a block that have not stalled.
     fn active(&self, block: &BlockHash) -> impl Iterator<Item = &Reconstruction> {
         let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
-        entries
-            .map(|(_, entry)| entry)
-            .filter(|it| !it.is_stalled())
+        entries.map(|(_, entry)| entry).filter(|it| !it.is_stalled())
     }
 
     /// Returns the number of active reconstructions of a block, and whether one has completed.
@@ -217,9 +212,7 @@ impl CompactBlocks {
         let to_part = |(txid, tx)| (Some(txid), tx);
         let matches = matches.into_iter().map(|found| found.map(to_part));
         let matches = matches.chain(std::iter::repeat(None));
-        let found: Vec<_> = std::iter::once(coinbase)
-            .chain(matches.take(count))
-            .collect();
+        let found: Vec<_> = std::iter::once(coinbase).chain(matches.take(count)).collect();
         if found.iter().all(Option::is_some) {
             return self.assemble(fill, header, found.into_iter().flatten().collect());
         }
@@ -248,11 +241,8 @@ impl CompactBlocks {
         };
         let entry = self.entries.get_mut(&fill)?;
         entry.has_requested = true;
-        entry.state = State::Requesting(Request {
-            header,
-            found,
-            stall_at: Some(now + STALL_TIMEOUT),
-        });
+        entry.state =
+            State::Requesting(Request { header, found, stall_at: Some(now + STALL_TIMEOUT) });
         Some(Action::Request { fill, request })
     }
 
@@ -263,9 +253,7 @@ impl CompactBlocks {
 
     fn may_begin(&mut self, now: Duration, peer: PeerKey) -> bool {
         let quota = self.quotas.entry(peer);
-        quota
-            .or_insert_with(|| block_transactions_quota().with_margin())
-            .try_acquire(now, 1)
+        quota.or_insert_with(|| block_transactions_quota().with_margin()).try_acquire(now, 1)
     }
 
     fn may_request(&self, peer: PeerKey) -> bool {
@@ -348,11 +336,7 @@ impl CompactBlocks {
         transactions: Vec<Part>,
     ) -> Option<Action> {
         self.entries.get_mut(&fill)?.state = State::Assembling(header);
-        Some(Action::Assemble {
-            fill,
-            header,
-            transactions,
-        })
+        Some(Action::Assemble { fill, header, transactions })
     }
 
     /// Handles the assembly result; `None` means that the transactions do not match the header.
@@ -371,13 +355,8 @@ impl CompactBlocks {
         };
         entry.state = State::Validating(Arc::clone(block.block()));
         let announce = !entry.relayed;
-        self.entries
-            .retain(|other, _| other.block != fill.block || *other == fill);
-        Some(Action::Submit {
-            peer: fill.peer,
-            block,
-            announce,
-        })
+        self.entries.retain(|other, _| other.block != fill.block || *other == fill);
+        Some(Action::Submit { peer: fill.peer, block, announce })
     }
 
     /// Ends a failed reconstruction.
@@ -439,12 +418,7 @@ impl CompactBlocks {
 
     /// Abandons the reconstructions that are waiting for a disconnected peer.
     pub(crate) fn remove_peer(&mut self, now: Duration, peer: PeerKey) -> Vec<Action> {
-        let own: Vec<_> = self
-            .entries
-            .keys()
-            .filter(|it| it.peer == peer)
-            .copied()
-            .collect();
+        let own: Vec<_> = self.entries.keys().filter(|it| it.peer == peer).copied().collect();
         let failed = |fill| self.on_request_failed(now, fill);
         let actions = own.into_iter().filter_map(failed).collect();
         self.quotas.remove(&peer);

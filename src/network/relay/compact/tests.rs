@@ -71,9 +71,7 @@ fn fill(block: &Block) -> ReconstructionId {
 /// The lookup result of a mempool that has the transactions whose index satisfies `knows`.
 fn matches(block: &Block, knows: impl Fn(usize) -> bool) -> Vec<Option<HashedTx>> {
     let others = block.transactions.iter().enumerate().skip(1);
-    others
-        .map(|(index, tx)| knows(index).then(|| (tx.txid(), Arc::new(tx.clone()))))
-        .collect()
+    others.map(|(index, tx)| knows(index).then(|| (tx.txid(), Arc::new(tx.clone())))).collect()
 }
 
 /// Announces `block` and supplies the mempool lookup result.
@@ -98,11 +96,7 @@ fn begin(
 /// Performs an [`Action::Assemble`].
 fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<Action> {
     match action {
-        Some(Action::Assemble {
-            fill,
-            header,
-            transactions,
-        }) => {
+        Some(Action::Assemble { fill, header, transactions }) => {
             assert!(compact.is_reconstructing(&fill.block));
             let block = assemble(&ChainSpec::regtest(), header, &transactions);
             compact.assembled(ms(0), fill, block.map(Box::new))
@@ -120,10 +114,7 @@ fn holds_up_sync(compact: &CompactBlocks) -> bool {
 }
 
 fn arriving_until(until: u64) -> Progress {
-    Progress {
-        until: ms(until),
-        is_receiving: true,
-    }
+    Progress { until: ms(until), is_receiving: true }
 }
 
 proptest! {
@@ -161,16 +152,10 @@ fn failed_transaction_request_falls_back_to_full_download() {
     for response in [vec![], vec![transaction(1)]] {
         let action = begin(&mut compact, 0, &block, |index| index < 3);
         assert!(matches!(action, Some(Action::Request { .. })));
-        assert!(is_full_download(
-            compact.on_response(ms(0), at, response),
-            &block
-        ));
+        assert!(is_full_download(compact.on_response(ms(0), at, response), &block));
     }
     begin(&mut compact, 20_000, &block, |_| false);
-    assert!(is_full_download(
-        compact.on_request_failed(ms(20_000), at),
-        &block
-    ));
+    assert!(is_full_download(compact.on_request_failed(ms(20_000), at), &block));
 
     begin(&mut compact, 20_000, &block, |_| false);
     assert!(compact.tick(ms(21_999)).is_empty());
@@ -179,10 +164,7 @@ fn failed_transaction_request_falls_back_to_full_download() {
 
     begin(&mut compact, 40_000, &block, |_| false);
     assert!(compact.remove_peer(ms(40_000), PeerKey(2)).is_empty());
-    assert!(is_full_download(
-        compact.remove_peer(ms(40_000), PEER).pop(),
-        &block
-    ));
+    assert!(is_full_download(compact.remove_peer(ms(40_000), PEER).pop(), &block));
 }
 
 /// A stopped or restarting mempool returns no matches, so all transactions are requested.
@@ -190,11 +172,7 @@ fn failed_transaction_request_falls_back_to_full_download() {
 fn empty_mempool_result_requests_all_transactions() {
     let block = block(0, 4);
     let mut compact = CompactBlocks::default();
-    assert!(
-        compact
-            .announced(ms(0), PEER, announce(&block), true)
-            .is_some()
-    );
+    assert!(compact.announced(ms(0), PEER, announce(&block), true).is_some());
     let action = compact.matched(ms(0), fill(&block), Vec::new(), false);
     assert!(
         matches!(action, Some(Action::Request { request, .. }) if request.indexes() == [1, 2, 3])
@@ -208,18 +186,11 @@ fn short_id_collision_falls_back_to_full_download() {
     let mut compact = CompactBlocks::default();
     let mut twice = announce(&block);
     twice.short_ids[3] = twice.short_ids[0];
-    assert!(is_full_download(
-        compact.announced(ms(0), PEER, twice, true),
-        &block
-    ));
+    assert!(is_full_download(compact.announced(ms(0), PEER, twice, true), &block));
 
     let mut found = matches(&block, |_| true);
     found[2] = Some((transaction(99).txid(), Arc::new(transaction(99))));
-    assert!(
-        compact
-            .announced(ms(0), PEER, announce(&block), true)
-            .is_some()
-    );
+    assert!(compact.announced(ms(0), PEER, announce(&block), true).is_some());
     let action = compact.matched(ms(0), fill(&block), found, false);
     assert!(is_full_download(run_assembly(&mut compact, action), &block));
 
@@ -266,10 +237,7 @@ fn forged_compact_block_does_not_block_the_real_one() {
     assert_eq!(taken, [true, true, true, false]);
     for forger in &forgers[..3] {
         let block = block.hash();
-        let at = ReconstructionId {
-            block,
-            peer: *forger,
-        };
+        let at = ReconstructionId { block, peer: *forger };
         compact.matched(ms(20_000), at, Vec::new(), false);
     }
     let given_up = compact.tick(ms(30_000));
@@ -288,10 +256,7 @@ fn response_that_is_arriving_is_awaited_and_not_requested_again() {
 
     let (block_hash, peer) = (block.hash(), PeerKey(2));
     compact.announced(ms(19_000), peer, announce(&block), false);
-    let second = ReconstructionId {
-        block: block_hash,
-        peer,
-    };
+    let second = ReconstructionId { block: block_hash, peer };
     let action = compact.matched(ms(19_000), second, Vec::new(), false);
     assert!(action.is_none(), "{action:?}");
 
@@ -307,10 +272,7 @@ fn second_announcement_leaves_the_block_to_the_first_sender_until_it_stalls() {
     begin(&mut compact, 0, &block, |_| false);
     compact.announced(ms(1), peer, announce(&block), false);
     assert!(compact.senders_of(block.hash()).eq([PEER]));
-    let second = ReconstructionId {
-        peer,
-        ..fill(&block)
-    };
+    let second = ReconstructionId { peer, ..fill(&block) };
     assert!(compact.matched(ms(1), second, Vec::new(), true).is_none());
     assert!(holds_up_sync(&compact));
     assert!(is_full_download(compact.tick(ms(2_000)).pop(), &block));
@@ -419,10 +381,7 @@ fn alternating_attackers_cannot_delay_a_block() {
     let mut compact = CompactBlocks::default();
     let fetched_at = (0_u64..10).map(|turn| turn * 500).find(|now| {
         let peer = PeerKey(6 + now / 500 % 2);
-        let at = ReconstructionId {
-            block: block.hash(),
-            peer,
-        };
+        let at = ReconstructionId { block: block.hash(), peer };
         // The attacker fails its previous request with an empty response and announces again.
         let given_up = compact.on_response(ms(*now), at, Vec::new());
         compact.announced(ms(*now), peer, announce(&block), false);
@@ -437,10 +396,7 @@ fn alternating_attackers_cannot_delay_a_block() {
 #[test]
 fn mutated_block_is_not_assembled() {
     let block = block(0, 6);
-    let parts = block
-        .transactions
-        .iter()
-        .map(|tx| (None, Arc::new(tx.clone())));
+    let parts = block.transactions.iter().map(|tx| (None, Arc::new(tx.clone())));
     let (spec, mut parts) = (ChainSpec::regtest(), parts.collect::<Vec<_>>());
     assert!(assemble(&spec, block.header, &parts).is_some());
     parts.extend_from_within(4..);
@@ -492,9 +448,5 @@ fn concurrent_reconstructions_and_requests_are_bounded() {
     });
     assert_eq!(taken.count(), 8);
     compact.forget(&blocks[0].hash());
-    assert!(
-        compact
-            .announced(ms(0), PEER, announce(&blocks[19]), true)
-            .is_some()
-    );
+    assert!(compact.announced(ms(0), PEER, announce(&blocks[19]), true).is_some());
 }

@@ -48,27 +48,20 @@ pub(super) fn check_announcement(
     }
     let (hash, bytes) = (header.hash(), data.len());
     // The header may be known without the block.
-    let have = reader
-        .header_info(&hash)
-        .is_some_and(|info| info.tx_count.is_some());
+    let have = reader.header_info(&hash).is_some_and(|info| info.tx_count.is_some());
     if have {
         AnnouncementResult::Known { hash, form, bytes }
     } else {
-        AnnouncementResult::NewBlock {
-            hash,
-            form,
-            bytes,
-            content,
-        }
+        AnnouncementResult::NewBlock { hash, form, bytes, content }
     }
 }
 
 fn announcement_result(error: &SubmitError, header: &BlockHeader) -> AnnouncementResult {
     match error {
         SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
-        SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent {
-            parent: header.prev_block,
-        },
+        SubmitError::UnknownParent(_) => {
+            AnnouncementResult::UnknownParent { parent: header.prev_block }
+        }
         // On an invalid chain, the header itself is valid, so the relaying peer may be honest.
         SubmitError::KnownInvalid(_)
         | SubmitError::InvalidParent(_)
@@ -94,13 +87,8 @@ pub(super) async fn submit_gossip_block(
         Err(gone) => return TaskResult::ChainStopped(gone),
     };
     let has = snapshots.add_chain(chain.reader(), &hash);
-    let result = |snapshot| TaskResult::GossipBlockValidated {
-        source,
-        hash,
-        result,
-        has,
-        snapshot,
-    };
+    let result =
+        |snapshot| TaskResult::GossipBlockValidated { source, hash, result, has, snapshot };
     with_snapshot(chain, snapshots, result).await
 }
 
@@ -116,10 +104,6 @@ pub(super) async fn submit_gossip_header(
         Err(error) if headers_result(&error).is_some() => None,
         Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };
-    let result = |snapshot| TaskResult::GossipHeaderSubmitted {
-        source,
-        has,
-        snapshot,
-    };
+    let result = |snapshot| TaskResult::GossipHeaderSubmitted { source, has, snapshot };
     with_snapshot(chain, snapshots, result).await
 }

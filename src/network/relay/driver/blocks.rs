@@ -97,9 +97,7 @@ impl BlockRelay {
 
     /// Checks an announcement, unless its sender has used up its quota.
     pub(crate) fn on_message(&mut self, ctx: &mut Context, message: Incoming) {
-        let Incoming {
-            source, id, data, ..
-        } = message;
+        let Incoming { source, id, data, .. } = message;
         if self.quota.has_capacity(source, 1) {
             self.check_announcement(ctx, source, id, data);
         } else {
@@ -120,10 +118,7 @@ impl BlockRelay {
     /// Checks the held announcements whose parent has become known, and drops the expired ones.
     pub(crate) fn release_orphans(&mut self, ctx: &mut Context) {
         let reader = ctx.chain.reader();
-        for orphan in self
-            .orphans
-            .take_ready(|parent| reader.header_info(parent).is_some())
-        {
+        for orphan in self.orphans.take_ready(|parent| reader.header_info(parent).is_some()) {
             self.check_announcement(ctx, orphan.source, orphan.id, orphan.data);
         }
         for orphan in self.orphans.take_expired(ctx.now()) {
@@ -141,18 +136,11 @@ impl BlockRelay {
     ) {
         let outcome = block_validation::check_announcement(&ctx.chain, &self.source, &data);
         if let AnnouncementResult::UnknownParent { parent } = outcome {
-            let orphan = Orphan {
-                source,
-                id,
-                parent,
-                data,
-            };
+            let orphan = Orphan { source, id, parent, data };
             return self.hold_orphan(ctx, orphan);
         }
         let announced = match &outcome {
-            AnnouncementResult::NewBlock {
-                hash, form, bytes, ..
-            }
+            AnnouncementResult::NewBlock { hash, form, bytes, .. }
             | AnnouncementResult::Known { hash, form, bytes } => Some((*hash, *form, *bytes)),
             _ => None,
         };
@@ -162,11 +150,7 @@ impl BlockRelay {
             (form != Form::Whole || may_forward_in_full(ctx, bytes))
                 && self.recent_blocks.note(hash, form)
         });
-        let relay = if is_first {
-            outcome.relay()
-        } else {
-            MessageAcceptance::Ignore
-        };
+        let relay = if is_first { outcome.relay() } else { MessageAcceptance::Ignore };
         if relay == MessageAcceptance::Ignore {
             count_ignored(ctx, source);
         }
@@ -197,11 +181,9 @@ impl BlockRelay {
         });
         match (block, peer) {
             (Announced::Whole(block), _) => self.submit_block(ctx, Some(source), *block),
-            (Announced::Compact(compact), Some(peer)) => ctx.emit(Effect::CompactBlock {
-                peer,
-                compact,
-                relayed,
-            }),
+            (Announced::Compact(compact), Some(peer)) => {
+                ctx.emit(Effect::CompactBlock { peer, compact, relayed })
+            }
             (Announced::Compact(_), None) => {}
             // Sync downloads the block once its header is stored.
             (Announced::Header(header), _) => self.submit_header(ctx, Some(source), header),
@@ -219,9 +201,7 @@ impl BlockRelay {
     ) -> bool {
         exceeds_tip_work(ctx.chain.reader(), header)
             || source.is_some_and(|source| ctx.is_allowed(&source))
-            || self
-                .side_blocks
-                .try_acquire(ctx.now(), bytes.max(MIN_SIDE_BLOCK_COST) as u64)
+            || self.side_blocks.try_acquire(ctx.now(), bytes.max(MIN_SIDE_BLOCK_COST) as u64)
     }
 
     /// Submits a gossiped block to the chain.

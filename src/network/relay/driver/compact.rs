@@ -49,28 +49,19 @@ impl CompactDriver {
                         let purpose = Outgoing::BlockTransactions(fill);
                         ctx.send_request(peer, Request::BlockTransactions(request), purpose);
                     }
-                    None => self.drive(ctx, blocks, |machine, now| {
-                        machine.on_request_failed(now, fill)
-                    }),
+                    None => {
+                        self.drive(ctx, blocks, |machine, now| machine.on_request_failed(now, fill))
+                    }
                 }
             }
-            Action::Assemble {
-                fill,
-                header,
-                transactions,
-            } => {
+            Action::Assemble { fill, header, transactions } => {
                 let spec = Arc::clone(ctx.chain.reader().spec());
-                ctx.tasks
-                    .spawn_blocking(move || TaskResult::CompactAssembled {
-                        fill,
-                        block: assemble(&spec, header, &transactions).map(Box::new),
-                    });
+                ctx.tasks.spawn_blocking(move || TaskResult::CompactAssembled {
+                    fill,
+                    block: assemble(&spec, header, &transactions).map(Box::new),
+                });
             }
-            Action::Submit {
-                peer,
-                mut block,
-                announce,
-            } => {
+            Action::Submit { peer, mut block, announce } => {
                 // The assembly has cached the result of the checks.
                 if announce && let Ok(checked) = block.check(ctx.chain.reader().spec()) {
                     blocks.publish_block(ctx, &checked);
@@ -92,7 +83,5 @@ impl CompactDriver {
 pub(crate) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
     let work = ctx.chain.reader().tip().chainwork;
     let others = ctx.peers.iter().filter(|(id, _)| *id != announcer);
-    others
-        .filter_map(|(_, peer)| peer.status.as_ref())
-        .any(|status| status.total_work > work)
+    others.filter_map(|(_, peer)| peer.status.as_ref()).any(|status| status.total_work > work)
 }

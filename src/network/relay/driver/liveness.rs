@@ -69,7 +69,6 @@ pub(crate) fn check(ctx: &mut Context, now: Duration) {
 /// suspected of broken gossip.
 pub(super) fn clear_ungossiped_tip(ctx: &mut Context, block: BlockHash) {
     for (_, peer) in ctx.peers.iter_mut() {
-        peer.ungossiped_tip
-            .take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
+        peer.ungossiped_tip.take_if(|(_, ungossiped_tip)| *ungossiped_tip == block);
     }
 }

@@ -21,11 +21,7 @@ fn page(mempool: &MempoolHandle, after: Option<MempoolCursor>, budget: usize) ->
     let page = mempool.page_blocking(after.map(Cursor::from_bytes), max_bytes);
     let (txids, transactions): (Vec<_>, _) = page.transactions.into_iter().unzip();
     mempool.mark_broadcast(txids);
-    MempoolPage {
-        transactions,
-        next: page.next.map(Cursor::to_bytes),
-        ..MempoolPage::default()
-    }
+    MempoolPage { transactions, next: page.next.map(Cursor::to_bytes), ..MempoolPage::default() }
 }
 
 /// The IDs of the page that follows `after`, among the transactions that pass `filter`. Those
@@ -62,9 +58,5 @@ fn transactions(mempool: &MempoolHandle, txids: Vec<Txid>, budget: usize) -> Mem
         ages.push(u32::try_from(age).unwrap_or(u32::MAX));
     }
     mempool.mark_broadcast(transactions.iter().map(|transaction| transaction.txid()));
-    MempoolPage {
-        transactions,
-        ages,
-        ..MempoolPage::default()
-    }
+    MempoolPage { transactions, ages, ..MempoolPage::default() }
 }

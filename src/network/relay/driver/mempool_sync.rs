@@ -73,11 +73,8 @@ impl MempoolSyncDriver {
     /// Requests a page from the peer whose turn it is, if any.
     pub(crate) fn request_page(&mut self, ctx: &mut Context, relay: &TransactionRelay) {
         let (now, tip) = (ctx.now(), ctx.chain.reader().tip().hash);
-        let Some(PageRequest {
-            peer: key,
-            after,
-            has_gap,
-        }) = self.schedule.next_request(now, ctx.mempool.digest(), tip)
+        let Some(PageRequest { peer: key, after, has_gap }) =
+            self.schedule.next_request(now, ctx.mempool.digest(), tip)
         else {
             return;
         };

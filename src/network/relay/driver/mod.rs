@@ -26,11 +26,7 @@ use crate::relay::gossip::{Inbox, Incoming, Kind};
 /// penalized, and otherwise after it.
 pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
     match event {
-        Event::Message {
-            propagation_source: source,
-            message_id: id,
-            message,
-        } => {
+        Event::Message { propagation_source: source, message_id: id, message } => {
             if let Some(peer) = ctx.peers.get_mut(&source) {
                 peer.received += 1;
             }
@@ -40,12 +36,7 @@ pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
             } else {
                 Kind::Transactions
             };
-            let message = Incoming {
-                kind,
-                source,
-                id,
-                data: message.data,
-            };
+            let message = Incoming { kind, source, id, data: message.data };
             inbox.push(ctx.now(), message);
         }
         Event::Subscribed { peer_id, topic } => {

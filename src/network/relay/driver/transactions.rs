@@ -34,9 +34,7 @@ const EARLY_REBROADCAST_DELAY: Duration = Duration::from_millis(500);
 const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// While gossip arrives at this rate, more of it may be queued for us on a slow link.
-const BUSY_RATE: MinRate = MinRate {
-    kbit_per_second: 200,
-};
+const BUSY_RATE: MinRate = MinRate { kbit_per_second: 200 };
 /// How long that lasts after a batch, at most: a full one takes 2.6 s at that rate.
 const MAX_RECEIVING_TIME: Duration = Duration::from_secs(3);
 /// Orphans whose source is remembered: as many as the mempool holds.
@@ -202,10 +200,7 @@ impl TransactionRelay {
 
     /// Starts a rebroadcast if it is due. It takes the place of mempool sync for basic peers.
     pub(crate) fn rebroadcast_if_due(&mut self, ctx: &mut Context, now: Duration) {
-        if ctx
-            .peers
-            .iter()
-            .any(|(_, peer)| peer.is_basic && peer.status.is_some())
+        if ctx.peers.iter().any(|(_, peer)| peer.is_basic && peer.status.is_some())
             && self.take_rebroadcast_due(now)
         {
             let mempool = ctx.mempool.clone();
@@ -227,18 +222,13 @@ impl TransactionRelay {
     /// Rebroadcasts our own transactions soon.
     pub(crate) fn rebroadcast_soon(&mut self, now: Duration) {
         let earliest = self.last_rebroadcast + MIN_REBROADCAST_INTERVAL;
-        self.rebroadcast_timer
-            .advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));
+        self.rebroadcast_timer.advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));
     }
 
     /// Rebroadcasts our own unconfirmed transactions to all peers but the `excluded` ones. `own` must
     /// list parents before children.
     pub(crate) fn rebroadcast_own(&mut self, own: &[Arc<Transaction>], excluded: &[PeerKey]) {
-        let begin = if own.len() > MAX_REBROADCAST {
-            self.next_rebroadcast % own.len()
-        } else {
-            0
-        };
+        let begin = if own.len() > MAX_REBROADCAST { self.next_rebroadcast % own.len() } else { 0 };
         let count = own.len().min(MAX_REBROADCAST);
         self.next_rebroadcast = begin + count;
         for transaction in own.iter().cycle().skip(begin).take(count) {
@@ -330,11 +320,7 @@ mod tests {
             reported.map(|transaction| transaction.lock_time).collect()
         };
         let times = [(); 3].map(|()| repeat(&own));
-        assert!(
-            times
-                .iter()
-                .all(|reported| reported.len() == MAX_REBROADCAST)
-        );
+        assert!(times.iter().all(|reported| reported.len() == MAX_REBROADCAST));
         let all: HashSet<u32> = times.into_iter().flatten().collect();
         assert_eq!(all.len(), own.len());
         assert_eq!(repeat(&own[..3]), [0, 1, 2], "the order is preserved");

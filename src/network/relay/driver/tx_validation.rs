@@ -57,12 +57,7 @@ pub(super) async fn validate_mempool_page(
     page: MempoolPage,
     tip: BlockHash,
 ) -> PageResult {
-    let MempoolPage {
-        transactions,
-        next,
-        ages,
-        ..
-    } = page;
+    let MempoolPage { transactions, next, ages, .. } = page;
     let from = TxSource::Peer(source.to_string().into());
     let results = mempool.submit_aged(transactions.clone(), ages.clone(), from);
     let results = results.await;
@@ -132,13 +127,7 @@ fn batch_result(
         None if all_valid && !new.is_empty() => MessageAcceptance::Accept,
         None => MessageAcceptance::Ignore,
     };
-    BatchResult {
-        relay,
-        misbehavior,
-        is_complete: all_valid,
-        orphans,
-        new,
-    }
+    BatchResult { relay, misbehavior, is_complete: all_valid, orphans, new }
 }
 
 #[cfg(test)]
@@ -163,53 +152,23 @@ mod tests {
     /// signature in it and penalize us.
     #[test]
     fn only_fully_validated_batches_are_relayed() {
-        let accepted = |newly| {
-            Ok(Accepted {
-                txid: Txid::ZERO,
-                fee: Amount::ZERO,
-                size: 100,
-                newly,
-            })
-        };
-        let unknown = || {
-            Err(RejectError::MissingInputs {
-                outpoint: OutPoint::NULL,
-            })
-        };
+        let accepted =
+            |newly| Ok(Accepted { txid: Txid::ZERO, fee: Amount::ZERO, size: 100, newly });
+        let unknown = || Err(RejectError::MissingInputs { outpoint: OutPoint::NULL });
         let check = |results, relay, misbehavior, new| {
             let result = result_of(results);
             assert_eq!((result.relay, result.misbehavior), (relay, misbehavior));
             assert_eq!(result.new.len(), new);
         };
         let (good, known) = (accepted(true), accepted(false));
-        check(
-            vec![good.clone(), known.clone()],
-            MessageAcceptance::Accept,
-            None,
-            1,
-        );
+        check(vec![good.clone(), known.clone()], MessageAcceptance::Accept, None, 1);
         let in_chain = Err(RejectError::AlreadyKnown);
-        check(
-            vec![good.clone(), in_chain],
-            MessageAcceptance::Accept,
-            None,
-            1,
-        );
+        check(vec![good.clone(), in_chain], MessageAcceptance::Accept, None, 1);
         check(vec![known], MessageAcceptance::Ignore, None, 0);
-        check(
-            vec![good.clone(), unknown()],
-            MessageAcceptance::Ignore,
-            None,
-            1,
-        );
+        check(vec![good.clone(), unknown()], MessageAcceptance::Ignore, None, 1);
         let misbehavior = Some(Misbehavior::InvalidTransaction);
         let bad = Err(RejectError::Coinbase);
-        check(
-            vec![good, unknown(), bad],
-            MessageAcceptance::Reject,
-            misbehavior,
-            1,
-        );
+        check(vec![good, unknown(), bad], MessageAcceptance::Reject, misbehavior, 1);
     }
 
     /// Only locally submitted transactions are rebroadcast.
@@ -221,9 +180,7 @@ mod tests {
         let mempool = running.handle();
         let transaction = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 1_000_000)]);
         let (ours, theirs) = (transaction(0), transaction(1));
-        mempool
-            .submit_blocking(ours.clone(), TxSource::Local)
-            .unwrap();
+        mempool.submit_blocking(ours.clone(), TxSource::Local).unwrap();
         let peer = TxSource::Peer("a peer".into());
         mempool.submit_blocking(theirs, peer).unwrap();
         assert_eq!(mempool.local_transactions_blocking(), [Arc::new(ours)]);

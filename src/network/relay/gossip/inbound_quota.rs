@@ -132,10 +132,8 @@ impl InboundQuota {
                 continue;
             };
             for (connection, (peer, _)) in &self.quotas {
-                let event = HandlerEvent::Message {
-                    rpc: rpc.clone(),
-                    invalid_messages: Vec::new(),
-                };
+                let event =
+                    HandlerEvent::Message { rpc: rpc.clone(), invalid_messages: Vec::new() };
                 // Gossipsub ignores the control messages of a peer with a low score.
                 with_score(&mut self.inner, &[*peer], f64::INFINITY, |gossip| {
                     gossip.on_connection_handler_event(*peer, *connection, event);
@@ -175,17 +173,10 @@ impl InboundQuota {
         topic: &TopicHash,
         data: &[u8],
     ) -> bool {
-        while self
-            .admitted
-            .front()
-            .is_some_and(|it| *it.1 + COPY_TIME <= now)
-        {
+        while self.admitted.front().is_some_and(|it| *it.1 + COPY_TIME <= now) {
             self.admitted.pop_front();
         }
-        let (id, cost) = (
-            message_id(topic, data),
-            MESSAGE_COST + data.len() / DATA_DISCOUNT,
-        );
+        let (id, cost) = (message_id(topic, data), MESSAGE_COST + data.len() / DATA_DISCOUNT);
         let is_admitted = !self.admitted.contains_key(&id) && self.admits(now, connection, cost);
         // Gossipsub ignores a peer with a low score, whose message must not suppress the copies.
         let score = |(peer, _): &(PeerId, _)| self.inner.peer_score(peer);
@@ -291,8 +282,7 @@ impl NetworkBehaviour for InboundQuota {
                 self.block_senders.insert(peer);
             }
             if self.quotas.contains_key(&id) {
-                rpc.messages
-                    .retain(|it| self.admits_message(now, id, &it.topic, &it.data));
+                rpc.messages.retain(|it| self.admits_message(now, id, &it.topic, &it.data));
                 let mut cost = ControlCost(0);
                 rpc.control_msgs.iter().for_each(|it| it.hash(&mut cost));
                 if !self.admits(now, id, cost.0) {
@@ -353,10 +343,7 @@ mod tests {
     #[test]
     fn only_public_inbound_peers_have_a_quota_and_get_no_idontwant() {
         let mut gossip = gossip();
-        for (id, ip) in ["192.168.0.2", "9.9.9.9", "9.9.9.9"]
-            .into_iter()
-            .enumerate()
-        {
+        for (id, ip) in ["192.168.0.2", "9.9.9.9", "9.9.9.9"].into_iter().enumerate() {
             let (id, peer) = (ConnectionId::new_unchecked(id), PeerId::random());
             let address = format!("/ip4/{ip}/tcp/1").parse().unwrap();
             let handler =

@@ -64,12 +64,7 @@ mod tests {
     use crate::testing::ms;
 
     fn message(kind: Kind) -> Incoming {
-        Incoming {
-            kind,
-            source: PeerId::random(),
-            id: MessageId::new(&[]),
-            data: Vec::new(),
-        }
+        Incoming { kind, source: PeerId::random(), id: MessageId::new(&[]), data: Vec::new() }
     }
 
     #[test]

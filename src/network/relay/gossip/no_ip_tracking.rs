@@ -25,10 +25,7 @@ pub(super) fn forward_without_ip(gossip: &mut GossipBehaviour, event: FromSwarm)
                     *send_back_addr = Multiaddr::empty();
                 }
             }
-            let new = ConnectionEstablished {
-                endpoint: &endpoint,
-                ..new
-            };
+            let new = ConnectionEstablished { endpoint: &endpoint, ..new };
             gossip.on_swarm_event(FromSwarm::ConnectionEstablished(new));
         }
         // This event carries only a new remote address.
@@ -54,10 +51,8 @@ mod tests {
 
     /// Gossipsub with default scoring, which penalizes more than ten peers on one IP.
     fn with_ip_scoring() -> GossipBehaviour {
-        let config = ConfigBuilder::default()
-            .validation_mode(ValidationMode::Anonymous)
-            .build()
-            .unwrap();
+        let config =
+            ConfigBuilder::default().validation_mode(ValidationMode::Anonymous).build().unwrap();
         let filter = MaxCountSubscriptionFilter {
             filter: WhitelistSubscriptionFilter(HashSet::new()),
             max_subscribed_topics: 4,
@@ -66,9 +61,7 @@ mod tests {
         let privacy = MessageAuthenticity::Anonymous;
         let mut gossip =
             GossipBehaviour::new_with_subscription_filter(privacy, config, filter).unwrap();
-        gossip
-            .with_peer_score(PeerScoreParams::default(), PeerScoreThresholds::default())
-            .unwrap();
+        gossip.with_peer_score(PeerScoreParams::default(), PeerScoreThresholds::default()).unwrap();
         gossip
     }
 

@@ -46,9 +46,7 @@ impl Orphans {
 
     /// Removes the announcements whose parent is now known.
     pub(crate) fn take_ready(&mut self, is_known: impl Fn(&BlockHash) -> bool) -> Vec<Orphan> {
-        let ready = self
-            .0
-            .extract_if(.., |(_, orphan)| is_known(&orphan.parent));
+        let ready = self.0.extract_if(.., |(_, orphan)| is_known(&orphan.parent));
         ready.map(|(_, orphan)| orphan).collect()
     }
 

@@ -36,10 +36,7 @@ pub(crate) struct Outbox {
 
 impl Default for Outbox {
     fn default() -> Self {
-        Self {
-            batches: Vec::new(),
-            quota: TokenBucket::new(BATCHES_PER_PERIOD, PERIOD),
-        }
+        Self { batches: Vec::new(), quota: TokenBucket::new(BATCHES_PER_PERIOD, PERIOD) }
     }
 }
 
@@ -57,10 +54,10 @@ impl Outbox {
                 && batch.transactions.len() < MAX_BATCH_TRANSACTIONS
                 && batch.bytes + bytes <= BATCH_TARGET_BYTES
         };
-        let mut batch = self.batches.pop_if(fits).unwrap_or_else(|| Batch {
-            excluded: excluded.to_vec(),
-            ..Batch::default()
-        });
+        let mut batch = self
+            .batches
+            .pop_if(fits)
+            .unwrap_or_else(|| Batch { excluded: excluded.to_vec(), ..Batch::default() });
         batch.transactions.push(transaction);
         batch.bytes += bytes;
         self.batches.push(batch);

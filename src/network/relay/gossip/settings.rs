@@ -93,10 +93,7 @@ pub(super) fn message_id(topic: &TopicHash, data: &[u8]) -> MessageId {
 
 /// Builds the behaviour, subscribed to both topics.
 pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
-    let fail = |reason: String| NetworkError::Setup {
-        part: "gossip",
-        reason,
-    };
+    let fail = |reason: String| NetworkError::Setup { part: "gossip", reason };
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         // Forward a message only after we report its validation result.
@@ -137,13 +134,9 @@ pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
     let mut behaviour =
         Behaviour::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
             .map_err(|error| fail(error.into()))?;
-    behaviour
-        .with_peer_score(score_params(topics), score_thresholds())
-        .map_err(fail)?;
+    behaviour.with_peer_score(score_params(topics), score_thresholds()).map_err(fail)?;
     for topic in [&topics.blocks, &topics.transactions] {
-        behaviour
-            .subscribe(topic)
-            .map_err(|error| fail(error.to_string()))?;
+        behaviour.subscribe(topic).map_err(|error| fail(error.to_string()))?;
     }
     Ok(behaviour)
 }
@@ -163,10 +156,7 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
     PeerScoreParams {
         topics: [
             (topics.blocks.hash(), topic_score(1.0, 30.0, -100.0)),
-            (
-                topics.transactions.hash(),
-                topic_score(0.01, 1_000.0, -10.0),
-            ),
+            (topics.transactions.hash(), topic_score(0.01, 1_000.0, -10.0)),
         ]
         .into(),
         topic_score_cap: 0.0,

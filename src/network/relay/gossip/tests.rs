@@ -25,11 +25,7 @@ fn topics() -> Topics {
 fn swarm() -> Swarm<GossipBehaviour> {
     SwarmBuilder::with_new_identity()
         .with_tokio()
-        .with_tcp(
-            tcp::Config::default(),
-            noise::Config::new,
-            yamux::Config::default,
-        )
+        .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
         .unwrap()
         .with_behaviour(|_| build(&topics()).unwrap())
         .unwrap()
@@ -53,28 +49,18 @@ async fn message_burst_breaks_no_connection() {
         peers.push(peer.map(move |event| (id, event)));
     }
     let meet = async {
-        while publisher
-            .behaviour()
-            .all_peers()
-            .filter(|peer| !peer.1.is_empty())
-            .count()
-            < PEERS
-        {
+        while publisher.behaviour().all_peers().filter(|peer| !peer.1.is_empty()).count() < PEERS {
             tokio::select! {
                 _ = publisher.select_next_some() => {}
                 _ = peers.select_next_some() => {}
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, meet)
-        .await
-        .expect("the peers connect and subscribe");
+    tokio::time::timeout(TIMEOUT, meet).await.expect("the peers connect and subscribe");
 
     for number in 0..MESSAGES {
         // The burst overflows the send queues; dropped messages are announced by IHAVE.
-        let _ = publisher
-            .behaviour_mut()
-            .publish(topic.hash(), number.to_be_bytes());
+        let _ = publisher.behaviour_mut().publish(topic.hash(), number.to_be_bytes());
     }
     let mut heartbeats = tokio::time::interval(Duration::from_secs(1));
     let mut last = MESSAGES;
@@ -104,11 +90,7 @@ async fn message_burst_breaks_no_connection() {
         }
     };
     let result = tokio::time::timeout(TIMEOUT, all_hear).await;
-    assert!(
-        result.is_ok(),
-        "only {} of {PEERS} links are alive",
-        received.len()
-    );
+    assert!(result.is_ok(), "only {} of {PEERS} links are alive", received.len());
 }
 
 /// Messages queued during a stall of a few seconds must not be dropped, because they are never
@@ -133,9 +115,7 @@ async fn messages_queued_during_a_stall_are_delivered() {
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, meet)
-        .await
-        .expect("the peers connect and subscribe");
+    tokio::time::timeout(TIMEOUT, meet).await.expect("the peers connect and subscribe");
     for number in 0..QUEUED {
         let mut data = vec![0; 100_000];
         data[..4].copy_from_slice(&number.to_be_bytes());

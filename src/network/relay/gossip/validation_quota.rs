@@ -19,12 +19,7 @@ pub(crate) struct ValidationQuota {
 impl ValidationQuota {
     /// Creates a quota with total `capacity`, in which each message costs at least `min_cost`.
     pub(crate) fn new(capacity: usize, min_cost: usize) -> Self {
-        Self {
-            capacity,
-            min_cost,
-            in_flight: 0,
-            per_peer: HashMap::new(),
-        }
+        Self { capacity, min_cost, in_flight: 0, per_peer: HashMap::new() }
     }
 
     pub(crate) const fn is_idle(&self) -> bool {

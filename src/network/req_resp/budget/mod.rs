@@ -71,10 +71,7 @@ pub(crate) struct SizeRange {
 impl SizeRange {
     /// Bounds for a response that cannot be truncated.
     pub(crate) const fn exact(bytes: usize) -> Self {
-        Self {
-            min: bytes,
-            max: bytes,
-        }
+        Self { min: bytes, max: bytes }
     }
 }
 
@@ -153,8 +150,7 @@ struct PeerUsage {
 
 impl PeerUsage {
     fn is_stalled(&self, now: Duration) -> bool {
-        self.unread_since
-            .is_some_and(|since| now.saturating_sub(since) >= UNREAD_TIMEOUT)
+        self.unread_since.is_some_and(|since| now.saturating_sub(since) >= UNREAD_TIMEOUT)
     }
 }
 
@@ -174,12 +170,7 @@ impl ResponseBudget {
     pub(crate) fn request(&mut self, peer: PeerKey, group: NetGroup, size: SizeRange) -> Ticket {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        let reservation = Reservation {
-            peer,
-            group,
-            size,
-            state: State::Queued,
-        };
+        let reservation = Reservation { peer, group, size, state: State::Queued };
         self.reservations.insert(ticket, reservation);
         ticket
     }
@@ -219,11 +210,7 @@ impl ResponseBudget {
     /// Releases a reservation; `read` is whether the peer read the response. Unknown tickets are
     /// ignored.
     pub(crate) fn finish(&mut self, ticket: Ticket, read: bool) {
-        if self
-            .reservations
-            .get_mut(&ticket)
-            .is_some_and(Reservation::cancel)
-        {
+        if self.reservations.get_mut(&ticket).is_some_and(Reservation::cancel) {
             return;
         }
         let Some(reservation) = self.reservations.remove(&ticket) else {
@@ -241,16 +228,12 @@ impl ResponseBudget {
 
     /// Cancels all reservations of a disconnected peer.
     pub(crate) fn remove_peer(&mut self, peer: PeerKey) {
-        self.reservations
-            .retain(|_, reservation| reservation.peer != peer || reservation.cancel());
+        self.reservations.retain(|_, reservation| reservation.peer != peer || reservation.cancel());
         self.proven.remove(&peer);
     }
 
     fn choose(&self, now: Duration, peers: usize) -> Option<BudgetAction> {
-        let building = self
-            .reservations
-            .values()
-            .filter(|reservation| reservation.is_building());
+        let building = self.reservations.values().filter(|reservation| reservation.is_building());
         if building.count() >= MAX_CONCURRENT_BUILDS {
             return None;
         }
@@ -287,11 +270,8 @@ impl ResponseBudget {
                     QUARTER.saturating_sub(bytes_of(&usage, |_, other| other.group == group))
                 }
             };
-            let unproven_left = if peer_is_unproven {
-                HALF.saturating_sub(used_by_unproven)
-            } else {
-                usize::MAX
-            };
+            let unproven_left =
+                if peer_is_unproven { HALF.saturating_sub(used_by_unproven) } else { usize::MAX };
             let total_left = MAX_SERVING_BYTES.saturating_sub(used);
             let left = netgroup_left.min(unproven_left).min(total_left);
             if left >= min {
@@ -357,9 +337,7 @@ impl ResponseBudget {
 
 /// Total bytes of large responses over the peers that match `counts`.
 fn bytes_of(usage: &UsageByPeer, counts: impl Fn(&PeerKey, &PeerUsage) -> bool) -> usize {
-    let counted = usage
-        .iter()
-        .filter(|&(peer, peer_usage)| counts(peer, peer_usage));
+    let counted = usage.iter().filter(|&(peer, peer_usage)| counts(peer, peer_usage));
     counted.map(|(_, peer_usage)| peer_usage.bytes).sum()
 }
 

@@ -8,10 +8,7 @@ use crate::testing::ms;
 /// Maximum block size in these tests.
 const BLOCK: usize = 1_000_000;
 /// A response to a request for 16 blocks.
-const BLOCKS: SizeRange = SizeRange {
-    min: BLOCK,
-    max: (4 << 20) + BLOCK,
-};
+const BLOCKS: SizeRange = SizeRange { min: BLOCK, max: (4 << 20) + BLOCK };
 /// A block of the maximum size that any chain spec allows.
 const LARGEST: SizeRange = SizeRange::exact(4_000_000);
 const HEADERS: SizeRange = SizeRange::exact(160_000);
@@ -68,16 +65,10 @@ fn stalled_proven_peer_gets_a_lower_limit() {
     let first = request(&mut budget, 1, BLOCKS);
     assert_eq!(serve(&mut budget, 0, 40).0, [(first, BLOCKS.max)]);
     let second = request(&mut budget, 1, BLOCKS);
-    assert_eq!(
-        serve(&mut budget, millis(UNREAD_TIMEOUT), 40),
-        (vec![], vec![])
-    );
+    assert_eq!(serve(&mut budget, millis(UNREAD_TIMEOUT), 40), (vec![], vec![]));
     budget.finish(first, true);
     let full = (second, BLOCKS.max);
-    assert_eq!(
-        serve(&mut budget, millis(UNREAD_TIMEOUT), 40),
-        (vec![full], vec![])
-    );
+    assert_eq!(serve(&mut budget, millis(UNREAD_TIMEOUT), 40), (vec![full], vec![]));
 }
 
 /// The first peers to connect must not take so much that later peers have to wait.
@@ -88,11 +79,7 @@ fn twenty_unproven_peers_are_served_immediately() {
         let ticket = request(&mut budget, peer, BLOCKS);
         request(&mut budget, peer, BLOCKS);
         let served = serve(&mut budget, 0, peers);
-        assert_eq!(
-            served,
-            (vec![(ticket, UNPROVEN_PER_PEER)], vec![]),
-            "peer {peer}"
-        );
+        assert_eq!(served, (vec![(ticket, UNPROVEN_PER_PEER)], vec![]), "peer {peer}");
     }
 }
 
@@ -132,16 +119,9 @@ fn sixteen_non_reading_peers_do_not_exhaust_the_budget() {
         }
     }
     let (built, disconnected) = serve(&mut budget, 0, 18);
-    assert_eq!(
-        (built.len(), disconnected.len()),
-        (16, 0),
-        "one response per peer"
-    );
+    assert_eq!((built.len(), disconnected.len()), (16, 0), "one response per peer");
     for round in 0..100 {
-        let tickets = [
-            request(&mut budget, 99, BLOCKS),
-            request(&mut budget, 99, BLOCKS),
-        ];
+        let tickets = [request(&mut budget, 99, BLOCKS), request(&mut budget, 99, BLOCKS)];
         for ticket in tickets {
             let (built, disconnected) = serve(&mut budget, 1_000 * round, 18);
             let [(which, bytes)] = built[..] else {
@@ -166,22 +146,13 @@ fn longest_stalled_peer_is_disconnected_when_budget_is_full() {
         request(&mut budget, peer, LARGEST);
         assert_eq!(serve(&mut budget, 100 * (6 - peer), 40).0.len(), 1);
     }
-    let tickets = [
-        request(&mut budget, 8, LARGEST),
-        request(&mut budget, 9, LARGEST),
-    ];
+    let tickets = [request(&mut budget, 8, LARGEST), request(&mut budget, 9, LARGEST)];
     let too_early = millis(UNREAD_TIMEOUT) + 99;
     assert_eq!(serve(&mut budget, too_early, 40), (vec![], vec![]));
     let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 100, 40);
-    assert_eq!(
-        (built, disconnected),
-        (vec![(tickets[0], LARGEST.max)], vec![5])
-    );
+    assert_eq!((built, disconnected), (vec![(tickets[0], LARGEST.max)], vec![5]));
     let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 500, 40);
-    assert_eq!(
-        (built, disconnected),
-        (vec![(tickets[1], LARGEST.max)], vec![4])
-    );
+    assert_eq!((built, disconnected), (vec![(tickets[1], LARGEST.max)], vec![4]));
     assert_eq!(serve(&mut budget, 1_000_000, 40), (vec![], vec![]));
 }
 
@@ -221,10 +192,7 @@ fn public_netgroup_is_limited_to_a_quarter() {
         public(&mut budget, peer, 7);
     }
     assert_eq!(serve(&mut budget, 1, 8).0.len(), QUARTER / LARGEST.max);
-    assert_eq!(
-        serve(&mut budget, millis(UNREAD_TIMEOUT), 8),
-        (vec![], vec![])
-    );
+    assert_eq!(serve(&mut budget, millis(UNREAD_TIMEOUT), 8), (vec![], vec![]));
     let (built, disconnected) = serve(&mut budget, millis(UNREAD_TIMEOUT) + 1, 8);
     assert_eq!((built.len(), disconnected), (2, vec![2, 3]));
     public(&mut budget, 6, 8);
@@ -248,11 +216,7 @@ fn small_responses_have_a_separate_allowance() {
         }
     }
     let (built, disconnected) = serve(&mut budget, 0, 40);
-    assert_eq!(
-        (built.len(), disconnected),
-        (80, vec![]),
-        "each peer's third request is queued"
-    );
+    assert_eq!((built.len(), disconnected), (80, vec![]), "each peer's third request is queued");
     assert_eq!(held(&budget), HALF);
     // Three stalled peers are disconnected for the three queued large responses.
     let (built, disconnected) = serve(&mut budget, 1_000_000, 40);
@@ -297,10 +261,7 @@ fn unused_reservation_is_released_after_building() {
     assert_eq!(std::iter::from_fn(|| budget.next(ms(0), 20)).count(), 5);
     assert!(budget.built(ms(0), first, 3));
     assert_eq!(held(&budget), 4 * LARGEST.max + 3);
-    assert!(matches!(
-        budget.next(ms(0), 20),
-        Some(BudgetAction::Build { .. })
-    ));
+    assert!(matches!(budget.next(ms(0), 20), Some(BudgetAction::Build { .. })));
 }
 
 #[test]
@@ -324,9 +285,7 @@ fn limits_hold_and_nothing_leaks() {
     const PEERS: u64 = 30;
     let mut seed = 7_u64;
     let mut random = move |below: u64| {
-        seed = seed
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
+        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (seed >> 33) % below
     };
     let group = |peer: u64| match peer % 3 {
@@ -383,10 +342,6 @@ fn limits_hold_and_nothing_leaks() {
     for peer in 0..PEERS {
         budget.remove_peer(PeerKey(peer));
     }
-    assert!(
-        building
-            .iter()
-            .all(|(ticket, _)| !budget.built(ms(0), *ticket, 1))
-    );
+    assert!(building.iter().all(|(ticket, _)| !budget.built(ms(0), *ticket, 1)));
     assert!(budget.reservations.is_empty() && budget.proven.is_empty());
 }

@@ -30,19 +30,13 @@ pub(crate) fn build(
     let mut bytes = 0;
     // A download requests consecutive blocks.
     let first = hashes.first().filter(|_| hashes.len() >= min_scan_blocks());
-    let mut scanned = first
-        .into_iter()
-        .flat_map(|it| reader.old_blocks_from(it))
-        .peekable();
+    let mut scanned = first.into_iter().flat_map(|it| reader.old_blocks_from(it)).peekable();
     for hash in hashes {
         if bytes > BLOCKS_SOFT_LIMIT {
             break;
         }
         let found = match scanned.next_if(|stored| stored.hash == *hash) {
-            Some(stored) => Some(HintedBlock {
-                block: stored.body,
-                hints: stored.hints,
-            }),
+            Some(stored) => Some(HintedBlock { block: stored.body, hints: stored.hints }),
             None => look_up(reader, hash)?,
         };
         let Some(mut next) = found else {
@@ -63,10 +57,7 @@ pub(crate) fn build(
     }
     Ok(match version {
         Version::V1 => Response::RawBlocks(blocks.into_iter().map(|one| one.block).collect()),
-        Version::V2 => Response::HintedBlocks(HintedBlocks {
-            blocks,
-            ..HintedBlocks::default()
-        }),
+        Version::V2 => Response::HintedBlocks(HintedBlocks { blocks, ..HintedBlocks::default() }),
     })
 }
 
@@ -94,13 +85,8 @@ fn look_up(reader: &ChainReader, hash: &BlockHash) -> Result<Option<HintedBlock>
     if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
         return Ok(None);
     }
-    let block = reader
-        .raw_block(hash)
-        .map_err(|error| NetworkError::Chain(error.to_string()))?;
-    Ok(block.map(|block| HintedBlock {
-        block,
-        hints: stored_hints(reader, hash),
-    }))
+    let block = reader.raw_block(hash).map_err(|error| NetworkError::Chain(error.to_string()))?;
+    Ok(block.map(|block| HintedBlock { block, hints: stored_hints(reader, hash) }))
 }
 
 /// A block's hints. They are optional, so a damaged record does not stop the node.
@@ -137,11 +123,7 @@ pub(crate) fn decode(
         blocks.push(Download { block, bytes });
     }
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
-    Ok(BlocksResponse {
-        blocks,
-        compact: response.compact,
-        is_unmetered: response.is_unmetered,
-    })
+    Ok(BlocksResponse { blocks, compact: response.compact, is_unmetered: response.is_unmetered })
 }
 
 fn malformed(error: impl std::fmt::Display) -> RequestFailure {

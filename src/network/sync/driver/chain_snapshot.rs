@@ -40,12 +40,7 @@ pub(crate) struct SnapshotSource {
 impl SnapshotSource {
     /// Creates a source with no candidate tips. `salt` must be random.
     pub(crate) fn new(minimum: Work, salt: [u8; 32]) -> Self {
-        Self {
-            minimum,
-            salt,
-            stamp: Mutex::default(),
-            tips: Mutex::default(),
-        }
+        Self { minimum, salt, stamp: Mutex::default(), tips: Mutex::default() }
     }
 
     /// Replaces the candidate tips. Returns whether they changed.
@@ -89,9 +84,8 @@ impl SnapshotSource {
             let missing = reader.missing_blocks_towards(end, 1);
             missing.first().map(|(_, hash)| *hash)
         };
-        let goal = better
-            .into_iter()
-            .find(|info| !tips.is_unavailable(|| first_missing(&info.hash)));
+        let goal =
+            better.into_iter().find(|info| !tips.is_unavailable(|| first_missing(&info.hash)));
         let (goal, goal_height, goal_work) = match goal {
             Some(info) => (info.hash, info.height, info.chainwork),
             None => (tip.hash, tip.height, tip.chainwork),
@@ -139,10 +133,7 @@ impl SnapshotSource {
         let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
             // The headers are all known or follow an invalid block. The chain will store none of
             // them, and reports which case applies.
-            return Ok(CheckedHeaders {
-                store: headers,
-                presync: None,
-            });
+            return Ok(CheckedHeaders { store: headers, presync: None });
         };
         let start = reader.header_chain(&parent);
         let start = start.ok_or(PresyncError::Unconnected)?;
@@ -174,11 +165,7 @@ pub(crate) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bo
 pub(crate) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
     let is_valid = |info: &HeaderInfo| !info.is_invalid;
     let info = reader.header_info(hash).filter(is_valid)?;
-    Some(PeerStatus {
-        best_hash: *hash,
-        best_height: info.height,
-        work: info.chainwork,
-    })
+    Some(PeerStatus { best_hash: *hash, best_height: info.height, work: info.chainwork })
 }
 
 #[cfg(test)]
@@ -193,10 +180,7 @@ mod tests {
     use crate::task_result::TaskResult;
 
     fn tips(had: &[BlockHash]) -> CandidateTips {
-        CandidateTips {
-            had: had.to_vec(),
-            stuck: Vec::new(),
-        }
+        CandidateTips { had: had.to_vec(), stuck: Vec::new() }
     }
 
     /// ```text
@@ -231,10 +215,7 @@ mod tests {
                 .map(|_| {
                     let block = chain.block_on(parent, Vec::new(), tag);
                     parent = block.hash();
-                    chain
-                        .handle()
-                        .submit_headers_blocking(vec![block.header])
-                        .unwrap();
+                    chain.handle().submit_headers_blocking(vec![block.header]).unwrap();
                     block
                 })
                 .collect::<Vec<_>>()
@@ -300,10 +281,7 @@ mod tests {
             let call = validate_headers(handle, snapshot, PeerKey(1), headers, min_work, None);
             match runtime.block_on(call) {
                 TaskResult::Validated(SyncEvent::HeadersValidated {
-                    result,
-                    presync,
-                    has,
-                    ..
+                    result, presync, has, ..
                 }) => (result, presync.is_some(), has),
                 other => panic!("unexpected {other:?}"),
             }

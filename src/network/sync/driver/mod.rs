@@ -86,18 +86,11 @@ impl SyncDriver {
 
     pub(crate) fn chains(&self, ctx: &Context) -> PeerChains {
         let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
-        PeerChains {
-            is_connecting: ctx.startup.is_some(),
-            ..self.machine.peer_chains(is_trusted)
-        }
+        PeerChains { is_connecting: ctx.startup.is_some(), ..self.machine.peer_chains(is_trusted) }
     }
 
     pub(crate) fn progress(&self, ctx: &Context) -> SyncProgress {
-        SyncProgress::of(
-            ctx.chain.reader(),
-            self.chains(ctx),
-            ctx.config.minimum_work,
-        )
+        SyncProgress::of(ctx.chain.reader(), self.chains(ctx), ctx.config.minimum_work)
     }
 
     /// Whether a sync is running, or the next snapshot may start one.
@@ -186,10 +179,7 @@ impl SyncDriver {
         result: Result<BlocksResponse, RequestFailure>,
     ) {
         match result {
-            Ok(BlocksResponse {
-                compact: Some(compact),
-                ..
-            }) => {
+            Ok(BlocksResponse { compact: Some(compact), .. }) => {
                 let hash = compact.header.hash();
                 // If gossip was faster, the mempool has already dropped the block's transactions.
                 let stored = ctx.chain.reader().header_info(&hash);
@@ -198,11 +188,7 @@ impl SyncDriver {
                 } else if let Some(peer) = self.machine.on_compact_block(request)
                     && stored.is_none_or(|it| it.tx_count.is_none())
                 {
-                    ctx.emit(Effect::CompactBlock {
-                        peer,
-                        compact,
-                        relayed: false,
-                    });
+                    ctx.emit(Effect::CompactBlock { peer, compact, relayed: false });
                 }
             }
             Ok(response) => {
@@ -234,8 +220,7 @@ impl SyncDriver {
         }
         self.refresh = Refresh::Running;
         let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-        ctx.tasks
-            .spawn(with_snapshot(chain, snapshots, TaskResult::Snapshot));
+        ctx.tasks.spawn(with_snapshot(chain, snapshots, TaskResult::Snapshot));
     }
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
@@ -267,22 +252,12 @@ impl SyncDriver {
     fn perform(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         for action in actions {
             match action {
-                SyncAction::RequestHeaders {
-                    peer,
-                    request,
-                    locator,
-                } => {
-                    let message = Request::Headers(HeadersRequest {
-                        locator,
-                        stop: BlockHash::default(),
-                    });
+                SyncAction::RequestHeaders { peer, request, locator } => {
+                    let message =
+                        Request::Headers(HeadersRequest { locator, stop: BlockHash::default() });
                     send_request(ctx, peer, request, Envelope::new(message, Version::V1));
                 }
-                SyncAction::RequestBlocks {
-                    peer,
-                    request,
-                    hashes,
-                } => {
+                SyncAction::RequestBlocks { peer, request, hashes } => {
                     let version = self.blocks_version(ctx, peer);
                     // A compact response has one block, so each further one would cost a round trip.
                     let compact = hashes.len() == 1
@@ -292,12 +267,7 @@ impl SyncDriver {
                     let message = Request::Blocks { hashes, compact };
                     send_request(ctx, peer, request, Envelope::new(message, version));
                 }
-                SyncAction::ValidateHeaders {
-                    peer,
-                    headers,
-                    min_work,
-                    presync,
-                } => {
+                SyncAction::ValidateHeaders { peer, headers, min_work, presync } => {
                     let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
                     let call = validation::validate_headers(
                         chain, snapshots, peer, headers, min_work, presync,
@@ -305,10 +275,8 @@ impl SyncDriver {
                     ctx.tasks.spawn(call);
                 }
                 SyncAction::ValidateBlocks(blocks) => self.submit(ctx, blocks),
-                SyncAction::Misbehaved {
-                    peer,
-                    misbehavior: SyncMisbehavior::Silent,
-                } if is_link_busy(ctx, peer) => {}
+                SyncAction::Misbehaved { peer, misbehavior: SyncMisbehavior::Silent }
+                    if is_link_busy(ctx, peer) => {}
                 SyncAction::Misbehaved { peer, misbehavior } => {
                     if let Some(peer) = ctx.peers.by_key_or_recent(peer) {
                         ctx.penalize(peer, Misbehavior::Sync(misbehavior));
@@ -320,10 +288,7 @@ impl SyncDriver {
 
     /// Records that a block is tried in compact form. Returns false if it has been tried before.
     pub(crate) fn try_compact(&mut self, hash: BlockHash, request: Option<RequestId>) -> bool {
-        let is_new = self
-            .compact_attempts
-            .iter()
-            .all(|(tried, _)| *tried != hash);
+        let is_new = self.compact_attempts.iter().all(|(tried, _)| *tried != hash);
         if is_new {
             self.compact_attempts.truncate(MAX_COMPACT_ATTEMPTS - 1);
             self.compact_attempts.push_front((hash, request));

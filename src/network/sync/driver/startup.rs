@@ -22,12 +22,8 @@ pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
         return;
     };
     let now = ctx.now();
-    startup
-        .rejection
-        .take_if(|it| now >= it.0 + REJECTION_MEMORY || ctx.is_restricted());
-    let has_free_slot = dialer
-        .enough(now)
-        .is_none_or(|it| ctx.peers.outbound() < it);
+    startup.rejection.take_if(|it| now >= it.0 + REJECTION_MEMORY || ctx.is_restricted());
+    let has_free_slot = dialer.enough(now).is_none_or(|it| ctx.peers.outbound() < it);
     let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
         peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
     };

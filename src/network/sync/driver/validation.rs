@@ -72,13 +72,7 @@ pub(crate) async fn validate_headers(
         Err(result) => (result, None),
     };
     let has = last.and_then(|hash| snapshots.add_chain(chain.reader(), &hash));
-    let event = |snapshot| SyncEvent::HeadersValidated {
-        peer,
-        result,
-        presync,
-        has,
-        snapshot,
-    };
+    let event = |snapshot| SyncEvent::HeadersValidated { peer, result, presync, has, snapshot };
     with_snapshot(chain, snapshots, |it| TaskResult::Validated(event(it))).await
 }
 

@@ -16,9 +16,7 @@ fn assert_synced(sim: &mut World, height: u32) {
 fn ibd_downloads_from_all_peers() {
     let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 5_000);
-    let keys: Vec<_> = (1..=3)
-        .map(|_| sim.connect(&chain, Behaviour::Honest))
-        .collect();
+    let keys: Vec<_> = (1..=3).map(|_| sim.connect(&chain, Behaviour::Honest)).collect();
     sim.run(30_000);
     assert_eq!(sim.tip(), (5_000, chain[4_999].hash()));
     assert_synced(&mut sim, 5_000);
@@ -84,11 +82,7 @@ fn withholding_peers_do_not_starve_a_slow_peer() {
     while sim.tip().0 < 300 {
         sim.run(sim.now + 1_000);
         assert!(sim.now < 240_000, "at {:?}", sim.tip());
-        assert!(
-            sim.sync().candidate_tips().stuck.is_empty(),
-            "at {} ms",
-            sim.now
-        );
+        assert!(sim.sync().candidate_tips().stuck.is_empty(), "at {} ms", sim.now);
     }
     assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer != slow));
 }
@@ -181,9 +175,7 @@ fn discontinuous_headers_are_penalized() {
     sim.run(20_000);
     assert_eq!(sim.tip().0, 30);
     assert!(
-        sim.misbehaviors
-            .iter()
-            .all(|entry| *entry == (bad, SyncMisbehavior::DiscontinuousHeaders))
+        sim.misbehaviors.iter().all(|entry| *entry == (bad, SyncMisbehavior::DiscontinuousHeaders))
     );
     assert_eq!(sim.misbehaviors.len(), 1);
 }
@@ -197,10 +189,7 @@ fn unconnecting_headers_are_retried_then_penalized() {
     let chain = branch(&[], 0, 100);
     let bad = sim.connect(&chain, Behaviour::IgnoresLocator);
     sim.run(5_000);
-    assert_eq!(
-        sim.misbehaviors,
-        [(bad, SyncMisbehavior::UnconnectedHeaders)]
-    );
+    assert_eq!(sim.misbehaviors, [(bad, SyncMisbehavior::UnconnectedHeaders)]);
     // Once the peer behaves and reports a new tip, it is queried again.
     let longer = branch(&[], 0, 101);
     sim.peer(bad).behaviour = Behaviour::Honest;
@@ -219,11 +208,7 @@ fn received_headers_override_an_outdated_status() {
     sim.set_chain_silently(peer, &chain);
     sim.event(SyncEvent::UnknownParent { peer });
     // A status response from before the burst.
-    let status = PeerStatus {
-        best_hash: sim.block_store.genesis,
-        best_height: 0,
-        work: work(0),
-    };
+    let status = PeerStatus { best_hash: sim.block_store.genesis, best_height: 0, work: work(0) };
     sim.run(100);
     sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(2_000);
@@ -243,11 +228,7 @@ fn mutated_block_penalizes_only_its_sender() {
     sim.run(30_000);
     assert_eq!(sim.tip().0, 40);
     assert!(!sim.misbehaviors.is_empty());
-    assert!(
-        sim.misbehaviors
-            .iter()
-            .all(|entry| *entry == (bad, SyncMisbehavior::MutatedBlock))
-    );
+    assert!(sim.misbehaviors.iter().all(|entry| *entry == (bad, SyncMisbehavior::MutatedBlock)));
 }
 
 /// P3: a response contains a block that was not requested.
@@ -260,10 +241,7 @@ fn unsolicited_blocks_are_penalized() {
     let bad = sim.connect(&chain, Behaviour::Unsolicited);
     sim.run(60_000);
     assert_eq!(sim.tip().0, 20);
-    assert!(
-        sim.misbehaviors
-            .contains(&(bad, SyncMisbehavior::UnsolicitedBlock))
-    );
+    assert!(sim.misbehaviors.contains(&(bad, SyncMisbehavior::UnsolicitedBlock)));
 }
 
 /// P3: responses with an unknown request ID are ignored.
@@ -275,14 +253,8 @@ fn responses_to_unknown_requests_are_ignored() {
     let chain = branch(&[], 0, 20);
     let request = crate::sync::RequestId(999);
     sim.connect(&chain, Behaviour::Honest);
-    sim.event(SyncEvent::HeadersReceived {
-        request,
-        headers: chain,
-    });
-    sim.event(SyncEvent::BlocksReceived {
-        request,
-        response: BlocksResponse::default(),
-    });
+    sim.event(SyncEvent::HeadersReceived { request, headers: chain });
+    sim.event(SyncEvent::BlocksReceived { request, response: BlocksResponse::default() });
     sim.run(5_000);
     assert_eq!(sim.tip().0, 20);
     assert!(sim.misbehaviors.is_empty());
@@ -351,10 +323,7 @@ fn best_valid_branch_replaces_an_invalid_branch_with_more_work() {
     let liar = sim.connect(&bad, Behaviour::Honest);
     sim.run(10_000);
     assert_eq!(sim.tip().0, 1);
-    assert!(
-        sim.misbehaviors
-            .contains(&(liar, SyncMisbehavior::InvalidBlock))
-    );
+    assert!(sim.misbehaviors.contains(&(liar, SyncMisbehavior::InvalidBlock)));
     sim.connect(&good, Behaviour::Honest);
     sim.run(40_000);
     assert_eq!(sim.tip(), (20, good[19].hash()));
@@ -433,11 +402,7 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     sim.connect(&withheld, Behaviour::SendsNoBlocks);
     sim.run(1_000);
     let honest = sim.connect(&theirs, Behaviour::Honest);
-    let status = PeerStatus {
-        best_hash: withheld[6].hash(),
-        best_height: 7,
-        work: work(7),
-    };
+    let status = PeerStatus { best_hash: withheld[6].hash(), best_height: 7, work: work(7) };
     let peer = honest;
     sim.event(SyncEvent::PeerHas { peer, status });
     sim.run(60_000);
@@ -494,11 +459,7 @@ fn delayed_status_does_not_undo_proven_headers() {
     let chain = branch(&[], 0, 2_000);
     let peer = sim.connect(&chain, Behaviour::Honest);
     sim.run(200);
-    let status = PeerStatus {
-        best_hash: sim.block_store.genesis,
-        best_height: 0,
-        work: work(0),
-    };
+    let status = PeerStatus { best_hash: sim.block_store.genesis, best_height: 0, work: work(0) };
     sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(20_000);
     assert_eq!(sim.tip().0, 2_000);
@@ -514,10 +475,7 @@ fn blocks_are_retried_after_many_peers_fail() {
     }
     sim.run(10_000);
     let requested: usize = sim.requested.values().sum();
-    assert!(
-        (36..2_000).contains(&requested),
-        "{requested} blocks requested"
-    );
+    assert!((36..2_000).contains(&requested), "{requested} blocks requested");
     sim.peer(PeerKey(4)).behaviour = Behaviour::Honest;
     sim.run(20_000);
     assert_eq!(sim.tip().0, 3);

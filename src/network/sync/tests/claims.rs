@@ -35,11 +35,7 @@ fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
     let mut sim = World::scripted(flat());
     let peer = sim.connect(&[], Behaviour::Honest);
     let chain = branch(&[], 1, 20);
-    let status = PeerStatus {
-        best_hash: chain[19].hash(),
-        best_height: 20,
-        work: work(20),
-    };
+    let status = PeerStatus { best_hash: chain[19].hash(), best_height: 20, work: work(20) };
     sim.event(SyncEvent::PeerStatus { peer, status });
     sim.set_chain_silently(peer, &chain);
     sim.run(6_000);

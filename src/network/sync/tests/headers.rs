@@ -15,11 +15,7 @@ pub(super) fn flat() -> ChainSpec {
 pub(super) fn steep() -> ChainSpec {
     ChainSpec {
         target_spacing: 10,
-        retarget: Retarget::Exponential {
-            half_life: 60,
-            stall_after: 120,
-            stall_doubling: 10,
-        },
+        retarget: Retarget::Exponential { half_life: 60, stall_after: 120, stall_doubling: 10 },
         ..flat()
     }
 }

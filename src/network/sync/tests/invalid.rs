@@ -48,10 +48,7 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
     }
     assert_eq!(sim.tip().0, 40);
     let responses = sim.peer(peer).headers_sent / 500;
-    assert!(
-        (2..=14).contains(&responses),
-        "{responses} responses in five minutes"
-    );
+    assert!((2..=14).contains(&responses), "{responses} responses in five minutes");
 }
 
 /// The work of the peer's old, now invalid chain must not be the threshold for its new chain.

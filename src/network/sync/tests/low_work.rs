@@ -57,10 +57,7 @@ fn long_low_work_chain_is_not_stored() {
     assert_eq!(sim.tip().0, 420, "honest blocks are fetched meanwhile");
     assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.report.max_presync_bytes));
     sim.run(sim.now + 10_000);
-    assert!(
-        sim.misbehaviors
-            .contains(&(attacker, SyncMisbehavior::FalseClaim))
-    );
+    assert!(sim.misbehaviors.contains(&(attacker, SyncMisbehavior::FalseClaim)));
     assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer == attacker));
 }
 
@@ -156,10 +153,7 @@ fn most_work_chain_wins_across_many_responses() {
     let peer = sim.connect(&heavier, Behaviour::Honest);
     sim.run(60_000);
     assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
-    assert!(
-        sim.report.max_presync_bytes > 0,
-        "the chain needed a presync"
-    );
+    assert!(sim.report.max_presync_bytes > 0, "the chain needed a presync");
     // The headers needed to prove the work are sent twice, and the rest once.
     assert_eq!(sim.peer(peer).headers_sent, 4_000 + 7_000);
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
@@ -195,9 +189,8 @@ fn two_peers_presync_a_chain_and_another_takes_over_when_one_leaves() {
         }
         sim.run(120_000);
         assert_eq!(sim.tip().0, 5_100);
-        let senders = peers[leaves.into()..]
-            .iter()
-            .filter(|peer| sim.peer(**peer).headers_sent > 0);
+        let senders =
+            peers[leaves.into()..].iter().filter(|peer| sim.peer(**peer).headers_sent > 0);
         assert_eq!(senders.count(), 2);
     }
 }

@@ -31,9 +31,7 @@ const REPORT_EVERY: usize = 500;
 
 fn setting((name, default): (&str, u64)) -> u64 {
     match std::env::var(name) {
-        Ok(text) => text
-            .parse()
-            .unwrap_or_else(|_| panic!("{name} is not a number: {text}")),
+        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")),
         Err(_) => default,
     }
 }
@@ -43,16 +41,9 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     let mut world = World::new(seed, hosts);
     world.run(END);
     let tips = world.tips();
-    let heights: Vec<_> = tips
-        .iter()
-        .map(|tip| world.block_store.height(tip))
-        .collect();
+    let heights: Vec<_> = tips.iter().map(|tip| world.block_store.height(tip)).collect();
     let agree = tips.iter().all(|tip| *tip == tips[0]);
-    assert!(
-        agree,
-        "honest hosts did not converge, heights {heights:?}\n{}",
-        world.describe()
-    );
+    assert!(agree, "honest hosts did not converge, heights {heights:?}\n{}", world.describe());
     for host in &world.hosts {
         assert!(host.up, "plans end with all hosts up");
         assert!(host.chain.header_count() <= world.block_store.len());
@@ -103,10 +94,7 @@ fn networks_converge_for_every_seed() {
         std::fs::write(file, lines.collect::<String>()).unwrap();
     }
     let failed = results.failed;
-    assert!(
-        failed.is_empty(),
-        "seeds that violated an invariant: {failed:?}"
-    );
+    assert!(failed.is_empty(), "seeds that violated an invariant: {failed:?}");
 }
 
 /// Results of the seeds run so far.
@@ -158,9 +146,7 @@ impl Results {
             self.failed,
         );
         let outcomes = self.outcomes.iter();
-        let mut after: Vec<_> = outcomes
-            .filter_map(|outcome| outcome.converged_after)
-            .collect();
+        let mut after: Vec<_> = outcomes.filter_map(|outcome| outcome.converged_after).collect();
         after.sort_unstable();
         let at = |percent: usize| after.get(after.len().saturating_sub(1) * percent / 100);
         println!(
@@ -207,8 +193,5 @@ fn seeds_exercise_reorgs_presync_and_bans() {
         all.add(&run(seed, None).report);
     }
     assert!(all.reorgs >= 20 && all.deepest_reorg >= 3, "{all:?}");
-    assert!(
-        all.presyncs > 0 && all.bans > 0 && all.slow_responses > 0,
-        "{all:?}"
-    );
+    assert!(all.presyncs > 0 && all.bans > 0 && all.slow_responses > 0, "{all:?}");
 }

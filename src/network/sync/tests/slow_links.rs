@@ -16,14 +16,9 @@ fn connect_slow(sim: &mut World, behaviour: Behaviour, length: usize, delay: u64
 /// Runs until `until`, and reports that the responses of `peer` are arriving.
 fn run_arriving(sim: &mut World, peer: PeerKey, until: u64) {
     while sim.now < until {
-        let progress = Progress {
-            until: ms(sim.now + 2_000),
-            is_receiving: true,
-        };
+        let progress = Progress { until: ms(sim.now + 2_000), is_receiving: true };
         for (request, _) in sim.in_flight.iter().filter(|(_, to)| **to == peer) {
-            sim.hosts[0]
-                .sync
-                .on_progress(ms(sim.now), *request, progress);
+            sim.hosts[0].sync.on_progress(ms(sim.now), *request, progress);
         }
         sim.run(sim.now + 100);
     }
@@ -84,11 +79,7 @@ fn block_under_reconstruction_is_requested_only_from_others_and_after_a_stall() 
     let mut sim = World::scripted(flat());
     let (chain, announcer) = (branch(&[], 1, 1), PeerKey(1));
     let reconstructing = |is_exclusive| {
-        vec![Reconstructing {
-            block: chain[0].hash(),
-            peer: announcer,
-            is_exclusive,
-        }]
+        vec![Reconstructing { block: chain[0].hash(), peer: announcer, is_exclusive }]
     };
     sim.set_reconstructions(reconstructing(true));
     sim.connect(&chain, Behaviour::Honest);
@@ -105,13 +96,8 @@ fn block_under_reconstruction_is_requested_only_from_others_and_after_a_stall() 
 /// Runs until `until` behind a link of 64 kbit/s, on which this many `responses` are arriving.
 fn run_shared(sim: &mut World, responses: u32, until: u64) {
     while sim.now < until {
-        let arrivals = Arrivals {
-            responses,
-            new_bytes: if responses > 0 { 800 } else { 0 },
-        };
-        sim.hosts[0]
-            .sync
-            .on_traffic(ms(sim.now), sim.now * 8, arrivals);
+        let arrivals = Arrivals { responses, new_bytes: if responses > 0 { 800 } else { 0 } };
+        sim.hosts[0].sync.on_traffic(ms(sim.now), sim.now * 8, arrivals);
         sim.run(sim.now + 100);
     }
 }

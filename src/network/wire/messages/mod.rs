@@ -244,11 +244,7 @@ impl Response {
                 for header in list {
                     headers.extend_from_slice(&header.to_array());
                 }
-                proto::HeadersResponse {
-                    headers,
-                    rate_limited: false,
-                }
-                .encode_to_vec()
+                proto::HeadersResponse { headers, rate_limited: false }.encode_to_vec()
             }
             Self::RawBlocks(_) | Self::HintedBlocks(_) | Self::EncodedBlocks(_) => {
                 self.clone().into_pieces(protocol).concat()
@@ -256,43 +252,32 @@ impl Response {
             Self::BlockTransactions(list) => block_transactions::encode_response(list),
             Self::Mempool(page) => mempool::encode_response(page),
             Self::Addresses(list) => addresses::encode_response(list),
-            Self::Full => proto::Status {
-                rate_limited: true,
-                full: true,
-                ..Default::default()
-            }
-            .encode_to_vec(),
+            Self::Full => proto::Status { rate_limited: true, full: true, ..Default::default() }
+                .encode_to_vec(),
             Self::RateLimited => match protocol {
-                Protocol::Status => proto::Status {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::Status => {
+                    proto::Status { rate_limited: true, ..Default::default() }.encode_to_vec()
                 }
-                .encode_to_vec(),
-                Protocol::Headers => proto::HeadersResponse {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::Headers => {
+                    proto::HeadersResponse { rate_limited: true, ..Default::default() }
+                        .encode_to_vec()
                 }
-                .encode_to_vec(),
-                Protocol::Blocks => proto::BlocksResponse {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::Blocks => {
+                    proto::BlocksResponse { rate_limited: true, ..Default::default() }
+                        .encode_to_vec()
                 }
-                .encode_to_vec(),
-                Protocol::BlockTransactions => proto::BlockTransactionsResponse {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::BlockTransactions => {
+                    proto::BlockTransactionsResponse { rate_limited: true, ..Default::default() }
+                        .encode_to_vec()
                 }
-                .encode_to_vec(),
-                Protocol::Mempool => proto::MempoolResponse {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::Mempool => {
+                    proto::MempoolResponse { rate_limited: true, ..Default::default() }
+                        .encode_to_vec()
                 }
-                .encode_to_vec(),
-                Protocol::Addresses => proto::AddressesResponse {
-                    rate_limited: true,
-                    ..Default::default()
+                Protocol::Addresses => {
+                    proto::AddressesResponse { rate_limited: true, ..Default::default() }
+                        .encode_to_vec()
                 }
-                .encode_to_vec(),
             },
         }
     }
@@ -397,11 +382,7 @@ fn decode_digest(message: &proto::Status) -> Result<Option<u64>, WireError> {
 /// Restricts a user agent to printable ASCII and truncates it, because it appears in logs and web
 /// pages.
 fn clean_agent(agent: &str) -> String {
-    agent
-        .chars()
-        .filter(|c| c.is_ascii_graphic() || *c == ' ')
-        .take(MAX_AGENT)
-        .collect()
+    agent.chars().filter(|c| c.is_ascii_graphic() || *c == ' ').take(MAX_AGENT).collect()
 }
 
 fn hash_bytes(hash: &BlockHash) -> Vec<u8> {
@@ -409,9 +390,7 @@ fn hash_bytes(hash: &BlockHash) -> Vec<u8> {
 }
 
 fn hashes(field: &'static str, list: &[Vec<u8>]) -> Result<Vec<BlockHash>, WireError> {
-    list.iter()
-        .map(|bytes| array32(field, bytes).map(BlockHash::from_bytes))
-        .collect()
+    list.iter().map(|bytes| array32(field, bytes).map(BlockHash::from_bytes)).collect()
 }
 
 #[cfg(test)]

@@ -36,18 +36,12 @@ fn requests_survive_a_round_trip() {
             locator: vec![BlockHash::from_bytes([5; 32]); MAX_LOCATOR],
             stop: BlockHash::from_bytes([6; 32]),
         }),
-        Request::Blocks {
-            hashes: vec![BlockHash::from_bytes([8; 32]); MAX_BLOCKS],
-            compact: true,
-        },
+        Request::Blocks { hashes: vec![BlockHash::from_bytes([8; 32]); MAX_BLOCKS], compact: true },
     ];
     for request in all {
         let bytes = request.encode();
         assert!(bytes.len() <= request.protocol().max_request());
-        assert_eq!(
-            Request::decode(request.protocol(), &bytes).unwrap(),
-            request
-        );
+        assert_eq!(Request::decode(request.protocol(), &bytes).unwrap(), request);
     }
 }
 
@@ -72,10 +66,7 @@ fn headers_response_limit_is_enforced() {
 fn rate_limited_round_trips_in_every_protocol() {
     for protocol in Protocol::ALL {
         let bytes = Response::RateLimited.encode(protocol);
-        assert!(matches!(
-            Response::decode(protocol, &bytes),
-            Ok(Response::RateLimited)
-        ));
+        assert!(matches!(Response::decode(protocol, &bytes), Ok(Response::RateLimited)));
     }
 }
 

@@ -31,12 +31,8 @@ pub(crate) static METHODS: &[Method] = &[Method {
              \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
         .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
-        optional(
-            "include_mempool",
-            Kind::Boolean,
-            "Include unconfirmed activity",
-        )
-        .with_default("true"),
+        optional("include_mempool", Kind::Boolean, "Include unconfirmed activity")
+            .with_default("true"),
     ],
     description: "Returns the spend and receive events of the given descriptors, in order of \
         block height and then from the mempool.",
@@ -53,8 +49,7 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     let (unconfirmed, view) = match &wanted {
         Ok(wanted) if call.args.boolean("include_mempool").unwrap_or(true) => {
             let wanted = Arc::clone(wanted);
-            call.context
-                .mempool_and_view(move |pool| involving(pool, &wanted))?
+            call.context.mempool_and_view(move |pool| involving(pool, &wanted))?
         }
         Ok(_) | Err(_) => (Vec::new(), call.context.view()),
     };
@@ -144,17 +139,11 @@ fn in_mempool(
     unconfirmed: &[(Txid, Arc<Transaction>, u64)],
     found: &mut Activity,
 ) -> Result<(), RpcError> {
-    let by_id: HashMap<Txid, &Transaction> = unconfirmed
-        .iter()
-        .map(|(txid, tx, _)| (*txid, &**tx))
-        .collect();
+    let by_id: HashMap<Txid, &Transaction> =
+        unconfirmed.iter().map(|(txid, tx, _)| (*txid, &**tx)).collect();
     for (txid, tx, _) in unconfirmed {
         call.check_cancelled()?;
-        let points: Vec<OutPoint> = tx
-            .inputs
-            .iter()
-            .map(|input| input.previous_output)
-            .collect();
+        let points: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
         let coins = db_read(view.coins(&points))?;
         for ((at, input), coin) in tx.inputs.iter().enumerate().zip(coins) {
             let in_chain = coin.map(|coin| (coin.value, coin.pubkey_hash));
@@ -226,10 +215,7 @@ impl Activity {
     }
 
     fn script(&self, owner: &PubkeyHash) -> Value {
-        json!(core_types::script_pubkey(
-            &Script::p2pkh(owner),
-            self.address_version
-        ))
+        json!(core_types::script_pubkey(&Script::p2pkh(owner), self.address_version))
     }
 }
 

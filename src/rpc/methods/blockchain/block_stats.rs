@@ -127,10 +127,7 @@ impl BlockStats {
 /// The median of a sorted slice; 0 if it is empty.
 fn median(sorted: &[u64]) -> u64 {
     let middle = sorted.len() / 2;
-    match (
-        sorted.get(middle),
-        middle.checked_sub(1).and_then(|at| sorted.get(at)),
-    ) {
+    match (sorted.get(middle), middle.checked_sub(1).and_then(|at| sorted.get(at))) {
         (None, _) => 0,
         (Some(high), Some(low)) if sorted.len().is_multiple_of(2) => low.midpoint(*high),
         (Some(high), _) => *high,

@@ -42,12 +42,8 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getblockheader",
         params: &[
             required("blockhash", Kind::Text, "The block hash"),
-            optional(
-                "verbose",
-                Kind::Boolean,
-                "true for an object, false for hex-encoded data",
-            )
-            .with_default("true"),
+            optional("verbose", Kind::Boolean, "true for an object, false for hex-encoded data")
+                .with_default("true"),
         ],
         description: "Returns a block header from the active chain or a fork.",
         result: "\"hex\" (string) if verbose is false\n{\"hash\": \"hex\", \"confirmations\": n \
@@ -66,11 +62,7 @@ pub(crate) static METHODS: &[Method] = &[
                 "The hash or height of a block on the active chain",
             )
             .with_example("0"),
-            optional(
-                "stats",
-                Kind::List,
-                "The statistics to return (default: all)",
-            ),
+            optional("stats", Kind::List, "The statistics to return (default: all)"),
         ],
         description: "Returns statistics for a block. Amounts are in satoshis and fee rates in \
             sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set \
@@ -89,17 +81,9 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getchaintxstats",
         params: &[
-            optional(
-                "nblocks",
-                Kind::Integer,
-                "The window size in blocks (default: one month)",
-            ),
-            optional(
-                "blockhash",
-                Kind::Text,
-                "The last block of the window (default: the tip)",
-            )
-            .with_example(SAMPLE_BLOCK),
+            optional("nblocks", Kind::Integer, "The window size in blocks (default: one month)"),
+            optional("blockhash", Kind::Text, "The last block of the window (default: the tip)")
+                .with_example(SAMPLE_BLOCK),
         ],
         description: "Returns the total number of transactions in the chain and their rate over \
             a window of blocks.",
@@ -156,10 +140,7 @@ fn getblock(call: &Call<'_>) -> RpcResult {
 }
 
 fn not_available() -> RpcError {
-    RpcError::new(
-        code::MISC_ERROR,
-        "Block not available (not fully downloaded)",
-    )
+    RpcError::new(code::MISC_ERROR, "Block not available (not fully downloaded)")
 }
 
 fn getblockstats(call: &Call<'_>) -> RpcResult {
@@ -171,12 +152,7 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
     }
     let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
     let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
-    let stats = stats(
-        &info,
-        &block,
-        &undo.spent,
-        reader.spec().subsidy_at(info.height),
-    )?;
+    let stats = stats(&info, &block, &undo.spent, reader.spec().subsidy_at(info.height))?;
     let Some(names) = call.args.list("stats").filter(|names| !names.is_empty()) else {
         return Ok(Value::Object(stats));
     };
@@ -209,14 +185,9 @@ fn block_by_hash_or_height(
         let message = format!("Target block height {height} is negative");
         return Err(RpcError::invalid_parameter(message));
     }
-    let hash = u32::try_from(height)
-        .ok()
-        .and_then(|height| reader.hash_at(height));
+    let hash = u32::try_from(height).ok().and_then(|height| reader.hash_at(height));
     let above = || {
-        let message = format!(
-            "Target block height {height} after current tip {}",
-            tip.height
-        );
+        let message = format!("Target block height {height} after current tip {}", tip.height);
         RpcError::invalid_parameter(message)
     };
     let hash = hash.ok_or_else(above)?;
@@ -229,12 +200,8 @@ fn stats(
     spent: &[Coin],
     subsidy: Amount,
 ) -> Result<Map<String, Value>, RpcError> {
-    let damaged = || {
-        RpcError::new(
-            code::DATABASE_ERROR,
-            "database: undo data does not match the block",
-        )
-    };
+    let damaged =
+        || RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block");
     let stats = BlockStats::of(block, spent).ok_or_else(damaged)?;
     let mut fields = stats.to_json();
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
@@ -260,9 +227,7 @@ fn getchaintxstats(call: &Call<'_>) -> RpcResult {
     let reader = &call.context.view();
     let tip = &reader.tip();
     let last = call.args.block_hash("blockhash")?.unwrap_or(tip.hash);
-    let last = reader
-        .header_info(&last)
-        .ok_or_else(|| RpcError::not_found("Block not found"))?;
+    let last = reader.header_info(&last).ok_or_else(|| RpcError::not_found("Block not found"))?;
     if !last.in_active_chain {
         return Err(RpcError::invalid_parameter("Block is not in main chain"));
     }
@@ -301,11 +266,9 @@ fn window(call: &Call<'_>, height: u32) -> Result<u32, RpcError> {
         return Ok(month.min(height.saturating_sub(1)));
     };
     let wanted = u32::try_from(wanted).ok();
-    wanted
-        .filter(|wanted| *wanted == 0 || *wanted < height)
-        .ok_or_else(|| {
-            RpcError::invalid_parameter(
-                "Invalid block count: should be between 0 and the block's height - 1",
-            )
-        })
+    wanted.filter(|wanted| *wanted == 0 || *wanted < height).ok_or_else(|| {
+        RpcError::invalid_parameter(
+            "Invalid block count: should be between 0 and the block's height - 1",
+        )
+    })
 }

@@ -20,12 +20,9 @@ use crate::schema::method::{
     wrap_in_place,
 };
 
-const TIMEOUT: Param = optional(
-    "timeout",
-    Kind::Integer,
-    "The time to wait in milliseconds, or 0 for no timeout",
-)
-.with_default("0");
+const TIMEOUT: Param =
+    optional("timeout", Kind::Integer, "The time to wait in milliseconds, or 0 for no timeout")
+        .with_default("0");
 
 const RESULT: &str = "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
 
@@ -153,9 +150,7 @@ fn getblockcount(call: &Call<'_>) -> RpcResult {
 
 fn getblockhash(call: &Call<'_>) -> RpcResult {
     let height: i64 = call.args.required_integer("height")?;
-    let hash = u32::try_from(height)
-        .ok()
-        .and_then(|height| call.context.view().hash_at(height));
+    let hash = u32::try_from(height).ok().and_then(|height| call.context.view().hash_at(height));
     hash.map(|hash| json!(hash))
         .ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))
 }
@@ -236,9 +231,7 @@ const fn status_name(status: TipStatus) -> &'static str {
 fn invalidateblock(call: &Call<'_>) -> RpcResult {
     let info = known_header(call, "blockhash")?;
     if info.height == 0 {
-        return Err(RpcError::invalid_parameter(
-            "The genesis block cannot be invalidated",
-        ));
+        return Err(RpcError::invalid_parameter("The genesis block cannot be invalidated"));
     }
     call.context.chain.invalidate_block_blocking(info.hash)?;
     Ok(Value::Null)
@@ -262,10 +255,7 @@ pub(crate) fn size_on_disk(dir: &Path) -> u64 {
         return 0;
     };
     let sizes = files.filter_map(|file| file.ok()?.metadata().ok());
-    sizes
-        .filter(fs::Metadata::is_file)
-        .map(|file| file.len())
-        .sum()
+    sizes.filter(fs::Metadata::is_file).map(|file| file.len()).sum()
 }
 
 fn waitfornewblock(call: &Call<'_>) -> RpcResult {

@@ -48,19 +48,14 @@ fn scantxoutset(call: &Call<'_>) -> RpcResult {
         "start" => start(call),
         other => {
             let other = excerpt(other);
-            Err(RpcError::invalid_parameter(format!(
-                "Invalid action '{other}'"
-            )))
+            Err(RpcError::invalid_parameter(format!("Invalid action '{other}'")))
         }
     }
 }
 
 fn start(call: &Call<'_>) -> RpcResult {
     let objects = call.args.list("scanobjects").ok_or_else(|| {
-        RpcError::new(
-            code::MISC_ERROR,
-            "scanobjects argument is required for the start action",
-        )
+        RpcError::new(code::MISC_ERROR, "scanobjects argument is required for the start action")
     })?;
     scan_objects::check_count(objects)?;
     let mut wanted = ScanTargets::default();
@@ -81,9 +76,7 @@ fn start(call: &Call<'_>) -> RpcResult {
     let mut unspents = Vec::with_capacity(coins.len());
     for (point, coin, block) in &coins {
         let owner = coin.pubkey_hash;
-        let text = texts
-            .entry(owner)
-            .or_insert_with(|| wanted.text(&owner, spec));
+        let text = texts.entry(owner).or_insert_with(|| wanted.text(&owner, spec));
         let script = Script::p2pkh(&owner);
         unspents.push(ScannedUtxo {
             txid: point.txid,

@@ -43,11 +43,7 @@ pub(crate) static METHODS: &[Method] = &[
             required("txids", Kind::List, "The transaction ids").with_example(
                 r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#,
             ),
-            optional(
-                "blockhash",
-                Kind::Text,
-                "The block to search, on the active chain or a fork",
-            ),
+            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
         ],
         description: "Returns a Merkle proof that the given transactions are included in one \
             block.",
@@ -158,10 +154,7 @@ fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
     }
     put("total_amount", json!(amount(total)));
     put("transactions", json!(transactions));
-    put(
-        "disk_size",
-        json!(super::chain::size_on_disk(&call.context.database)),
-    );
+    put("disk_size", json!(super::chain::size_on_disk(&call.context.database)));
     put("accumulator", json!(stats.accumulator.to_hex()));
     Ok(Value::Object(fields))
 }
@@ -176,9 +169,7 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
         }
     }
     let Some(first) = wanted.first() else {
-        return Err(RpcError::invalid_parameter(
-            "Parameter 'txids' cannot be empty",
-        ));
+        return Err(RpcError::invalid_parameter("Parameter 'txids' cannot be empty"));
     };
     let reader = &call.context.view();
     let hash = match call.args.block_hash("blockhash")? {
@@ -188,9 +179,7 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
         Some(hash) => hash,
         None => {
             let location = db_read(reader.transaction(first))?;
-            location
-                .ok_or_else(|| RpcError::not_found("Transaction not yet in block"))?
-                .block
+            location.ok_or_else(|| RpcError::not_found("Transaction not yet in block"))?.block
         }
     };
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
@@ -219,9 +208,5 @@ fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
     let info = info.filter(|info| info.in_active_chain);
     let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
     // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
-    if info.tx_count == Some(proof.count) {
-        Ok(json!(proven))
-    } else {
-        Ok(json!([]))
-    }
+    if info.tx_count == Some(proof.count) { Ok(json!(proven)) } else { Ok(json!([])) }
 }

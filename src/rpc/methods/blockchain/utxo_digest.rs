@@ -33,10 +33,7 @@ impl SetHash {
         let encoded = || {
             let mut bytes = outpoint.to_bytes();
             (coin.height << 1 | u32::from(coin.is_coinbase)).encode(&mut bytes);
-            let output = TxOut {
-                value: coin.value.into(),
-                script_pubkey,
-            };
+            let output = TxOut { value: coin.value.into(), script_pubkey };
             output.encode(&mut bytes);
             bytes
         };
@@ -60,12 +57,7 @@ pub(crate) struct SetDigest {
 
 impl SetDigest {
     pub(crate) const fn new(hash: SetHash) -> Self {
-        Self {
-            hash,
-            last: None,
-            bogosize: 0,
-            transactions: 0,
-        }
+        Self { hash, last: None, bogosize: 0, transactions: 0 }
     }
 
     pub(crate) fn add(&mut self, outpoint: &OutPoint, coin: &Coin) {
@@ -94,10 +86,7 @@ mod tests {
     use super::*;
 
     fn coin(txid: u8, vout: u32, owner: u8, units: u64) -> (OutPoint, Coin) {
-        let point = OutPoint {
-            txid: Txid::from_bytes([txid; 32]),
-            vout,
-        };
+        let point = OutPoint { txid: Txid::from_bytes([txid; 32]), vout };
         let coin = Coin {
             value: Amount::from_units(units).expect("in range"),
             pubkey_hash: PubkeyHash::from_bytes([owner; 20]),

@@ -43,13 +43,11 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn verifychain(call: &Call<'_>) -> RpcResult {
-    let level: u8 = call.args.integer::<i64>("checklevel")?.map_or(3, |level| {
-        u8::try_from(level.clamp(0, HIGHEST_LEVEL.into())).unwrap_or(0)
-    });
-    let wanted: i64 = call
+    let level: u8 = call
         .args
-        .integer("nblocks")?
-        .unwrap_or(DEFAULT_BLOCKS.into());
+        .integer::<i64>("checklevel")?
+        .map_or(3, |level| u8::try_from(level.clamp(0, HIGHEST_LEVEL.into())).unwrap_or(0));
+    let wanted: i64 = call.args.integer("nblocks")?.unwrap_or(DEFAULT_BLOCKS.into());
     let reader = &call.context.view();
     let tip = reader.tip().height;
     let blocks = match u32::try_from(wanted) {
@@ -87,9 +85,7 @@ fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), String> {
         return Ok(());
     }
     let parent = checked.block().header.prev_block;
-    let median_time_past = reader
-        .header_info(&parent)
-        .map_or(0, |info| info.median_time_past);
+    let median_time_past = reader.header_info(&parent).map_or(0, |info| info.median_time_past);
     check_block_contextual(&checked, height, median_time_past).map_err(|error| broken(&error))?;
     let coins = spent_coins(&checked, &undo).ok_or("the undo data does not match the block")?;
     let context = ConnectContext {
@@ -117,9 +113,5 @@ fn spent_coins(block: &CheckedBlock, undo: &BlockUndo) -> Option<HashMap<OutPoin
     let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
     let pairs = (outpoints.len() == undo.spent.len())
         .then(|| outpoints.into_iter().zip(undo.spent.iter().copied()))?;
-    Some(
-        pairs
-            .filter(|(outpoint, _)| !own.contains(&outpoint.txid))
-            .collect(),
-    )
+    Some(pairs.filter(|(outpoint, _)| !own.contains(&outpoint.txid)).collect())
 }

@@ -22,12 +22,8 @@ pub(crate) static METHODS: &[Method] = &[Method {
              of 144",
         )
         .with_default("120"),
-        optional(
-            "height",
-            Kind::Integer,
-            "The height at which to estimate, or -1 for the tip",
-        )
-        .with_default("-1"),
+        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip")
+            .with_default("-1"),
     ],
     description: "Returns the estimated network hash rate: the work of the last blocks divided \
         by their time span.",
@@ -36,10 +32,7 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
-    let blocks: i64 = call
-        .args
-        .integer("nblocks")?
-        .unwrap_or(HASH_RATE_BLOCKS.into());
+    let blocks: i64 = call.args.integer("nblocks")?.unwrap_or(HASH_RATE_BLOCKS.into());
     let height: i64 = call.args.integer("height")?.unwrap_or(-1);
     let since_period = blocks == -1;
     let blocks = u32::try_from(if since_period { 1 } else { blocks }).ok();
@@ -55,11 +48,7 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
     let last = last
         .filter(|last| *last <= tip.height)
         .ok_or_else(|| RpcError::invalid_parameter("Block does not exist at specified height"))?;
-    let blocks = if since_period {
-        last % PERIOD + 1
-    } else {
-        blocks
-    };
+    let blocks = if since_period { last % PERIOD + 1 } else { blocks };
     Ok(json!(hash_rate(reader, last, blocks)))
 }
 

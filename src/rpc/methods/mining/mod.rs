@@ -109,12 +109,8 @@ pub(crate) static METHODS: &[Method] = &[
     },
     Method {
         name: "submitheader",
-        params: &[required(
-            "hexdata",
-            Kind::Text,
-            "The hex-encoded 80-byte block header",
-        )
-        .with_example("\"00\"")],
+        params: &[required("hexdata", Kind::Text, "The hex-encoded 80-byte block header")
+            .with_example("\"00\"")],
         description: "Submits a block header whose parent is known. The block is then \
             downloaded from peers that have it.",
         result: "null",
@@ -123,11 +119,7 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn getmininginfo(call: &Call<'_>) -> RpcResult {
-    let unconfirmed = call
-        .context
-        .mempool
-        .info_blocking()
-        .map_or(0, |info| info.count);
+    let unconfirmed = call.context.mempool.info_blocking().map_or(0, |info| info.count);
     let mut info = mining_info(call, unconfirmed);
     if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
@@ -302,10 +294,9 @@ fn submitheader(call: &Call<'_>) -> RpcResult {
             format!("Must submit previous header ({parent}) first"),
         )),
         Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
-        Err(error) => Err(RpcError::new(
-            code::VERIFY_ERROR,
-            format!("{}, {error}", error.reject_reason()),
-        )),
+        Err(error) => {
+            Err(RpcError::new(code::VERIFY_ERROR, format!("{}, {error}", error.reject_reason())))
+        }
     }
 }
 

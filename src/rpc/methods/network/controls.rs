@@ -38,7 +38,7 @@ pub(super) const SET_ALLOWED_PEERS: Method = Method {
 pub(super) const LEASE_ALLOWED_PEERS: Method = Method {
     name: "leaseallowedpeers",
     params: &[
-        required("seconds", Kind::Integer, "How long the current list lasts").with_example("20"),
+        required("seconds", Kind::Integer, "How long the current list lasts").with_example("20")
     ],
     description: "Quarry: makes the node return to the allowed peers with which it was started, \
         unless this method or `setallowedpeers` is called again in time. A controller that dies \
@@ -100,9 +100,7 @@ fn setallowedpeers(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::invalid_parameter(message));
     }
     let list = call.args.list("peers");
-    let peers = list
-        .map(|list| list.iter().map(allowed_peer).collect())
-        .transpose()?;
+    let peers = list.map(|list| list.iter().map(allowed_peer).collect()).transpose()?;
     let done = call.runtime.block_on(network.set_allowed_peers(peers));
     done.map(|()| Value::Null).map_err(invalid)
 }
@@ -157,16 +155,11 @@ fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
     };
     let known = ["peer", "latency", "jitter", "bandwidth"];
     if let Some(key) = fields.keys().find(|key| !known.contains(&key.as_str())) {
-        return Err(RpcError::wrong_type(format!(
-            "Unexpected key {}",
-            excerpt(key)
-        )));
+        return Err(RpcError::wrong_type(format!("Unexpected key {}", excerpt(key))));
     }
     let number = |name: &str| match entry[name].as_f64() {
         Some(number) if number >= 0.0 => Ok(Some(number)),
-        Some(_) => Err(RpcError::invalid_parameter(format!(
-            "{name} must not be negative"
-        ))),
+        Some(_) => Err(RpcError::invalid_parameter(format!("{name} must not be negative"))),
         None if entry[name].is_null() => Ok(None),
         None => Err(RpcError::wrong_type(format!("{name} must be a number"))),
     };
@@ -189,10 +182,7 @@ mod tests {
         let link = json!({"peer": "*", "latency": 200, "jitter": 0.25, "bandwidth": 1_000_000});
         assert_eq!(json!(describe(&link_rule(&link).unwrap())), link);
         let bare = link_rule(&json!({"peer": "*", "bandwidth": null})).unwrap();
-        assert_eq!(
-            json!(describe(&bare)),
-            json!({"peer": "*", "latency": 0, "jitter": 0})
-        );
+        assert_eq!(json!(describe(&bare)), json!({"peer": "*", "latency": 0, "jitter": 0}));
     }
 
     #[test]
@@ -202,14 +192,8 @@ mod tests {
             (json!({"latency": 1}), "peer"),
             (json!({"peer": "node1"}), "invalid link peer 'node1'"),
             (json!({"peer": "*", "loss": 1}), "Unexpected key loss"),
-            (
-                json!({"peer": "*", "latency": "1s"}),
-                "latency must be a number",
-            ),
-            (
-                json!({"peer": "*", "jitter": -1}),
-                "jitter must not be negative",
-            ),
+            (json!({"peer": "*", "latency": "1s"}), "latency must be a number"),
+            (json!({"peer": "*", "jitter": -1}), "jitter must not be negative"),
             (json!({"peer": "*", "latency": 1e300}), "at most 2s"),
             (json!({"peer": "*", "bandwidth": 0}), "at least 10000 bit/s"),
         ] {

@@ -151,12 +151,8 @@ const SERVICES: &str = "0000000000000001";
 const SERVICE_NAME: &str = "NETWORK";
 
 fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
-    let status = network(call)
-        .map(|network| network.status().borrow().clone())
-        .ok();
-    let (peers, inbound) = status
-        .as_ref()
-        .map_or((0, 0), |status| (status.peers, status.inbound));
+    let status = network(call).map(|network| network.status().borrow().clone()).ok();
+    let (peers, inbound) = status.as_ref().map_or((0, 0), |status| (status.peers, status.inbound));
     let active = status.as_ref().is_some_and(|status| status.active);
     let reached = status.map_or_else(Vec::new, |status| {
         let all = status.external.into_iter().chain(status.listening);
@@ -164,14 +160,8 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     });
     let sockets = reached.iter().filter_map(|address| socket(address));
     // TCP and QUIC may listen on the same port.
-    let local: Vec<LocalAddress> = sockets
-        .unique()
-        .map(|(address, port)| LocalAddress {
-            address,
-            port,
-            score: 1,
-        })
-        .collect();
+    let local: Vec<LocalAddress> =
+        sockets.unique().map(|(address, port)| LocalAddress { address, port, score: 1 }).collect();
     let info = call.context.mempool.info_blocking();
     let (relay_fee, incremental_fee) =
         info.map_or((0, 0), |info| (info.min_relay_fee, info.incremental_fee));
@@ -183,9 +173,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         proxy: String::new(),
         proxy_randomize_credentials: false,
     };
-    let alone = network(call)
-        .ok()
-        .and_then(|network| network.diagnosis().alone);
+    let alone = network(call).ok().and_then(|network| network.diagnosis().alone);
     let invitation = network(call).ok().and_then(NetworkHandle::invitation);
     Ok(json!(GetNetworkInfo {
         version: CORE_VERSION,
@@ -213,11 +201,8 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
 /// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
 /// a version too old for `maxfeerate` and `testmempoolaccept`.
 fn subversion() -> String {
-    let (major, minor, build) = (
-        CORE_VERSION / 10_000,
-        CORE_VERSION / 100 % 100,
-        CORE_VERSION % 100,
-    );
+    let (major, minor, build) =
+        (CORE_VERSION / 10_000, CORE_VERSION / 100 % 100, CORE_VERSION % 100);
     let own = env!("CARGO_PKG_VERSION");
     format!("/Satoshi:{major}.{minor}.{build}/Quarry:{own}/")
 }
@@ -361,11 +346,7 @@ const IPV6: &str = "/ip6/";
 
 /// Bitcoin Core's network name for a multiaddress.
 pub(crate) fn network_name(multiaddress: &str) -> &'static str {
-    if multiaddress.starts_with(IPV6) {
-        "ipv6"
-    } else {
-        "ipv4"
-    }
+    if multiaddress.starts_with(IPV6) { "ipv6" } else { "ipv4" }
 }
 
 #[cfg(test)]
@@ -382,13 +363,8 @@ mod tests {
             "/ip6/::1/tcp/7667",
         ];
         let sockets = reached.iter().filter_map(|address| socket(address));
-        let rendered = sockets
-            .unique()
-            .map(|(address, port)| format!("{address} {port}"));
-        assert_eq!(
-            rendered.collect::<Vec<_>>(),
-            ["203.0.113.5 7667", "10.0.0.7 7667", "::1 7667"]
-        );
+        let rendered = sockets.unique().map(|(address, port)| format!("{address} {port}"));
+        assert_eq!(rendered.collect::<Vec<_>>(), ["203.0.113.5 7667", "10.0.0.7 7667", "::1 7667"]);
     }
 
     #[test]

@@ -29,11 +29,7 @@ pub(crate) static METHODS: &[Method] = &[
                 "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
             )
             .with_example(r#""add""#),
-            optional(
-                "v2transport",
-                Kind::Boolean,
-                "Ignored: all connections are encrypted",
-            ),
+            optional("v2transport", Kind::Boolean, "Ignored: all connections are encrypted"),
         ],
         description: "Adds or removes a manual peer, which is always kept connected, or tries \
             one connection. Added peers last until shutdown; use `--peer` to keep one across \
@@ -93,18 +89,10 @@ pub(crate) static METHODS: &[Method] = &[
                  a peer ID",
             )
             .with_example(r#""10.0.0.7""#),
-            required(
-                "command",
-                Kind::Text,
-                "'add' to ban, 'remove' to lift the ban",
-            )
-            .with_example(r#""add""#),
-            optional(
-                "bantime",
-                Kind::Integer,
-                "The ban duration in seconds; 0 means 24 hours",
-            )
-            .with_default("0"),
+            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban")
+                .with_example(r#""add""#),
+            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours")
+                .with_default("0"),
             optional(
                 "absolute",
                 Kind::Boolean,
@@ -154,11 +142,7 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let number: Option<u64> = call.args.integer("nodeid")?;
     // Bitcoin Core accepts an empty address together with a node ID.
-    let address = call
-        .args
-        .text("address")
-        .map(trim)
-        .filter(|text| !text.is_empty());
+    let address = call.args.text("address").map(trim).filter(|text| !text.is_empty());
     let found = match (address, number) {
         (Some(address), None) => call.runtime.block_on(network.disconnect(address)),
         (None, Some(number)) => call.runtime.block_on(network.disconnect_number(number)),

@@ -20,11 +20,7 @@ const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
 pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "combinerawtransaction",
-        params: &[required(
-            "txs",
-            Kind::List,
-            "The hex-encoded, partially signed transactions",
-        )],
+        params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
         description: "Combines partially signed copies of one transaction into a single transaction.",
         result: "\"hex\" (string) the transaction",
         run: combinerawtransaction,
@@ -71,9 +67,7 @@ fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
 }
 
 fn decodescript(call: &Call<'_>) -> RpcResult {
-    let bytes = call
-        .args
-        .required_hex("hexstring", "argument must be hexadecimal string")?;
+    let bytes = call.args.required_hex("hexstring", "argument must be hexadecimal string")?;
     let version = call.context.spec().address_version;
     let mut rendered = json!(core_types::script_pubkey(&Script::from(bytes), version));
     if let Some(fields) = rendered.as_object_mut() {
@@ -95,20 +89,14 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
         let message = "Missing transactions";
         return Err(RpcError::new(code::DESERIALIZATION_ERROR, message));
     };
-    if copies
-        .iter()
-        .any(|copy| without_signatures(copy.clone()) != combined)
-    {
+    if copies.iter().any(|copy| without_signatures(copy.clone()) != combined) {
         return Err(RpcError::invalid_parameter(
             "Transactions must differ only in their signatures",
         ));
     }
     check_size(&combined, call.context.spec())?;
-    let outpoints: Vec<OutPoint> = combined
-        .inputs
-        .iter()
-        .map(|input| input.previous_output)
-        .collect();
+    let outpoints: Vec<OutPoint> =
+        combined.inputs.iter().map(|input| input.previous_output).collect();
     let coins = spend::coins_at(&call.wallet_context(), &outpoints)?;
     // The signature hash excludes scriptSigs, so one cache serves every copy.
     let digests = SighashCache::new(&combined);
@@ -118,9 +106,7 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
             let message = "Input not found or already spent";
             return Err(RpcError::new(code::VERIFY_ERROR, message));
         };
-        let signed = copies
-            .iter()
-            .find(|copy| is_signed(copy, &digests, index, &coin.pubkey_hash));
+        let signed = copies.iter().find(|copy| is_signed(copy, &digests, index, &coin.pubkey_hash));
         if let Some(signed) = signed {
             combined.inputs[index].script_sig = signed.inputs[index].script_sig.clone();
         }

@@ -121,11 +121,8 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
         );
     }
     let outcome = call.context.mempool.submit_package_blocking(offers);
-    let message = if outcome.answers.iter().all(Result::is_ok) {
-        "success"
-    } else {
-        "transaction failed"
-    };
+    let message =
+        if outcome.answers.iter().all(Result::is_ok) { "success" } else { "transaction failed" };
     let entries = txids.iter().zip(&outcome.answers);
     let entries: Map<String, Value> = entries
         .map(|(txid, response)| (txid.to_string(), result(txid, response, &outcome)))
@@ -183,10 +180,7 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
         };
         let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
         let tx = Transaction::from_bytes(&bytes).map_err(|_| failed())?;
-        Ok(TxSubmission {
-            tx: Arc::new(tx),
-            max_fee_rate,
-        })
+        Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
     };
     list.iter().map(decode).collect()
 }

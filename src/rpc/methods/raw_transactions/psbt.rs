@@ -30,9 +30,7 @@ pub(crate) const JOINPSBTS: Method = Method {
 fn joinpsbts(call: &Call<'_>) -> RpcResult {
     let texts = call.args.required_texts("txs")?;
     if texts.len() < 2 {
-        return Err(RpcError::invalid_parameter(
-            "At least two PSBTs are required to join PSBTs.",
-        ));
+        return Err(RpcError::invalid_parameter("At least two PSBTs are required to join PSBTs."));
     }
     let mut parts = Vec::with_capacity(texts.len());
     for text in texts {
@@ -54,23 +52,13 @@ pub(crate) const MAX_PREVIOUS: usize = 64 << 20;
 
 pub(crate) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
 
-pub(crate) const PSBT_VERSION: Param = optional(
-    "psbt_version",
-    Kind::Integer,
-    "The PSBT version: 0 (BIP174) or 2 (BIP370)",
-)
-.with_default("0");
+pub(crate) const PSBT_VERSION: Param =
+    optional("psbt_version", Kind::Integer, "The PSBT version: 0 (BIP174) or 2 (BIP370)")
+        .with_default("0");
 
 pub(crate) const CREATEPSBT: Method = Method {
     name: "createpsbt",
-    params: &[
-        INPUTS,
-        OUTPUTS,
-        LOCKTIME,
-        REPLACEABLE,
-        TX_VERSION,
-        PSBT_VERSION,
-    ],
+    params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION, PSBT_VERSION],
     description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: createpsbt,
@@ -95,11 +83,7 @@ pub(crate) const CONVERTTOPSBT: Method = Method {
 
 pub(crate) const COMBINEPSBT: Method = Method {
     name: "combinepsbt",
-    params: &[required(
-        "txs",
-        Kind::List,
-        "Base64-encoded PSBTs of the same transaction",
-    )],
+    params: &[required("txs", Kind::List, "Base64-encoded PSBTs of the same transaction")],
     description: "Combines several PSBTs of the same transaction into one.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: combinepsbt,
@@ -125,9 +109,7 @@ pub(crate) fn psbt_version(args: &Arguments<'_>) -> Result<PsbtVersion, RpcError
     match args.integer::<i64>(PSBT_VERSION.name)? {
         None | Some(0) => Ok(PsbtVersion::V0),
         Some(2) => Ok(PsbtVersion::V2),
-        Some(_) => Err(RpcError::invalid_parameter(
-            "The PSBT version can only be 2 or 0",
-        )),
+        Some(_) => Err(RpcError::invalid_parameter("The PSBT version can only be 2 or 0")),
     }
 }
 
@@ -174,9 +156,7 @@ pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
 fn createpsbt(call: &Call<'_>) -> RpcResult {
     let replaceable = call.args.boolean(REPLACEABLE.name);
     let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
-    Ok(json!(
-        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
-    ))
+    Ok(json!(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
 }
 
 fn converttopsbt(call: &Call<'_>) -> RpcResult {
@@ -184,9 +164,7 @@ fn converttopsbt(call: &Call<'_>) -> RpcResult {
     if call.args.boolean("permitsigdata").unwrap_or(false) {
         tx = without_signatures(tx);
     }
-    Ok(json!(
-        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
-    ))
+    Ok(json!(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
 }
 
 /// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not

@@ -68,20 +68,13 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult {
         if let Some(script) = &input.final_script {
             let bytes = script.as_bytes();
             let asm = asm(bytes, true);
-            put(
-                "final_scriptSig",
-                json!({ "asm": asm, "hex": hex::encode(bytes) }),
-            );
+            put("final_scriptSig", json!({ "asm": asm, "hex": hex::encode(bytes) }));
         }
         Value::Object(fields)
     });
     let outputs = (0..psbt.transaction().outputs.len()).map(|at| {
         let keys = psbt.output_keys(at);
-        if keys.is_empty() {
-            json!({})
-        } else {
-            json!({ "bip32_derivs": shown_keys(&keys) })
-        }
+        if keys.is_empty() { json!({}) } else { json!({ "bip32_derivs": shown_keys(&keys) }) }
     });
     let mut response = json!({
         "tx": show(psbt.transaction()),
@@ -131,10 +124,7 @@ fn put_version_2_fields(response: &mut Value, psbt: &Psbt, address_version: u8) 
     for (at, output) in tx.outputs.iter().enumerate() {
         let fields = &mut response["outputs"][at];
         fields["amount"] = signed_amount(output.value.0.cast_signed().into());
-        fields["script"] = json!(core_types::script_pubkey(
-            &output.script_pubkey,
-            address_version
-        ));
+        fields["script"] = json!(core_types::script_pubkey(&output.script_pubkey, address_version));
     }
 }
 

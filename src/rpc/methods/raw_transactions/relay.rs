@@ -39,11 +39,7 @@ pub(crate) static METHODS: &[Method] = &[
             )
             .with_default("0")
             .with_alias("verbose"),
-            optional(
-                "blockhash",
-                Kind::Text,
-                "The block to search, on the active chain or a fork",
-            ),
+            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
         ],
         description: "Returns a transaction from the mempool, the active chain or the given \
             block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
@@ -57,11 +53,7 @@ blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: 
     Method {
         name: "sendrawtransaction",
         params: &[
-            required(
-                "hexstring",
-                Kind::Text,
-                "The hex-encoded signed transaction",
-            ),
+            required("hexstring", Kind::Text, "The hex-encoded signed transaction"),
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
@@ -91,17 +83,8 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
         return call.hex_result(&found.tx.to_bytes());
     }
     let reader = &found.view;
-    let spent = if verbosity >= 2 {
-        spent_coins(&found)?
-    } else {
-        None
-    };
-    let rendered = TxView {
-        tx: &found.tx,
-        txid,
-        spent: spent.as_deref(),
-        with_prevouts: true,
-    };
+    let spent = if verbosity >= 2 { spent_coins(&found)? } else { None };
+    let rendered = TxView { tx: &found.tx, txid, spent: spent.as_deref(), with_prevouts: true };
     let mut result = core_types::raw_transaction(&rendered, call.context.spec().address_version);
     if let Some((hash, _)) = found.location {
         let tip = reader.tip();
@@ -120,9 +103,8 @@ fn find(call: &Call<'_>, &txid: &Txid) -> Result<Found, RpcError> {
     if let Some(found) = find_at(call.context.view(), &txid, cached.as_deref())? {
         return Ok(found);
     }
-    let (unconfirmed, view) = call
-        .context
-        .mempool_and_view(move |pool| pool.get(&txid).cloned())?;
+    let (unconfirmed, view) =
+        call.context.mempool_and_view(move |pool| pool.get(&txid).cloned())?;
     find_at(view, &txid, unconfirmed.as_deref())?.ok_or_else(|| {
         RpcError::not_found(
             "No such mempool or blockchain transaction. Use \
@@ -155,18 +137,10 @@ fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found,
     }
     let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
     let block: Block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
-    let found = block
-        .transactions
-        .into_iter()
-        .enumerate()
-        .find(|(_, tx)| tx.txid() == *txid);
+    let found = block.transactions.into_iter().enumerate().find(|(_, tx)| tx.txid() == *txid);
     let (index, tx) = found
         .ok_or_else(|| RpcError::not_found("No such transaction found in the provided block"))?;
-    Ok(Found {
-        tx,
-        location: Some((hash, index)),
-        view: reader,
-    })
+    Ok(Found { tx, location: Some((hash, index)), view: reader })
 }
 
 /// The coins that a transaction spent, from its block's undo data. Only available on the active
@@ -181,25 +155,15 @@ fn spent_coins(found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
         return Ok(None);
     };
     // Undo data lists the spent coins of all non-coinbase transactions in block order.
-    let before = block
-        .transactions
-        .iter()
-        .take(index)
-        .skip(1)
-        .map(|tx| tx.inputs.len())
-        .sum::<usize>();
-    let coins = undo
-        .spent
-        .get(before..)
-        .and_then(|rest| rest.get(..found.tx.inputs.len()));
+    let before =
+        block.transactions.iter().take(index).skip(1).map(|tx| tx.inputs.len()).sum::<usize>();
+    let coins = undo.spent.get(before..).and_then(|rest| rest.get(..found.tx.inputs.len()));
     Ok(coins.map(<[Coin]>::to_vec))
 }
 
 fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
     let mut responses = send(std::slice::from_ref(call));
-    responses
-        .pop()
-        .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
+    responses.pop().unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
 }
 
 /// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
@@ -211,9 +175,7 @@ pub(crate) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
     let offers: Vec<Result<TxSubmission, RpcError>> = calls.iter().map(offer).collect();
     let sent = offers.iter().flatten().cloned().collect();
     let mempool = &first.context.mempool;
-    let mut outcomes = mempool
-        .submit_with_fee_limits_blocking(sent, TxSource::Local)
-        .into_iter();
+    let mut outcomes = mempool.submit_with_fee_limits_blocking(sent, TxSource::Local).into_iter();
     let response = |offer: Result<TxSubmission, RpcError>| {
         offer?;
         match outcomes.next() {
@@ -233,10 +195,7 @@ fn offer(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
     let tx = Transaction::from_bytes(&bytes).map_err(|error| {
         RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
     })?;
-    Ok(TxSubmission {
-        tx: Arc::new(tx),
-        max_fee_rate,
-    })
+    Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
 }
 
 /// The call's `maxfeerate` in sat/kvB; `None` for no limit.

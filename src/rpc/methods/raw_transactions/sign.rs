@@ -52,19 +52,13 @@ pub(crate) fn key_of(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError>
 pub(crate) fn check_hash_type(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.text("sighashtype") {
         None | Some("ALL" | "DEFAULT") => Ok(()),
-        Some(_) => Err(RpcError::invalid_parameter(
-            "Invalid sighashtype: only ALL is supported",
-        )),
+        Some(_) => Err(RpcError::invalid_parameter("Invalid sighashtype: only ALL is supported")),
     }
 }
 
 /// The coins that a transaction spends, from the chain, the mempool and `prevtxs`.
 fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
-    let points: Vec<OutPoint> = tx
-        .inputs
-        .iter()
-        .map(|input| input.previous_output)
-        .collect();
+    let points: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
     let mut coins = spend::previous_coins(&call.wallet_context(), &points)?;
     for value in call.args.list("prevtxs").unwrap_or_default() {
         let fields = value
@@ -77,17 +71,12 @@ fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, R
         }
         let point = outpoint(fields)?;
         let script = fields.get("scriptPubKey").and_then(Value::as_str);
-        let script = script
-            .and_then(|text| hex::decode(text).ok())
-            .map(Script::from);
+        let script = script.and_then(|text| hex::decode(text).ok()).map(Script::from);
         let hash = script.and_then(|script| script.as_p2pkh()).ok_or_else(|| {
             let message = "scriptPubKey must be a hex-encoded P2PKH script";
             RpcError::new(code::DESERIALIZATION_ERROR, message)
         })?;
-        if coins
-            .get(&point)
-            .is_some_and(|coin| coin.pubkey_hash != hash)
-        {
+        if coins.get(&point).is_some_and(|coin| coin.pubkey_hash != hash) {
             return Err(RpcError::new(
                 code::DESERIALIZATION_ERROR,
                 "Previous output scriptPubKey mismatch",

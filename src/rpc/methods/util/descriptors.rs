@@ -70,10 +70,7 @@ fn deriveaddresses(call: &Call<'_>) -> RpcResult {
     check_length(&descriptors, first, end)?;
     let show = |descriptor: &Descriptor| -> Value {
         let hashes = descriptor.hashes(first, end);
-        hashes
-            .into_iter()
-            .map(|hash| json!(call.context.address(hash)))
-            .collect()
+        hashes.into_iter().map(|hash| json!(call.context.address(hash))).collect()
     };
     match &descriptors[..] {
         [one] => Ok(show(one)),

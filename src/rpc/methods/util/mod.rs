@@ -86,11 +86,7 @@ fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
     let block_size = call.context.reader().spec().max_block_size;
-    match call
-        .context
-        .mempool
-        .estimate_fee_blocking(target, block_size)
-    {
+    match call.context.mempool.estimate_fee_blocking(target, block_size) {
         Some(found) => {
             let rate = Amount::from_units(found.rate).unwrap_or(Amount::MAX);
             Ok(json!({ "feerate": amount(rate), "blocks": found.blocks }))
@@ -136,9 +132,7 @@ pub(crate) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
     let blocks = asked.and_then(|blocks| u32::try_from(blocks).ok());
     match blocks.filter(|blocks| (1..=MAX_CONF_TARGET).contains(blocks)) {
         Some(blocks) => Ok(blocks.min(MAX_TARGET)),
-        None => Err(RpcError::invalid_parameter(
-            "Invalid conf_target, must be between 1 and 1008",
-        )),
+        None => Err(RpcError::invalid_parameter("Invalid conf_target, must be between 1 and 1008")),
     }
 }
 
@@ -182,20 +176,18 @@ fn setmocktime(call: &Call<'_>) -> RpcResult {
 
 fn validateaddress(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("address")?;
-    Ok(
-        match Address::parse(text, call.context.spec().address_version) {
-            Ok(address) => json!({
-                "isvalid": true,
-                "address": address.to_string(),
-                "scriptPubKey": hex::encode(Script::p2pkh(&address.pubkey_hash()).as_bytes()),
-                "isscript": false,
-                "iswitness": false,
-            }),
-            Err(error) => json!({
-                "isvalid": false,
-                "error_locations": [],
-                "error": error.to_string(),
-            }),
-        },
-    )
+    Ok(match Address::parse(text, call.context.spec().address_version) {
+        Ok(address) => json!({
+            "isvalid": true,
+            "address": address.to_string(),
+            "scriptPubKey": hex::encode(Script::p2pkh(&address.pubkey_hash()).as_bytes()),
+            "isscript": false,
+            "iswitness": false,
+        }),
+        Err(error) => json!({
+            "isvalid": false,
+            "error_locations": [],
+            "error": error.to_string(),
+        }),
+    })
 }

@@ -23,11 +23,8 @@ use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, requ
 const ANY_LABEL: &str = "*";
 
 const ANY_ADDRESS: Param = required("address", Kind::Text, "Any address on this network");
-const ADDRESS_TYPE: Param = optional(
-    "address_type",
-    Kind::Text,
-    "Must be \"legacy\", the only address type on this chain",
-);
+const ADDRESS_TYPE: Param =
+    optional("address_type", Kind::Text, "Must be \"legacy\", the only address type on this chain");
 
 pub(crate) const GETADDRESSBALANCE: Method = Method {
     name: "getaddressbalance",
@@ -40,11 +37,7 @@ pub(crate) const GETADDRESSBALANCE: Method = Method {
 pub(crate) const GETNEWADDRESS: Method = Method {
     name: "getnewaddress",
     params: &[
-        optional(
-            "label",
-            Kind::Text,
-            "The label for the address (default: empty)",
-        ),
+        optional("label", Kind::Text, "The label for the address (default: empty)"),
         ADDRESS_TYPE,
     ],
     description: "Returns a new address for receiving payments.",
@@ -83,11 +76,7 @@ pub(crate) const GETADDRESSINFO: Method = Method {
 pub(crate) const SETLABEL: Method = Method {
     name: "setlabel",
     params: &[
-        required(
-            "address",
-            Kind::Text,
-            "The address, which need not belong to the wallet",
-        ),
+        required("address", Kind::Text, "The address, which need not belong to the wallet"),
         required("label", Kind::Text, "The label"),
     ],
     description: "Sets the label of an address.",
@@ -124,9 +113,7 @@ pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
 };
 
 fn getaddressbalance(call: &Call<'_>) -> RpcResult {
-    let address = call
-        .args
-        .required_address("address", call.context.spec().address_version)?;
+    let address = call.args.required_address("address", call.context.spec().address_version)?;
     let (transactions, (balance, sums)) = address_balance(call.context, address)?;
     Ok(json!(GetAddressBalance {
         address: call.context.address(address),
@@ -159,10 +146,7 @@ pub(crate) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
 /// Validates a label.
 pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
     if label == ANY_LABEL {
-        return Err(RpcError::new(
-            code::WALLET_INVALID_LABEL_NAME,
-            "Invalid label name",
-        ));
+        return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, "Invalid label name"));
     }
     check_label(label)?;
     Ok(label)
@@ -190,19 +174,13 @@ fn listaddresses(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
-    let rendered = addresses
-        .iter()
-        .filter(|address| with_change || !address.is_change());
-    Ok(rendered
-        .map(|address| json!(call.context.address(address.hash)))
-        .collect())
+    let rendered = addresses.iter().filter(|address| with_change || !address.is_change());
+    Ok(rendered.map(|address| json!(call.context.address(address.hash))).collect())
 }
 
 fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
-    let hash = call
-        .args
-        .required_address("address", spec.address_version)?;
+    let hash = call.args.required_address("address", spec.address_version)?;
     call.wallet()?.with_keys(|wallet| {
         let owned = wallet.address(spec.coin_type, &hash);
         let mut fields = Map::new();
@@ -212,9 +190,7 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
         put("scriptPubKey", json!(hex::encode(script.as_bytes())));
         put("ismine", json!(owned.is_some()));
         let descriptor = wallet.descriptor_of(&hash).filter(|_| owned.is_some());
-        let is_solvable = descriptor
-            .as_ref()
-            .is_some_and(|(one, _)| one.is_solvable());
+        let is_solvable = descriptor.as_ref().is_some_and(|(one, _)| one.is_solvable());
         put("solvable", json!(is_solvable));
         put("iswatchonly", json!(false));
         put("isscript", json!(false));
@@ -249,10 +225,7 @@ fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) 
     let path = key.origin.path_text();
     if !path.is_empty() {
         put("hdkeypath", json!(format!("m/{path}")));
-        put(
-            "hdmasterfingerprint",
-            json!(hex::encode(key.origin.fingerprint)),
-        );
+        put("hdmasterfingerprint", json!(hex::encode(key.origin.fingerprint)));
     }
 }
 
@@ -317,9 +290,7 @@ fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
             Value::Array(fields)
         };
         let groups = groupings(open).into_iter();
-        Ok(groups
-            .map(|group| Value::Array(group.into_iter().map(entry).collect()))
-            .collect())
+        Ok(groups.map(|group| Value::Array(group.into_iter().map(entry).collect())).collect())
     })
 }
 
@@ -327,9 +298,8 @@ fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
 pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
     let version = call.context.spec().address_version;
     let read = |value: &Value| {
-        let text = value
-            .as_str()
-            .ok_or_else(|| RpcError::wrong_type("addresses must be strings"))?;
+        let text =
+            value.as_str().ok_or_else(|| RpcError::wrong_type("addresses must be strings"))?;
         listed_address(text, version)
     };
     list.iter().map(read).collect()
@@ -354,9 +324,7 @@ pub(crate) fn unique(
 /// Parses a recipient address.
 pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     if text == "data" {
-        return Err(RpcError::invalid_parameter(
-            "data outputs are not supported on this chain",
-        ));
+        return Err(RpcError::invalid_parameter("data outputs are not supported on this chain"));
     }
     listed_address(text, call.context.spec().address_version)
 }
@@ -375,17 +343,12 @@ fn address_balance(
 ) -> Result<(usize, (Amount, Balances)), RpcError> {
     let (pending, reader) =
         context.mempool_and_view(move |pool| pool.address_transactions(&address))?;
-    let is_large = reader
-        .each_history_since(&address, 0)
-        .nth(many_transactions())
-        .is_some();
+    let is_large = reader.each_history_since(&address, 0).nth(many_transactions()).is_some();
     let involved = AddressCoins::involved(&pending);
     let query = |store: &TxStore| store.address_coins(address, &involved);
     if is_large
         && let Some((count, coins)) =
-            context
-                .wallet
-                .find_in_stores(&context.wallet_context(), &address, query)
+            context.wallet.find_in_stores(&context.wallet_context(), &address, query)
     {
         return Ok((count, coins.balances(&pending)?));
     }
@@ -394,8 +357,5 @@ fn address_balance(
         coinbase_maturity: quarry_wallet::coinbase_confirmations(context.spec()),
     };
     let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
-    Ok((
-        db_read(reader.history_len(&address))?,
-        db_read(coins)?.balances(&pending)?,
-    ))
+    Ok((db_read(reader.history_len(&address))?, db_read(coins)?.balances(&pending)?))
 }

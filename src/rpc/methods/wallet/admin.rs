@@ -63,10 +63,7 @@ pub(crate) const CREATEWALLET: Method = Method {
 
 pub(crate) const LOADWALLET: Method = Method {
     name: "loadwallet",
-    params: &[
-        required("filename", Kind::Text, "The wallet name"),
-        LOAD_ON_STARTUP,
-    ],
+    params: &[required("filename", Kind::Text, "The wallet name"), LOAD_ON_STARTUP],
     description: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
     result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
@@ -97,11 +94,7 @@ pub(crate) const LISTWALLETS: Method = Method {
 
 pub(crate) const KEYPOOLREFILL: Method = Method {
     name: "keypoolrefill",
-    params: &[optional(
-        "newsize",
-        Kind::Integer,
-        "Ignored: there is no keypool",
-    )],
+    params: &[optional("newsize", Kind::Integer, "Ignored: there is no keypool")],
     description: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
     result: "null",
     run: keypoolrefill,
@@ -148,12 +141,8 @@ pub(crate) const RESTOREWALLET: Method = Method {
     name: "restorewallet",
     params: &[
         required("wallet_name", Kind::Text, "The name of the restored wallet"),
-        required(
-            "backup_file",
-            Kind::Text,
-            "The absolute path of a file written by backupwallet",
-        )
-        .with_example(r#""/backups/wallet.json""#),
+        required("backup_file", Kind::Text, "The absolute path of a file written by backupwallet")
+            .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
     description: "Restores and loads a wallet from a backup. Of the payment IDs that were used after the backup, it has those in this data directory.",
@@ -308,10 +297,8 @@ fn listwalletdir(call: &Call<'_>) -> RpcResult {
         let message = format!("cannot list {}: {error}", dir.display());
         RpcError::new(code::WALLET_ERROR, message)
     })?;
-    let wallets: Vec<Value> = names
-        .iter()
-        .map(|name| json!({ "name": name, "warnings": [] }))
-        .collect();
+    let wallets: Vec<Value> =
+        names.iter().map(|name| json!({ "name": name, "warnings": [] })).collect();
     Ok(json!({ "wallets": wallets }))
 }
 

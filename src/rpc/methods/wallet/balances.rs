@@ -47,11 +47,7 @@ pub(crate) const GETBALANCES: Method = Method {
 
 pub(crate) const GETWALLETBALANCE: Method = Method {
     name: "getwalletbalance",
-    params: &[optional(
-        "address",
-        Kind::Text,
-        "Only count the coins of this wallet address",
-    )],
+    params: &[optional("address", Kind::Text, "Only count the coins of this wallet address")],
     description: "Quarry: returns the confirmed `balance` of the wallet, which need not be loaded. \
         It consists of `spendable`, `immature`, `being_spent` in the mempool, `reserved` by the \
         inactive transactions `reserved_by`, and `locked`. `pending` is in unspent outputs of mempool \
@@ -65,11 +61,7 @@ pub(crate) const GETWALLETBALANCE: Method = Method {
 pub(crate) const LOCKUNSPENT: Method = Method {
     name: "lockunspent",
     params: &[
-        required(
-            "unlock",
-            Kind::Boolean,
-            "true to unlock the outputs, false to lock them",
-        ),
+        required("unlock", Kind::Boolean, "true to unlock the outputs, false to lock them"),
         optional(
             "transactions",
             Kind::List,

@@ -16,11 +16,7 @@ use crate::json::raw_transaction::REPLACEABLE;
 use crate::methods::raw_transactions::psbt::{PSBT_VERSION, psbt_version};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
-const TXID: Param = required(
-    "txid",
-    Kind::Text,
-    "The id of an unconfirmed wallet transaction",
-);
+const TXID: Param = required("txid", Kind::Text, "The id of an unconfirmed wallet transaction");
 const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options");
 const REPLACEMENT: &[Param] = &[
     OLD_CONF_TARGET,
@@ -50,10 +46,7 @@ pub(crate) const BUMPFEE: Method = Method {
 
 pub(crate) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
-    params: &[
-        TXID,
-        OPTIONS.with_options(&[FEES, REPLACEMENT, &[PSBT_VERSION]]),
-    ],
+    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT, &[PSBT_VERSION]])],
     description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may \
         belong to others.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
@@ -108,10 +101,7 @@ fn bumpfee(call: &Call<'_>) -> RpcResult {
 fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let version = psbt_version(call.args.options("options")?)?;
-    let request = BumpRequest {
-        allows_foreign_inputs: true,
-        ..bump_request(call)?
-    };
+    let request = BumpRequest { allows_foreign_inputs: true, ..bump_request(call)? };
     call.wallet()?.with_synced(|open| {
         let (old, prepared) = replacement(call, open, &txid, &request)?;
         let mut psbt = Psbt::of_version(&prepared.tx, version)?;

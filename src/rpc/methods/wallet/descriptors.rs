@@ -98,10 +98,8 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
                     );
                 }
                 if let Some(label) = label {
-                    let hashes: Vec<PubkeyHash> = imports
-                        .iter()
-                        .flat_map(|import| import.descriptor.hashes(0, 1))
-                        .collect();
+                    let hashes: Vec<PubkeyHash> =
+                        imports.iter().flat_map(|import| import.descriptor.hashes(0, 1)).collect();
                     wallet.set_label(&hashes, &label)?;
                 }
                 Ok(())
@@ -126,9 +124,7 @@ fn parse_import(
     warnings: &mut Vec<&'static str>,
 ) -> Result<(Vec<Import>, Option<String>), RpcError> {
     let wrong = |message: &str| RpcError::wrong_type(message);
-    let fields = request
-        .as_object()
-        .ok_or_else(|| wrong("each request must be an object"))?;
+    let fields = request.as_object().ok_or_else(|| wrong("each request must be an object"))?;
     // `next` is accepted as an alias of `next_index` because `listdescriptors` outputs it. Clients
     // that share code with `importmulti` send `watchonly` and `keypool`.
     const KNOWN: [&str; 10] = [
@@ -182,9 +178,7 @@ fn parse_import(
         ));
     }
     if active && !is_ranged {
-        return Err(RpcError::invalid_parameter(
-            "Active descriptors must be ranged",
-        ));
+        return Err(RpcError::invalid_parameter("Active descriptors must be ranged"));
     }
     if is_multipath && internal.is_some() {
         return Err(RpcError::invalid_parameter(
@@ -206,14 +200,10 @@ fn parse_import(
     let label = match fields.get("label") {
         None | Some(Value::Null) => None,
         Some(Value::String(_)) if is_ranged => {
-            return Err(RpcError::invalid_parameter(
-                "Ranged descriptors should not have a label",
-            ));
+            return Err(RpcError::invalid_parameter("Ranged descriptors should not have a label"));
         }
         Some(Value::String(_)) if internal == Some(true) => {
-            return Err(RpcError::invalid_parameter(
-                "Internal addresses should not have a label",
-            ));
+            return Err(RpcError::invalid_parameter("Internal addresses should not have a label"));
         }
         Some(Value::String(label)) => Some(checked_label(label)?.to_owned()),
         Some(_) => return Err(wrong("label must be a string")),
@@ -227,10 +217,7 @@ fn parse_import(
         change: internal.unwrap_or(is_multipath && at == 1),
         created,
     };
-    Ok((
-        descriptors.into_iter().enumerate().map(import).collect(),
-        label,
-    ))
+    Ok((descriptors.into_iter().enumerate().map(import).collect(), label))
 }
 
 fn listdescriptors(call: &Call<'_>) -> RpcResult {
@@ -248,11 +235,7 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
     })?;
     listed.sort_by_key(|one| one.descriptor.to_text(spec));
     let show = |one: &ListedDescriptor| {
-        let text = if private {
-            one.descriptor.to_private_text(spec)
-        } else {
-            None
-        };
+        let text = if private { one.descriptor.to_private_text(spec) } else { None };
         let text = match text {
             Some(text) => json!(text.as_str()),
             None => json!(one.descriptor.to_text(spec)),
@@ -289,22 +272,16 @@ pub(crate) fn outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
 
 pub(crate) const GETHDKEYS: Method = Method {
     name: "gethdkeys",
-    params: &[
-        optional("options", Kind::Object, "Filter and output options").with_options(&[&[
-            optional(
-                "active_only",
-                Kind::Boolean,
-                "Only include keys of active descriptors",
-            )
+    params: &[optional("options", Kind::Object, "Filter and output options").with_options(&[&[
+        optional("active_only", Kind::Boolean, "Only include keys of active descriptors")
             .with_default("false"),
-            optional(
-                "private",
-                Kind::Boolean,
-                "Include private keys, which give full control of the funds",
-            )
-            .with_default("false"),
-        ]]),
-    ],
+        optional(
+            "private",
+            Kind::Boolean,
+            "Include private keys, which give full control of the funds",
+        )
+        .with_default("false"),
+    ]])],
     description: "Lists the wallet's BIP32 keys on this network and the descriptors that use \
         them. For the recovery phrase, the account key is listed, below which derivation is \
         unhardened.",
@@ -344,17 +321,13 @@ fn gethdkeys(call: &Call<'_>) -> RpcResult {
         let text = descriptor.to_text(spec);
         used.descriptors.insert((text, one.active));
     }
-    Ok(keys
-        .iter()
-        .map(|(key, used)| show(key, used, has_private))
-        .collect())
+    Ok(keys.iter().map(|(key, used)| show(key, used, has_private)).collect())
 }
 
 fn show(key: &str, used: &Used, has_private: bool) -> Value {
     let descriptors = used.descriptors.iter();
-    let descriptors: Vec<Value> = descriptors
-        .map(|(text, active)| json!({ "desc": text, "active": active }))
-        .collect();
+    let descriptors: Vec<Value> =
+        descriptors.map(|(text, active)| json!({ "desc": text, "active": active })).collect();
     let mut rendered = json!({ "xpub": key, "has_private": has_private });
     if let Some(private) = &used.private {
         rendered["xprv"] = json!(private.as_str());

@@ -29,16 +29,8 @@ pub(crate) const LISTTRANSACTIONS: Method = Method {
             "Only list incoming transactions with this label, or \"*\" for all (default)",
         )
         .with_alias("dummy"),
-        optional(
-            "count",
-            Kind::Integer,
-            "The number of entries to return (default: 10)",
-        ),
-        optional(
-            "skip",
-            Kind::Integer,
-            "The number of most recent entries to skip (default: 0)",
-        ),
+        optional("count", Kind::Integer, "The number of entries to return (default: 10)"),
+        optional("skip", Kind::Integer, "The number of most recent entries to skip (default: 0)"),
         INCLUDE_WATCHONLY,
     ],
     description: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
@@ -65,16 +57,8 @@ pub(crate) const LISTSINCEBLOCK: Method = Method {
             Kind::Boolean,
             "Include transactions from blocks disconnected by a reorg in `removed` (default: true)",
         ),
-        optional(
-            "include_change",
-            Kind::Boolean,
-            "Include change outputs (default: false)",
-        ),
-        optional(
-            "label",
-            Kind::Text,
-            "Only list incoming transactions with this label",
-        ),
+        optional("include_change", Kind::Boolean, "Include change outputs (default: false)"),
+        optional("label", Kind::Text, "Only list incoming transactions with this label"),
     ],
     description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
     result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
@@ -162,11 +146,7 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let category = match tx.place {
             TxStatus::Block { height, .. } if tx.is_coinbase => {
-                if self.open.tx_store.is_immature(height) {
-                    "immature"
-                } else {
-                    "generate"
-                }
+                if self.open.tx_store.is_immature(height) { "immature" } else { "generate" }
             }
             _ if tx.is_coinbase => "orphan",
             _ => "receive",
@@ -237,20 +217,12 @@ impl<'a, 'w> View<'a, 'w> {
 
     /// Adds the fields common to all entries of a transaction.
     fn put_common(&self, tx: &WalletTx, mut put: impl FnMut(&str, Value)) {
-        put(
-            "confirmations",
-            json!(self.open.tx_store.confirmations(tx.place)),
-        );
+        put("confirmations", json!(self.open.tx_store.confirmations(tx.place)));
         if tx.is_coinbase {
             put("generated", json!(true));
         }
         match tx.place {
-            TxStatus::Block {
-                hash,
-                height,
-                index,
-                time,
-            } => {
+            TxStatus::Block { hash, height, index, time } => {
                 put("blockhash", json!(hash));
                 put("blockheight", json!(height));
                 put("blockindex", json!(index));
@@ -266,10 +238,7 @@ impl<'a, 'w> View<'a, 'w> {
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
         let tx_store = &self.open.tx_store;
-        put(
-            "mempoolconflicts",
-            json!(tx_store.mempool_conflicts(&tx.txid)),
-        );
+        put("mempoolconflicts", json!(tx_store.mempool_conflicts(&tx.txid)));
         put("walletconflicts", json!(tx_store.wallet_conflicts(tx)));
         if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
             if let Some(txid) = sent.replaced_by {
@@ -305,14 +274,8 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let mempool = &self.call.context.mempool;
         let ancestors = mempool.ancestors_blocking(tx.txid).unwrap_or_default();
-        let mut ancestors = ancestors
-            .iter()
-            .filter_map(|it| mempool.get_cached(&it.txid));
-        if ancestors.any(|it| signals(&it)) {
-            "yes"
-        } else {
-            "no"
-        }
+        let mut ancestors = ancestors.iter().filter_map(|it| mempool.get_cached(&it.txid));
+        if ancestors.any(|it| signals(&it)) { "yes" } else { "no" }
     }
 }
 
@@ -339,11 +302,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
             let entries = view.entries(&tx);
             let skipped = skip.min(entries.len());
             skip -= skipped;
-            let wanted = entries
-                .into_iter()
-                .rev()
-                .skip(skipped)
-                .take(count - newest.len());
+            let wanted = entries.into_iter().rev().skip(skipped).take(count - newest.len());
             newest.extend(wanted.map(|entry| view.render(&entry, &tx)));
         }
         let listed = join_with_commas(newest.into_iter().rev());
@@ -353,9 +312,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
 /// Whether the transaction conflicts with a block at or below `height`.
 fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
-    tx.place
-        .conflicting_block()
-        .is_some_and(|(_, at)| at <= height)
+    tx.place.conflicting_block().is_some_and(|(_, at)| at <= height)
 }
 
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
@@ -427,11 +384,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
             _ => tx.is_coinbase,
         };
         // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
-        let change = if is_young {
-            0
-        } else {
-            tx.balance_change() + fee
-        };
+        let change = if is_young { 0 } else { tx.balance_change() + fee };
         fields.insert("amount".into(), signed_amount(change));
         if tx.fee.is_some() {
             fields.insert("fee".into(), signed_amount(-fee));

@@ -19,11 +19,7 @@ const MAX_UNLOCK_SECONDS: u64 = 100_000_000;
 
 pub(crate) const ENCRYPTWALLET: Method = Method {
     name: "encryptwallet",
-    params: &[required(
-        "passphrase",
-        Kind::Text,
-        "The passphrase; must not be empty",
-    )],
+    params: &[required("passphrase", Kind::Text, "The passphrase; must not be empty")],
     description: "Encrypts and locks the wallet. The recovery phrase does not change, and existing backups remain unencrypted.",
     result: "\"str\" (string) further instructions",
     run: encryptwallet,
@@ -33,11 +29,7 @@ pub(crate) const WALLETPASSPHRASE: Method = Method {
     name: "walletpassphrase",
     params: &[
         required("passphrase", Kind::Text, "The wallet passphrase"),
-        required(
-            "timeout",
-            Kind::Integer,
-            "The time in seconds until the wallet locks again",
-        ),
+        required("timeout", Kind::Integer, "The time in seconds until the wallet locks again"),
     ],
     description: "Unlocks the wallet for signing until the timeout expires.",
     result: "null",
@@ -81,11 +73,7 @@ const RESCAN: Param = optional(
 pub(crate) const IMPORTPRIVKEY: Method = Method {
     name: "importprivkey",
     params: &[
-        required(
-            "privkey",
-            Kind::Text,
-            "The private key in WIF, for a compressed public key",
-        ),
+        required("privkey", Kind::Text, "The private key in WIF, for a compressed public key"),
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
@@ -100,12 +88,8 @@ pub(crate) const IMPORTADDRESS: Method = Method {
         required("address", Kind::Text, "The address to watch"),
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
-        optional(
-            "p2sh",
-            Kind::Boolean,
-            "Must be false: P2SH is not supported",
-        )
-        .with_default("false"),
+        optional("p2sh", Kind::Boolean, "Must be false: P2SH is not supported")
+            .with_default("false"),
     ],
     description: "Adds an address to a watch-only wallet, like importdescriptors with addr(ADDRESS).",
     result: "null",
@@ -115,11 +99,7 @@ pub(crate) const IMPORTADDRESS: Method = Method {
 pub(crate) const IMPORTPUBKEY: Method = Method {
     name: "importpubkey",
     params: &[
-        required(
-            "pubkey",
-            Kind::Text,
-            "The hex-encoded compressed public key",
-        ),
+        required("pubkey", Kind::Text, "The hex-encoded compressed public key"),
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
@@ -181,13 +161,7 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     }
     let duration = Duration::from_secs(seconds.min(MAX_UNLOCK_SECONDS));
     let (stop, runtime) = (call.context.stop.clone(), call.runtime);
-    wallet.loaded.unlock(
-        passphrase,
-        duration,
-        call.context.clock.clone(),
-        stop,
-        runtime,
-    )?;
+    wallet.loaded.unlock(passphrase, duration, call.context.clock.clone(), stop, runtime)?;
     Ok(Value::Null)
 }
 
@@ -200,11 +174,8 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_keys(|wallet| {
         let was_locked = wallet.is_locked();
         wallet.unlock(old)?;
-        let changed = wallet.set_passphrase(
-            Some(new),
-            KdfParams::DEFAULT,
-            call.context.wallet.data_dir(),
-        );
+        let changed =
+            wallet.set_passphrase(Some(new), KdfParams::DEFAULT, call.context.wallet.data_dir());
         if was_locked {
             wallet.lock()?;
         }

@@ -45,11 +45,7 @@ pub(crate) const CONFIRMATIONS: &[Param] = &[
          inputs",
     )
     .with_default("0"),
-    optional(
-        "maxconf",
-        Kind::Integer,
-        "Only select coins with at most this many confirmations",
-    ),
+    optional("maxconf", Kind::Integer, "Only select coins with at most this many confirmations"),
 ];
 
 /// Coin selection and change options. The aliases are the names in `fundrawtransaction`.
@@ -78,11 +74,7 @@ pub(crate) const FUNDING: &[Param] = &[
         "The 0-based index of the change output (default: last)",
     )
     .with_alias("changePosition"),
-    optional(
-        "change_type",
-        Kind::Text,
-        "Must be \"legacy\", the only address type on this chain",
-    ),
+    optional("change_type", Kind::Text, "Must be \"legacy\", the only address type on this chain"),
     optional(
         "subtract_fee_from_outputs",
         Kind::List,
@@ -114,12 +106,8 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     )
     .with_alias("lock_time"),
     REPLACEABLE,
-    optional(
-        "include_watching",
-        Kind::Boolean,
-        "Ignored, as in Bitcoin Core 30 and later",
-    )
-    .with_alias("includeWatching"),
+    optional("include_watching", Kind::Boolean, "Ignored, as in Bitcoin Core 30 and later")
+        .with_alias("includeWatching"),
     optional(
         "solving_data",
         Kind::Object,
@@ -153,11 +141,7 @@ pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u3
 /// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
 pub(crate) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
     let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
-    if max < 0 {
-        RangeInclusive::new(1, 0)
-    } else {
-        whole(min)..=whole(max)
-    }
+    if max < 0 { RangeInclusive::new(1, 0) } else { whole(min)..=whole(max) }
 }
 
 /// Applies the [`FUNDING`], [`TX_OPTIONS`] and [`CONFIRMATIONS`] options to a spend request.
@@ -201,13 +185,8 @@ pub(crate) fn apply_options(
             "Cannot specify both change address and address type options",
         ));
     }
-    if options
-        .text("change_type")
-        .is_some_and(|kind| kind != "legacy")
-    {
-        return Err(RpcError::not_found(
-            "Unknown change type: only \"legacy\" is supported",
-        ));
+    if options.text("change_type").is_some_and(|kind| kind != "legacy") {
+        return Err(RpcError::not_found("Unknown change type: only \"legacy\" is supported"));
     }
     request.add_inputs = options.boolean("add_inputs").unwrap_or(request.add_inputs);
     Ok(())
@@ -376,10 +355,7 @@ mod tests {
         for (options, code) in [
             (json!({ "minconf": -1 }), code::INVALID_PARAMETER),
             (json!({ "maxconf": -1 }), code::INVALID_PARAMETER),
-            (
-                json!({ "minconf": 2, "maxconf": 1 }),
-                code::INVALID_PARAMETER,
-            ),
+            (json!({ "minconf": 2, "maxconf": 1 }), code::INVALID_PARAMETER),
             (json!({ "minconf": "1" }), code::TYPE_ERROR),
             (json!({ "maxconf": 1.5 }), code::TYPE_ERROR),
         ] {

@@ -69,12 +69,8 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
             "Each block changes a confirmed payment until it has this many confirmations",
         )
         .with_default("1"),
-        optional(
-            "wait",
-            Kind::Integer,
-            "Seconds to wait for a change, from 0 to 600",
-        )
-        .with_default("20"),
+        optional("wait", Kind::Integer, "Seconds to wait for a change, from 0 to 600")
+            .with_default("20"),
     ],
     description: "Quarry: waits until payments of the wallet, which need not be loaded, have changed \
         since the cursor. Returns them as getpayment describes them now, with the cursor for the next \
@@ -89,11 +85,7 @@ fn getpayment(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     call.read_wallet(|open| {
         let tx = open.tx_store.transaction(&txid);
-        Ok(json!(entry(
-            call,
-            open,
-            &*tx.ok_or(Error::UnknownTransaction)?
-        )))
+        Ok(json!(entry(call, open, &*tx.ok_or(Error::UnknownTransaction)?)))
     })
 }
 
@@ -113,10 +105,7 @@ fn listpayments(call: &Call<'_>) -> RpcResult {
                 store.reward_totals(),
             ),
         };
-        let mut payments: Vec<_> = listed
-            .take(count)
-            .map(|tx| entry(call, open, &tx))
-            .collect();
+        let mut payments: Vec<_> = listed.take(count).map(|tx| entry(call, open, &tx)).collect();
         payments.reverse();
         let omitted = all.saturating_sub(kept.count + lost.count + payments.len());
         let rewards = RewardTotals {
@@ -125,11 +114,7 @@ fn listpayments(call: &Call<'_>) -> RpcResult {
             lost_count: lost.count,
             lost_amount: DecimalAmount(lost.amount()),
         };
-        Ok(json!(ListPayments {
-            payments,
-            omitted,
-            rewards
-        }))
+        Ok(json!(ListPayments { payments, omitted, rewards }))
     })
 }
 
@@ -138,9 +123,7 @@ fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
     let confirmations: u32 = call.args.integer("confirmations")?.unwrap_or(1);
     let wait: u64 = call.args.integer("wait")?.unwrap_or(20);
     if confirmations == 0 {
-        return Err(RpcError::invalid_parameter(
-            "confirmations must be at least 1",
-        ));
+        return Err(RpcError::invalid_parameter("confirmations must be at least 1"));
     }
     if wait > MAX_WAIT {
         return Err(RpcError::invalid_parameter(format!(
@@ -170,11 +153,7 @@ fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
         }
     };
     // A long poll has no permit while it reads either, because a rescan may hold the wallet for minutes.
-    if wait == 0 {
-        poll()
-    } else {
-        call.long_poll(poll)?
-    }
+    if wait == 0 { poll() } else { call.long_poll(poll)? }
 }
 
 /// Returns the changes since a cursor, and the means to wait for more.
@@ -193,31 +172,21 @@ fn changes(
     let is_partial = context.peers.is_chain_partial();
     let read = |open: &OpenWallet<'_>, log: &mut ChangeLog| -> Result<_, Error> {
         let (payments, next) = log.since(&context, open, &since, confirmations)?;
-        let mut states = payments
-            .iter()
-            .map(|tx| Fate::of(&context, open, tx).state());
+        let mut states = payments.iter().map(|tx| Fate::of(&context, open, tx).state());
         let syncing = is_partial && states.any(PaymentState::has_failed);
         let (payments, cursor) = match syncing {
             true => (Vec::new(), cursor.to_owned()),
             false => (payments, next.to_string()),
         };
         let payments = payments.iter().map(|tx| entry(call, open, tx)).collect();
-        Ok(ListPaymentChanges {
-            payments,
-            cursor,
-            syncing,
-        })
+        Ok(ListPaymentChanges { payments, cursor, syncing })
     };
     let (found, changed) = call.context.wallet.follow(&context, call.wallet, read)?;
     Ok((found?, changed))
 }
 
 fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
-    let Effect {
-        direction,
-        outputs,
-        amount,
-    } = Effect::of(open, tx);
+    let Effect { direction, outputs, amount } = Effect::of(open, tx);
     let context = call.wallet_context();
     let fate = Fate::of(&context, open, tx);
     let received = received_by_address(open, tx)

@@ -25,10 +25,7 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
             "Coins that must be spent, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...] (default: none)",
         ),
         // Effectively required, but declared optional because it follows an optional parameter.
-        Param {
-            required: false,
-            ..OUTPUTS
-        },
+        Param { required: false, ..OUTPUTS },
         LOCKTIME,
         optional("options", Kind::Object, "Funding options").with_options(FUND_OPTIONS),
         optional(
@@ -54,16 +51,8 @@ pub(crate) const WALLETPROCESSPSBT: Method = Method {
             "Sign the inputs for which the wallet has keys (default: true)",
         ),
         SIGHASH_TYPE,
-        optional(
-            "bip32derivs",
-            Kind::Boolean,
-            "Include BIP32 derivation paths (default: true)",
-        ),
-        optional(
-            "finalize",
-            Kind::Boolean,
-            "Finalize signed inputs (default: true)",
-        ),
+        optional("bip32derivs", Kind::Boolean, "Include BIP32 derivation paths (default: true)"),
+        optional("finalize", Kind::Boolean, "Finalize signed inputs (default: true)"),
     ],
     description: "Updates a PSBT with information from the wallet, and signs it.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
@@ -80,9 +69,7 @@ pub(crate) fn fill(
     fill_previous(call, psbt)?;
     // The wallet also has its transactions that are neither in the chain nor in the mempool.
     for input in 0..psbt.transaction().inputs.len() {
-        let point = psbt
-            .point(input)
-            .filter(|point| open.tx_store.output(point).is_some());
+        let point = psbt.point(input).filter(|point| open.tx_store.output(point).is_some());
         if let Some(point) = point.filter(|_| !psbt.is_final(input) && psbt.coin(input).is_none())
             && let Some(previous) = wallet_transaction(&call.wallet_context(), open, &point.txid)?
         {

@@ -42,11 +42,7 @@ const INPUT_WEIGHTS: &[Param] = &[optional(
 pub(crate) const FUNDRAWTRANSACTION: Method = Method {
     name: "fundrawtransaction",
     params: &[
-        required(
-            "hexstring",
-            Kind::Text,
-            "The hex-encoded transaction, with or without inputs",
-        ),
+        required("hexstring", Kind::Text, "The hex-encoded transaction, with or without inputs"),
         optional(
             "options",
             Kind::Object,

@@ -25,11 +25,7 @@ const IMMATURE: Param = optional(
 
 pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
     name: "getreceivedbyaddress",
-    params: &[
-        required("address", Kind::Text, "A wallet address"),
-        MIN_CONFIRMATIONS,
-        IMMATURE,
-    ],
+    params: &[required("address", Kind::Text, "A wallet address"), MIN_CONFIRMATIONS, IMMATURE],
     description: "Returns the total amount received by an address, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbyaddress,
@@ -37,11 +33,7 @@ pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
 
 pub(crate) const GETRECEIVEDBYLABEL: Method = Method {
     name: "getreceivedbylabel",
-    params: &[
-        required("label", Kind::Text, "The label"),
-        MIN_CONFIRMATIONS,
-        IMMATURE,
-    ],
+    params: &[required("label", Kind::Text, "The label"), MIN_CONFIRMATIONS, IMMATURE],
     description: "Returns the total amount received by the addresses with a label, including spent outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
@@ -92,9 +84,7 @@ fn received(
     let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
     let immature = call.args.boolean("include_immature_coinbase");
     let addresses = addresses.into_iter().collect();
-    Ok(open
-        .tx_store
-        .received(&addresses, least, immature.unwrap_or(false), detail))
+    Ok(open.tx_store.received(&addresses, least, immature.unwrap_or(false), detail))
 }
 
 /// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
@@ -108,10 +98,7 @@ fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     let hash = address_of(call, call.args.required_text("address")?)?;
     call.wallet()?.with_synced(|open| {
         if !open.wallet.owns(&hash) {
-            return Err(RpcError::new(
-                code::WALLET_ERROR,
-                "Address not found in wallet",
-            ));
+            return Err(RpcError::new(code::WALLET_ERROR, "Address not found in wallet"));
         }
         let all = received(call, open, [hash], Detail::Units)?;
         Ok(units(all.get(&hash).map_or(0, |sum| sum.units)))
@@ -123,22 +110,12 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
         let labelled = labelled(open.wallet, coin_type);
-        let mut with_label = labelled
-            .iter()
-            .filter(|(_, (label, _))| trim(label) == trim(wanted));
-        let all = received(
-            call,
-            open,
-            with_label.clone().map(|it| *it.0),
-            Detail::Units,
-        )?;
+        let mut with_label = labelled.iter().filter(|(_, (label, _))| trim(label) == trim(wanted));
+        let all = received(call, open, with_label.clone().map(|it| *it.0), Detail::Units)?;
         let sum = all.values().map(|sum| sum.units).sum();
         match with_label.next() {
             Some(_) => Ok(units(sum)),
-            None => Err(RpcError::new(
-                code::WALLET_ERROR,
-                "Label not found in wallet",
-            )),
+            None => Err(RpcError::new(code::WALLET_ERROR, "Label not found in wallet")),
         }
     })
 }
@@ -197,13 +174,12 @@ fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
                 *sum = Some((units + more.units, confirmations.min(more.confirmations)));
             }
         }
-        let rendered = by_label
-            .into_iter()
-            .filter(|(_, sum)| sum.is_some() || with_empty)
-            .map(|(label, sum)| {
+        let rendered = by_label.into_iter().filter(|(_, sum)| sum.is_some() || with_empty).map(
+            |(label, sum)| {
                 let (sum, confirmations) = sum.unwrap_or((0, 0));
                 json!({ "amount": units(sum), "confirmations": confirmations, "label": label })
-            });
+            },
+        );
         Ok(rendered.collect())
     })
 }

@@ -9,11 +9,7 @@ pub(crate) const RESCANBLOCKCHAIN: Method = Method {
     name: "rescanblockchain",
     params: &[
         optional("start_height", Kind::Integer, "The first block to scan").with_default("0"),
-        optional(
-            "stop_height",
-            Kind::Integer,
-            "The last block to scan (default: the tip)",
-        ),
+        optional("stop_height", Kind::Integer, "The last block to scan (default: the tip)"),
     ],
     description: "Reads the blocks that involve the wallet's addresses again, and adds any missing transactions. For the whole chain, it also searches past 50,000 unused addresses. This is rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
@@ -37,9 +33,7 @@ fn rescanblockchain(call: &Call<'_>) -> RpcResult {
     };
     let (start, stop) = (height("start_height", 0)?, height("stop_height", tip)?);
     if stop < start {
-        return Err(RpcError::invalid_parameter(
-            "stop_height must be greater than start_height",
-        ));
+        return Err(RpcError::invalid_parameter("stop_height must be greater than start_height"));
     }
     let part = Some(start..=stop).filter(|heights| *heights != (0..=tip));
     if !call.wallet()?.loaded.rescan(&call.wallet_context(), part)? {

@@ -23,16 +23,9 @@ use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, requ
 /// The argument that leaves the choice of an address to the wallet.
 const ANY_ADDRESS: &str = "*";
 
-const COMMENT: Param = optional(
-    "comment",
-    Kind::Text,
-    "A comment, stored only in the wallet",
-);
-const VERBOSE: Param = optional(
-    "verbose",
-    Kind::Boolean,
-    "Return an object that includes the fee (default: false)",
-);
+const COMMENT: Param = optional("comment", Kind::Text, "A comment, stored only in the wallet");
+const VERBOSE: Param =
+    optional("verbose", Kind::Boolean, "Return an object that includes the fee (default: false)");
 const ID: Param = optional(
     "id",
     Kind::Text,
@@ -87,11 +80,7 @@ pub(crate) const SENDTOADDRESS: Method = Method {
         required("address", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         COMMENT,
-        optional(
-            "comment_to",
-            Kind::Text,
-            "The recipient's name, stored only in the wallet",
-        ),
+        optional("comment_to", Kind::Text, "The recipient's name, stored only in the wallet"),
         optional(
             "subtractfeefromamount",
             Kind::Boolean,
@@ -115,11 +104,7 @@ pub(crate) const SENDMANY: Method = Method {
     params: &[
         optional("dummy", Kind::Text, "Must be empty"),
         // Effectively required, but declared optional because it follows an optional parameter.
-        optional(
-            "amounts",
-            Kind::Object,
-            "The recipients and amounts, as {\"address\": n, ...}",
-        ),
+        optional("amounts", Kind::Object, "The recipients and amounts, as {\"address\": n, ...}"),
         optional(
             "minconf",
             Kind::Integer,
@@ -189,10 +174,7 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
         max_fee: call.context.wallet.max_tx_fee(),
         ..SpendRequest::new(vec![(to, paid)], rate)
     };
-    let order = Order {
-        id: payment_id(call)?,
-        ..Order::new(request, Checks::Send)
-    };
+    let order = Order { id: payment_id(call)?, ..Order::new(request, Checks::Send) };
     let receipt = pay_order(call, &order, |error| match error {
         Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
         other => RpcError::of_spend(other, code::WALLET_ERROR),
@@ -229,12 +211,7 @@ fn mergeoutputs(call: &Call<'_>) -> RpcResult {
                 let change = spend::change_address(&context, open)?;
                 prepared.tx.outputs[0].script_pubkey = Script::p2pkh(&change);
             }
-            signed = Some(spend::send(
-                &context,
-                open,
-                prepared,
-                TxMetadata::default(),
-            )?);
+            signed = Some(spend::send(&context, open, prepared, TxMetadata::default())?);
         }
         Ok(json!(MergeOutputs {
             txid: signed.as_ref().map(|it| it.txid),
@@ -259,9 +236,7 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
         to: text("comment_to"),
         ..Order::new(request, Checks::BitcoinCore)
     };
-    let Receipt {
-        txid, fee, change, ..
-    } = pay_order(call, &order, |error| {
+    let Receipt { txid, fee, change, .. } = pay_order(call, &order, |error| {
         RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS)
     })?;
     if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
@@ -289,14 +264,8 @@ fn sendtoaddress(call: &Call<'_>) -> RpcResult {
 }
 
 fn sendmany(call: &Call<'_>) -> RpcResult {
-    if call
-        .args
-        .text("dummy")
-        .is_some_and(|dummy| !dummy.is_empty())
-    {
-        return Err(RpcError::invalid_parameter(
-            "Dummy value must be set to \"\"",
-        ));
+    if call.args.text("dummy").is_some_and(|dummy| !dummy.is_empty()) {
+        return Err(RpcError::invalid_parameter("Dummy value must be set to \"\""));
     }
     let amounts = call.args.any("amounts");
     let amounts = amounts.ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing amounts"))?;
@@ -338,9 +307,7 @@ pub(crate) fn recipients(
             }
         }
         _ => {
-            return Err(RpcError::wrong_type(
-                "outputs must be an object or an array of objects",
-            ));
+            return Err(RpcError::wrong_type("outputs must be an object or an array of objects"));
         }
     }
     unique(call, found.iter().map(|(hash, _)| *hash))?;

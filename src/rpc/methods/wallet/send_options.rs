@@ -33,12 +33,7 @@ const BROADCAST_OPTIONS: &[Param] = &[
         "If false, sign and return the transaction without broadcasting it",
     )
     .with_default("true"),
-    optional(
-        "psbt",
-        Kind::Boolean,
-        "Return a PSBT instead of broadcasting",
-    )
-    .with_default("false"),
+    optional("psbt", Kind::Boolean, "Return a PSBT instead of broadcasting").with_default("false"),
 ];
 const SEND_RESULT: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \
     \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not \
@@ -155,9 +150,7 @@ fn sendall(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
         let coins = if has_inputs {
-            let coins = inputs
-                .iter()
-                .map(|it| unspent_coin(open, &it.previous_output));
+            let coins = inputs.iter().map(|it| unspent_coin(open, &it.previous_output));
             coins.collect::<Result<_, _>>()?
         } else {
             let send_max = options.boolean("send_max").unwrap_or(false);
@@ -244,11 +237,7 @@ fn inputs_and_lock_time(options: &Arguments<'_>) -> Result<(Vec<TxIn>, Option<u3
 
 /// Fails before coin selection if the wallet is locked. A watch-only wallet passes.
 fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
-    if open.wallet.has_private_keys() {
-        Ok(spend::check_unlocked(open)?)
-    } else {
-        Ok(())
-    }
+    if open.wallet.has_private_keys() { Ok(spend::check_unlocked(open)?) } else { Ok(()) }
 }
 
 /// Signs and broadcasts the transaction, or returns it if the options say so or the wallet lacks a
@@ -273,12 +262,7 @@ fn finish(
     }
     let as_psbt = options.boolean("psbt").unwrap_or(false);
     if options.boolean("add_to_wallet").unwrap_or(true) && !as_psbt {
-        let signed = spend::send(
-            &call.wallet_context(),
-            open,
-            prepared,
-            TxMetadata::default(),
-        )?;
+        let signed = spend::send(&call.wallet_context(), open, prepared, TxMetadata::default())?;
         return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
     }
     let bare = prepared.tx.clone();

@@ -38,9 +38,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
     let change = wallet.with_synced(|open| {
         let wallet = &*open.wallet;
-        change(&transactions, &spent, |hash| {
-            wallet.watches(coin_type, hash)
-        })
+        change(&transactions, &spent, |hash| wallet.watches(coin_type, hash))
     })?;
     Ok(json!({ "balance_change": signed_amount(change) }))
 }
@@ -49,10 +47,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
     call.check_cancelled()?;
     let inputs = tx.inputs.iter().map(|input| input.previous_output);
-    Ok(previous_coins(
-        &call.wallet_context(),
-        &inputs.collect::<Vec<_>>(),
-    )?)
+    Ok(previous_coins(&call.wallet_context(), &inputs.collect::<Vec<_>>())?)
 }
 
 /// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
@@ -63,11 +58,7 @@ fn change(
     owns: impl Fn(&PubkeyHash) -> bool,
 ) -> Result<i128, RpcError> {
     let counted = |value: Amount, owner: &PubkeyHash| {
-        if owns(owner) {
-            i128::from(value.units())
-        } else {
-            0
-        }
+        if owns(owner) { i128::from(value.units()) } else { 0 }
     };
     let mut change = 0;
     let mut spent: HashSet<OutPoint> = HashSet::new();

@@ -25,34 +25,18 @@ pub(crate) const LISTUNSPENT: Method = Method {
             Kind::Integer,
             "Only include coins with at most this many confirmations (default: 9999999)",
         ),
-        optional(
-            "addresses",
-            Kind::List,
-            "Only include coins of these addresses",
-        ),
+        optional("addresses", Kind::List, "Only include coins of these addresses"),
         optional(
             "include_unsafe",
             Kind::Boolean,
             "Include unconfirmed outputs of transactions from others, of fee bumps and of the transactions that they replaced (default: true)",
         ),
         optional("query_options", Kind::Object, "Further filters").with_options(&[&[
-            optional(
-                "minimumAmount",
-                Kind::Amount,
-                "The minimum value of each coin",
-            )
-            .with_default("0"),
-            optional(
-                "maximumAmount",
-                Kind::Amount,
-                "The maximum value of each coin",
-            ),
-            optional(
-                "maximumCount",
-                Kind::Integer,
-                "The maximum number of coins, or 0 for all",
-            )
-            .with_default("0"),
+            optional("minimumAmount", Kind::Amount, "The minimum value of each coin")
+                .with_default("0"),
+            optional("maximumAmount", Kind::Amount, "The maximum value of each coin"),
+            optional("maximumCount", Kind::Integer, "The maximum number of coins, or 0 for all")
+                .with_default("0"),
             optional(
                 "minimumSumAmount",
                 Kind::Amount,
@@ -100,9 +84,7 @@ impl Query {
             most: options.amount("maximumAmount")?.unwrap_or(Amount::MAX),
             max_count: if count == 0 { usize::MAX } else { count },
             enough: options.amount("minimumSumAmount")?.unwrap_or(Amount::MAX),
-            include_immature: options
-                .boolean("include_immature_coinbase")
-                .unwrap_or(false),
+            include_immature: options.boolean("include_immature_coinbase").unwrap_or(false),
         })
     }
 
@@ -127,10 +109,7 @@ struct Found {
 
 impl Found {
     fn collect(query: &Query, context: &WalletContext, open: &OpenWallet<'_>) -> Self {
-        let mut found = Self {
-            key_changes: open.wallet.key_changes(),
-            ..Self::default()
-        };
+        let mut found = Self { key_changes: open.wallet.key_changes(), ..Self::default() };
         let mut positions: HashMap<PubkeyHash, usize> = HashMap::new();
         let mut total = 0;
         let (confirmations, addresses) = (query.confirmations.clone(), query.addresses.as_ref());
@@ -158,8 +137,7 @@ impl Found {
             && !self.descriptors.contains_key(&source)
         {
             let descriptor = open.wallet.descriptor(source);
-            self.descriptors
-                .extend(descriptor.map(|descriptor| (source, descriptor)));
+            self.descriptors.extend(descriptor.map(|descriptor| (source, descriptor)));
         }
         self.hashes.push(hash);
         self.labels.push(open.label(&hash).map(str::to_owned));
@@ -219,19 +197,13 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
     let found =
         wallet.with_synced(|open| Ok(Found::collect(&query, &call.wallet_context(), open)))?;
     let spec = call.context.spec();
-    let shown = wallet
-        .loaded
-        .address_displays(found.key_changes, &found.hashes, |position| {
-            AddressDisplay::new(&found.hashes[position], found.source(position), spec)
-        });
+    let shown = wallet.loaded.address_displays(found.key_changes, &found.hashes, |position| {
+        AddressDisplay::new(&found.hashes[position], found.source(position), spec)
+    });
     let shared = shown.iter().zip(&found.labels);
-    let shared: Vec<String> = shared
-        .map(|(shown, label)| Shared::new(shown, label.as_deref()).text())
-        .collect();
-    let bytes = found
-        .coins
-        .iter()
-        .map(|(_, at, ..)| shared[*at].len() + COIN_BYTES);
+    let shared: Vec<String> =
+        shared.map(|(shown, label)| Shared::new(shown, label.as_deref()).text()).collect();
+    let bytes = found.coins.iter().map(|(_, at, ..)| shared[*at].len() + COIN_BYTES);
     let mut text = String::with_capacity(bytes.sum::<usize>() + 2);
     text.push('[');
     let (mempool, mut ancestors) = (&call.context.mempool, HashMap::new());
@@ -243,14 +215,7 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         let look_up = || mempool.entry_blocking(txid).map(|entry| entry.ancestors);
         let package =
             (coin.confirmations == 0).then(|| *ancestors.entry(txid).or_insert_with(look_up));
-        put_coin(
-            &mut text,
-            coin,
-            &shared[*at],
-            *is_safe,
-            *origin,
-            package.flatten(),
-        );
+        put_coin(&mut text, coin, &shared[*at], *is_safe, *origin, package.flatten());
     }
     text.push(']');
     call.raw_result(text)
@@ -274,14 +239,9 @@ fn put_coin(
     if let Some(origin) = origin {
         let _ = write!(text, r#","origin":{origin}"#);
     }
-    if let Some(Package {
-        count, size, fee, ..
-    }) = ancestors
-    {
-        let _ = write!(
-            text,
-            r#","ancestorcount":{count},"ancestorsize":{size},"ancestorfees":{fee}"#
-        );
+    if let Some(Package { count, size, fee, .. }) = ancestors {
+        let _ =
+            write!(text, r#","ancestorcount":{count},"ancestorsize":{size},"ancestorfees":{fee}"#);
     }
     text.push('}');
 }

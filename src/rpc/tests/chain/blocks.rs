@@ -31,36 +31,21 @@ fn block_queries_handle_active_stale_and_unknown_blocks() {
 
     let rendered = node.call("getblock", json!([side.hash()]));
     assert_eq!(
-        (
-            &rendered["confirmations"],
-            &rendered["height"],
-            &rendered["nTx"]
-        ),
+        (&rendered["confirmations"], &rendered["height"], &rendered["nTx"]),
         (&json!(-1), &json!(2), &json!(1))
     );
     assert_eq!(
         (rendered.get("nextblockhash"), &rendered["tx"][0]),
         (None, &json!(side.transactions[0].txid()))
     );
-    let genesis = node.call(
-        "getblockheader",
-        json!([node.call("getblockhash", json!([0]))]),
-    );
-    assert_eq!(
-        (&genesis["confirmations"], genesis.get("previousblockhash")),
-        (&json!(4), None)
-    );
+    let genesis = node.call("getblockheader", json!([node.call("getblockhash", json!([0]))]));
+    assert_eq!((&genesis["confirmations"], genesis.get("previousblockhash")), (&json!(4), None));
     assert_eq!(genesis["nextblockhash"], json!(blocks[0].hash()));
     let raw = node.call("getblock", json!([tip, 0]));
     assert_eq!(raw, json!(hex::encode(blocks[2].to_bytes())));
     assert_eq!(node.call("getblock", json!([tip, false])), raw);
     let header = node.call("getblockheader", json!([tip, false]));
-    assert_eq!(
-        header
-            .as_str()
-            .map(|text| &raw.as_str().expect("hex")[..160] == text),
-        Some(true)
-    );
+    assert_eq!(header.as_str().map(|text| &raw.as_str().expect("hex")[..160] == text), Some(true));
 
     let full = node.call("getblock", json!([tip, 2]));
     let output = &full["tx"][0]["vout"][0];
@@ -76,10 +61,7 @@ fn block_queries_handle_active_stale_and_unknown_blocks() {
     assert_eq!(info["initialblockdownload"], json!(false));
 
     let tips = node.call("getchaintips", json!([]));
-    assert_eq!(
-        tips[0],
-        json!({ "height": 3, "hash": tip, "branchlen": 0, "status": "active" })
-    );
+    assert_eq!(tips[0], json!({ "height": 3, "hash": tip, "branchlen": 0, "status": "active" }));
     assert_eq!(
         tips[1],
         json!({ "height": 2, "hash": side.hash(), "branchlen": 1, "status": "valid-headers" })
@@ -102,26 +84,11 @@ fn blocks_can_be_submitted_invalidated_and_reconsidered() {
         json!("prev-blk-not-found")
     );
 
-    assert_eq!(
-        node.call("invalidateblock", json!([blocks[1].hash()])),
-        Value::Null
-    );
-    assert_eq!(
-        node.call("getbestblockhash", json!([])),
-        json!(blocks[0].hash())
-    );
-    assert_eq!(
-        node.call("submitblock", json!([block])),
-        json!("duplicate-invalid")
-    );
-    assert_eq!(
-        node.call("reconsiderblock", json!([blocks[1].hash()])),
-        Value::Null
-    );
-    assert_eq!(
-        node.call("getbestblockhash", json!([])),
-        json!(blocks[1].hash())
-    );
+    assert_eq!(node.call("invalidateblock", json!([blocks[1].hash()])), Value::Null);
+    assert_eq!(node.call("getbestblockhash", json!([])), json!(blocks[0].hash()));
+    assert_eq!(node.call("submitblock", json!([block])), json!("duplicate-invalid"));
+    assert_eq!(node.call("reconsiderblock", json!([blocks[1].hash()])), Value::Null);
+    assert_eq!(node.call("getbestblockhash", json!([])), json!(blocks[1].hash()));
     let genesis = node.call("getblockhash", json!([0]));
     assert_eq!(node.code("invalidateblock", json!([genesis])), -8);
     assert_eq!(node.code("invalidateblock", json!(["00".repeat(32)])), -5);
@@ -140,11 +107,7 @@ fn preciousblock_only_breaks_ties() {
     let third = node.chain.block_on(second.hash(), Vec::new(), 9);
     node.chain.submit(&third).expect("a valid block");
     let tip = |node: &Node| node.call("getbestblockhash", json!([]));
-    assert_eq!(
-        tip(&node),
-        json!(blocks[2].hash()),
-        "the first-seen tip wins"
-    );
+    assert_eq!(tip(&node), json!(blocks[2].hash()), "the first-seen tip wins");
     for (hash, winner) in [
         (second.hash(), blocks[2].hash()),
         (third.hash(), third.hash()),
@@ -167,14 +130,8 @@ fn node_without_network_or_miner_reports_that() {
     let node = Node::new();
     assert_eq!(node.code("getpeerinfo", json!([])), -31);
     assert_eq!(node.code("addnode", json!(["127.0.0.1:1", "add"])), -31);
-    assert_eq!(
-        node.call("getminingstatus", json!([]))["running"],
-        json!(false)
-    );
-    assert_eq!(
-        node.call("getmininginfo", json!([]))["next"]["height"],
-        json!(1)
-    );
+    assert_eq!(node.call("getminingstatus", json!([]))["running"], json!(false));
+    assert_eq!(node.call("getmininginfo", json!([]))["next"]["height"], json!(1));
     assert_eq!(node.code("getrawtransaction", json!(["00".repeat(32)])), -5);
     assert!(node.call("uptime", json!([])).is_u64());
 }

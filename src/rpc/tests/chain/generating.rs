@@ -53,14 +53,7 @@ fn invalid_generateblock_is_rejected_without_effect() {
     let blocks = node.chain.extend(3);
     let address = node.call("getnewaddress", json!([]));
     let parent = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
-    let child = pay(
-        2,
-        &[OutPoint {
-            txid: parent.txid(),
-            vout: 0,
-        }],
-        &[(3, 50 * COIN)],
-    );
+    let child = pay(2, &[OutPoint { txid: parent.txid(), vout: 0 }], &[(3, 50 * COIN)]);
     let txid = node.call("sendrawtransaction", json!([hex(&parent)]));
     let missing = "00".repeat(32);
     let long = "zz".repeat(100_000);
@@ -70,26 +63,14 @@ fn invalid_generateblock_is_rejected_without_effect() {
             -25,
             "TestBlockValidity failed: bad-txns-inputs-missingorspent, ".to_owned(),
         ),
-        (
-            json!([txid, txid]),
-            -25,
-            "TestBlockValidity failed: ".to_owned(),
-        ),
-        (
-            json!([missing]),
-            -5,
-            format!("Transaction {missing} not in mempool."),
-        ),
+        (json!([txid, txid]), -25, "TestBlockValidity failed: ".to_owned()),
+        (json!([missing]), -5, format!("Transaction {missing} not in mempool.")),
         (
             json!(["0000"]),
             -22,
             "Transaction decode failed for 0000. Make sure the tx has at least one input.".into(),
         ),
-        (
-            json!([long]),
-            -22,
-            "Transaction decode failed for zz".into(),
-        ),
+        (json!([long]), -22, "Transaction decode failed for zz".into()),
         (json!([5]), -3, "transactions: 5 is not a string".into()),
         (json!("00"), -3, "not of expected type array".into()),
     ] {
@@ -130,10 +111,7 @@ fn blocks_can_be_generated_concurrently() {
     });
     // A `generateblock` block may lose a race and go stale, but `generatetoaddress` always adds
     // two.
-    let height = node
-        .call("getblockcount", json!([]))
-        .as_u64()
-        .expect("a number");
+    let height = node.call("getblockcount", json!([])).as_u64().expect("a number");
     assert!((80..=120).contains(&height), "{height}");
 }
 
@@ -152,8 +130,5 @@ fn one_call_generates_a_thousand_blocks() {
     assert_eq!(info["blocks"], json!(1000));
     assert_eq!(info["miner"], node.call("getminingstatus", json!([])));
     assert_eq!(info["miner"]["expected_seconds"], Value::Null);
-    assert_eq!(
-        node.call("generatetoaddress", json!([0, address])),
-        json!([])
-    );
+    assert_eq!(node.call("generatetoaddress", json!([0, address])), json!([]));
 }

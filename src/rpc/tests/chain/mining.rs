@@ -16,9 +16,7 @@ fn hex(value: &impl Encode) -> String {
 #[test]
 fn submitted_blocks_and_headers_may_have_trailing_bytes() {
     let node = Node::new();
-    let block = node
-        .chain
-        .block_on(node.chain.reader().tip().hash, Vec::new(), 0);
+    let block = node.chain.block_on(node.chain.reader().tip().hash, Vec::new(), 0);
     let padded = hex(&block) + "00ff";
     let proposal = json!([{ "mode": "proposal", "data": padded }]);
     assert_eq!(node.call("getblocktemplate", proposal), Value::Null);
@@ -44,52 +42,29 @@ fn submitblock_ignores_the_parameters_of_bip22() {
 fn rejected_blocks_and_headers_name_the_reason_of_bitcoin_core() {
     let node = Node::new();
     let tip = node.chain.extend(1)[0].hash();
-    let empty = node
-        .chain
-        .block_with(tip, Vec::new(), 0, |block| block.transactions.clear());
+    let empty = node.chain.block_with(tip, Vec::new(), 0, |block| block.transactions.clear());
     let proposal = json!([{ "mode": "proposal", "data": hex(&empty) }]);
     assert_eq!(node.call("getblocktemplate", proposal), "bad-blk-length");
-    assert_eq!(
-        node.call("submitblock", json!([hex(&empty)])),
-        "bad-blk-length"
-    );
+    assert_eq!(node.call("submitblock", json!([hex(&empty)])), "bad-blk-length");
     for (block, reason) in [
+        (node.chain.block_on(empty.hash(), Vec::new(), 0), "bad-prevblk"),
+        (node.chain.block_with(tip, Vec::new(), 0, |block| block.header.time = 1), "time-too-old"),
         (
-            node.chain.block_on(empty.hash(), Vec::new(), 0),
-            "bad-prevblk",
-        ),
-        (
-            node.chain
-                .block_with(tip, Vec::new(), 0, |block| block.header.time = 1),
-            "time-too-old",
-        ),
-        (
-            node.chain
-                .block_with(tip, Vec::new(), 0, |block| block.header.time = u32::MAX),
+            node.chain.block_with(tip, Vec::new(), 0, |block| block.header.time = u32::MAX),
             "time-too-new",
         ),
     ] {
         let error = &node.request("submitheader", json!([hex(&block.header)]))["error"];
         assert_eq!(error["code"], -25);
-        assert!(
-            error["message"].as_str().unwrap().starts_with(reason),
-            "{error}"
-        );
+        assert!(error["message"].as_str().unwrap().starts_with(reason), "{error}");
     }
 }
 
 #[test]
 fn mining_info_describes_the_last_template() {
     let node = Node::new();
-    let tx = pay(
-        1,
-        &[coinbase_coin(&node.chain.extend(2)[0])],
-        &[(2, 50 * COIN)],
-    );
-    assert_eq!(
-        node.call("getmininginfo", json!([])).get("currentblocktx"),
-        None
-    );
+    let tx = pay(1, &[coinbase_coin(&node.chain.extend(2)[0])], &[(2, 50 * COIN)]);
+    assert_eq!(node.call("getmininginfo", json!([])).get("currentblocktx"), None);
     node.call("sendrawtransaction", json!([hex(&tx)]));
     node.call("getblocktemplate", json!([]));
     let info = node.call("getmininginfo", json!([]));
@@ -104,9 +79,7 @@ fn local_transaction_is_unbroadcast_until_it_is_sent_to_a_peer() {
     let [own, relayed] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
     let mempool = &node.context.mempool;
     node.call("sendrawtransaction", json!([hex(&own)]));
-    mempool
-        .submit_blocking(relayed, TxSource::Peer("peer".into()))
-        .unwrap();
+    mempool.submit_blocking(relayed, TxSource::Peer("peer".into())).unwrap();
     let state = || {
         json!([
             node.call("getmempoolinfo", json!([]))["unbroadcastcount"],
@@ -123,14 +96,7 @@ fn accepting_a_transaction_expires_old_ones() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let [old, new] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 50 * COIN)]));
-    let child = pay(
-        2,
-        &[OutPoint {
-            txid: old.txid(),
-            vout: 0,
-        }],
-        &[(3, 50 * COIN)],
-    );
+    let child = pay(2, &[OutPoint { txid: old.txid(), vout: 0 }], &[(3, 50 * COIN)]);
     node.call("sendrawtransaction", json!([hex(&old)]));
     node.chain.clock.fetch_add(336 * 3600, Ordering::Relaxed);
     node.call("sendrawtransaction", json!([hex(&child)]));

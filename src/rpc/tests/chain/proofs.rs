@@ -14,9 +14,7 @@ use crate::tests::Node;
 fn inner_merkle_node_is_not_proven_as_a_transaction() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(4);
-    let transfers = blocks[..3]
-        .iter()
-        .map(|block| pay(1, &[coinbase_coin(block)], &[(2, COIN)]));
+    let transfers = blocks[..3].iter().map(|block| pay(1, &[coinbase_coin(block)], &[(2, COIN)]));
     let tip = node.chain.reader().tip().hash;
     let block = node.chain.block_on(tip, transfers.collect(), 0);
     node.chain.submit(&block).expect("a valid block");

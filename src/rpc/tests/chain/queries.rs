@@ -27,10 +27,8 @@ fn with_transactions() -> (Node, Block) {
     let blocks = node.chain.extend(3);
     let spend =
         |block: &Block, units: u64| pay(1, &[coinbase_coin(block)], &[(2, COIN), (3, units)]);
-    let transfers = vec![
-        spend(&blocks[0], 49 * COIN - 1_000),
-        spend(&blocks[1], 49 * COIN - 5_000),
-    ];
+    let transfers =
+        vec![spend(&blocks[0], 49 * COIN - 1_000), spend(&blocks[1], 49 * COIN - 5_000)];
     let block = node.chain.block_on(blocks[2].hash(), transfers, 0);
     node.chain.submit(&block).expect("a valid block");
     (node, block)
@@ -41,10 +39,7 @@ fn getblockstats_reports_fees_sizes_and_utxo_changes() {
     let (node, block) = with_transactions();
     let all = call(&node, "getblockstats", json!([4]));
     assert_eq!(all, call(&node, "getblockstats", json!([block.hash()])));
-    let size: usize = block.transactions[1..]
-        .iter()
-        .map(Encode::encoded_len)
-        .sum();
+    let size: usize = block.transactions[1..].iter().map(Encode::encoded_len).sum();
     for (name, value) in [
         ("height", json!(4)),
         ("txs", json!(3)),
@@ -68,20 +63,13 @@ fn getblockstats_reports_fees_sizes_and_utxo_changes() {
         assert_eq!(all[name], value, "{name}");
     }
     let rates = all["feerate_percentiles"].as_array().expect("array");
-    assert_eq!(
-        (&rates[0], &rates[4]),
-        (&all["minfeerate"], &all["maxfeerate"])
-    );
+    assert_eq!((&rates[0], &rates[4]), (&all["minfeerate"], &all["maxfeerate"]));
     let chosen = call(&node, "getblockstats", json!([4, ["txs", "height"]]));
     assert_eq!(chosen, json!({ "txs": 3, "height": 4 }));
 
     let genesis = call(&node, "getblockstats", json!([0]));
     assert_eq!(
-        (
-            &genesis["utxo_increase"],
-            &genesis["utxo_increase_actual"],
-            &genesis["avgfee"]
-        ),
+        (&genesis["utxo_increase"], &genesis["utxo_increase_actual"], &genesis["avgfee"]),
         (&json!(1), &json!(0), &json!(0))
     );
     for (params, code) in [
@@ -100,11 +88,7 @@ fn getchaintxstats_counts_transactions_in_a_window() {
     let (node, block) = with_transactions();
     let stats = call(&node, "getchaintxstats", json!([]));
     assert_eq!(
-        (
-            &stats["txcount"],
-            &stats["window_block_count"],
-            &stats["window_tx_count"]
-        ),
+        (&stats["txcount"], &stats["window_block_count"], &stats["window_tx_count"]),
         (&json!(7), &json!(3), &json!(5))
     );
     assert_eq!(stats["window_final_block_hash"], json!(block.hash()));
@@ -113,19 +97,13 @@ fn getchaintxstats_counts_transactions_in_a_window() {
     for params in [json!([4]), json!([-1])] {
         assert_eq!(node.code("getchaintxstats", params), -8);
     }
-    assert_eq!(
-        node.code("getchaintxstats", json!([1, "00".repeat(32)])),
-        -5
-    );
+    assert_eq!(node.code("getchaintxstats", json!([1, "00".repeat(32)])), -5);
     assert!(call(&node, "getdifficulty", json!([])).is_number());
     let deployments = call(&node, "getdeploymentinfo", json!([]));
     assert_eq!(deployments["deployments"]["csv"]["active"], json!(true));
     assert_eq!(call(&node, "verifychain", json!([4, 0])), json!(true));
     let third = call(&node, "getblock", json!([block.hash(), 3]));
-    assert_eq!(
-        third["tx"][1]["vin"][0]["prevout"]["value"].to_string(),
-        "50.00000000"
-    );
+    assert_eq!(third["tx"][1]["vin"][0]["prevout"]["value"].to_string(), "50.00000000");
 }
 
 #[test]
@@ -140,44 +118,23 @@ fn utxo_queries_work_with_and_without_the_mempool() {
     assert_eq!(coin["coinbase"], json!(false));
     let spender = pay(
         2,
-        &[quarry_core::primitives::OutPoint {
-            txid: paid.txid(),
-            vout: 0,
-        }],
+        &[quarry_core::primitives::OutPoint { txid: paid.txid(), vout: 0 }],
         &[(1, COIN - 1_000)],
     );
     node.call("sendrawtransaction", json!([hex_of(&spender)]));
-    assert_eq!(
-        call(&node, "gettxout", json!([paid.txid(), 0])),
-        Value::Null
-    );
-    assert_eq!(
-        call(&node, "gettxout", json!([paid.txid(), 0, false])),
-        coin
-    );
+    assert_eq!(call(&node, "gettxout", json!([paid.txid(), 0])), Value::Null);
+    assert_eq!(call(&node, "gettxout", json!([paid.txid(), 0, false])), coin);
     let unconfirmed = call(&node, "gettxout", json!([spender.txid(), 0]));
     assert_eq!(unconfirmed["confirmations"], json!(0));
-    assert_eq!(
-        call(&node, "gettxout", json!([spender.txid(), 0, false])),
-        Value::Null
-    );
-    assert_eq!(
-        call(&node, "gettxout", json!([spender.txid(), 9])),
-        Value::Null
-    );
+    assert_eq!(call(&node, "gettxout", json!([spender.txid(), 0, false])), Value::Null);
+    assert_eq!(call(&node, "gettxout", json!([spender.txid(), 9])), Value::Null);
 
     let set = call(&node, "gettxoutsetinfo", json!([]));
-    assert_eq!(
-        (&set["txouts"], &set["transactions"]),
-        (&json!(6), &json!(4))
-    );
+    assert_eq!((&set["txouts"], &set["transactions"]), (&json!(6), &json!(4)));
     assert_eq!(set["bogosize"], json!(6 * 75));
     assert_eq!(set["total_amount"].to_string(), "199.99994000");
     let bare = call(&node, "gettxoutsetinfo", json!(["none"]));
-    assert_eq!(
-        (bare.get("hash_serialized_3"), &bare["txouts"]),
-        (None, &json!(6))
-    );
+    assert_eq!((bare.get("hash_serialized_3"), &bare["txouts"]), (None, &json!(6)));
     let unordered = call(&node, "gettxoutsetinfo", json!(["muhash"]));
     assert_eq!(
         (unordered.get("hash_serialized_3"), &unordered["bogosize"]),
@@ -193,21 +150,11 @@ fn utxo_queries_work_with_and_without_the_mempool() {
 #[test]
 fn merkle_proofs_are_created_and_verified() {
     let (node, block) = with_transactions();
-    let txids: Vec<Value> = block
-        .transactions
-        .iter()
-        .map(|tx| json!(tx.txid()))
-        .collect();
+    let txids: Vec<Value> = block.transactions.iter().map(|tx| json!(tx.txid())).collect();
     for wanted in [&txids[..], &txids[1..2], &txids[..1]] {
         let proof = call(&node, "gettxoutproof", json!([wanted]));
-        assert_eq!(
-            call(&node, "verifytxoutproof", json!([proof])),
-            json!(wanted)
-        );
-        assert_eq!(
-            call(&node, "gettxoutproof", json!([wanted, block.hash()])),
-            proof
-        );
+        assert_eq!(call(&node, "verifytxoutproof", json!([proof])), json!(wanted));
+        assert_eq!(call(&node, "gettxoutproof", json!([wanted, block.hash()])), proof);
         // Overstate the transaction count, which could let an inner Merkle node pass as a txid.
         let mut bytes = hex::decode(proof.as_str().expect("string")).expect("hex");
         bytes[80] += 1;
@@ -258,10 +205,7 @@ fn wait_methods_return_on_new_block_or_timeout() {
         assert_eq!(at_once["height"], json!(1));
     });
     assert_eq!(node.code("waitfornewblock", json!([-1])), -1);
-    assert_eq!(
-        call(&node, "waitforblock", json!(["00".repeat(32), 20]))["height"],
-        json!(1)
-    );
+    assert_eq!(call(&node, "waitforblock", json!(["00".repeat(32), 20]))["height"], json!(1));
 }
 
 #[test]
@@ -271,11 +215,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
     let to = Address::new(key_hash(5), node.chain.reader().spec().address_version).to_string();
     let input = |block: &Block| json!({ "txid": coinbase_coin(block).txid, "vout": 0 });
     let inputs = json!([input(&blocks[0]), input(&blocks[1])]);
-    let made = call(
-        &node,
-        "createrawtransaction",
-        json!([inputs, { &to: "99.9999" }, 0]),
-    );
+    let made = call(&node, "createrawtransaction", json!([inputs, { &to: "99.9999" }, 0]));
     let read = call(&node, "decoderawtransaction", json!([made]));
     assert_eq!(read["vout"][0]["value"].to_string(), "99.99990000");
     assert_eq!(read["vout"][0]["scriptPubKey"]["address"], json!(to));
@@ -283,11 +223,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
         (&read["vin"][0]["sequence"], &read["version"]),
         (&json!(0xffff_fffd_u32), &json!(2))
     );
-    let listed = call(
-        &node,
-        "createrawtransaction",
-        json!([inputs, [{ &to: 99.9999 }]]),
-    );
+    let listed = call(&node, "createrawtransaction", json!([inputs, [{ &to: 99.9999 }]]));
     assert_eq!(listed, made);
     let locked = call(
         &node,
@@ -296,11 +232,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
     );
     let locked = call(&node, "decoderawtransaction", json!([locked]));
     assert_eq!(
-        (
-            &locked["vin"][0]["sequence"],
-            &locked["locktime"],
-            &locked["version"]
-        ),
+        (&locked["vin"][0]["sequence"], &locked["locktime"], &locked["version"]),
         (&json!(0xffff_fffe_u32), &json!(7), &json!(1))
     );
 
@@ -313,68 +245,29 @@ fn raw_transactions_are_created_decoded_and_combined() {
         quarry_core::keys::sign_input(&mut tx, index, &key(1));
         hex_of(&tx)
     };
-    let combined = call(
-        &node,
-        "combinerawtransaction",
-        json!([[signed(0), made, signed(1)]]),
-    );
+    let combined = call(&node, "combinerawtransaction", json!([[signed(0), made, signed(1)]]));
     let txid = node.call("sendrawtransaction", json!([combined]));
-    assert_eq!(
-        txid,
-        call(&node, "decoderawtransaction", json!([combined]))["txid"]
-    );
+    assert_eq!(txid, call(&node, "decoderawtransaction", json!([combined]))["txid"]);
 
     let script = read["vout"][0]["scriptPubKey"]["hex"].clone();
     let rendered = call(&node, "decodescript", json!([script]));
-    assert_eq!(
-        (&rendered["address"], &rendered["type"]),
-        (&json!(to), &json!("pubkeyhash"))
-    );
-    assert_eq!(
-        call(&node, "decodescript", json!([""]))["type"],
-        json!("nonstandard")
-    );
-    assert_eq!(
-        call(&node, "validateaddress", json!([to]))["scriptPubKey"],
-        script
-    );
-    assert_eq!(
-        call(&node, "validateaddress", json!(["bc1q"]))["isvalid"],
-        json!(false)
-    );
+    assert_eq!((&rendered["address"], &rendered["type"]), (&json!(to), &json!("pubkeyhash")));
+    assert_eq!(call(&node, "decodescript", json!([""]))["type"], json!("nonstandard"));
+    assert_eq!(call(&node, "validateaddress", json!([to]))["scriptPubKey"], script);
+    assert_eq!(call(&node, "validateaddress", json!(["bc1q"]))["isvalid"], json!(false));
 
     for (method, params, code) in [
         ("createrawtransaction", json!([[{ "vout": 0 }], {}]), -3),
-        (
-            "createrawtransaction",
-            json!([[{ "txid": "00", "vout": 0 }], {}]),
-            -8,
-        ),
-        (
-            "createrawtransaction",
-            json!([[{ "txid": "00".repeat(32), "vout": -1 }], {}]),
-            -8,
-        ),
-        (
-            "createrawtransaction",
-            json!([[{ "txid": "00".repeat(32), "vout": "0" }], {}]),
-            -8,
-        ),
+        ("createrawtransaction", json!([[{ "txid": "00", "vout": 0 }], {}]), -8),
+        ("createrawtransaction", json!([[{ "txid": "00".repeat(32), "vout": -1 }], {}]), -8),
+        ("createrawtransaction", json!([[{ "txid": "00".repeat(32), "vout": "0" }], {}]), -8),
         ("createrawtransaction", json!([[7], {}]), -3),
         ("createrawtransaction", json!([[], { "nonsense": 1 }]), -5),
         ("createrawtransaction", json!([[], { &to: -1 }]), -3),
         ("createrawtransaction", json!([[], { &to: true }]), -3),
         ("createrawtransaction", json!([[], { "data": "00" }]), -8),
-        (
-            "createrawtransaction",
-            json!([[], [{ &to: 1 }, { &to: 2 }]]),
-            -8,
-        ),
-        (
-            "createrawtransaction",
-            json!([[], [{ &to: 1, "data": "00" }]]),
-            -8,
-        ),
+        ("createrawtransaction", json!([[], [{ &to: 1 }, { &to: 2 }]]), -8),
+        ("createrawtransaction", json!([[], [{ &to: 1, "data": "00" }]]), -8),
         ("createrawtransaction", json!([[], {}, -1]), -8),
         ("createrawtransaction", json!([[], {}, 0, true, 3]), -8),
         ("decoderawtransaction", json!(["zz"]), -22),
@@ -383,10 +276,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
         ("combinerawtransaction", json!([[1]]), -3),
         (
             "combinerawtransaction",
-            json!([[
-                made,
-                hex_of(&pay(1, &[coinbase_coin(&blocks[2])], &[(2, COIN)]))
-            ]]),
+            json!([[made, hex_of(&pay(1, &[coinbase_coin(&blocks[2])], &[(2, COIN)]))]]),
             -8,
         ),
     ] {
@@ -397,30 +287,18 @@ fn raw_transactions_are_created_decoded_and_combined() {
 #[test]
 fn node_info_and_unsupported_methods_are_reported() {
     let node = Node::new();
-    assert_eq!(
-        call(&node, "getindexinfo", json!([]))["txindex"]["synced"],
-        json!(true)
-    );
+    assert_eq!(call(&node, "getindexinfo", json!([]))["txindex"]["synced"], json!(true));
     assert_eq!(call(&node, "getindexinfo", json!(["no index"])), json!({}));
     let info = call(&node, "getrpcinfo", json!([]));
     assert_eq!(info["active_commands"][0]["method"], json!("getrpcinfo"));
     call(&node, "getmemoryinfo", json!([]));
     assert_eq!(node.code("getmemoryinfo", json!(["mallocinfo"])), -8);
-    assert_eq!(
-        call(&node, "getnetworkinfo", json!([]))["networkactive"],
-        json!(false)
-    );
-    assert_eq!(
-        node.call("setmocktime", json!([2_000_000_000])),
-        Value::Null
-    );
+    assert_eq!(call(&node, "getnetworkinfo", json!([]))["networkactive"], json!(false));
+    assert_eq!(node.call("setmocktime", json!([2_000_000_000])), Value::Null);
     assert_eq!(node.code("setmocktime", json!([-1])), -8);
     let rejected = node.request("pruneblockchain", json!([1]));
     let message = rejected["error"]["message"].as_str().expect("a message");
-    assert!(
-        message.contains("not supported: blocks are never pruned"),
-        "{message}"
-    );
+    assert!(message.contains("not supported: blocks are never pruned"), "{message}");
     assert_eq!(node.code("pruneblockchain", json!([1])), -32601);
     // `help` returns text rather than an error, as clients that probe for methods expect.
     for (name, expected) in [
@@ -429,9 +307,6 @@ fn node_info_and_unsupported_methods_are_reported() {
     ] {
         let help = node.call("help", json!([name]));
         let help = help.as_str().expect("string");
-        assert!(
-            help.starts_with("help: unknown command: ") && help.contains(expected),
-            "{help}"
-        );
+        assert!(help.starts_with("help: unknown command: ") && help.contains(expected), "{help}");
     }
 }

@@ -45,10 +45,7 @@ fn spend(node: &Node, parent: Txid) -> Transaction {
 }
 
 fn mine(node: &Node, count: u32) {
-    node.call(
-        "generatetoaddress",
-        json!([count, node.context.address(key_hash(7))]),
-    );
+    node.call("generatetoaddress", json!([count, node.context.address(key_hash(7))]));
 }
 
 fn height_of(node: &Node, txid: Txid) -> Option<u32> {
@@ -68,18 +65,9 @@ fn faucet_pays_on_a_fresh_chain_and_leaves_wallet_and_mempool_alone() {
     assert_eq!(height_of(&node, fund(&node)), Some(102));
     // One coinbase output has matured since, and the change adds 98 coins. Three more are needed.
     let addresses = [3, 4].map(|key| node.context.address(key_hash(key)));
-    assert_eq!(
-        call(&node, "faucet", json!([addresses, 140]))["height"],
-        106
-    );
-    assert_eq!(
-        [3, 4].map(|key| balance(&node, key)),
-        [u128::from(140 * COIN); 2]
-    );
-    assert_eq!(
-        node.call("getrawmempool", json!([])),
-        json!([pending.txid()])
-    );
+    assert_eq!(call(&node, "faucet", json!([addresses, 140]))["height"], 106);
+    assert_eq!([3, 4].map(|key| balance(&node, key)), [u128::from(140 * COIN); 2]);
+    assert_eq!(node.call("getrawmempool", json!([])), json!([pending.txid()]));
     assert_eq!(node.call("listtransactions", json!([])), json!([]));
 
     for (params, code) in [
@@ -107,27 +95,16 @@ fn reorg_is_one_tip_change_and_keeps_transactions_at_their_heights() {
     let mut events = node.chain.handle().subscribe();
     let result = call(&node, "reorg", json!([6]));
     assert_eq!(result["fork"]["height"], 100);
-    assert_eq!(
-        result["disconnected"][0],
-        json!({ "hash": old_tip, "height": 106 })
-    );
+    assert_eq!(result["disconnected"][0], json!({ "hash": old_tip, "height": 106 }));
     let tip = node.chain.reader().tip().hash;
-    assert_eq!(
-        result["connected"][6],
-        json!({ "hash": tip, "height": 107 })
-    );
+    assert_eq!(result["connected"][6], json!({ "hash": tip, "height": 107 }));
     assert_eq!(result["dropped"], json!([]));
-    assert_eq!(
-        [funding, locked.txid()].map(|txid| height_of(&node, txid)),
-        [Some(101), Some(102)]
-    );
+    assert_eq!([funding, locked.txid()].map(|txid| height_of(&node, txid)), [Some(101), Some(102)]);
     let events = std::iter::from_fn(|| events.try_next());
     let changes = events.filter_map(|event| match &*event.unwrap().event {
-        Event::Chain(ChainEvent::Reorg {
-            disconnected,
-            connected,
-            ..
-        }) => Some(format!("-{disconnected} +{connected}")),
+        Event::Chain(ChainEvent::Reorg { disconnected, connected, .. }) => {
+            Some(format!("-{disconnected} +{connected}"))
+        }
         Event::Chain(ChainEvent::TipChanged { height, .. }) => Some(format!("tip {height}")),
         _ => None,
     });
@@ -164,10 +141,7 @@ fn dropped_faucet_payment_is_independent_of_later_ones() {
     let node = Node::regtest();
     let [first, second] = [fund(&node), fund(&node)];
     let hex = node.call("getrawtransaction", json!([first]));
-    assert_eq!(
-        call(&node, "reorg", json!([2, [first]]))["dropped"],
-        json!([first])
-    );
+    assert_eq!(call(&node, "reorg", json!([2, [first]]))["dropped"], json!([first]));
     assert_eq!(height_of(&node, second), Some(102));
     assert_ne!(fund(&node), first);
     assert_eq!(node.call("sendrawtransaction", json!([hex])), json!(first));
@@ -187,28 +161,15 @@ fn dropped_transaction_stays_out_after_a_restart() {
     start().handle().add_dropped_blocking(vec![Arc::clone(&tx)]);
     let running = start();
     assert!(running.handle().resubmit_blocking(Arc::clone(&tx)).is_err());
-    assert!(
-        running
-            .handle()
-            .submit_blocking(tx, TxSource::Local)
-            .unwrap()
-            .newly
-    );
+    assert!(running.handle().submit_blocking(tx, TxSource::Local).unwrap().newly);
 }
 
 #[test]
 fn double_spend_returns_a_wallet_payment_to_the_wallet() {
     let node = Node::regtest();
-    call(
-        &node,
-        "faucet",
-        json!([node.call("getnewaddress", json!([])), 5]),
-    );
+    call(&node, "faucet", json!([node.call("getnewaddress", json!([])), 5]));
     for is_confirmed in [true, false] {
-        let paid = node.call(
-            "sendtoaddress",
-            json!([node.context.address(key_hash(3)), 2]),
-        );
+        let paid = node.call("sendtoaddress", json!([node.context.address(key_hash(3)), 2]));
         if is_confirmed {
             mine(&node, 1);
         } else {
@@ -231,10 +192,7 @@ fn foreign_transaction_is_double_spent_through_its_faucet_payment() {
     let tx = spend(&node, funding).txid();
     mine(&node, 1);
     let error = &node.request("reorg", json!([1, [], [tx]]))["error"]["message"];
-    assert!(
-        error.as_str().unwrap().contains("depth of at least 2"),
-        "{error}"
-    );
+    assert!(error.as_str().unwrap().contains("depth of at least 2"), "{error}");
     let result = call(&node, "reorg", json!([2, [], [tx]]));
     assert_eq!(result["dropped"], json!([tx]));
     assert_eq!(result["double_spends"][0]["replaced"], json!(funding));
@@ -259,10 +217,7 @@ fn impossible_reorg_changes_nothing() {
     let confirmed = spend(&node, funding).txid();
     mine(&node, 1);
     let pending = spend(&node, confirmed).txid();
-    let before = (
-        node.chain.reader().tip(),
-        node.chain.reader().header_count(),
-    );
+    let before = (node.chain.reader().tip(), node.chain.reader().header_count());
     for (params, cause) in [
         (json!([0]), "from 1 to the chain's height"),
         (json!([104]), "which is 103"),
@@ -278,18 +233,9 @@ fn impossible_reorg_changes_nothing() {
         (json!([2, [], [funding], [funding]]), "cannot return"),
     ] {
         let error = &node.request("reorg", params)["error"];
-        assert!(
-            error["message"].as_str().unwrap().contains(cause),
-            "{error}"
-        );
+        assert!(error["message"].as_str().unwrap().contains(cause), "{error}");
     }
-    assert_eq!(
-        (
-            node.chain.reader().tip(),
-            node.chain.reader().header_count()
-        ),
-        before
-    );
+    assert_eq!((node.chain.reader().tip(), node.chain.reader().header_count()), before);
     assert_eq!(node.context.mempool.dropped_blocking(), []);
 }
 
@@ -315,11 +261,7 @@ fn automine_gives_each_transaction_a_block() {
     let node = Node::regtest();
     let first = spend(&node, fund(&node)).txid();
     let second = spend(&node, first).txid();
-    call(
-        &node,
-        "setautomine",
-        json!([true, node.context.address(key_hash(8))]),
-    );
+    call(&node, "setautomine", json!([true, node.context.address(key_hash(8))]));
     let third = spend(&node, second).txid();
     assert_eq!(
         [first, second, third].map(|txid| height_of(&node, txid)),
@@ -327,10 +269,7 @@ fn automine_gives_each_transaction_a_block() {
     );
     let relayed = pay(2, &[first_output(third)], &[(2, COIN)]);
     let source = TxSource::Peer("peer".into());
-    node.context
-        .mempool
-        .submit_blocking(relayed.clone(), source)
-        .unwrap();
+    node.context.mempool.submit_blocking(relayed.clone(), source).unwrap();
     wait_until("a block", || height_of(&node, relayed.txid()) == Some(105));
     assert_eq!(balance(&node, 8), u128::from(200 * COIN));
     call(&node, "setautomine", json!([false]));
@@ -358,25 +297,15 @@ fn block_time_mines_the_mempool_until_it_is_turned_off() {
 #[test]
 fn wallet_does_not_rebroadcast_a_dropped_transaction() {
     let node = Node::regtest();
-    call(
-        &node,
-        "faucet",
-        json!([node.call("getnewaddress", json!([])), 5]),
-    );
-    let paid = node.call(
-        "sendtoaddress",
-        json!([node.context.address(key_hash(3)), 2]),
-    );
+    call(&node, "faucet", json!([node.call("getnewaddress", json!([])), 5]));
+    let paid = node.call("sendtoaddress", json!([node.context.address(key_hash(3)), 2]));
     mine(&node, 1);
     call(&node, "reorg", json!([1, [paid]]));
     node.call("mockscheduler", json!([3600]));
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     let record = node.call("gettransaction", json!([paid]));
     assert_eq!(record["confirmations"], 0);
-    assert_eq!(
-        node.call("sendrawtransaction", json!([record["hex"]])),
-        paid
-    );
+    assert_eq!(node.call("sendrawtransaction", json!([record["hex"]])), paid);
 }
 
 #[test]
@@ -430,10 +359,7 @@ fn automine_leaves_a_returned_transaction_until_it_is_mined_or_spent() {
 
     unconfirm(1);
     let child = spend(&node, tx).txid();
-    assert_eq!(
-        [tx, child].map(|txid| height_of(&node, txid)),
-        [Some(110), Some(111)]
-    );
+    assert_eq!([tx, child].map(|txid| height_of(&node, txid)), [Some(110), Some(111)]);
 }
 
 #[test]
@@ -458,11 +384,7 @@ fn timed_blocks_leave_a_returned_transaction_in_the_mempool() {
 fn failed_automatic_block_is_reported_to_senders_and_tried_again() {
     let node = Node::regtest();
     let funding = fund(&node);
-    call(
-        &node,
-        "faucet",
-        json!([node.call("getnewaddress", json!([])), 5]),
-    );
+    call(&node, "faucet", json!([node.call("getnewaddress", json!([])), 5]));
     call(&node, "setautomine", json!([true]));
     // No block can be dated a day before its parent.
     node.chain.clock.fetch_sub(86_400, Ordering::Relaxed);

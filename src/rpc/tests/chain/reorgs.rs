@@ -24,18 +24,12 @@ fn results_are_consistent_with_one_tip_during_reorgs() {
     let node = Node::new();
     let first = node.chain.extend(1);
     let transfer = pay(1, &[coinbase_coin(&first[0])], &[(2, 49 * COIN)]);
-    let mut side = vec![
-        node.chain
-            .block_on(first[0].hash(), vec![transfer.clone()], 7),
-    ];
+    let mut side = vec![node.chain.block_on(first[0].hash(), vec![transfer.clone()], 7)];
     node.chain.submit(&side[0]).expect("a valid block");
     // A later timestamp than the other blocks, which are one second apart.
-    side.push(
-        node.chain
-            .block_with(side[0].hash(), Vec::new(), 8, |block| {
-                block.header.time += 10;
-            }),
-    );
+    side.push(node.chain.block_with(side[0].hash(), Vec::new(), 8, |block| {
+        block.header.time += 10;
+    }));
     let main = {
         let mut parent = first[0].hash();
         let mut blocks = Vec::new();
@@ -55,12 +49,8 @@ fn results_are_consistent_with_one_tip_during_reorgs() {
             let mut turns = 0;
             while !stop.load(Ordering::Relaxed) {
                 let chain = node.chain.handle();
-                chain
-                    .invalidate_block_blocking(main[0].hash())
-                    .expect("known block");
-                chain
-                    .reconsider_block_blocking(main[0].hash())
-                    .expect("known block");
+                chain.invalidate_block_blocking(main[0].hash()).expect("known block");
+                chain.reconsider_block_blocking(main[0].hash()).expect("known block");
                 turns += 1;
             }
             turns
@@ -78,10 +68,7 @@ fn results_are_consistent_with_one_tip_during_reorgs() {
             for _ in 0..5 {
                 check_mining_info(&node.call("getmininginfo", json!([])));
             }
-            let coin = node.call(
-                "gettxout",
-                json!([first[0].transactions[0].txid(), 0, false]),
-            );
+            let coin = node.call("gettxout", json!([first[0].transactions[0].txid(), 0, false]));
             // The coin is unspent on one branch and spent on the other.
             if !coin.is_null() {
                 assert_eq!(coin["confirmations"], json!(4), "{coin}");
@@ -145,11 +132,7 @@ fn balances_are_right_for_one_tip_beside_blocks_and_reorgs() {
             let count = &found["transactions"];
             assert_eq!(
                 found["balance"],
-                balance_at(&if *count == 70 {
-                    json!(90)
-                } else {
-                    count.clone()
-                })
+                balance_at(&if *count == 70 { json!(90) } else { count.clone() })
             );
         }
     });
@@ -190,18 +173,12 @@ fn check_block(block: &Value) {
     match confirmations {
         -1 => assert!(!has_next, "{block}"),
         1 => assert!(!has_next && (3..=4).contains(&height), "{block}"),
-        more => assert!(
-            has_next && (3..=4).contains(&(height + more - 1)),
-            "{block}"
-        ),
+        more => assert!(has_next && (3..=4).contains(&(height + more - 1)), "{block}"),
     }
     if confirmations == -1
         && let Some(transactions) = block.get("tx").and_then(Value::as_array)
     {
-        assert!(
-            transactions.iter().all(|tx| tx.get("fee").is_none()),
-            "{block}"
-        );
+        assert!(transactions.iter().all(|tx| tx.get("fee").is_none()), "{block}");
     }
 }
 

@@ -72,10 +72,7 @@ fn node_with_transactions() -> Node {
     let node = Node::new();
     let blocks = node.chain.extend(1);
     let first = pay(1, &[coinbase_coin(&blocks[0])], &[(1, 49 * COIN)]);
-    let coin = OutPoint {
-        txid: first.txid(),
-        vout: 0,
-    };
+    let coin = OutPoint { txid: first.txid(), vout: 0 };
     let second = pay(1, &[coin], &[(2, 48 * COIN)]);
     for tx in [first, second] {
         node.call("sendrawtransaction", json!([hex::encode(tx.to_bytes()), 0]));
@@ -92,17 +89,11 @@ fn block_built_from_a_template_is_accepted() {
     plain["longpollid"] = template["longpollid"].clone();
     assert_eq!(template, plain);
     let first = node.call("getblockhash", json!([1]));
-    assert_eq!(
-        (&template["height"], &template["previousblockhash"]),
-        (&json!(2), &first)
-    );
+    assert_eq!((&template["height"], &template["previousblockhash"]), (&json!(2), &first));
     let transactions = template["transactions"].as_array().expect("array");
     let depends: Vec<_> = transactions.iter().map(|tx| &tx["depends"]).collect();
     assert_eq!(depends, [&json!([]), &json!([1])]);
-    assert_eq!(
-        (&transactions[0]["fee"], &transactions[0]["sigops"]),
-        (&json!(COIN), &json!(1))
-    );
+    assert_eq!((&transactions[0]["fee"], &transactions[0]["sigops"]), (&json!(COIN), &json!(1)));
     assert_eq!(template["coinbasevalue"], json!(52 * COIN));
     assert_eq!(
         (&template["sizelimit"], &template["sigoplimit"]),
@@ -146,24 +137,12 @@ fn proposals_are_validated_except_for_proof_of_work() {
     assert_eq!(reason(&|_| {}), Value::Null);
     let other = BlockHash::from_bytes([7; 32]);
     for (found, expected) in [
-        (
-            reason(&|block| block.header.prev_block = other),
-            "inconclusive-not-best-prevblk",
-        ),
-        (
-            reason(&|block| block.header.bits = CompactTarget(0x1d00_ffff)),
-            "bad-diffbits",
-        ),
+        (reason(&|block| block.header.prev_block = other), "inconclusive-not-best-prevblk"),
+        (reason(&|block| block.header.bits = CompactTarget(0x1d00_ffff)), "bad-diffbits"),
         (reason(&|block| block.header.version = 1), "bad-version"),
         (reason(&|block| block.header.time = 1), "time-too-old"),
-        (
-            reason(&|block| block.header.time = u32::MAX),
-            "time-too-new",
-        ),
-        (
-            reason(&|block| block.transactions[0].lock_time = 1),
-            "bad-txnmrklroot",
-        ),
+        (reason(&|block| block.header.time = u32::MAX), "time-too-new"),
+        (reason(&|block| block.transactions[0].lock_time = 1), "bad-txnmrklroot"),
         (
             with_new_root(&|block| {
                 block.transactions[0].inputs[0].script_sig = Script::from(vec![0x53, 0])
@@ -193,16 +172,10 @@ fn proposals_are_validated_except_for_proof_of_work() {
     }
     // Rejected proposals mark nothing as invalid.
     assert_eq!(propose(&node, &good), Value::Null);
-    assert_eq!(
-        node.code("getblocktemplate", json!([{ "mode": "proposal" }])),
-        -3
-    );
+    assert_eq!(node.code("getblocktemplate", json!([{ "mode": "proposal" }])), -3);
     let nonsense = json!([{ "mode": "proposal", "data": "00" }]);
     assert_eq!(node.code("getblocktemplate", nonsense), -22);
-    assert_eq!(
-        node.code("getblocktemplate", json!([{ "mode": "solo" }])),
-        -8
-    );
+    assert_eq!(node.code("getblocktemplate", json!([{ "mode": "solo" }])), -8);
     assert_eq!(node.code("getblocktemplate", json!([7])), -3);
 }
 
@@ -223,9 +196,8 @@ fn long_poll_ends_on_new_tip_or_shutdown() {
     });
     let id = node.call("getblocktemplate", json!([]))["longpollid"].clone();
     thread::scope(|scope| {
-        let polls: Vec<_> = (0..97)
-            .map(|_| scope.spawn(|| node.request("getblocktemplate", poll(&id))))
-            .collect();
+        let polls: Vec<_> =
+            (0..97).map(|_| scope.spawn(|| node.request("getblocktemplate", poll(&id)))).collect();
         // The last long poll exceeds the limit, and other calls keep working.
         while !polls.iter().any(thread::ScopedJoinHandle::is_finished) {
             node.call("getblockcount", json!([]));
@@ -241,9 +213,7 @@ fn long_poll_ends_on_new_tip_or_shutdown() {
         assert_eq!(exchange(node.address, request.as_bytes()).status, 200);
         node.stop.cancel();
         let responses = polls.into_iter().map(|poll| poll.join().expect("no panic"));
-        let codes: Vec<_> = responses
-            .map(|response| response["error"]["code"].clone())
-            .collect();
+        let codes: Vec<_> = responses.map(|response| response["error"]["code"].clone()).collect();
         assert_eq!(codes, vec![json!(-1); 97]);
     });
 }
@@ -279,11 +249,7 @@ fn template_time_bounds_match_validation() {
         let mut block = block.clone();
         block.header.time = u32::try_from(time(name)).expect("value in range");
         assert_eq!(propose(&node, &block), Value::Null, "{name}");
-        block.header.time = block
-            .header
-            .time
-            .checked_add_signed(beyond)
-            .expect("value in range");
+        block.header.time = block.header.time.checked_add_signed(beyond).expect("value in range");
         assert_ne!(propose(&node, &block), Value::Null, "{name}");
     }
 }

@@ -39,10 +39,7 @@ fn coins_are_mined_sent_and_confirmed() {
 
     let pending = node.call("getaddressbalance", json!([other]));
     assert_eq!(
-        (
-            pending["balance"].to_string(),
-            pending["pending"].to_string()
-        ),
+        (pending["balance"].to_string(), pending["pending"].to_string()),
         ("0.00000000".into(), "0.10000000".into())
     );
     assert_eq!(pending["transactions"], json!(0));
@@ -50,16 +47,10 @@ fn coins_are_mined_sent_and_confirmed() {
     let after = node.call("getaddressbalance", json!([other]));
     assert_eq!(after["balance"].to_string(), "0.10000000");
     assert_eq!(after["transactions"], json!(1));
-    let mined = node.call(
-        "getrawtransaction",
-        json!({ "txid": txid, "verbosity": 2, "blockhash": block }),
-    );
+    let mined =
+        node.call("getrawtransaction", json!({ "txid": txid, "verbosity": 2, "blockhash": block }));
     assert_eq!(
-        (
-            &mined["blockhash"],
-            &mined["confirmations"],
-            &mined["in_active_chain"]
-        ),
+        (&mined["blockhash"], &mined["confirmations"], &mined["in_active_chain"]),
         (&block, &json!(1), &json!(true))
     );
     assert_eq!(mined["fee"], sent["fee"]);
@@ -84,16 +75,8 @@ fn invalid_spends_are_rejected_without_effect() {
         ("sendtoaddress", json!([poor, "x"]), -3),
         ("sendtoaddress", json!([poor, true]), -3),
         ("sendtoaddress", json!([poor, 20_000_000]), -6),
-        (
-            "sendtoaddress",
-            json!(["1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2", 1]),
-            -5,
-        ),
-        (
-            "sendtoaddress",
-            json!(["mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfm", 1]),
-            -5,
-        ),
+        ("sendtoaddress", json!(["1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2", 1]), -5),
+        ("sendtoaddress", json!(["mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfm", 1]), -5),
         ("sendfrom", json!([poor, mine, 1]), -6),
         ("sendfrom", json!([external, mine, 1]), -5),
         ("getnewaddress", json!(["*"]), -11),
@@ -105,11 +88,7 @@ fn invalid_spends_are_rejected_without_effect() {
             json!({ "address": poor, "amount": 1, "fee_rate": 1, "conf_target": 2 }),
             -8,
         ),
-        (
-            "sendtoaddress",
-            json!({ "address": poor, "amount": 1, "fee_rate": "0.0001" }),
-            -3,
-        ),
+        ("sendtoaddress", json!({ "address": poor, "amount": 1, "fee_rate": "0.0001" }), -3),
         ("getnewaddress", json!(["", "bech32"]), -5),
         ("getbalance", json!(["account"]), -32),
         ("generatetoaddress", json!([-1, mine]), -8),
@@ -117,10 +96,7 @@ fn invalid_spends_are_rejected_without_effect() {
         assert_eq!(node.code(method, params.clone()), code, "{method} {params}");
     }
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
-    assert_eq!(
-        node.call("listaddresses", json!([true])),
-        json!([mine, poor])
-    );
+    assert_eq!(node.call("listaddresses", json!([true])), json!([mine, poor]));
 }
 
 /// Covers scenario W4.
@@ -132,16 +108,12 @@ fn concurrent_spends_never_share_a_coin() {
     let sent: Vec<Value> = std::thread::scope(|scope| {
         let pay = || node.call("sendtoaddress", json!([mine, 1]));
         let threads: Vec<_> = (0..3).map(|_| scope.spawn(pay)).collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().expect("every spend succeeds"))
-            .collect()
+        threads.into_iter().map(|thread| thread.join().expect("every spend succeeds")).collect()
     });
     let mut spent: Vec<String> = Vec::new();
     for txid in &sent {
-        for input in node.call("getrawtransaction", json!([txid, 1]))["vin"]
-            .as_array()
-            .expect("array")
+        for input in
+            node.call("getrawtransaction", json!([txid, 1]))["vin"].as_array().expect("array")
         {
             spent.push(format!("{}:{}", input["txid"], input["vout"]));
         }
@@ -168,17 +140,11 @@ fn sendrawtransaction_validates_and_replaces() {
         "a fee of one coin exceeds maxfeerate"
     );
     assert_eq!(
-        node.code(
-            "sendrawtransaction",
-            json!([hex(&pay(2, &[coin], &[(2, COIN)]))])
-        ),
+        node.code("sendrawtransaction", json!([hex(&pay(2, &[coin], &[(2, COIN)]))])),
         -26,
         "signed with the wrong key"
     );
-    assert_eq!(
-        node.call("sendrawtransaction", json!([hex(&good)])),
-        json!(good.txid())
-    );
+    assert_eq!(node.call("sendrawtransaction", json!([hex(&good)])), json!(good.txid()));
     assert_eq!(
         node.call("sendrawtransaction", json!([hex(&good)])),
         json!(good.txid()),
@@ -207,10 +173,7 @@ fn sendrawtransaction_validates_and_replaces() {
 fn fees_are_estimated_from_the_tenth_block_on() {
     let node = Node::new();
     let response = node.call("estimatesmartfee", json!([6]));
-    assert!(
-        response["errors"].is_array() && response["blocks"] == 6,
-        "{response}"
-    );
+    assert!(response["errors"].is_array() && response["blocks"] == 6, "{response}");
     node.chain.extend(10);
     let response = node.call("estimatesmartfee", json!([600]));
     assert_eq!(response["feerate"].to_string(), "0.00001000");
@@ -218,11 +181,7 @@ fn fees_are_estimated_from_the_tenth_block_on() {
     for target in [0, 1009] {
         assert_eq!(node.code("estimatesmartfee", json!([target])), -8);
     }
-    assert_eq!(
-        node.code("savemempool", json!([])),
-        -1,
-        "no mempool file is configured"
-    );
+    assert_eq!(node.code("savemempool", json!([])), -1, "no mempool file is configured");
 }
 
 #[test]
@@ -244,10 +203,7 @@ fn a_locked_wallet_receives_and_does_not_pay() {
     assert_eq!(node.code("sendtoaddress", json!([mine, 1])), -13);
     assert_eq!(node.code("walletpassphrase", json!(["wrong", 60])), -14);
     assert_eq!(node.code("walletpassphrase", json!(["", 60])), -8);
-    assert_eq!(
-        node.code("walletpassphrase", json!(["open sesame", -1])),
-        -8
-    );
+    assert_eq!(node.code("walletpassphrase", json!(["open sesame", -1])), -8);
     let unlock = |seconds: u32| node.call("walletpassphrase", json!(["open sesame", seconds]));
     assert_eq!(unlock(600), Value::Null);
     assert!(node.call("sendtoaddress", json!([mine, 1])).is_string());
@@ -261,20 +217,15 @@ fn a_locked_wallet_receives_and_does_not_pay() {
 #[test]
 fn stray_characters_around_a_name_or_a_passphrase_do_not_count() {
     let node = Node::new();
-    let created = node.call(
-        "createwallet",
-        json!({ "wallet_name": "\u{feff}shop \r", "passphrase": "p \r\n" }),
-    );
+    let created = node
+        .call("createwallet", json!({ "wallet_name": "\u{feff}shop \r", "passphrase": "p \r\n" }));
     assert_eq!(created["name"], "shop");
     let shop = |method, params| node.wallet_call("shop%0D", method, params);
     shop("walletpassphrase", json!(["p ", 1]));
     let address = shop("getnewaddress", json!(["sales\r"]));
     let address = address.as_str().unwrap();
     let block = node.call("generatetoaddress", json!([1, format!("{address}\r")]))[0].take();
-    node.call(
-        "getblockheader",
-        json!([format!("{}\r", block.as_str().unwrap())]),
-    );
+    node.call("getblockheader", json!([format!("{}\r", block.as_str().unwrap())]));
     assert!(shop("getaddressesbylabel", json!(["sales"]))[address].is_object());
     node.call("unloadwallet", json!(["shop\n"]));
 

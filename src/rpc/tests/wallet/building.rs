@@ -71,23 +71,14 @@ fn input_spent_in_the_mempool_funds_a_replacement() {
     send(1, 1);
     let raw = node.call("createrawtransaction", json!([[coin], { OTHER: 1 }]));
     call(&node, "fundrawtransaction", json!([raw]));
-    call(
-        &node,
-        "walletcreatefundedpsbt",
-        json!([[coin], { OTHER: 1 }]),
-    );
+    call(&node, "walletcreatefundedpsbt", json!([[coin], { OTHER: 1 }]));
     // The original's change of 49 must not be added, although it is the smallest sufficient coin.
     let replacement = send(60, 10);
     assert_eq!(mempool(&node), json!([replacement]));
     let sweep = json!({ "recipients": [OTHER], "inputs": [coin] });
     node.assert_fails("sendall", sweep, -8, "was already spent");
     mine(&node, 1);
-    node.assert_fails(
-        "fundrawtransaction",
-        json!([raw]),
-        -4,
-        "Unable to find UTXO",
-    );
+    node.assert_fails("fundrawtransaction", json!([raw]), -4, "Unable to find UTXO");
 }
 
 #[test]
@@ -114,11 +105,7 @@ fn foreign_input_is_funded_with_solving_data() {
     weighted["weight"] = json!(164);
     for (options, code, part) in [
         (json!({}), -4, "Not solvable pre-selected input COutPoint("),
-        (
-            data(json!({ "pubkeys": ["x"] })),
-            -5,
-            "must be a hex string",
-        ),
+        (data(json!({ "pubkeys": ["x"] })), -5, "must be a hex string"),
         (data(json!({ "pubkeys": ["0102"] })), -5, "33 or 65 bytes"),
         (data(json!({ "scripts": ["x"] })), -5, "'x' is not hex"),
         (data(json!({ "descriptors": ["x"] })), -8, "Unable to parse"),
@@ -135,10 +122,7 @@ fn foreign_input_is_funded_with_solving_data() {
     let options = json!({ "inputs": [coin], "add_inputs": true, "solving_data": solving_data });
     let params = json!({ "outputs": { EXTERNAL: 70 }, "options": options });
     let made = call(&node, "send", params);
-    assert_eq!(
-        (&made["complete"], mempool(&node)),
-        (&json!(false), json!([]))
-    );
+    assert_eq!((&made["complete"], mempool(&node)), (&json!(false), json!([])));
     let signed = node.wallet_call("other", "walletprocesspsbt", json!([made["psbt"]]));
     let txid = node.call("sendrawtransaction", json!([signed["hex"]]));
     node.assert_fails("bumpfee", json!([txid]), -4, "don't belong to this wallet");
@@ -172,14 +156,8 @@ fn spending_a_low_fee_parent_raises_the_package_to_the_fee_rate() {
     for (method, params) in [
         ("sendtoaddress", pay(2)),
         ("sendtoaddress", deducted),
-        (
-            "send",
-            json!({ "outputs": { EXTERNAL: 2 }, "fee_rate": 30 }),
-        ),
-        (
-            "sendall",
-            json!({ "recipients": [EXTERNAL], "fee_rate": 30 }),
-        ),
+        ("send", json!({ "outputs": { EXTERNAL: 2 }, "fee_rate": 30 })),
+        ("sendall", json!({ "recipients": [EXTERNAL], "fee_rate": 30 })),
     ] {
         let (node, _) = funded(1);
         let parent = json!({ "address": OTHER, "amount": 1, "fee_rate": 1 });
@@ -210,25 +188,13 @@ fn fee_above_the_limit_is_rejected_for_any_amount() {
     let (node, sender) = funded(1);
     let raw = node.call("createrawtransaction", json!([[], { EXTERNAL: 10 }]));
     for (method, mut params, code) in [
-        (
-            "sendtoaddress",
-            json!({ "address": EXTERNAL, "amount": 10 }),
-            -6,
-        ),
+        ("sendtoaddress", json!({ "address": EXTERNAL, "amount": 10 }), -6),
         ("sendmany", json!({ "amounts": { EXTERNAL: 10 } }), -6),
-        (
-            "sendfrom",
-            json!({ "from": sender, "to": EXTERNAL, "amount": 10 }),
-            -4,
-        ),
+        ("sendfrom", json!({ "from": sender, "to": EXTERNAL, "amount": 10 }), -4),
         ("send", json!({ "outputs": { EXTERNAL: 10 } }), -4),
         ("sendall", json!({ "recipients": [EXTERNAL] }), -4),
         ("fundrawtransaction", json!({ "hexstring": raw }), -4),
-        (
-            "walletcreatefundedpsbt",
-            json!({ "outputs": { EXTERNAL: 10 } }),
-            -4,
-        ),
+        ("walletcreatefundedpsbt", json!({ "outputs": { EXTERNAL: 10 } }), -4),
     ] {
         params["fee_rate"] = json!(100_000);
         node.assert_fails(method, params, code, "Fee exceeds maximum configured");
@@ -237,20 +203,10 @@ fn fee_above_the_limit_is_rejected_for_any_amount() {
     // 226 bytes at this rate cost just under 0.1, and the default increase exceeds it.
     let params = json!({ "address": EXTERNAL, "amount": 10, "fee_rate": 44_247 });
     let txid = call(&node, "sendtoaddress", params);
-    node.assert_fails(
-        "bumpfee",
-        json!([txid]),
-        -4,
-        "Unable to create transaction. Fee exceeds",
-    );
+    node.assert_fails("bumpfee", json!([txid]), -4, "Unable to create transaction. Fee exceeds");
     let params = json!([txid, { "fee_rate": 100_000 }]);
     node.assert_fails("bumpfee", params, -4, "fee 0.226 is too high");
-    node.assert_fails(
-        "bumpfeebychild",
-        json!([txid, 100_000]),
-        -4,
-        "Fee exceeds maximum",
-    );
+    node.assert_fails("bumpfeebychild", json!([txid, 100_000]), -4, "Fee exceeds maximum");
 }
 
 #[test]
@@ -267,19 +223,9 @@ fn sequences_and_lock_times_are_those_of_bitcoin_core() {
             0,
         ),
         ("send", json!({ "outputs": outputs }), REPLACEABLE, 9),
-        (
-            "send",
-            json!({ "outputs": outputs, "locktime": 0 }),
-            REPLACEABLE,
-            0,
-        ),
+        ("send", json!({ "outputs": outputs, "locktime": 0 }), REPLACEABLE, 0),
         ("sendtoaddress", json!([EXTERNAL, 1]), REPLACEABLE, 9),
-        (
-            "sendtoaddress",
-            json!([EXTERNAL, 1, "", "", false, false]),
-            LOCKED,
-            9,
-        ),
+        ("sendtoaddress", json!([EXTERNAL, 1, "", "", false, false]), LOCKED, 9),
         ("sendmany", json!(["", outputs]), REPLACEABLE, 9),
         ("sendfrom", json!([sender, EXTERNAL, 1]), REPLACEABLE, 9),
     ] {
@@ -300,15 +246,8 @@ fn sequences_and_lock_times_are_those_of_bitcoin_core() {
 
     let txid = call(&node, "sendtoaddress", json!([EXTERNAL, 1]));
     let bumped = call(&node, "bumpfee", json!([txid, { "replaceable": false }]));
-    assert_eq!(
-        fields(&decoded(&node, &bumped["txid"])),
-        (json!(LOCKED), json!(9))
-    );
-    let swept = call(
-        &node,
-        "sendall",
-        json!({ "recipients": [EXTERNAL], "psbt": true }),
-    );
+    assert_eq!(fields(&decoded(&node, &bumped["txid"])), (json!(LOCKED), json!(9)));
+    let swept = call(&node, "sendall", json!({ "recipients": [EXTERNAL], "psbt": true }));
     let tx = node.call("decoderawtransaction", json!([swept["hex"]]));
     assert_eq!(fields(&tx), (json!(REPLACEABLE), json!(9)));
 }
@@ -318,10 +257,7 @@ fn transaction_with_a_future_lock_time_stays_in_the_wallet() {
     let (node, _) = funded(1);
     let params = json!({ "outputs": { EXTERNAL: 1 }, "locktime": 3 });
     let sent = call(&node, "send", params);
-    assert_eq!(
-        (&sent["complete"], mempool(&node)),
-        (&json!(true), json!([]))
-    );
+    assert_eq!((&sent["complete"], mempool(&node)), (&json!(true), json!([])));
     assert_eq!(call(&node, "listunspent", json!([0])), json!([]));
     // A replacement must not pay earlier than the original.
     let txid = call(&node, "bumpfee", json!([sent["txid"]]))["txid"].take();
@@ -368,26 +304,11 @@ fn sending_fails_with_the_codes_of_bitcoin_core() {
     let raw = node.call("createrawtransaction", json!([[], one]));
     let both = "Cannot specify both estimate_mode and fee";
     for (method, params, code, part) in [
-        (
-            "sendtoaddress",
-            json!([EXTERNAL, 0]),
-            -6,
-            "amount too small",
-        ),
+        ("sendtoaddress", json!([EXTERNAL, 0]), -6, "amount too small"),
         ("sendmany", json!([""]), -1, "amounts"),
         ("sendmany", json!(["", {}]), -6, "at least one recipient"),
-        (
-            "sendmany",
-            json!(["", { EXTERNAL: [] }]),
-            -3,
-            "not a number or string",
-        ),
-        (
-            "sendmany",
-            json!({ "amounts": one, "fee_rate": -1 }),
-            -3,
-            "Amount out of range",
-        ),
+        ("sendmany", json!(["", { EXTERNAL: [] }]), -3, "not a number or string"),
+        ("sendmany", json!({ "amounts": one, "fee_rate": -1 }), -3, "Amount out of range"),
         (
             "sendmany",
             json!({ "amounts": { EXTERNAL: "0.000001" }, "subtractfeefrom": [0], "fee_rate": 1 }),
@@ -403,18 +324,8 @@ fn sending_fails_with_the_codes_of_bitcoin_core() {
         ("send", json!([one, null, "conservative", 1]), -8, both),
         ("send", json!([{ EXTERNAL: 0 }]), -4, "amount too small"),
         ("send", json!([{}]), -8, "TX must have at least one output"),
-        (
-            "send",
-            json!({ "outputs": one, "locktime": -1 }),
-            -8,
-            "locktime out of range",
-        ),
-        (
-            "sendall",
-            json!([[{ EXTERNAL: 51 }, OTHER]]),
-            -6,
-            "Assigned more value",
-        ),
+        ("send", json!({ "outputs": one, "locktime": -1 }), -8, "locktime out of range"),
+        ("sendall", json!([[{ EXTERNAL: 51 }, OTHER]]), -6, "Assigned more value"),
         (
             "sendall",
             json!([[{ EXTERNAL: 50 }, OTHER], null, null, 1]),
@@ -462,32 +373,16 @@ fn bumpfee_fails_with_the_codes_of_bitcoin_core() {
             "both estimate_mode and fee_rate",
         ),
         (json!({ "estimate_mode": "x" }), -8, "Invalid estimate_mode"),
-        (
-            json!({ "confTarget": 1, "conf_target": 2 }),
-            -8,
-            "should not both be set",
-        ),
+        (json!({ "confTarget": 1, "conf_target": 2 }), -8, "should not both be set"),
         (json!({ "outputs": [] }), -8, "cannot be an empty array"),
-        (
-            json!({ "outputs": { OTHER: 1 }, "original_change_index": 0 }),
-            -8,
-            "are incompatible",
-        ),
+        (json!({ "outputs": { OTHER: 1 }, "original_change_index": 0 }), -8, "are incompatible"),
         (
             json!({ "outputs": { OTHER: 60 } }),
             -4,
             "Unable to create transaction. Insufficient funds",
         ),
-        (
-            json!({ "original_change_index": -1 }),
-            -1,
-            "JSON integer out of range",
-        ),
-        (
-            json!({ "original_change_index": 2 }),
-            -8,
-            "Change position is out of range",
-        ),
+        (json!({ "original_change_index": -1 }), -1, "JSON integer out of range"),
+        (json!({ "original_change_index": 2 }), -8, "Change position is out of range"),
     ] {
         node.assert_fails("bumpfee", json!([txid, options]), code, part);
     }
@@ -496,12 +391,7 @@ fn bumpfee_fails_with_the_codes_of_bitcoin_core() {
     node.assert_fails("bumpfee", json!([txid]), -4, "was already bumped by");
     mine(&node, 1);
     node.assert_fails("bumpfee", json!([bumped]), -1, "is already spent");
-    node.assert_fails(
-        "bumpfee",
-        json!(["11".repeat(32)]),
-        -5,
-        "non-wallet transaction",
-    );
+    node.assert_fails("bumpfee", json!(["11".repeat(32)]), -5, "non-wallet transaction");
 }
 
 #[test]
@@ -509,26 +399,10 @@ fn createrawtransaction_fails_with_the_codes_of_bitcoin_core() {
     let node = Node::new();
     let txid = "11".repeat(32);
     for (params, code, part) in [
-        (
-            json!([["foo"], {}]),
-            -3,
-            "type string is not of expected type object",
-        ),
-        (
-            json!([[{}], {}]),
-            -3,
-            "type null is not of expected type string",
-        ),
-        (
-            json!([[{ "txid": "foo" }], {}]),
-            -8,
-            "txid must be of length 64",
-        ),
-        (
-            json!([[{ "txid": txid, "vout": "foo" }], {}]),
-            -8,
-            "missing vout key",
-        ),
+        (json!([["foo"], {}]), -3, "type string is not of expected type object"),
+        (json!([[{}], {}]), -3, "type null is not of expected type string"),
+        (json!([[{ "txid": "foo" }], {}]), -8, "txid must be of length 64"),
+        (json!([[{ "txid": txid, "vout": "foo" }], {}]), -8, "missing vout key"),
         (json!([[], { EXTERNAL: -1 }]), -3, "Amount out of range"),
         (json!([[], { EXTERNAL: "foo" }]), -3, "Invalid amount"),
     ] {
@@ -540,19 +414,9 @@ fn createrawtransaction_fails_with_the_codes_of_bitcoin_core() {
 fn restorewallet_fails_with_the_codes_of_bitcoin_core() {
     let node = Node::new();
     let backup = node.dir.path().join("backup");
-    node.assert_fails(
-        "restorewallet",
-        json!(["new", backup]),
-        -8,
-        "does not exist",
-    );
+    node.assert_fails("restorewallet", json!(["new", backup]), -8, "does not exist");
     std::fs::write(&backup, "not a wallet").expect("writable directory");
-    node.assert_fails(
-        "restorewallet",
-        json!(["new", backup]),
-        -18,
-        "verification failed",
-    );
+    node.assert_fails("restorewallet", json!(["new", backup]), -18, "verification failed");
     node.call("createwallet", json!(["new"]));
     node.assert_fails("restorewallet", json!(["new", backup]), -36, "exists");
 }
@@ -563,10 +427,7 @@ fn transaction_version_is_decoded_as_unsigned() {
     let inputs = json!([{ "txid": "11".repeat(32), "vout": 0 }]);
     let raw = node.call("createrawtransaction", json!([inputs, { EXTERNAL: 1 }]));
     let raw = format!("ffffffff{}", &raw.as_str().expect("hex")[8..]);
-    assert_eq!(
-        node.call("decoderawtransaction", json!([raw]))["version"],
-        u32::MAX
-    );
+    assert_eq!(node.call("decoderawtransaction", json!([raw]))["version"], u32::MAX);
 }
 
 #[test]
@@ -598,22 +459,15 @@ fn version_2_psbt_is_created_signed_and_finalized() {
     let bumped = call(&node, "psbtbumpfee", json!([txid, { "psbt_version": 2 }]));
     let convert = |version: u8| json!([hex, true, false, version]);
     let create = json!([[], {}, 0, true, 2, 2]);
-    for psbt in [
-        &bumped["psbt"],
-        &node.call("converttopsbt", convert(2)),
-        &node.call("createpsbt", create),
-    ] {
+    for psbt in
+        [&bumped["psbt"], &node.call("converttopsbt", convert(2)), &node.call("createpsbt", create)]
+    {
         assert_eq!(node.call("decodepsbt", json!([psbt]))["psbt_version"], 2);
     }
     let old = node.call("converttopsbt", convert(0));
     node.assert_fails("converttopsbt", convert(1), -8, "can only be 2 or 0");
     node.assert_fails("combinepsbt", json!([[made, old]]), -8, "not compatible");
-    node.assert_fails(
-        "joinpsbts",
-        json!([[made, old]]),
-        -8,
-        "only operates on version 0",
-    );
+    node.assert_fails("joinpsbts", json!([[made, old]]), -8, "only operates on version 0");
 }
 
 /// Adds the checksum to a descriptor.
@@ -643,10 +497,7 @@ fn hardened_range_receives_while_locked_and_grows_while_unlocked() {
     node.call("createwallet", json!(["hard"]));
     let call = |method, params| node.wallet_call("hard", method, params);
     let request = json!({ "desc": desc, "timestamp": "now", "active": true, "range": 1 });
-    assert_eq!(
-        call("importdescriptors", json!([[request]])),
-        json!([{ "success": true }])
-    );
+    assert_eq!(call("importdescriptors", json!([[request]])), json!([{ "success": true }]));
     call("encryptwallet", json!(["secret"]));
     node.call("unloadwallet", json!(["hard"]));
     node.call("loadwallet", json!(["hard"]));
@@ -656,10 +507,7 @@ fn hardened_range_receives_while_locked_and_grows_while_unlocked() {
     assert_eq!(call("getbalance", json!([])).to_string(), "50.00000000");
     let info = call("getaddressinfo", json!([addresses[1]]));
     assert!(info["desc"].as_str().expect("text").contains("/0h/1h]"));
-    assert_eq!(
-        node.wallet_error_code("hard", "getnewaddress", json!([])),
-        -13
-    );
+    assert_eq!(node.wallet_error_code("hard", "getnewaddress", json!([])), -13);
     call("walletpassphrase", json!(["secret", 3600]));
     assert_eq!(call("getnewaddress", json!([])), addresses[2]);
     node.call("generatetoaddress", json!([1, addresses[3]]));

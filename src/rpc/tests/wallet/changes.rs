@@ -22,20 +22,12 @@ pub(super) struct Follower {
 
 impl Follower {
     pub(super) fn new(wallet: &'static str, confirmations: u64) -> Self {
-        Self {
-            wallet,
-            confirmations,
-            cursor: Value::Null,
-            states: BTreeMap::new(),
-        }
+        Self { wallet, confirmations, cursor: Value::Null, states: BTreeMap::new() }
     }
 
     fn state(&self, mut payment: Value) -> (String, Value) {
-        payment["confirmations"] = json!(
-            payment["confirmations"]
-                .as_u64()
-                .min(Some(self.confirmations))
-        );
+        payment["confirmations"] =
+            json!(payment["confirmations"].as_u64().min(Some(self.confirmations)));
         let state =
             ["state", "confirmations", "reason", "amount", "id"].map(|key| payment[key].clone());
         (payment["txid"].to_string(), json!(state))
@@ -50,10 +42,7 @@ impl Follower {
         let states: Vec<_> = payments.iter().map(|it| self.state(it.clone())).collect();
         self.states.extend(states);
         let describe = |it: &Value| {
-            let (amount, state) = (
-                it["amount"].as_f64().unwrap(),
-                it["state"].as_str().unwrap(),
-            );
+            let (amount, state) = (it["amount"].as_f64().unwrap(), it["state"].as_str().unwrap());
             format!("{amount} {state} {}", it["confirmations"])
         };
         payments.iter().map(describe).collect()
@@ -112,12 +101,7 @@ fn client_hears_of_each_confirmation_that_it_wants() {
     assert_eq!(follower.poll(&node), ["2 pending 0"]);
     node.wallet_call("", "bumpfee", json!([old]));
     assert_eq!(follower.poll(&node), ["2 replaced 0", "2 pending 0"]);
-    for expected in [
-        &["2 confirmed 1"][..],
-        &["2 confirmed 2"],
-        &["2 confirmed 3"],
-        &[],
-    ] {
+    for expected in [&["2 confirmed 1"][..], &["2 confirmed 2"], &["2 confirmed 3"], &[]] {
         assert!(follower.poll(&node).is_empty());
         node.mine_elsewhere(1);
         assert_eq!(follower.poll(&node), expected);
@@ -159,11 +143,9 @@ fn import_reports_payments_far_below_the_cursor() {
     node.call("createwallet", json!(["watch", true]));
     let mut follower = Follower::new("watch", 1);
     assert!(follower.poll(&node).is_empty());
-    for (address, expected) in [
-        (first, &["4 confirmed 110"][..]),
-        (second, &["5 confirmed 110"]),
-        (unused, &[]),
-    ] {
+    for (address, expected) in
+        [(first, &["4 confirmed 110"][..]), (second, &["5 confirmed 110"]), (unused, &[])]
+    {
         node.wallet_call("watch", "importaddress", json!([address]));
         assert_eq!(follower.poll(&node), expected);
     }
@@ -208,10 +190,7 @@ fn no_failure_is_reported_before_the_node_has_the_blocks() {
     };
     submit("submitheader", "getblockheader");
     let held = new.wallet_call("shop", "listpaymentchanges", json!([follower.cursor, 1, 0]));
-    assert_eq!(
-        held,
-        json!({ "payments": [], "cursor": follower.cursor, "syncing": true })
-    );
+    assert_eq!(held, json!({ "payments": [], "cursor": follower.cursor, "syncing": true }));
     thread::scope(|scope| {
         let waiting = scope.spawn(|| follower.wait(&new, 600));
         wait_for_long_polls(&new, 1);
@@ -295,18 +274,13 @@ fn change_is_held_back_until_the_history_has_it() {
     let mut events = wallets.subscribe();
     let mut has_receipt_event = || {
         let batch = events.try_recv().unwrap_or_default();
-        batch
-            .iter()
-            .any(|event| event.direction == Direction::Received)
+        batch.iter().any(|event| event.direction == Direction::Received)
     };
     let history = node.dir.path().join("wallets/shop.json.history");
     fs::create_dir(&history).unwrap();
     pay(&node, &shop, 2);
     let params = json!([follower.cursor, 1, 0]);
-    assert_eq!(
-        node.wallet_error_code("shop", "listpaymentchanges", params),
-        -4
-    );
+    assert_eq!(node.wallet_error_code("shop", "listpaymentchanges", params), -4);
     assert!(!wallets.sync(&context, false));
     assert!(!has_receipt_event());
 
@@ -326,16 +300,8 @@ fn foreign_cursor_and_bad_arguments_are_rejected() {
     let (node, _) = node_and_shop();
     let mut follower = Follower::new("", 1);
     follower.poll(&node);
-    for params in [
-        json!([follower.cursor]),
-        json!(["12"]),
-        json!(["", 0]),
-        json!(["", 1, 601]),
-    ] {
-        assert_eq!(
-            node.wallet_error_code("shop", "listpaymentchanges", params),
-            -8
-        );
+    for params in [json!([follower.cursor]), json!(["12"]), json!(["", 0]), json!(["", 1, 601])] {
+        assert_eq!(node.wallet_error_code("shop", "listpaymentchanges", params), -8);
     }
     let params = json!([follower.cursor, 1, 0]);
     let response = node.post_to(
@@ -361,17 +327,10 @@ fn wait_ends_with_a_block_or_another_call_or_in_time() {
     assert_eq!(after(&|| pay(&node, EXTERNAL, 2)), ["2 pending 0"]);
     assert_eq!(after(&|| node.mine_elsewhere(1)), ["2 confirmed 1"]);
     let locked = json!([{ EXTERNAL: 3 }, null, null, null, { "locktime": 1_000 }]);
-    assert_eq!(
-        after(&|| node.wallet_call("", "send", locked.clone())),
-        ["3 waiting 0"]
-    );
+    assert_eq!(after(&|| node.wallet_call("", "send", locked.clone())), ["3 waiting 0"]);
     let txid = node.wallet_call("", "listpayments", json!([5]))["payments"].take();
-    let txid = &txid
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|it| it["state"] == "waiting")
-        .unwrap()["txid"];
+    let txid =
+        &txid.as_array().unwrap().iter().find(|it| it["state"] == "waiting").unwrap()["txid"];
     assert_eq!(
         after(&|| node.wallet_call("", "abandontransaction", json!([txid]))),
         ["3 dropped 0"]
@@ -402,10 +361,7 @@ fn waiting_clients_leave_room_for_other_calls() {
         });
         pay(&node, &shop, 1);
         node.mine_elsewhere(1);
-        let lengths = clients
-            .unwrap()
-            .into_iter()
-            .filter_map(|it| it.join().unwrap());
+        let lengths = clients.unwrap().into_iter().filter_map(|it| it.join().unwrap());
         assert_eq!(lengths.collect::<Vec<_>>(), [1; 96]);
     });
 }

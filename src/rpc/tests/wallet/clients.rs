@@ -161,10 +161,7 @@ fn wallet_flags_describe_the_wallet() {
     node.call("createwallet", json!(["empty", true]));
     assert_eq!(flags("empty"), json!([cached, no_keys, descriptors]));
     node.call("createwallet", json!(["watch", true, true]));
-    assert_eq!(
-        flags("watch"),
-        json!([cached, no_keys, "blank", descriptors])
-    );
+    assert_eq!(flags("watch"), json!([cached, no_keys, "blank", descriptors]));
     let request = json!({ "desc": with_checksum(format!("addr({EXTERNAL})")), "timestamp": 0 });
     node.wallet_call("watch", "importdescriptors", json!([[request]]));
     assert_eq!(flags("watch"), json!([cached, no_keys, descriptors]));
@@ -189,10 +186,7 @@ fn trusted_and_nonmempool_add_up_to_the_spendable_balance() {
         let mine = node.wallet_call("", "getbalances", json!([]))["mine"].take();
         let spendable = node.wallet_call("", "getbalance", json!([]));
         let found = [&mine["trusted"], &mine["nonmempool"], &spendable];
-        assert_eq!(
-            found.map(Value::as_f64),
-            [expected, 0.0, expected].map(Some)
-        );
+        assert_eq!(found.map(Value::as_f64), [expected, 0.0, expected].map(Some));
     };
     let send_later = |coins: u32| {
         let params = json!({ "outputs": { EXTERNAL: coins }, "options": { "locktime": 100 } });

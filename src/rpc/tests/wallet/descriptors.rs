@@ -31,10 +31,7 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(2);
     let inputs = json!([{ "txid": coinbase_coin(&blocks[0]).txid, "vout": 0 }]);
-    let made = node.call(
-        "createpsbt",
-        json!([inputs, { EXTERNAL_ADDRESS: "49.9999" }]),
-    );
+    let made = node.call("createpsbt", json!([inputs, { EXTERNAL_ADDRESS: "49.9999" }]));
     let wif = key(1).to_wif(0xef);
     let private = format!("pkh({})", wif.as_str());
     let public = hex::encode(key(1).public_key().to_bytes());
@@ -44,16 +41,10 @@ fn a_psbt_is_signed_by_a_descriptor_without_a_wallet() {
     assert_eq!(filled["complete"], json!(false));
     assert_eq!(next(&node, &filled["psbt"]), json!("signer"));
     let rendered = node.call("decodepsbt", json!([filled["psbt"]]));
-    assert_eq!(
-        rendered["inputs"][0]["bip32_derivs"][0]["pubkey"],
-        json!(public)
-    );
+    assert_eq!(rendered["inputs"][0]["bip32_derivs"][0]["pubkey"], json!(public));
 
     let signed = process(json!({ "psbt": made, "descriptors": [private], "finalize": false }));
-    assert_eq!(
-        (&signed["complete"], signed.get("hex")),
-        (&json!(false), None)
-    );
+    assert_eq!((&signed["complete"], signed.get("hex")), (&json!(false), None));
     assert_eq!(next(&node, &signed["psbt"]), json!("finalizer"));
     let without = process(json!([made, [private], "ALL", false, false]));
     let rendered = node.call("decodepsbt", json!([without["psbt"]]));
@@ -130,11 +121,7 @@ fn wallet_descriptors_sign_the_wallets_psbt() {
     node.mine_to_wallet("", 2);
     let to = json!([{ EXTERNAL_ADDRESS: 12 }]);
     let options = json!({ "fee_rate": 3 });
-    let funded = node.wallet_call(
-        "",
-        "walletcreatefundedpsbt",
-        json!([[], to, 0, options, false]),
-    );
+    let funded = node.wallet_call("", "walletcreatefundedpsbt", json!([[], to, 0, options, false]));
     let listed = node.wallet_call("", "listdescriptors", json!([true]));
     let listed = listed["descriptors"].as_array().expect("array").iter();
     let texts: Vec<Value> = listed.map(|one| one["desc"].clone()).collect();
@@ -143,10 +130,7 @@ fn wallet_descriptors_sign_the_wallets_psbt() {
     let change =
         usize::try_from(funded["changepos"].as_u64().expect("change")).expect("fits in usize");
     let rendered = node.call("decodepsbt", json!([done["psbt"]]));
-    assert_eq!(
-        rendered["outputs"][change]["bip32_derivs"][0]["path"],
-        json!("m/44h/1h/0h/1/0")
-    );
+    assert_eq!(rendered["outputs"][change]["bip32_derivs"][0]["path"], json!("m/44h/1h/0h/1/0"));
     let txid = node.call("sendrawtransaction", json!([done["hex"]]));
     let sent = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(text(&sent["amount"]), "-12.00000000");
@@ -164,9 +148,7 @@ fn getdescriptoractivity_lists_receives_and_spends() {
         pay(from, &[OutPoint { txid, vout: 0 }], &[(to, units)])
     };
     let transfer = spend(1, coinbase_coin(&blocks[0]).txid, 2, COIN);
-    let block = node
-        .chain
-        .block_on(blocks[2].hash(), vec![transfer.clone()], 0);
+    let block = node.chain.block_on(blocks[2].hash(), vec![transfer.clone()], 0);
     node.chain.submit(&block).expect("a valid block");
     let beside = node.chain.block_on(blocks[1].hash(), Vec::new(), 9);
     node.chain.submit(&beside).expect("a valid block");
@@ -190,19 +172,11 @@ fn getdescriptoractivity_lists_receives_and_spends() {
         panic!("two events: {of_two:?}");
     };
     assert_eq!(
-        (
-            &received["type"],
-            &received["blockhash"],
-            &received["height"]
-        ),
+        (&received["type"], &received["blockhash"], &received["height"]),
         (&json!("receive"), &json!(block.hash()), &json!(4))
     );
     assert_eq!(
-        (
-            &received["txid"],
-            &received["vout"],
-            &received["output_spk"]["hex"]
-        ),
+        (&received["txid"], &received["vout"], &received["output_spk"]["hex"]),
         (&json!(transfer.txid()), &json!(0), &script)
     );
     assert_eq!(
@@ -214,11 +188,7 @@ fn getdescriptoractivity_lists_receives_and_spends() {
         (&json!(unconfirmed.txid()), &json!(0))
     );
     assert_eq!(
-        (
-            &spent["prevout_txid"],
-            &spent["prevout_vout"],
-            &spent["prevout_spk"]["hex"]
-        ),
+        (&spent["prevout_txid"], &spent["prevout_vout"], &spent["prevout_spk"]["hex"]),
         (&json!(transfer.txid()), &json!(0), &script)
     );
     assert_eq!(look(json!([named, [owner(&node, 2)], false])), of_two[..1]);
@@ -256,17 +226,11 @@ fn generatetodescriptor_pays_the_descriptor() {
     let made = node.wallet_call("", "generatetodescriptor", json!([2, to]));
     assert_eq!(made.as_array().map(Vec::len), Some(2));
     let block = node.call("getblock", json!([made[1], 2]));
-    assert_eq!(
-        block["tx"][0]["vout"][0]["scriptPubKey"]["address"],
-        json!(EXTERNAL_ADDRESS)
-    );
+    assert_eq!(block["tx"][0]["vout"][0]["scriptPubKey"]["address"], json!(EXTERNAL_ADDRESS));
     let none = json!({ "num_blocks": 1, "descriptor": to, "maxtries": 0 });
     assert_eq!(node.call("generatetodescriptor", none), json!([]));
     for (descriptor, code) in [(RANGED, -8), ("wpkh(02)", -5)] {
-        assert_eq!(
-            node.code("generatetodescriptor", json!([1, descriptor])),
-            code
-        );
+        assert_eq!(node.code("generatetodescriptor", json!([1, descriptor])), code);
     }
 }
 
@@ -282,10 +246,7 @@ fn extended_keys_are_listed_with_their_descriptors() {
     assert_eq!(keys.as_array().map(Vec::len), Some(1));
     let xpub = keys[0]["xpub"].as_str().expect("string");
     assert!(xpub.starts_with("tpub"), "{xpub}");
-    assert_eq!(
-        (&keys[0]["has_private"], keys[0].get("xprv")),
-        (&json!(true), None)
-    );
+    assert_eq!((&keys[0]["has_private"], keys[0].get("xprv")), (&json!(true), None));
     let public = descriptors(false);
     assert_eq!(keys[0]["descriptors"].as_array().map(Vec::len), Some(2));
     for one in &public {
@@ -307,19 +268,13 @@ fn extended_keys_are_listed_with_their_descriptors() {
         .collect();
     node.wallet_call("watch", "importdescriptors", json!([requests]));
     let watched = node.wallet_call("watch", "gethdkeys", json!([{ "private": true }]));
-    assert_eq!(
-        (&watched[0]["xpub"], &watched[0]["has_private"]),
-        (&json!(xpub), &json!(false))
-    );
+    assert_eq!((&watched[0]["xpub"], &watched[0]["has_private"]), (&json!(xpub), &json!(false)));
     assert_eq!(watched[0].get("xprv"), None);
     let active = node.wallet_call("watch", "gethdkeys", json!([{ "active_only": true }]));
     assert_eq!(active, json!([]));
 
     node.wallet_call("", "encryptwallet", json!(["one"]));
-    assert_eq!(
-        node.wallet_error_code("", "gethdkeys", json!([{ "private": true }])),
-        -13
-    );
+    assert_eq!(node.wallet_error_code("", "gethdkeys", json!([{ "private": true }])), -13);
     assert_eq!(node.wallet_call("", "gethdkeys", json!([])), keys);
     for wrong in [json!([{ "privat": true }]), json!([{ "private": 1 }])] {
         assert_eq!(node.wallet_error_code("", "gethdkeys", wrong), -3);
@@ -339,10 +294,7 @@ fn combo_descriptor_is_treated_as_pkh() {
     let ((combo, text), (plain, _)) = (reported("combo"), reported("pkh"));
     assert_eq!(combo["descriptor"], plain["descriptor"]);
     let found = node.call("scantxoutset", json!(["start", [text]]));
-    assert_eq!(
-        found["unspents"][0]["txid"],
-        json!(blocks[0].transactions[0].txid())
-    );
+    assert_eq!(found["unspents"][0]["txid"], json!(blocks[0].transactions[0].txid()));
     let checked = format!("{text}#{}", combo["checksum"].as_str().expect("string"));
     let request = json!([{ "desc": checked, "timestamp": 0 }]);
     let imported = node.wallet_call("", "importdescriptors", json!([request]));
@@ -359,10 +311,7 @@ fn multipath_descriptors_are_expanded_by_every_method() {
     let alone = node.wallet_call("", "getdescriptorinfo", json!([RANGED]));
     let paths = &reported["multipath_expansion"];
     assert_eq!(paths.as_array().map(Vec::len), Some(2));
-    assert_eq!(
-        (&reported["descriptor"], &paths[0]),
-        (&alone["descriptor"], &alone["descriptor"])
-    );
+    assert_eq!((&reported["descriptor"], &paths[0]), (&alone["descriptor"], &alone["descriptor"]));
     let checked = format!("{list}#{}", reported["checksum"].as_str().expect("string"));
     let addresses = node.wallet_call("", "deriveaddresses", json!([checked, 0]));
     for address in [&addresses[0][0], &addresses[1][0]] {

@@ -19,11 +19,8 @@ fn sender_and_recipient_read_the_same_states() {
     node.mine_to_wallet("", 1);
     let shop = node.open_shop();
     let expect = |states: &[&str]| {
-        let lines = |who| {
-            states
-                .iter()
-                .map(move |it| format!("A payment {who} you of 2 coins is {it}"))
-        };
+        let lines =
+            |who| states.iter().map(move |it| format!("A payment {who} you of 2 coins is {it}"));
         let expected: Vec<_> = lines("from").chain(lines("to")).collect();
         assert_eq!(events(&node, &node.context.wallet), expected);
     };

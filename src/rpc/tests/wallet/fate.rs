@@ -15,11 +15,7 @@ impl Node {
     pub(super) fn state_of(&self, wallet: &str, txid: &Value) -> String {
         let payment = self.wallet_call(wallet, "getpayment", json!([txid]));
         let [state, reason] = ["state", "reason"].map(|key| payment[key].as_str());
-        [state, reason]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(": ")
+        [state, reason].into_iter().flatten().collect::<Vec<_>>().join(": ")
     }
 
     /// Mines two rewards, and pays 7 from the second. Returns the payment.
@@ -51,10 +47,7 @@ fn payment_on_an_erased_reward_is_lost_and_named_when_it_is_repeated() {
     assert_eq!(node.state_of("", &first), "pending");
     let block = node.fork_at(2);
     let state = node.state_of("", &first);
-    assert!(
-        state.starts_with("lost: its coins come from the reward"),
-        "{state}"
-    );
+    assert!(state.starts_with("lost: its coins come from the reward"), "{state}");
     assert_eq!(node.send_away(6)["earlier"], json!([]));
     assert_eq!(node.send_away(7)["earlier"], json!([first]));
     let listed = node.call("listpayments", json!([2]));
@@ -64,10 +57,7 @@ fn payment_on_an_erased_reward_is_lost_and_named_when_it_is_repeated() {
     // The wallet does not send it again when its reward returns, but another node could.
     node.return_to(&block);
     node.reload("");
-    assert!(
-        node.state_of("", &first)
-            .starts_with("dropped: it was abandoned")
-    );
+    assert!(node.state_of("", &first).starts_with("dropped: it was abandoned"));
 }
 
 #[test]
@@ -83,19 +73,13 @@ fn conflicted_payment_returns_with_its_coins_unless_it_was_repeated() {
         node.call("generateblock", json!([EXTERNAL, [rival]]));
         let lost = "lost: another transaction, in block 4, has spent the coins that it needs";
         let said = node.state_of("", &first);
-        assert!(
-            said.starts_with(lost) && said.ends_with("pays the same recipient"),
-            "{said}"
-        );
+        assert!(said.starts_with(lost) && said.ends_with("pays the same recipient"), "{said}");
         if is_repeated {
             assert_eq!(node.send_away(7)["earlier"], json!([first]));
         }
         node.fork_at(3);
         node.reload("");
-        assert!(
-            node.state_of("", &first).starts_with(state),
-            "{is_repeated}"
-        );
+        assert!(node.state_of("", &first).starts_with(state), "{is_repeated}");
     }
 }
 
@@ -109,21 +93,12 @@ fn fee_bump_replaces_a_payment_for_its_sender_and_its_recipient() {
     let new = node.wallet_call("", "bumpfee", json!([old]))["txid"].take();
     for (wallet, direction) in [("", "sent"), ("shop", "received")] {
         let payment = node.wallet_call(wallet, "getpayment", json!([old]));
-        assert_eq!(
-            [&payment["state"], &payment["direction"]],
-            ["replaced", direction]
-        );
-        assert_eq!(
-            [&payment["replaced_by"], &payment["addresses"]],
-            [&new, &json!([shop])]
-        );
+        assert_eq!([&payment["state"], &payment["direction"]], ["replaced", direction]);
+        assert_eq!([&payment["replaced_by"], &payment["addresses"]], [&new, &json!([shop])]);
         assert_eq!(text(&payment["amount"]), "1.00000000");
         node.mine_elsewhere(1);
     }
-    assert_eq!(
-        node.wallet_call("", "sendfrom", json!(["*", shop, 1]))["earlier"],
-        json!([])
-    );
+    assert_eq!(node.wallet_call("", "sendfrom", json!(["*", shop, 1]))["earlier"], json!([]));
 }
 
 #[test]
@@ -232,19 +207,13 @@ fn waiting_payment_is_repeated_only_with_a_new_id_or_once_it_is_abandoned() {
 
     let repeat = error(json!(["*", EXTERNAL, 7]));
     assert_eq!(repeat["code"], -4);
-    assert!(
-        repeat.to_string().contains(first.as_str().unwrap()),
-        "{repeat}"
-    );
+    assert!(repeat.to_string().contains(first.as_str().unwrap()), "{repeat}");
     assert_eq!(error(json!(["*", own, 8]))["code"], -4);
     assert_eq!(new.call("getrawmempool", json!([])), json!([]));
 
     pay(json!(["*", EXTERNAL, 6]));
     pay(json!(["*", own, 7]));
-    assert_eq!(
-        pay(json!(["*", EXTERNAL, 7, 0, "new"]))["earlier"],
-        json!([first])
-    );
+    assert_eq!(pay(json!(["*", EXTERNAL, 7, 0, "new"]))["earlier"], json!([first]));
     new.wallet_call("moved", "sendtoaddress", json!([EXTERNAL, 7]));
     assert_eq!(error(json!(["*", EXTERNAL, 7]))["code"], -4);
     new.wallet_call("moved", "abandontransaction", json!([first]));
@@ -269,10 +238,7 @@ fn moved_wallet_delivers_its_payment_once_the_chain_has_its_reward() {
         let state = new.state_of("moved", &txid);
         assert!(state.starts_with("waiting: its coins come"), "{state}");
         let hash = old.call("getblockhash", json!([height]));
-        new.call(
-            "submitblock",
-            json!([old.call("getblock", json!([hash, 0]))]),
-        );
+        new.call("submitblock", json!([old.call("getblock", json!([hash, 0]))]));
         new.balance_text("moved");
     }
     assert_eq!(new.state_of("moved", &txid), "pending");
@@ -284,32 +250,16 @@ fn wallet_balance_separates_reserved_locked_and_spendable_coins() {
     let address = node.mine_to_wallet("", 4);
     let later = json!({ "outputs": { EXTERNAL: 1 }, "options": { "locktime": 100 } });
     let waiting = node.call("send", later)["txid"].take();
-    assert!(
-        node.state_of("", &waiting)
-            .starts_with("waiting: the mempool")
-    );
+    assert!(node.state_of("", &waiting).starts_with("waiting: the mempool"));
     node.send_away(7);
     let coin = &node.default_coins()[0];
-    node.call(
-        "lockunspent",
-        json!([false, [{ "txid": coin["txid"], "vout": 0 }]]),
-    );
-    let keys = [
-        "balance",
-        "spendable",
-        "being_spent",
-        "reserved",
-        "locked",
-        "pending",
-        "available",
-    ];
+    node.call("lockunspent", json!([false, [{ "txid": coin["txid"], "vout": 0 }]]));
+    let keys =
+        ["balance", "spendable", "being_spent", "reserved", "locked", "pending", "available"];
     for (owner, change) in [(Value::Null, 43.0), (address, 0.0)] {
         let funds = node.call("getwalletbalance", json!([owner]));
         let amounts = keys.map(|key| funds[key].as_f64().expect("an amount"));
-        assert_eq!(
-            amounts,
-            [200.0, 50.0, 50.0, 50.0, 50.0, change, 50.0 + change]
-        );
+        assert_eq!(amounts, [200.0, 50.0, 50.0, 50.0, 50.0, change, 50.0 + change]);
         assert_eq!(funds["reserved_by"], json!([waiting]));
     }
 }
@@ -337,11 +287,7 @@ fn wallet_that_was_only_read_can_be_replaced_and_loaded() {
     let wallets = node.dir.path().join("wallets");
     std::fs::remove_dir_all(&wallets).unwrap();
     quarry_wallet::Wallet::create(wallets.join("shop.json"), None).unwrap();
-    assert!(
-        node.context
-            .wallet
-            .sync(&node.context.wallet_context(), false)
-    );
+    assert!(node.context.wallet.sync(&node.context.wallet_context(), false));
     assert_eq!(balance(), Some(0.0));
     node.call("loadwallet", json!(["shop"]));
     assert_eq!(balance(), Some(0.0));
@@ -370,9 +316,7 @@ fn wallet_that_was_only_read_shows_the_files_that_are_copied_over_it() {
         for file in copies {
             std::fs::copy(file.path(), wallets.join(file.file_name())).unwrap();
         }
-        node.context
-            .wallet
-            .sync(&node.context.wallet_context(), false);
+        node.context.wallet.sync(&node.context.wallet_context(), false);
         let listed = node.wallet_call("shop", "listpayments", json!([]));
         assert_eq!(listed["payments"].as_array().unwrap().len(), payments);
     }
@@ -385,10 +329,7 @@ fn receipt_from_the_oldest_reward_of_a_long_branch_is_lost() {
     let receipt = node.wallet_call("", "sendtoaddress", json!([node.open_shop(), 5]));
     node.mine_elsewhere(1_100);
     node.balance_text("shop");
-    node.call(
-        "invalidateblock",
-        json!([node.call("getblockhash", json!([1]))]),
-    );
+    node.call("invalidateblock", json!([node.call("getblockhash", json!([1]))]));
     assert!(node.state_of("shop", &receipt).starts_with("lost"));
 }
 
@@ -399,17 +340,10 @@ fn erased_fee_bump_is_replaced_by_the_original_that_still_waits() {
     let young = node.call("getnewaddress", json!([]));
     let young = node.call("generatetoaddress", json!([1, young]))[0].take();
     // The payment has no change, so the bump adds the young reward.
-    let coin = node
-        .default_coins()
-        .into_iter()
-        .find(|it| it["confirmations"] == 2)
-        .unwrap();
+    let coin = node.default_coins().into_iter().find(|it| it["confirmations"] == 2).unwrap();
     let inputs = json!([{ "txid": coin["txid"], "vout": 0 }]);
     let options = json!({ "locktime": 2, "inputs": inputs });
-    let old = node.call(
-        "send",
-        json!({ "outputs": { EXTERNAL: 50 }, "options": options }),
-    )["txid"]
+    let old = node.call("send", json!({ "outputs": { EXTERNAL: 50 }, "options": options }))["txid"]
         .take();
     let bump = node.call("bumpfee", json!([old]))["txid"].take();
     node.call("invalidateblock", json!([young]));
@@ -426,10 +360,7 @@ fn cancelled_payment_is_dropped_if_its_replacement_is_erased() {
     node.call("bumpfee", json!([old, { "outputs": outputs }]));
     node.fork_at(2);
     let state = node.state_of("", &old);
-    assert!(
-        state.starts_with("dropped: you have replaced it"),
-        "{state}"
-    );
+    assert!(state.starts_with("dropped: you have replaced it"), "{state}");
 }
 
 #[test]
@@ -575,10 +506,7 @@ fn payment_names_each_own_address_that_it_pays_apart_from_change() {
         txid
     };
     let batch = send(json!([{ deposit.as_str().unwrap(): 2 }, { &shop: 1 }]));
-    assert_eq!(
-        received(&node, "", &batch),
-        json!([[deposit, 2.0, "alice"]])
-    );
+    assert_eq!(received(&node, "", &batch), json!([[deposit, 2.0, "alice"]]));
     assert_eq!(received(&node, "shop", &batch), json!([[shop, 1.0, ""]]));
     let payment = node.wallet_call("", "getpayment", json!([batch]));
     assert_eq!(payment["direction"], "sent");
@@ -595,10 +523,7 @@ fn payment_names_each_own_address_that_it_pays_apart_from_change() {
     let change = node.wallet_call("shop", "getrawchangeaddress", json!([]));
     let to_change = send(json!([{ change.as_str().unwrap(): 4 }]));
     assert_eq!(received(&node, "", &to_change), json!([]));
-    assert_eq!(
-        received(&node, "shop", &to_change),
-        json!([[change, 4.0, ""]])
-    );
+    assert_eq!(received(&node, "shop", &to_change), json!([[change, 4.0, ""]]));
 }
 
 #[test]
@@ -618,10 +543,7 @@ fn outputs_to_one_address_are_added_up() {
     let node = Node::new();
     node.call("importprivkey", json!([key(5).to_wif(0xef).as_str()]));
     let reward = node.chain.extend(1)[0].transactions[0].txid();
-    let coin = OutPoint {
-        txid: reward,
-        vout: 0,
-    };
+    let coin = OutPoint { txid: reward, vout: 0 };
     let tx = pay(1, &[coin], &[(5, COIN), (1, 47 * COIN), (5, 2 * COIN)]);
     let txid = node.call("sendrawtransaction", json!([hex::encode(tx.to_bytes())]));
     let address = node.context.address(key_hash(5));

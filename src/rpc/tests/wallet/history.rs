@@ -21,31 +21,17 @@ fn history_has_categories_fees_labels_and_comments() {
     let txid = node.wallet_call("", "sendtoaddress", sent);
     let unconfirmed = node.wallet_call("", "gettransaction", json!([txid, false, true]));
     assert_eq!(text(&unconfirmed["amount"]), "-7.00000000");
-    assert_eq!(
-        (&unconfirmed["confirmations"], &unconfirmed["trusted"]),
-        (&json!(0), &json!(true))
-    );
-    assert_eq!(
-        (&unconfirmed["comment"], &unconfirmed["to"]),
-        (&json!("May"), &json!("Ms X"))
-    );
+    assert_eq!((&unconfirmed["confirmations"], &unconfirmed["trusted"]), (&json!(0), &json!(true)));
+    assert_eq!((&unconfirmed["comment"], &unconfirmed["to"]), (&json!("May"), &json!("Ms X")));
     assert_eq!(unconfirmed["details"][0]["label"], json!("landlord"));
     assert_eq!(unconfirmed["decoded"]["txid"], txid);
-    let size = node.call("getmempoolentry", json!([txid]))["vsize"]
-        .as_f64()
-        .expect("number");
+    let size = node.call("getmempoolentry", json!([txid]))["vsize"].as_f64().expect("number");
     let fee = -unconfirmed["fee"].as_f64().expect("number") * 1e8;
-    assert!(
-        fee >= size * 1.5 && fee < size * 1.5 + 5.0,
-        "{fee} for {size}"
-    );
+    assert!(fee >= size * 1.5 && fee < size * 1.5 + 5.0, "{fee} for {size}");
 
     let block = node.call("generatetoaddress", json!([1, rent]))[0].clone();
     let known = node.wallet_call("", "gettransaction", json!([txid]));
-    assert_eq!(
-        (&known["blockhash"], &known["confirmations"]),
-        (&block, &json!(1))
-    );
+    assert_eq!((&known["blockhash"], &known["confirmations"]), (&block, &json!(1)));
     let listed = node.wallet_call("", "listtransactions", json!(["*", 100]));
     let kinds: Vec<&str> = listed
         .as_array()
@@ -53,24 +39,15 @@ fn history_has_categories_fees_labels_and_comments() {
         .iter()
         .map(|one| one["category"].as_str().expect("string"))
         .collect();
-    assert_eq!(
-        kinds,
-        ["generate", "generate", "generate", "generate", "send"]
-    );
+    assert_eq!(kinds, ["generate", "generate", "generate", "generate", "send"]);
     let skipped = node.wallet_call("", "listtransactions", json!(["*", 2, 1]));
     assert_eq!(skipped.as_array().map(Vec::len), Some(2));
     assert_eq!(skipped[1]["category"], json!("generate"));
     let labelled = node.wallet_call("", "listtransactions", json!(["rent"]));
-    assert_eq!(
-        (labelled.as_array().map(Vec::len), &labelled[0]["address"]),
-        (Some(1), &rent)
-    );
+    assert_eq!((labelled.as_array().map(Vec::len), &labelled[0]["address"]), (Some(1), &rent));
 
-    let since = node.wallet_call(
-        "",
-        "listsinceblock",
-        json!([node.call("getblockhash", json!([3]))]),
-    );
+    let since =
+        node.wallet_call("", "listsinceblock", json!([node.call("getblockhash", json!([3]))]));
     assert_eq!(since["transactions"].as_array().map(Vec::len), Some(2));
     assert_eq!(since["lastblock"], block);
     let labels = node.wallet_call("", "listlabels", json!([]));
@@ -80,10 +57,7 @@ fn history_has_categories_fees_labels_and_comments() {
             [rent.as_str().expect("string")],
         json!({ "purpose": "receive" })
     );
-    assert_eq!(
-        text(&node.wallet_call("", "getreceivedbyaddress", json!([mine]))),
-        "150.00000000"
-    );
+    assert_eq!(text(&node.wallet_call("", "getreceivedbyaddress", json!([mine]))), "150.00000000");
     let by_label = node.wallet_call("", "getreceivedbylabel", json!(["rent"]));
     assert!(text(&by_label).starts_with("50.0000"), "{by_label}");
     let by_address = node.wallet_call("", "listreceivedbyaddress", json!([]));
@@ -92,10 +66,7 @@ fn history_has_categories_fees_labels_and_comments() {
     let groups = node.wallet_call("", "listaddressgroupings", json!([]));
     assert_eq!(groups.as_array().map(Vec::len), Some(2), "{groups}");
     let info = node.wallet_call("", "getaddressinfo", json!([mine]));
-    assert_eq!(
-        (&info["hdkeypath"], &info["ischange"]),
-        (&json!("m/44h/1h/0h/0/0"), &json!(false))
-    );
+    assert_eq!((&info["hdkeypath"], &info["ischange"]), (&json!("m/44h/1h/0h/0/0"), &json!(false)));
 }
 
 /// ```text
@@ -114,10 +85,7 @@ fn wallet_history_follows_reorgs() {
     let confirmed = node.wallet_call("", "getbalances", json!([]));
     node.call("invalidateblock", json!([block]));
     let pending = node.wallet_call("", "gettransaction", json!([txid]));
-    assert_eq!(
-        (&pending["confirmations"], pending.get("blockhash")),
-        (&json!(0), None)
-    );
+    assert_eq!((&pending["confirmations"], pending.get("blockhash")), (&json!(0), None));
     assert_eq!(
         text(&node.wallet_call("", "getbalance", json!([]))),
         "150.00000000",
@@ -125,25 +93,17 @@ fn wallet_history_follows_reorgs() {
     );
     let removed = node.wallet_call("", "listsinceblock", json!([block]));
     assert_eq!(
-        removed["removed"]
-            .as_array()
-            .map(|list| list.iter().any(|one| one["txid"] == txid)),
+        removed["removed"].as_array().map(|list| list.iter().any(|one| one["txid"] == txid)),
         Some(true)
     );
     node.call("reconsiderblock", json!([block]));
     assert_eq!(node.wallet_call("", "getbalances", json!([])), confirmed);
-    assert_eq!(
-        node.wallet_call("", "gettransaction", json!([txid]))["blockhash"],
-        block
-    );
+    assert_eq!(node.wallet_call("", "gettransaction", json!([txid]))["blockhash"], block);
     let before = node.wallet_call("", "listtransactions", json!(["*", 100]));
     node.wallet_call("", "rescanblockchain", json!([]));
     assert_eq!(node.wallet_call("", "getbalances", json!([])), confirmed);
     let after = node.wallet_call("", "listtransactions", json!(["*", 100]));
-    assert_eq!(
-        before.as_array().map(Vec::len),
-        after.as_array().map(Vec::len)
-    );
+    assert_eq!(before.as_array().map(Vec::len), after.as_array().map(Vec::len));
 }
 
 /// Wallet timestamps must use the node's clock, or mock-time tests would see them years apart from
@@ -158,10 +118,7 @@ fn wallet_timestamps_use_the_node_clock() {
     let txid = node.wallet_call("", "sendtoaddress", json!([theirs, 1]));
     for wallet in ["", "other"] {
         let rendered = node.wallet_call(wallet, "gettransaction", json!([txid]));
-        assert_eq!(
-            (&rendered["time"], &rendered["timereceived"]),
-            (&json!(time), &json!(time))
-        );
+        assert_eq!((&rendered["time"], &rendered["timereceived"]), (&json!(time), &json!(time)));
     }
 }
 
@@ -183,8 +140,7 @@ fn deposit_replaced_in_a_reorg_is_listed_as_removed() {
     let listed = since(&block);
     let of = |list: &Value| -> Vec<(String, Value)> {
         let all = list.as_array().expect("array").iter();
-        all.map(|one| (one["category"].to_string(), one["txid"].clone()))
-            .collect()
+        all.map(|one| (one["category"].to_string(), one["txid"].clone())).collect()
     };
     let kinds = of(&listed["removed"]);
     assert_eq!(kinds.len(), 2, "{listed}");

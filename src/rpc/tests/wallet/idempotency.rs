@@ -17,13 +17,7 @@ fn repeat_needs_neither_funds_nor_the_passphrase_nor_the_same_method() {
     node.call("encryptwallet", json!(["secret"]));
     node.reload("");
     assert_eq!(node.call("sendtoaddress", order(50, "a")), txid);
-    assert_eq!(
-        node.call(
-            "sendmany",
-            json!({ "amounts": { EXTERNAL: 50 }, "id": "a" })
-        ),
-        txid
-    );
+    assert_eq!(node.call("sendmany", json!({ "amounts": { EXTERNAL: 50 }, "id": "a" })), txid);
     let again = node.call("sendfrom", json!(["*", EXTERNAL, 50, 3, "a"]));
     assert_eq!([&again["txid"], &again["repeated"]], [&txid, &json!(true)]);
     assert_eq!(node.call("getrawmempool", json!([])), json!([txid]));
@@ -43,10 +37,7 @@ fn key_must_be_valid_and_belongs_to_the_first_payment_that_is_made() {
     assert_eq!(node.code("sendfrom", json!(["*", own, 1, 0, id])), -8);
     assert_ne!(node.call("sendtoaddress", order(1, "other")), txid);
     node.call("generatetoaddress", json!([1, node.open_shop()]));
-    assert_ne!(
-        node.wallet_call("shop", "sendtoaddress", order(1, id)),
-        txid
-    );
+    assert_ne!(node.wallet_call("shop", "sendtoaddress", order(1, id)), txid);
 }
 
 #[test]
@@ -61,10 +52,7 @@ fn key_survives_fee_bumps_and_a_backup() {
     node.call("backupwallet", json!([copy]));
     node.call("restorewallet", json!(["copy", copy]));
     for wallet in ["", "copy"] {
-        assert_eq!(
-            node.wallet_call(wallet, "sendtoaddress", order(1, "a")),
-            first
-        );
+        assert_eq!(node.wallet_call(wallet, "sendtoaddress", order(1, "a")), first);
         let listed = &node.wallet_call(wallet, "listpayments", json!({ "id": "a" }))["payments"][0];
         assert_eq!([&listed["txid"], &listed["id"]], [&last, &json!("a")]);
     }
@@ -123,10 +111,7 @@ fn lost_payment_may_still_arrive_however_deep_its_loss() {
     let error = &node.request_at("/", "sendtoaddress", order(1, "a"))["error"];
     assert_eq!(error["code"], -4);
     let message = error["message"].to_string();
-    assert!(
-        message.contains("is lost") && message.contains("may still arrive"),
-        "{message}"
-    );
+    assert!(message.contains("is lost") && message.contains("may still arrive"), "{message}");
 }
 
 #[test]
@@ -150,8 +135,5 @@ fn repeat_gets_no_verdict_from_a_partial_chain() {
     let response = new.request_at("/wallet/moved", "sendtoaddress", order(1, "a"));
     assert_eq!(response["error"]["code"], -10);
     submit("submitblock", "getblock");
-    assert_eq!(
-        new.wallet_call("moved", "sendtoaddress", order(1, "a")),
-        txid
-    );
+    assert_eq!(new.wallet_call("moved", "sendtoaddress", order(1, "a")), txid);
 }

@@ -51,10 +51,8 @@ fn large_wallet() -> Node {
 fn import_key_1(node: &Node) {
     let key = key(1).to_wif(node.chain.reader().spec().wif_version);
     let descriptor = quarry_wallet::with_checksum(format!("pkh({})", &*key));
-    let imported = node.call(
-        "importdescriptors",
-        json!([[{ "desc": descriptor, "timestamp": 0 }]]),
-    );
+    let imported =
+        node.call("importdescriptors", json!([[{ "desc": descriptor, "timestamp": 0 }]]));
     assert_eq!(imported[0]["success"], true, "{imported}");
 }
 
@@ -73,10 +71,7 @@ fn wallet_resumes_from_its_index_even_after_a_reorg() {
     assert_ne!(index_identity(&node), identity);
     // Rewards of the same second that a reorg has orphaned have no defined order.
     let sorted = |mut state: [Value; 3]| {
-        state[2]
-            .as_array_mut()
-            .unwrap()
-            .sort_by_key(|it| it["txid"].to_string());
+        state[2].as_array_mut().unwrap().sort_by_key(|it| it["txid"].to_string());
         state
     };
     assert_eq!(sorted(state(&node)), sorted(resumed));
@@ -109,10 +104,7 @@ fn addresses_beyond_the_lookahead_are_discovered_without_a_rebuild() {
         let wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
         let ahead = wallet.unrevealed(1, LOOKAHEAD + 1, None);
         for (blocks, index) in [(1, 0), (1, LOOKAHEAD as usize), (10, 0)] {
-            node.call(
-                "generatetoaddress",
-                json!([blocks, node.context.address(ahead[index])]),
-            );
+            node.call("generatetoaddress", json!([blocks, node.context.address(ahead[index])]));
         }
         if misses_events {
             node.overflow_events();
@@ -163,27 +155,19 @@ fn corruption_that_a_call_finds_fails_only_that_call() {
         node.call("rescanblockchain", json!([]));
         reload_after(&node, || ());
         node.call("unloadwallet", json!([""]));
-        let mut files = fs::read_dir(index_dir(&node))
-            .unwrap()
-            .map(|it| it.unwrap().path());
-        let file = files
-            .find(|it| it.extension().is_some_and(|it| it == "sst"))
-            .unwrap();
+        let mut files = fs::read_dir(index_dir(&node)).unwrap().map(|it| it.unwrap().path());
+        let file = files.find(|it| it.extension().is_some_and(|it| it == "sst")).unwrap();
         let mut bytes = fs::read(&file).unwrap();
         let position = bytes.len() * tenth / 10;
         bytes[position] ^= 1;
         fs::write(file, bytes).unwrap();
         quarry_chain::storage::clear_block_cache();
         node.call("loadwallet", json!([""]));
-        for (method, params) in [
-            ("listunspent", json!([0])),
-            ("listtransactions", json!(["*", 999])),
-        ] {
+        for (method, params) in
+            [("listunspent", json!([0])), ("listtransactions", json!(["*", 999]))]
+        {
             if let Some(message) = node.request(method, params)["error"]["message"].as_str() {
-                assert!(
-                    message.contains("the wallet index cannot be read"),
-                    "{message}"
-                );
+                assert!(message.contains("the wallet index cannot be read"), "{message}");
                 failures += 1;
             }
         }
@@ -201,15 +185,9 @@ fn index_follows_the_keys_and_the_history() {
     let without_key = fs::read(&file).unwrap();
     import_key_1(&node);
     assert_eq!(state(&node)[1].as_array().unwrap().len(), 32);
-    assert_eq!(
-        reload_after(&node, || fs::write(&file, without_key).unwrap()),
-        before
-    );
+    assert_eq!(reload_after(&node, || fs::write(&file, without_key).unwrap()), before);
     let history = file.with_added_extension("history");
-    assert_eq!(
-        reload_after(&node, || fs::remove_file(&history).unwrap()),
-        before
-    );
+    assert_eq!(reload_after(&node, || fs::remove_file(&history).unwrap()), before);
     assert_eq!(fs::read_to_string(history).unwrap().lines().count(), 30);
 }
 
@@ -220,22 +198,13 @@ fn address_balance_from_the_wallet_equals_that_from_the_chain() {
     node.call("generatetoaddress", json!([110, address]));
     node.call("sendfrom", json!([address, EXTERNAL_ADDRESS, 70, 0]));
     let from_wallet = node.call("getaddressbalance", json!([address]));
-    let parts = [
-        "spendable",
-        "immature",
-        "pending",
-        "being_spent",
-        "transactions",
-    ];
+    let parts = ["spendable", "immature", "pending", "being_spent", "transactions"];
     assert_eq!(
         parts.map(|it| from_wallet[it].as_f64().unwrap()),
         [400.0, 5_000.0, 30.0, 100.0, 110.0]
     );
     node.call("unloadwallet", json!([""]));
-    assert_eq!(
-        node.call("getaddressbalance", json!([address])),
-        from_wallet
-    );
+    assert_eq!(node.call("getaddressbalance", json!([address])), from_wallet);
 }
 
 #[test]
@@ -249,19 +218,16 @@ fn selection_among_thousands_of_coins_finds_a_match_and_names_the_remedy() {
         output.value.0 = units;
     }
     quarry_core::keys::sign_input(&mut split, 0, &key(1));
-    let block = node
-        .chain
-        .block_with(node.chain.reader().tip().hash, vec![split], 0, |block| {
-            block.transactions[0].outputs[0].value.0 = 0;
-        });
+    let block = node.chain.block_with(node.chain.reader().tip().hash, vec![split], 0, |block| {
+        block.transactions[0].outputs[0].value.0 = 0;
+    });
     node.chain.submit(&block).unwrap();
     import_key_1(&node);
     let error = node.request("sendall", json!([[EXTERNAL_ADDRESS]]))["error"].to_string();
     assert!(error.contains("4001 inputs"), "{error}");
-    for (from, exact) in [
-        ("*".to_owned(), "0.01001500"),
-        (node.context.address(key_hash(1)), "0.01001501"),
-    ] {
+    for (from, exact) in
+        [("*".to_owned(), "0.01001500"), (node.context.address(key_hash(1)), "0.01001501")]
+    {
         let send = |amount| node.request("sendfrom", json!([from, EXTERNAL_ADDRESS, amount, 0]));
         for (amount, reason) in [
             ("8", "quarry wallet consolidate"),
@@ -271,13 +237,7 @@ fn selection_among_thousands_of_coins_finds_a_match_and_names_the_remedy() {
             let error = send(amount)["error"].to_string();
             assert!(error.contains(reason), "{amount}: {error}");
         }
-        let sent = node.call(
-            "getrawtransaction",
-            json!([send(exact)["result"]["txid"], true]),
-        );
-        assert_eq!(
-            ["vin", "vout"].map(|it| sent[it].as_array().unwrap().len()),
-            [1, 1]
-        );
+        let sent = node.call("getrawtransaction", json!([send(exact)["result"]["txid"], true]));
+        assert_eq!(["vin", "vout"].map(|it| sent[it].as_array().unwrap().len()), [1, 1]);
     }
 }

@@ -24,11 +24,7 @@ fn joined_psbt_drops_signatures_and_can_be_signed_again() {
     let rendered = node.wallet_call("", "decodepsbt", json!([joined]));
     assert_eq!(rendered["tx"]["locktime"], json!(1));
     assert_eq!(rendered["fee"].to_string(), "0.00020000");
-    for list in [
-        &rendered["tx"]["vin"],
-        &rendered["tx"]["vout"],
-        &rendered["inputs"],
-    ] {
+    for list in [&rendered["tx"]["vin"], &rendered["tx"]["vout"], &rendered["inputs"]] {
         assert_eq!(list.as_array().map(Vec::len), Some(2));
     }
     for at in 0..2 {
@@ -39,10 +35,7 @@ fn joined_psbt_drops_signatures_and_can_be_signed_again() {
         );
         assert_eq!(input.get("final_scriptSig"), None);
     }
-    assert_eq!(
-        node.wallet_call("", "analyzepsbt", json!([joined]))["next"],
-        json!("signer")
-    );
+    assert_eq!(node.wallet_call("", "analyzepsbt", json!([joined]))["next"], json!("signer"));
     let done = node.wallet_call("", "descriptorprocesspsbt", json!([joined, [private]]));
     let txid = node.call("sendrawtransaction", json!([done["hex"]]));
     assert_eq!(node.call("getrawmempool", json!([])), json!([txid]));
@@ -59,8 +52,5 @@ fn joined_psbt_drops_signatures_and_can_be_signed_again() {
     }
     let twice: Value = node.request("joinpsbts", json!([[one, one]]));
     let message = twice["error"]["message"].as_str().expect("a message");
-    assert!(
-        message.ends_with(":0 exists in multiple PSBTs"),
-        "{message}"
-    );
+    assert!(message.ends_with(":0 exists in multiple PSBTs"), "{message}");
 }

@@ -31,41 +31,23 @@ fn psbt_round_trips_between_watch_only_wallet_and_signer() {
     );
 
     let to = json!([{ "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn": 12 }]);
-    let funded = node.wallet_call(
-        "watch",
-        "walletcreatefundedpsbt",
-        json!([[], to, 0, { "fee_rate": 3 }]),
-    );
+    let funded =
+        node.wallet_call("watch", "walletcreatefundedpsbt", json!([[], to, 0, { "fee_rate": 3 }]));
     let psbt = funded["psbt"].clone();
     let rendered = node.wallet_call("", "decodepsbt", json!([psbt]));
     assert_eq!(rendered["fee"], funded["fee"]);
-    assert_eq!(
-        rendered["inputs"][0]["bip32_derivs"][0]["path"],
-        json!("m/44h/1h/0h/0/0")
-    );
+    assert_eq!(rendered["inputs"][0]["bip32_derivs"][0]["path"], json!("m/44h/1h/0h/0/0"));
     let change =
         usize::try_from(funded["changepos"].as_u64().expect("change")).expect("fits in usize");
-    assert_eq!(
-        rendered["outputs"][change]["bip32_derivs"][0]["path"],
-        json!("m/44h/1h/0h/1/0")
-    );
-    assert_eq!(
-        node.wallet_call("", "analyzepsbt", json!([psbt]))["next"],
-        json!("signer")
-    );
+    assert_eq!(rendered["outputs"][change]["bip32_derivs"][0]["path"], json!("m/44h/1h/0h/1/0"));
+    assert_eq!(node.wallet_call("", "analyzepsbt", json!([psbt]))["next"], json!("signer"));
     let untouched = node.wallet_call("watch", "walletprocesspsbt", json!([psbt]));
     assert_eq!(untouched["complete"], json!(false));
 
-    let signed = node.wallet_call(
-        "cold",
-        "walletprocesspsbt",
-        json!([psbt, true, "ALL", true, false]),
-    );
+    let signed =
+        node.wallet_call("cold", "walletprocesspsbt", json!([psbt, true, "ALL", true, false]));
     // Clients expect `hex` whenever `complete` is true.
-    assert_eq!(
-        (&signed["complete"], signed.get("hex")),
-        (&json!(false), None)
-    );
+    assert_eq!((&signed["complete"], signed.get("hex")), (&json!(false), None));
     assert_eq!(
         node.wallet_call("", "analyzepsbt", json!([signed["psbt"]]))["next"],
         json!("finalizer")
@@ -80,24 +62,14 @@ fn psbt_round_trips_between_watch_only_wallet_and_signer() {
     );
 
     let bare = node.wallet_call("", "createpsbt", json!([[{ "txid": txid, "vout": 0 }], to]));
-    assert_eq!(
-        node.wallet_call("", "analyzepsbt", json!([bare]))["next"],
-        json!("updater")
-    );
+    assert_eq!(node.wallet_call("", "analyzepsbt", json!([bare]))["next"], json!("updater"));
     let filled = node.wallet_call("", "utxoupdatepsbt", json!([bare]));
     assert_eq!(
         node.wallet_call("", "analyzepsbt", json!([filled]))["inputs"][0]["has_utxo"],
         json!(true)
     );
-    assert_eq!(
-        node.code("converttopsbt", json!([whole["hex"]])),
-        -22,
-        "signed"
-    );
-    assert!(
-        node.call("converttopsbt", json!([whole["hex"], true]))
-            .is_string()
-    );
+    assert_eq!(node.code("converttopsbt", json!([whole["hex"]])), -22, "signed");
+    assert!(node.call("converttopsbt", json!([whole["hex"], true])).is_string());
     assert_eq!(node.code("decodepsbt", json!(["junk"])), -22);
 }
 
@@ -109,18 +81,9 @@ fn keys_are_imported_exported_and_used_for_signing() {
     let address = node.chain.handle().reader().spec().address_version;
     let address = Address::new(key(1).public_key().pubkey_hash(), address).to_string();
     node.wallet_call("", "importprivkey", json!([wif.as_str(), "mine"]));
-    assert_eq!(
-        text(&node.wallet_call("", "getbalance", json!([]))),
-        "150.00000000"
-    );
-    assert_eq!(
-        node.wallet_call("", "dumpprivkey", json!([address])),
-        json!(wif.as_str())
-    );
-    assert_eq!(
-        node.wallet_error_code("", "importprivkey", json!(["x"])),
-        -5
-    );
+    assert_eq!(text(&node.wallet_call("", "getbalance", json!([]))), "150.00000000");
+    assert_eq!(node.wallet_call("", "dumpprivkey", json!([address])), json!(wif.as_str()));
+    assert_eq!(node.wallet_error_code("", "importprivkey", json!(["x"])), -5);
     assert_eq!(
         node.wallet_error_code("", "importaddress", json!([address])),
         -4,
@@ -128,58 +91,31 @@ fn keys_are_imported_exported_and_used_for_signing() {
     );
 
     let signature = node.wallet_call("", "signmessage", json!([address, "hello"]));
-    assert_eq!(
-        signature,
-        node.call("signmessagewithprivkey", json!([wif.as_str(), "hello"]))
-    );
-    assert_eq!(
-        node.call("verifymessage", json!([address, signature, "hello"])),
-        json!(true)
-    );
-    assert_eq!(
-        node.call("verifymessage", json!([address, signature, "hellO"])),
-        json!(false)
-    );
-    assert_eq!(
-        node.code("verifymessage", json!([address, "!", "hello"])),
-        -3
-    );
+    assert_eq!(signature, node.call("signmessagewithprivkey", json!([wif.as_str(), "hello"])));
+    assert_eq!(node.call("verifymessage", json!([address, signature, "hello"])), json!(true));
+    assert_eq!(node.call("verifymessage", json!([address, signature, "hellO"])), json!(false));
+    assert_eq!(node.code("verifymessage", json!([address, "!", "hello"])), -3);
 
     let unsigned = pay(9, &[coinbase_coin(&blocks[0])], &[(2, 50 * COIN)]);
     let hex = hex::encode(unsigned.to_bytes());
     let signed = node.wallet_call("", "signrawtransactionwithwallet", json!([hex]));
     assert_eq!(signed["complete"], json!(true));
-    assert_eq!(
-        signed,
-        node.call("signrawtransactionwithkey", json!([hex, [wif.as_str()]]))
-    );
+    assert_eq!(signed, node.call("signrawtransactionwithkey", json!([hex, [wif.as_str()]])));
     let failed = node.call("signrawtransactionwithkey", json!([hex, []]));
     assert_eq!(
-        (
-            &failed["complete"],
-            failed["errors"].as_array().map(Vec::len)
-        ),
+        (&failed["complete"], failed["errors"].as_array().map(Vec::len)),
         (&json!(false), Some(1))
     );
     node.call("sendrawtransaction", json!([signed["hex"]]));
 
     let info = node.call("getdescriptorinfo", json!([format!("addr({address})")]));
     let checked = info["descriptor"].clone();
-    assert_eq!(
-        node.call("deriveaddresses", json!([checked])),
-        json!([address])
-    );
-    assert_eq!(
-        node.code("deriveaddresses", json!([format!("addr({address})")])),
-        -5
-    );
+    assert_eq!(node.call("deriveaddresses", json!([checked])), json!([address]));
+    assert_eq!(node.code("deriveaddresses", json!([format!("addr({address})")])), -5);
     node.call("createwallet", json!(["watch", true]));
     node.wallet_call("watch", "importaddress", json!([address, "theirs"]));
     let seen = node.wallet_call("watch", "listunspent", json!([]));
-    assert_eq!(
-        (seen.as_array().map(Vec::len), &seen[0]["solvable"]),
-        (Some(2), &json!(false))
-    );
+    assert_eq!((seen.as_array().map(Vec::len), &seen[0]["solvable"]), (Some(2), &json!(false)));
     assert_eq!(seen[0]["label"], json!("theirs"));
 }
 
@@ -201,17 +137,11 @@ fn locked_wallet_rejects_methods_that_need_private_keys() {
     let listed = node.wallet_call("", "listdescriptors", json!([true]));
     assert_eq!(node.wallet_error_code("", "encryptwallet", json!([""])), -8);
     node.wallet_call("", "encryptwallet", json!(["one"]));
-    assert_eq!(
-        node.wallet_error_code("", "encryptwallet", json!(["two"])),
-        -15
-    );
+    assert_eq!(node.wallet_error_code("", "encryptwallet", json!(["two"])), -15);
     let key = key(5).to_wif(0xef);
     for (method, params) in [
         ("sendtoaddress", json!([mine, 1])),
-        (
-            "sendmany",
-            json!(["", { mine.as_str().expect("string"): 1 }]),
-        ),
+        ("sendmany", json!(["", { mine.as_str().expect("string"): 1 }])),
         ("sendall", json!([[mine]])),
         ("send", json!([{ mine.as_str().expect("string"): 1 }])),
         ("sendfrom", json!([mine, mine, 1])),
@@ -229,28 +159,19 @@ fn locked_wallet_rejects_methods_that_need_private_keys() {
         ("listdescriptors", json!([true])),
     ] {
         let code = node.wallet_error_code("", method, params.clone());
-        let expected = if method == "signrawtransactionwithwallet" {
-            [-13, -22]
-        } else {
-            [-13, -13]
-        };
+        let expected =
+            if method == "signrawtransactionwithwallet" { [-13, -22] } else { [-13, -13] };
         assert!(expected.contains(&code), "{method}: {code}");
     }
     for (method, params) in [
         ("getnewaddress", json!([])),
         ("getbalance", json!([])),
         ("listdescriptors", json!([])),
-        (
-            "walletcreatefundedpsbt",
-            json!([[], [{ mine.as_str().expect("string"): 1 }]]),
-        ),
+        ("walletcreatefundedpsbt", json!([[], [{ mine.as_str().expect("string"): 1 }]])),
     ] {
         node.wallet_call("", method, params);
     }
-    assert_eq!(
-        node.wallet_error_code("", "walletpassphrase", json!(["two", 60])),
-        -14
-    );
+    assert_eq!(node.wallet_error_code("", "walletpassphrase", json!(["two", 60])), -14);
     node.wallet_call("", "walletpassphrase", json!(["one", 1]));
     node.wallet_call("", "walletpassphrase", json!(["one", 600]));
     let until = node.wallet_call("", "getwalletinfo", json!([]))["unlocked_until"]
@@ -262,15 +183,9 @@ fn locked_wallet_rejects_methods_that_need_private_keys() {
     node.wallet_call("", "signmessage", json!([mine, "still unlocked"]));
     node.wallet_call("", "walletpassphrase", json!(["one", 0]));
     node.until_locked(&mine);
-    assert_eq!(
-        node.wallet_error_code("", "walletpassphrasechange", json!(["two", "three"])),
-        -14
-    );
+    assert_eq!(node.wallet_error_code("", "walletpassphrasechange", json!(["two", "three"])), -14);
     node.wallet_call("", "walletpassphrasechange", json!(["one", "three"]));
-    assert_eq!(
-        node.wallet_error_code("", "dumpprivkey", json!([mine])),
-        -13
-    );
+    assert_eq!(node.wallet_error_code("", "dumpprivkey", json!([mine])), -13);
     node.wallet_call("", "walletpassphrase", json!(["three", 600]));
     let again = node.wallet_call("", "listdescriptors", json!([true]));
     for at in 0..2 {
@@ -297,11 +212,7 @@ fn invalid_label_has_no_side_effects() {
             ("watch", "importaddress", json!([address, label])),
             ("watch", "importpubkey", json!([public, label])),
         ] {
-            assert_eq!(
-                node.wallet_error_code(wallet, method, params),
-                code,
-                "{method}"
-            );
+            assert_eq!(node.wallet_error_code(wallet, method, params), code, "{method}");
         }
         let request =
             json!({ "desc": descriptor["descriptor"], "timestamp": "now", "label": label });
@@ -319,11 +230,7 @@ impl Node {
     /// Waits until the default wallet, which must own `address`, is locked.
     pub(crate) fn until_locked(&self, address: &Value) {
         let start = std::time::Instant::now();
-        while self
-            .request_at("/wallet/", "dumpprivkey", json!([address]))
-            .get("error")
-            .is_none()
-        {
+        while self.request_at("/wallet/", "dumpprivkey", json!([address])).get("error").is_none() {
             assert!(start.elapsed().as_secs() < 30, "the wallet did not relock");
             std::thread::yield_now();
         }

@@ -71,9 +71,7 @@ fn payment_that_one_name_abandons_for_its_loss_is_abandoned_under_the_other() {
         let wallet = node.context.wallet.select(Some(name)).unwrap();
         let txid = lost.as_str().unwrap().parse().unwrap();
         let context = node.context.wallet_context();
-        wallet
-            .with_synced(&context, |open| open.tx_store.is_abandoned(&txid))
-            .unwrap()
+        wallet.with_synced(&context, |open| open.tx_store.is_abandoned(&txid)).unwrap()
     };
     assert!(is_abandoned("") && is_abandoned("twin"));
 }

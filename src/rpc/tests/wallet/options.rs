@@ -38,11 +38,7 @@ fn malformed_option_sends_nothing() {
         (json!({ "psbt": "false" }), -3),
     ] {
         let params = json!({ "recipients": [EXTERNAL_ADDRESS], "options": options });
-        assert_eq!(
-            node.wallet_error_code("", "sendall", params),
-            code,
-            "{options}"
-        );
+        assert_eq!(node.wallet_error_code("", "sendall", params), code, "{options}");
     }
     for options in [
         json!({ "inputs": coin }),
@@ -79,10 +75,7 @@ fn only_fundrawtransaction_adds_to_preselected_inputs_by_default() {
     node.mine_to_wallet("", 4);
     let coin = &coins(&node, "")[0];
     let fund = |options: Value| json!([[coin], { EXTERNAL_ADDRESS: 60 }, 0, options]);
-    assert_eq!(
-        node.wallet_error_code("", "walletcreatefundedpsbt", fund(json!({}))),
-        -4
-    );
+    assert_eq!(node.wallet_error_code("", "walletcreatefundedpsbt", fund(json!({}))), -4);
     let more = fund(json!({ "add_inputs": true }));
     let made = node.wallet_call("", "walletcreatefundedpsbt", more);
     assert_eq!(inputs(&node, &made["psbt"]), 2);
@@ -90,10 +83,7 @@ fn only_fundrawtransaction_adds_to_preselected_inputs_by_default() {
     let made = node.wallet_call("", "walletcreatefundedpsbt", none);
     assert_eq!(inputs(&node, &made["psbt"]), 2);
 
-    let raw = node.call(
-        "createrawtransaction",
-        json!([[coin], { EXTERNAL_ADDRESS: 60 }]),
-    );
+    let raw = node.call("createrawtransaction", json!([[coin], { EXTERNAL_ADDRESS: 60 }]));
     let made = node.wallet_call("", "fundrawtransaction", json!([raw]));
     let rendered = node.call("decoderawtransaction", json!([made["hex"]]));
     assert_eq!(rendered["vin"].as_array().map(Vec::len), Some(2));
@@ -138,10 +128,7 @@ fn watch_only_send_returns_a_psbt_for_another_wallet() {
     node.mine_to_wallet("watch", 3);
     let options = json!({ "lock_unspents": true });
     for (method, params) in [
-        (
-            "send",
-            json!({ "outputs": { EXTERNAL_ADDRESS: 1 }, "options": options }),
-        ),
+        ("send", json!({ "outputs": { EXTERNAL_ADDRESS: 1 }, "options": options })),
         ("sendall", json!({ "recipients": [EXTERNAL_ADDRESS] })),
     ] {
         let made = node.wallet_call("watch", method, params);
@@ -164,10 +151,9 @@ fn preselected_inputs_keep_their_sequence_numbers() {
     let coin = node.wallet_call("", "listunspent", json!([]))[0].clone();
     let named = json!([{ "txid": coin["txid"], "vout": coin["vout"], "sequence": 7 }]);
     let options = json!({ "add_to_wallet": false, "inputs": named });
-    for (method, to) in [
-        ("send", json!([{ EXTERNAL_ADDRESS: 1 }])),
-        ("sendall", json!([EXTERNAL_ADDRESS])),
-    ] {
+    for (method, to) in
+        [("send", json!([{ EXTERNAL_ADDRESS: 1 }])), ("sendall", json!([EXTERNAL_ADDRESS]))]
+    {
         let made = node.wallet_call("", method, json!([to, null, null, null, options]));
         let rendered = node.call("decoderawtransaction", json!([made["hex"]]));
         assert_eq!(rendered["vin"][0]["sequence"], json!(7), "{method}");
@@ -175,10 +161,7 @@ fn preselected_inputs_keep_their_sequence_numbers() {
     let twice = json!([[EXTERNAL_ADDRESS, EXTERNAL_ADDRESS]]);
     assert_eq!(node.wallet_error_code("", "sendall", twice), -8);
     let nobody_gets_the_rest = json!([[{ EXTERNAL_ADDRESS: 1 }]]);
-    assert_eq!(
-        node.wallet_error_code("", "sendall", nobody_gets_the_rest),
-        -8
-    );
+    assert_eq!(node.wallet_error_code("", "sendall", nobody_gets_the_rest), -8);
 }
 
 /// An offline signer does not know which addresses its watch-only copy has revealed, so it must
@@ -226,11 +209,7 @@ fn sendall_honours_psbt_send_max_and_lock_unspents() {
     assert_eq!(made["complete"], json!(true));
     assert_eq!(inputs(&node, &made["psbt"]), all);
     let worth = sendall(json!({ "add_to_wallet": false, "send_max": true }));
-    assert_eq!(
-        inputs(&node, &worth["psbt"]),
-        all - 1,
-        "the uneconomical coin is skipped"
-    );
+    assert_eq!(inputs(&node, &worth["psbt"]), all - 1, "the uneconomical coin is skipped");
     assert_eq!(kept(), json!([]));
     sendall(json!({ "psbt": true, "lock_unspents": true }));
     assert_eq!(kept().as_array().map(Vec::len), Some(all));
@@ -286,14 +265,8 @@ fn version_and_max_tx_weight_options_are_honoured() {
         json!({ "outputs": { EXTERNAL_ADDRESS: coins }, "version": version, "options": options })
     };
     // One input and two outputs have a weight of 904.
-    assert_eq!(
-        version(&node.wallet_call("", "send", send(1, 1, 904))),
-        json!(1)
-    );
-    assert_eq!(
-        version(&node.wallet_call("", "send", send(60, 2, 2_000))),
-        json!(2)
-    );
+    assert_eq!(version(&node.wallet_call("", "send", send(1, 1, 904))), json!(1));
+    assert_eq!(version(&node.wallet_call("", "send", send(60, 2, 2_000))), json!(2));
     for (params, code) in [
         (send(1, 3, 904), -8),
         (send(60, 2, 904), -4),
@@ -301,11 +274,7 @@ fn version_and_max_tx_weight_options_are_honoured() {
         (send(1, 2, -1), -4),
         (send(1, 2, 400_001), -4),
     ] {
-        assert_eq!(
-            node.wallet_error_code("", "send", params.clone()),
-            code,
-            "{params}"
-        );
+        assert_eq!(node.wallet_error_code("", "send", params.clone()), code, "{params}");
     }
     let options = json!({ "add_to_wallet": false, "solving_data": {}, "version": 1 });
     let params = json!({ "recipients": [EXTERNAL_ADDRESS], "options": options });

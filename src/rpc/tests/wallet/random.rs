@@ -37,12 +37,7 @@ impl World {
     fn new(seed: u64) -> Self {
         let node = Node::new();
         node.call("importprivkey", json!([key(OURS).to_wif(0xef).as_str()]));
-        Self {
-            node,
-            naive: NaiveWallet::default(),
-            rng: ChaCha8Rng::seed_from_u64(seed),
-            fee: 0,
-        }
+        Self { node, naive: NaiveWallet::default(), rng: ChaCha8Rng::seed_from_u64(seed), fee: 0 }
     }
 
     fn below(&mut self, limit: usize) -> usize {
@@ -56,9 +51,7 @@ impl World {
     fn blocks(&self) -> Vec<Block> {
         let reader = self.node.chain.reader();
         let hashes = (1..).map_while(|height| reader.hash_at(height));
-        hashes
-            .map(|hash| reader.block(&hash).unwrap().unwrap())
-            .collect()
+        hashes.map(|hash| reader.block(&hash).unwrap().unwrap()).collect()
     }
 
     fn pool(&self) -> Vec<Transaction> {
@@ -80,11 +73,8 @@ impl World {
             coins.extend(coins_of(tx, tx.txid(), 0, false));
         }
         coins.extend(pool.iter().flat_map(|tx| coins_of(tx, tx.txid(), 0, false)));
-        let signer = |coin: &Coin| {
-            [OURS, THEIRS]
-                .into_iter()
-                .find(|it| key_hash(*it) == coin.pubkey_hash)
-        };
+        let signer =
+            |coin: &Coin| [OURS, THEIRS].into_iter().find(|it| key_hash(*it) == coin.pubkey_hash);
         // Few candidates make conflicts likely.
         let coins: Vec<_> = coins.iter().rev().take(6).collect();
         let mut chosen = BTreeMap::new();
@@ -92,12 +82,7 @@ impl World {
             let (point, coin) = coins.get(self.below(coins.len()))?;
             chosen.insert(*point, (signer(coin)?, coin.value.units()));
         }
-        let half = chosen
-            .values()
-            .map(|it| it.1)
-            .sum::<u64>()
-            .checked_sub(self.fee)?
-            / 2;
+        let half = chosen.values().map(|it| it.1).sum::<u64>().checked_sub(self.fee)? / 2;
         let outputs = [(self.any_key(), half), (self.any_key(), half)];
         let mut tx = pay(THEIRS, &Vec::from_iter(chosen.keys().copied()), &outputs);
         for (index, (number, _)) in chosen.values().enumerate() {
@@ -142,20 +127,13 @@ impl World {
         self.fee += 100_000;
         let (blocks, pool) = (self.blocks(), self.pool());
         let known = Vec::from_iter(self.naive.known.keys().copied());
-        let txid = known
-            .get(self.below(known.len()))
-            .copied()
-            .unwrap_or(Txid::ZERO);
+        let txid = known.get(self.below(known.len())).copied().unwrap_or(Txid::ZERO);
         let depth = (1 + self.below(3)).min(blocks.len());
         // The node rejects some of these actions, which must then change nothing.
         match self.below(20) {
             0..=6 => {
                 if let Some(tx) = self.random_spend(&pool) {
-                    let _ = self
-                        .node
-                        .context
-                        .mempool
-                        .submit_blocking(tx, TxSource::Local);
+                    let _ = self.node.context.mempool.submit_blocking(tx, TxSource::Local);
                 }
             }
             7..=8 => {
@@ -201,9 +179,7 @@ impl World {
         let spec = self.node.context.spec();
         let mut naive = std::mem::take(&mut self.naive);
         self.with_wallet(|open| {
-            naive.observe(&blocks, &pool, &|hash| {
-                open.wallet.watches(spec.coin_type, hash)
-            });
+            naive.observe(&blocks, &pool, &|hash| open.wallet.watches(spec.coin_type, hash));
             naive.assert_matches(open.tx_store, coinbase_confirmations(spec), context);
         });
         self.naive = naive;

@@ -34,10 +34,7 @@ impl Node {
     /// Replaces the blocks from `height` on with as many of another miner, and one more. Returns the
     /// first block that was replaced.
     pub(super) fn fork_at(&self, height: u32) -> Value {
-        let tip = self
-            .call("getblockcount", json!([]))
-            .as_u64()
-            .expect("a height");
+        let tip = self.call("getblockcount", json!([])).as_u64().expect("a height");
         let hash = self.call("getblockhash", json!([height]));
         self.call("invalidateblock", json!([hash]));
         for _ in u64::from(height)..=tip + 1 {
@@ -63,10 +60,7 @@ fn payments_spend_the_oldest_reward_and_then_its_change() {
     assert_eq!(node.parents(&third), [second]);
     node.fork_at(2);
     node.mine_elsewhere(1);
-    assert_eq!(
-        text(&node.call("getaddressbalance", json!([EXTERNAL]))["pending"]),
-        "0.00000000"
-    );
+    assert_eq!(text(&node.call("getaddressbalance", json!([EXTERNAL]))["pending"]), "0.00000000");
     assert_eq!(node.get_transaction("", &third)["confirmations"], 1);
 }
 
@@ -162,10 +156,7 @@ fn merging_keeps_old_coins_apart_from_young_ones() {
     let address = node.mine_to_wallet("", 12);
     for (inputs, is_complete) in [(7, false), (5, true), (0, true)] {
         let merged = node.call("mergeoutputs", json!(["*", address, 100]));
-        assert_eq!(
-            (&merged["inputs"], &merged["complete"]),
-            (&json!(inputs), &json!(is_complete))
-        );
+        assert_eq!((&merged["inputs"], &merged["complete"]), (&json!(inputs), &json!(is_complete)));
     }
     node.mine_elsewhere(1);
     let paid = node.send_away(300)["txid"].take();
@@ -178,10 +169,7 @@ fn merging_keeps_old_coins_apart_from_young_ones() {
 fn lock_time_is_automatic_only_where_the_height_cannot_fall() {
     for (node, lock_time) in [(Node::like_dev(), 0), (Node::new(), 3)] {
         node.mine_to_wallet("", 3);
-        assert_eq!(
-            node.decoded(&node.send_away(1)["txid"])["locktime"],
-            lock_time
-        );
+        assert_eq!(node.decoded(&node.send_away(1)["txid"])["locktime"], lock_time);
     }
 }
 
@@ -190,10 +178,7 @@ fn change_of_one_satoshi_is_kept() {
     let node = Node::like_dev();
     node.mine_to_wallet("", 1);
     let sent = node.send_away("49.99999999");
-    assert_eq!(
-        [text(&sent["fee"]), text(&sent["change"])],
-        ["0.00000000", "0.00000001"]
-    );
+    assert_eq!([text(&sent["fee"]), text(&sent["change"])], ["0.00000000", "0.00000001"]);
 }
 
 #[test]

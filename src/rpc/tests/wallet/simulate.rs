@@ -12,10 +12,7 @@ fn change(node: &Node, wallet: &str, transactions: &[&Value]) -> f64 {
 }
 
 fn assert_near(found: f64, expected: f64) {
-    assert!(
-        (found - expected).abs() < 1e-9,
-        "{found} instead of {expected}"
-    );
+    assert!((found - expected).abs() < 1e-9, "{found} instead of {expected}");
 }
 
 #[test]
@@ -79,11 +76,7 @@ fn simulaterawtransaction_reports_the_balance_change() {
     node.call("sendrawtransaction", json!([signed["hex"]]));
     assert_near(change(&node, "", &[&first]), -5.0 - fee);
     node.call("generatetoaddress", json!([1, mine]));
-    assert_eq!(
-        rejected(json!([[first]])),
-        -8,
-        "the transaction is confirmed"
-    );
+    assert_eq!(rejected(json!([[first]])), -8, "the transaction is confirmed");
 }
 
 /// Before `fundrawtransaction` a transaction has no inputs, which looks like the segwit marker.
@@ -103,10 +96,7 @@ fn a_transaction_without_inputs_is_read_and_funded() {
     node.call("sendrawtransaction", json!([signed["hex"]]));
     for (method, params) in [
         ("sendrawtransaction", json!([made])),
-        (
-            "decoderawtransaction",
-            json!([format!("{}00", made.as_str().expect("string"))]),
-        ),
+        ("decoderawtransaction", json!([format!("{}00", made.as_str().expect("string"))])),
     ] {
         assert_eq!(node.code(method, params), -22, "{method}");
     }

@@ -25,9 +25,7 @@ impl Node {
     pub(crate) fn assert_fails(&self, method: &str, params: Value, code: i32, part: &str) {
         let response = self.request_at("/wallet/", method, params);
         let error = &response["error"];
-        let has_part = error["message"]
-            .as_str()
-            .is_some_and(|it| it.contains(part));
+        let has_part = error["message"].as_str().is_some_and(|it| it.contains(part));
         assert!(error["code"] == code && has_part, "{method}: {response}");
     }
 
@@ -54,47 +52,25 @@ fn wallets_are_created_loaded_and_selected_by_path() {
     assert_eq!(node.code("loadwallet", json!(["shop"])), -35);
     assert_eq!(node.code("loadwallet", json!(["none"])), -18);
     assert_eq!(node.call("listwallets", json!([])), json!(["", "shop"]));
-    assert_eq!(
-        node.code("getbalance", json!([])),
-        -19,
-        "no wallet is selected"
-    );
+    assert_eq!(node.code("getbalance", json!([])), -19, "no wallet is selected");
     let mine = node.mine_to_wallet("shop", 2);
-    assert_eq!(
-        text(&node.wallet_call("shop", "getbalance", json!([]))),
-        "100.00000000"
-    );
-    assert_eq!(
-        text(&node.wallet_call("", "getbalance", json!([]))),
-        "0.00000000"
-    );
+    assert_eq!(text(&node.wallet_call("shop", "getbalance", json!([]))), "100.00000000");
+    assert_eq!(text(&node.wallet_call("", "getbalance", json!([]))), "0.00000000");
     assert_eq!(node.wallet_error_code("none", "getbalance", json!([])), -18);
     let info = node.wallet_call("shop", "getwalletinfo", json!([]));
-    assert_eq!(
-        (&info["walletname"], &info["txcount"]),
-        (&json!("shop"), &json!(2))
-    );
+    assert_eq!((&info["walletname"], &info["txcount"]), (&json!("shop"), &json!(2)));
 
     node.call("unloadwallet", json!(["shop"]));
-    assert_eq!(
-        node.call("getbalance", json!([])),
-        node.wallet_call("", "getbalance", json!([]))
-    );
+    assert_eq!(node.call("getbalance", json!([])), node.wallet_call("", "getbalance", json!([])));
     assert_eq!(node.wallet_error_code("shop", "getbalance", json!([])), -18);
     let known = node.call("listwalletdir", json!([]));
     assert_eq!(known["wallets"][1]["name"], json!("shop"));
     node.call("loadwallet", json!(["shop"]));
-    assert_eq!(
-        text(&node.wallet_call("shop", "getbalance", json!([]))),
-        "100.00000000"
-    );
+    assert_eq!(text(&node.wallet_call("shop", "getbalance", json!([]))), "100.00000000");
 
     let copy = node.dir.path().join("copy.json");
     node.wallet_call("shop", "backupwallet", json!([copy]));
-    assert_eq!(
-        node.wallet_error_code("shop", "backupwallet", json!(["copy.json"])),
-        -8
-    );
+    assert_eq!(node.wallet_error_code("shop", "backupwallet", json!(["copy.json"])), -8);
     node.call("restorewallet", json!(["again", copy]));
     assert_eq!(node.code("restorewallet", json!(["again", copy])), -36);
     let info = node.wallet_call("again", "getaddressinfo", json!([mine]));
@@ -105,10 +81,7 @@ fn wallets_are_created_loaded_and_selected_by_path() {
 fn sendmany_send_and_sendall_respect_coin_control() {
     let node = Node::new();
     let mine = node.mine_to_wallet("", 4);
-    let (one, other) = (
-        "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn",
-        "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8",
-    );
+    let (one, other) = ("mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn", "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8");
     let many = json!({ "amounts": { one: 1, other: 2 }, "subtractfeefrom": [other], "fee_rate": 10, "verbose": true });
     let sent = node.wallet_call("", "sendmany", many);
     let rendered = node.call("getrawtransaction", json!([sent["txid"], 1]));
@@ -123,41 +96,20 @@ fn sendmany_send_and_sendall_respect_coin_control() {
     let kept = json!([{ "txid": coins[0]["txid"], "vout": coins[0]["vout"] }]);
     node.wallet_call("", "lockunspent", json!([false, kept]));
     assert_eq!(node.wallet_call("", "listlockunspent", json!([])), kept);
-    assert_eq!(
-        node.wallet_call("", "listunspent", json!([1]))
-            .as_array()
-            .map(Vec::len),
-        Some(2)
-    );
-    assert_eq!(
-        node.wallet_error_code("", "lockunspent", json!([false, kept])),
-        -8
-    );
+    assert_eq!(node.wallet_call("", "listunspent", json!([1])).as_array().map(Vec::len), Some(2));
+    assert_eq!(node.wallet_error_code("", "lockunspent", json!([false, kept])), -8);
     let limited = json!([0, 999, [mine], true, { "maximumCount": 1, "minimumAmount": 50 }]);
-    assert_eq!(
-        node.wallet_call("", "listunspent", limited)
-            .as_array()
-            .map(Vec::len),
-        Some(1)
-    );
+    assert_eq!(node.wallet_call("", "listunspent", limited).as_array().map(Vec::len), Some(1));
 
     let chosen = json!([{ "txid": coins[1]["txid"], "vout": coins[1]["vout"] }]);
     let options = json!({ "inputs": chosen, "change_position": 0, "fee_rate": 2 });
-    let sent = node.wallet_call(
-        "",
-        "send",
-        json!({ "outputs": { one: 3 }, "options": options }),
-    );
+    let sent = node.wallet_call("", "send", json!({ "outputs": { one: 3 }, "options": options }));
     let rendered = node.call("getrawtransaction", json!([sent["txid"], 1]));
     assert_eq!(rendered["vin"].as_array().map(Vec::len), Some(1));
     assert_eq!(rendered["vin"][0]["txid"], coins[1]["txid"]);
     assert_eq!(text(&rendered["vout"][1]["value"]), "3.00000000");
 
-    let all = node.wallet_call(
-        "",
-        "sendall",
-        json!({ "recipients": [other], "fee_rate": 1 }),
-    );
+    let all = node.wallet_call("", "sendall", json!({ "recipients": [other], "fee_rate": 1 }));
     assert_eq!(all["complete"], json!(true));
     assert_eq!(
         text(&node.wallet_call("", "getbalance", json!([]))),
@@ -165,19 +117,12 @@ fn sendmany_send_and_sendall_respect_coin_control() {
         "the locked coin remains"
     );
     node.wallet_call("", "lockunspent", json!([true]));
-    assert_eq!(
-        node.wallet_error_code("", "sendtoaddress", json!([one, 51])),
-        -6
-    );
+    assert_eq!(node.wallet_error_code("", "sendtoaddress", json!([one, 51])), -6);
     for (method, params, code) in [
         ("sendmany", json!(["x", { one: 1 }]), -8),
         ("sendmany", json!(["", { one: 0 }]), -6),
         ("sendmany", json!(["", { one: 1 }, 1, "", [other]]), -8),
-        (
-            "send",
-            json!([{ one: 1 }, null, "unset", null, { "inputz": [] }]),
-            -3,
-        ),
+        ("send", json!([{ one: 1 }, null, "unset", null, { "inputz": [] }]), -3),
         ("send", json!([[{ one: 1 }, { one: 2 }]]), -8),
         ("sendall", json!([[]]), -8),
         (
@@ -191,11 +136,7 @@ fn sendmany_send_and_sendall_respect_coin_control() {
             -8,
         ),
     ] {
-        assert_eq!(
-            node.wallet_error_code("", method, params.clone()),
-            code,
-            "{method} {params}"
-        );
+        assert_eq!(node.wallet_error_code("", method, params.clone()), code, "{method} {params}");
     }
 }
 
@@ -214,27 +155,15 @@ fn fees_are_bumped_by_rbf_and_cpfp() {
         -5,
         "the transaction is in the mempool"
     );
-    assert_eq!(
-        node.wallet_error_code("", "bumpfee", json!([first, { "fee_rate": "0.5" }])),
-        -8
-    );
+    assert_eq!(node.wallet_error_code("", "bumpfee", json!([first, { "fee_rate": "0.5" }])), -8);
     let raised = node.wallet_call("", "bumpfee", json!([first, { "fee_rate": 20 }]));
     assert!(raised["fee"].as_f64() > raised["origfee"].as_f64());
-    assert_eq!(
-        node.call("getrawmempool", json!([])),
-        json!([raised["txid"]])
-    );
+    assert_eq!(node.call("getrawmempool", json!([])), json!([raised["txid"]]));
     let old = node.wallet_call("", "gettransaction", json!([first]));
-    assert_eq!(
-        (&old["replaced_by_txid"], &old["confirmations"]),
-        (&raised["txid"], &json!(0))
-    );
+    assert_eq!((&old["replaced_by_txid"], &old["confirmations"]), (&raised["txid"], &json!(0)));
     assert_eq!(old["mempoolconflicts"], json!([raised["txid"]]));
     let new = node.wallet_call("", "gettransaction", json!([raised["txid"]]));
-    assert_eq!(
-        (&new["replaces_txid"], &new["comment"]),
-        (&first, &json!("a"))
-    );
+    assert_eq!((&new["replaces_txid"], &new["comment"]), (&first, &json!("a")));
     assert_eq!(text(&new["amount"]), "-5.00000000");
     let prepared = node.wallet_call("", "psbtbumpfee", json!([raised["txid"]]));
     assert!(prepared["fee"].as_f64() > raised["fee"].as_f64());
@@ -304,26 +233,17 @@ fn transaction_dropped_from_the_mempool_can_be_abandoned() {
     // Spend the latest coinbase, which disappears when its block is disconnected.
     let coins = node.wallet_call("", "listunspent", json!([1, 1]));
     let options = json!({ "inputs": [{ "txid": coins[0]["txid"], "vout": 0 }] });
-    let sent = node.wallet_call(
-        "",
-        "send",
-        json!({ "outputs": { external: 3 }, "options": options }),
-    );
+    let sent =
+        node.wallet_call("", "send", json!({ "outputs": { external: 3 }, "options": options }));
     let tip = node.call("getbestblockhash", json!([]));
     node.call("invalidateblock", json!([tip]));
     let lost = node.wallet_call("", "gettransaction", json!([sent["txid"]]));
-    assert_eq!(
-        (&lost["trusted"], lost.get("blockhash")),
-        (&json!(false), None)
-    );
+    assert_eq!((&lost["trusted"], lost.get("blockhash")), (&json!(false), None));
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     node.wallet_call("", "abandontransaction", json!([sent["txid"]]));
     let abandoned = node.wallet_call("", "gettransaction", json!([sent["txid"]]));
     assert_eq!(abandoned["details"][0]["abandoned"], json!(true));
-    assert_eq!(
-        text(&node.wallet_call("", "getbalance", json!([]))),
-        "50.00000000"
-    );
+    assert_eq!(text(&node.wallet_call("", "getbalance", json!([]))), "50.00000000");
     assert!(mine.is_string());
 }
 
@@ -341,9 +261,7 @@ fn insufficient_funds_error_names_a_stuck_transaction() {
     let stuck = node.wallet_call("", "sendtoaddress", json!([external, 75]));
     node.call("invalidateblock", json!([payers_block]));
     let response = node.request_at("/wallet/", "sendtoaddress", json!([external, 20]));
-    let message = response["error"]["message"]
-        .as_str()
-        .expect("error message");
+    let message = response["error"]["message"].as_str().expect("error message");
     let advice = format!("abandontransaction {}`", stuck.as_str().expect("string"));
     assert!(message.contains(&advice), "{message}");
     node.wallet_call("", "abandontransaction", json!([stuck]));

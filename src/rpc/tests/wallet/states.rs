@@ -29,9 +29,7 @@ impl Node {
 
     /// Signs a spend of the default wallet's `coins`, as listed by `listunspent`.
     pub(super) fn signed_spend(&self, coins: &[Value], outputs: Value, lock_time: u32) -> Value {
-        let inputs = coins
-            .iter()
-            .map(|it| json!({ "txid": it["txid"], "vout": it["vout"] }));
+        let inputs = coins.iter().map(|it| json!({ "txid": it["txid"], "vout": it["vout"] }));
         let params = json!([Vec::from_iter(inputs), outputs, lock_time]);
         let raw = self.call("createrawtransaction", params);
         self.wallet_call("", "signrawtransactionwithwallet", json!([raw]))["hex"].take()
@@ -112,10 +110,7 @@ fn double_spent_self_payment_is_removed_with_all_its_entries() {
     });
     let since = node.wallet_call("", "listsinceblock", json!([old_tip]));
     assert_eq!(field(&since["removed"], "category"), ["send", "receive"]);
-    assert_eq!(
-        node.get_transaction("", &payment)["walletconflicts"],
-        json!([rival])
-    );
+    assert_eq!(node.get_transaction("", &payment)["walletconflicts"], json!([rival]));
 }
 
 #[test]
@@ -138,10 +133,7 @@ fn replaced_receipt_is_kept_with_its_conflicts() {
         let known = node.get_transaction("shop", &old);
         assert_eq!(known["confirmations"], -1);
         assert_eq!(known["mempoolconflicts"], json!([]));
-        assert_eq!(
-            node.get_transaction("shop", &new)["walletconflicts"],
-            json!([old])
-        );
+        assert_eq!(node.get_transaction("shop", &new)["walletconflicts"], json!([old]));
         node.reload("shop");
     }
 }
@@ -177,10 +169,7 @@ fn spend_of_an_orphaned_coinbase_is_abandoned_for_good() {
 
     node.call("reconsiderblock", json!([tip]));
     for _ in 0..2 {
-        assert_eq!(
-            field(&node.get_transaction("", &txid)["details"], "abandoned"),
-            [true]
-        );
+        assert_eq!(field(&node.get_transaction("", &txid)["details"], "abandoned"), [true]);
         assert_eq!(node.balance_text(""), "100.00000000");
         assert_eq!(node.call("getrawmempool", json!([])), json!([]));
         node.reload("");
@@ -205,10 +194,7 @@ fn history_survives_a_chain_reset_and_nothing_stays_pending() {
     let listed = reset.wallet_call("old", "listtransactions", json!([]));
     assert_eq!(field(&listed, "category"), ["orphan", "send"]);
     assert_eq!(field(&listed, "abandoned"), [true, true]);
-    assert_eq!(
-        (&listed[0]["address"], &listed[1]["timereceived"]),
-        (&address, &seen)
-    );
+    assert_eq!((&listed[0]["address"], &listed[1]["timereceived"]), (&address, &seen));
     assert_eq!(reset.balance_text("old"), "0.00000000");
 }
 
@@ -245,10 +231,7 @@ fn replaceability_follows_the_sequence_numbers() {
     let plain = send(&coins[0]["txid"], u32::MAX - 1);
     let signalling = send(&coins[1]["txid"], u32::MAX - 2);
     let child = send(&signalling, u32::MAX);
-    assert_eq!(
-        [&plain, &signalling, &child].map(report),
-        ["no", "yes", "yes"]
-    );
+    assert_eq!([&plain, &signalling, &child].map(report), ["no", "yes", "yes"]);
     node.mine_elsewhere(1);
     assert_eq!(report(&signalling), "no");
 }
@@ -309,21 +292,13 @@ fn rescan_takes_a_range_and_can_be_aborted() {
 fn birth_and_unlock_times_follow_the_node_clock() {
     let node = Node::without_wallet();
     let now = node.chain.clock.load(Ordering::Relaxed);
-    node.call(
-        "createwallet",
-        json!({ "wallet_name": "shop", "passphrase": "pw" }),
-    );
+    node.call("createwallet", json!({ "wallet_name": "shop", "passphrase": "pw" }));
     node.call("walletpassphrase", json!(["pw", 100_000]));
     let info = |name: &str| node.call("getwalletinfo", json!([]))[name].take();
-    assert_eq!(
-        (info("birthtime"), info("unlocked_until")),
-        (json!(now), json!(now + 100_000))
-    );
+    assert_eq!((info("birthtime"), info("unlocked_until")), (json!(now), json!(now + 100_000)));
     for until in [now + 100_000, 0] {
         let (context, elapsed) = (&node.context, Duration::from_secs(50_000));
-        context
-            .wallet
-            .advance_timers(&context.wallet_context(), elapsed);
+        context.wallet.advance_timers(&context.wallet_context(), elapsed);
         assert_eq!(info("unlocked_until"), until);
     }
     node.call("walletpassphrase", json!(["pw", 100_000]));

@@ -81,10 +81,7 @@ fn double_spent_foreign_input_frees_the_wallet_input() {
     node.wallet_call("", "importprivkey", json!([key(5).to_wif(0xef).as_str()]));
     let blocks = node.chain.extend(2);
     let funding = pay(1, &[coinbase_coin(&blocks[0])], &[(5, 49 * COIN)]);
-    let ours = OutPoint {
-        txid: funding.txid(),
-        vout: 0,
-    };
+    let ours = OutPoint { txid: funding.txid(), vout: 0 };
     let funded = node.chain.block_on(blocks[1].hash(), vec![funding], 0);
     node.chain.submit(&funded).expect("a valid block");
     let theirs = coinbase_coin(&blocks[1]);
@@ -105,10 +102,7 @@ fn double_spent_foreign_input_frees_the_wallet_input() {
     assert_eq!(rendered["confirmations"], json!(-1));
     node.call("invalidateblock", json!([block.hash().to_string()]));
     let rendered = node.wallet_call("", "gettransaction", json!([txid]));
-    assert_eq!(
-        rendered["mempoolconflicts"],
-        json!([block.transactions[1].txid()])
-    );
+    assert_eq!(rendered["mempoolconflicts"], json!([block.transactions[1].txid()]));
     assert_eq!(balance(), "49.00000000");
     node.empty_mempool();
     assert_eq!(balance(), "0.00000000", "the transaction is pending again");
@@ -121,24 +115,16 @@ fn sync_resumes_from_its_tip_after_missed_events() {
     node.wallet_call("", "importprivkey", json!([key(5).to_wif(0xef).as_str()]));
     let first = node.chain.extend(2);
     let transfer = pay(1, &[coinbase_coin(&first[0])], &[(5, 49 * COIN)]);
-    let txid = node.call(
-        "sendrawtransaction",
-        json!([hex::encode(transfer.to_bytes()), 0]),
-    );
+    let txid = node.call("sendrawtransaction", json!([hex::encode(transfer.to_bytes()), 0]));
     let unconfirmed = node.wallet_call("", "gettransaction", json!([txid]));
     let later = 5_000 + node.chain.clock.fetch_add(5_000, Ordering::Relaxed);
-    let block = node
-        .chain
-        .block_with(first[1].hash(), vec![transfer], 7, |block| {
-            block.header.time = u32::try_from(later).expect("before 2106");
-        });
+    let block = node.chain.block_with(first[1].hash(), vec![transfer], 7, |block| {
+        block.header.time = u32::try_from(later).expect("before 2106");
+    });
     node.chain.submit(&block).expect("a valid block");
     node.overflow_events();
     let mined = node.wallet_call("", "gettransaction", json!([txid]));
-    assert_eq!(
-        (&mined["confirmations"], &mined["blocktime"]),
-        (&json!(1), &json!(later))
-    );
+    assert_eq!((&mined["confirmations"], &mined["blocktime"]), (&json!(1), &json!(later)));
     assert_eq!(mined["timereceived"], unconfirmed["timereceived"]);
 }
 
@@ -207,27 +193,16 @@ fn inputs_of_an_evicted_raw_transaction_stay_reserved() {
     node.wallet_call("", "getbalance", json!([]));
     assert_eq!(node.recorded(), std::slice::from_ref(&txid));
     node.empty_mempool();
-    assert_eq!(
-        node.wallet_error_code("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 80])),
-        -6
-    );
+    assert_eq!(node.wallet_error_code("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 80])), -6);
     let rendered = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(rendered["confirmations"], json!(0));
 
-    node.context
-        .wallet
-        .sync(&node.context.wallet_context(), true);
+    node.context.wallet.sync(&node.context.wallet_context(), true);
     let unconfirmed = node.call("getrawmempool", json!([]));
-    assert_eq!(
-        unconfirmed,
-        json!([txid]),
-        "the transaction was rebroadcast"
-    );
+    assert_eq!(unconfirmed, json!([txid]), "the transaction was rebroadcast");
     node.empty_mempool();
     node.wallet_call("", "abandontransaction", json!([txid]));
-    node.context
-        .wallet
-        .sync(&node.context.wallet_context(), true);
+    node.context.wallet.sync(&node.context.wallet_context(), true);
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 80]));
 }
@@ -240,10 +215,7 @@ fn unrecorded_transaction_is_not_sent_and_rejected_one_is_not_recorded() {
     // A directory at the temporary file's path makes the write fail, even for root.
     let obstacle = temp_path(&node.dir.path().join("wallet.json.sent"));
     std::fs::create_dir(&obstacle).expect("writable directory");
-    assert_eq!(
-        node.wallet_error_code("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 1])),
-        -4
-    );
+    assert_eq!(node.wallet_error_code("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 1])), -4);
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
     std::fs::remove_dir(&obstacle).expect("empty directory");
 
@@ -303,9 +275,7 @@ fn rebroadcast_does_not_replace_a_newer_transaction() {
     let signed = node.wallet_call("", "signrawtransactionwithwallet", json!([raw]));
     let new = node.call("sendrawtransaction", json!([signed["hex"]]));
     for _ in 0..2 {
-        node.context
-            .wallet
-            .sync(&node.context.wallet_context(), true);
+        node.context.wallet.sync(&node.context.wallet_context(), true);
         assert_eq!(node.call("getrawmempool", json!([])), json!([new]));
         // In the second round both transactions have been evicted.
         node.empty_mempool();
@@ -338,10 +308,7 @@ fn restore_finds_change_after_many_unsent_transactions() {
     .expect("writable directory");
     restored.draw(1).expect("writable directory");
     node.call("loadwallet", json!(["again"]));
-    let balance = |wallet| {
-        node.wallet_call(wallet, "getbalance", json!([]))
-            .to_string()
-    };
+    let balance = |wallet| node.wallet_call(wallet, "getbalance", json!([])).to_string();
     assert_eq!(balance("again"), "149.00000000");
     assert_eq!(balance(""), "149.00000000");
 }
@@ -364,15 +331,9 @@ fn unconfirmed_change_is_found_without_the_journal() {
         (LOOKAHEAD + 1..=LOOKAHEAD + 2_000).contains(&asked)
     });
     assert_eq!(found.expect("writable directory"), 2_000);
-    let new: Vec<_> = (0..30)
-        .map(|_| large.draw_change(1).expect("address recorded"))
-        .collect();
+    let new: Vec<_> = (0..30).map(|_| large.draw_change(1).expect("address recorded")).collect();
     std::fs::remove_file(dir.join("large.json.sent")).expect("file exists");
-    node.wallet_call(
-        "",
-        "sendtoaddress",
-        json!([node.context.address(new[29]), 1]),
-    );
+    node.wallet_call("", "sendtoaddress", json!([node.context.address(new[29]), 1]));
     node.call("loadwallet", json!(["large"]));
     let sums = node.wallet_call("large", "getbalances", json!([]));
     assert_eq!(sums["mine"]["untrusted_pending"].to_string(), "1.00000000");
@@ -398,10 +359,7 @@ fn restore_finds_payments_to_the_first_address() {
     )
     .expect("writable directory");
     node.call("loadwallet", json!(["again"]));
-    let balance = || {
-        node.wallet_call("again", "getbalance", json!([]))
-            .to_string()
-    };
+    let balance = || node.wallet_call("again", "getbalance", json!([])).to_string();
     assert_eq!(balance(), "0.00000000");
     node.wallet_call("again", "getnewaddress", json!([]));
     assert_eq!(balance(), "150.00000000");
@@ -465,17 +423,12 @@ fn background_task_syncs_idle_wallets() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     let raw = node.unsent(80);
-    let sync_state = node.runtime.spawn(sync_wallets(
-        Arc::clone(&node.context),
-        node.stop.child_token(),
-    ));
+    let sync_state =
+        node.runtime.spawn(sync_wallets(Arc::clone(&node.context), node.stop.child_token()));
     let txid = node.call("sendrawtransaction", json!([raw]));
     let start = Instant::now();
     while node.recorded() != [txid.clone()] {
-        assert!(
-            start.elapsed() < Duration::from_secs(60),
-            "the transaction was not recorded"
-        );
+        assert!(start.elapsed() < Duration::from_secs(60), "the transaction was not recorded");
         std::thread::sleep(Duration::from_millis(10));
     }
     node.stop.cancel();
@@ -496,14 +449,10 @@ fn journal_drops_large_transactions_once_they_are_buried() {
         mined.push(tx);
     }
     let reader = node.chain.reader();
-    node.chain
-        .submit(&node.chain.block_on(reader.tip().hash, mined, 0))
-        .unwrap();
+    node.chain.submit(&node.chain.block_on(reader.tip().hash, mined, 0)).unwrap();
     sent[0].comment = "rent".to_owned();
     let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).unwrap();
-    wallet
-        .record_outgoing(reader.spec().chain_id(), &sent, None, |_| false)
-        .unwrap();
+    wallet.record_outgoing(reader.spec().chain_id(), &sent, None, |_| false).unwrap();
     node.call("rescanblockchain", json!([]));
     assert_eq!(node.recorded().len(), 7);
     node.chain.extend(100);

@@ -64,10 +64,7 @@ fn retry_finds_a_confirmed_and_a_pending_payment_and_another_order_is_paid() {
     let pending = payer.node.call("sendtoaddress", order(1, "b"));
     let copy = payer.restore_elsewhere();
     let pay = |id| copy.wallet_call(COPY, "sendtoaddress", order(1, id));
-    assert_eq!(
-        [pay("a"), pay(" b\r\n")],
-        [confirmed.clone(), pending.clone()]
-    );
+    assert_eq!([pay("a"), pay(" b\r\n")], [confirmed.clone(), pending.clone()]);
     assert_eq!(copy.call("getrawmempool", json!([])), json!([pending]));
     assert!(![&confirmed, &pending].contains(&&pay("c")));
 
@@ -81,11 +78,7 @@ fn tags_are_found_in_the_index_by_a_locked_wallet() {
     let payer = Payer::new();
     let mut txids = Vec::new();
     for number in 0..12 {
-        txids.push(
-            payer
-                .node
-                .call("sendtoaddress", order(1, &number.to_string())),
-        );
+        txids.push(payer.node.call("sendtoaddress", order(1, &number.to_string())));
         payer.node.mine_elsewhere(1);
     }
     let copy = payer.restore_elsewhere();
@@ -134,11 +127,7 @@ fn retry_with_other_recipients_or_amounts_fails_and_leaves_the_id_to_its_payment
         json!({ EXTERNAL: 2, OTHER: 3, own: "4.00000001" }),
         json!({ "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8": 2 }),
     ] {
-        assert_eq!(
-            error_code(&copy, "sendmany", batch(amounts.clone())),
-            -8,
-            "{amounts}"
-        );
+        assert_eq!(error_code(&copy, "sendmany", batch(amounts.clone())), -8, "{amounts}");
     }
     assert_eq!(copy.wallet_call(COPY, "sendmany", batch(whole)), txid);
 }
@@ -151,10 +140,7 @@ fn recipient_may_have_paid_the_fee_and_the_payment_need_not_be_replaceable() {
     request["fee_rate"] = json!(5);
     request["replaceable"] = json!(false);
     let txid = payer.node.call("sendtoaddress", request.clone());
-    assert_eq!(
-        payer.node.get_transaction("", &txid)["bip125-replaceable"],
-        "no"
-    );
+    assert_eq!(payer.node.get_transaction("", &txid)["bip125-replaceable"], "no");
     let copy = payer.restore_elsewhere();
     assert_eq!(error_code(&copy, "sendtoaddress", order(2, "a")), -8);
     assert_eq!(copy.wallet_call(COPY, "sendtoaddress", request), txid);
@@ -178,16 +164,10 @@ fn tag_of_a_stranger_differs_and_a_copied_tag_does_not_count() {
     let input = json!({ "txid": coin["txid"], "vout": coin["vout"], "sequence": sequence });
     let own = copy.wallet_call(COPY, "getnewaddress", json!([]));
     let outputs = json!({ EXTERNAL: 1, own.as_str().unwrap(): 49 });
-    let raw = copy.call(
-        "createrawtransaction",
-        json!([[input], outputs, tagged["locktime"]]),
-    );
+    let raw = copy.call("createrawtransaction", json!([[input], outputs, tagged["locktime"]]));
     let signed = copy.wallet_call("", "signrawtransactionwithwallet", json!([raw]));
     let forged = copy.call("sendrawtransaction", json!([signed["hex"]]));
-    assert_ne!(
-        copy.wallet_call(COPY, "sendtoaddress", order(1, "a")),
-        forged
-    );
+    assert_ne!(copy.wallet_call(COPY, "sendtoaddress", order(1, "a")), forged);
 }
 
 #[test]
@@ -223,8 +203,5 @@ fn order_of_another_copy_with_a_higher_fee_is_not_taken_for_a_fee_bump() {
     payer.node.call("sendrawtransaction", json!([raw]));
     payer.node.mine_elsewhere(1);
     assert!(payer.node.state_of("", &first).starts_with("lost"));
-    assert_eq!(
-        payer.node.call("sendtoaddress", order(140, "b")),
-        other["txid"]
-    );
+    assert_eq!(payer.node.call("sendtoaddress", order(140, "b")), other["txid"]);
 }

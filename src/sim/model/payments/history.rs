@@ -51,28 +51,15 @@ impl History {
     pub fn check_fee_bump(&self, payment: &str) -> Result<(), LabError> {
         let original = self.find(payment)?;
         let coins = |made: &Made| -> Vec<OutPoint> {
-            made.funding
-                .inputs
-                .iter()
-                .map(|coin| coin.outpoint)
-                .collect()
+            made.funding.inputs.iter().map(|coin| coin.outpoint).collect()
         };
         let (spent, mut versions) = (coins(original), vec![original.txid]);
-        for later in self
-            .0
-            .iter()
-            .rev()
-            .skip_while(|made| made.txid != original.txid)
-        {
+        for later in self.0.iter().rev().skip_while(|made| made.txid != original.txid) {
             let is_rival = coins(later).iter().any(|coin| spent.contains(coin));
             if is_rival && (later.recipient, later.amount) == (original.recipient, original.amount)
             {
                 versions.push(later.txid);
-            } else if is_rival
-                || coins(later)
-                    .iter()
-                    .any(|coin| versions.contains(&coin.txid))
-            {
+            } else if is_rival || coins(later).iter().any(|coin| versions.contains(&coin.txid)) {
                 return Err(LabError::Rejected(
                     "a later payment spends coins from this one, and a higher fee would cancel it; \
                      raise the fee of the later payment, or wait for a block"

@@ -118,10 +118,7 @@ impl<'a> Inspector<'a> {
             txid: Some(self.made.txid),
             ..Outcome::done("the dashboard shows the payment")
         };
-        Ok((
-            outcome,
-            vec![self.event(None, &self.tx, block.as_ref(), None)?],
-        ))
+        Ok((outcome, vec![self.event(None, &self.tx, block.as_ref(), None)?]))
     }
 
     /// Submits a falsified copy to `node`, and describes the original and the copy.
@@ -177,14 +174,12 @@ impl<'a> Inspector<'a> {
         let (height, blocks) = node.blocks_from(txid, 1 + FOLLOWING)?;
         let mut chain = blocks.into_iter();
         let block = chain.next()?;
-        let following = chain
-            .zip(height + 1..)
-            .map(|(block, height)| FollowingBlock {
-                hash: block.hash(),
-                height,
-                header: hex::encode(block.header.to_array()),
-                payments: self.payments_in(&block),
-            });
+        let following = chain.zip(height + 1..).map(|(block, height)| FollowingBlock {
+            hash: block.hash(),
+            height,
+            header: hex::encode(block.header.to_array()),
+            payments: self.payments_in(&block),
+        });
         Some(Containing {
             index: block.transactions.iter().position(|tx| tx.txid() == txid)?,
             payments: self.payments_in(&block),
@@ -198,19 +193,9 @@ impl<'a> Inspector<'a> {
     fn payments_in(&self, block: &Block) -> Vec<ListedPayment> {
         let list = |txid| {
             let &(from, to, amount) = self.known.get(&txid)?;
-            Some(ListedPayment {
-                txid,
-                from,
-                to,
-                amount: amount.to_decimal_string8(),
-            })
+            Some(ListedPayment { txid, from, to, amount: amount.to_decimal_string8() })
         };
-        block
-            .transactions
-            .iter()
-            .map(Transaction::txid)
-            .filter_map(list)
-            .collect()
+        block.transactions.iter().map(Transaction::txid).filter_map(list).collect()
     }
 
     fn falsified_transaction(
@@ -258,10 +243,7 @@ impl<'a> Inspector<'a> {
         block.header.merkle_root = block.compute_merkle_root().0;
         let attempts = (what == Forgery::MinedBlock).then(|| solve(&mut block, self.stop));
         let mut payments = original.payments.clone();
-        for payment in payments
-            .iter_mut()
-            .filter(|payment| payment.txid == self.made.txid)
-        {
+        for payment in payments.iter_mut().filter(|payment| payment.txid == self.made.txid) {
             payment.amount = amount.to_decimal_string8();
         }
         Ok(Containing {
@@ -312,16 +294,9 @@ impl<'a> Inspector<'a> {
 
     fn describe_version(&self, tx: &Transaction) -> Result<Inspection, LabError> {
         let (bytes, coins) = (tx.to_bytes(), &self.made.funding.inputs);
-        let outputs: usize = tx
-            .outputs
-            .iter()
-            .map(|output| output.to_bytes().len())
-            .sum();
-        let amounts: Vec<_> = tx
-            .outputs
-            .iter()
-            .map(|output| output.value.check().unwrap_or(Amount::MAX))
-            .collect();
+        let outputs: usize = tx.outputs.iter().map(|output| output.to_bytes().len()).sum();
+        let amounts: Vec<_> =
+            tx.outputs.iter().map(|output| output.value.check().unwrap_or(Amount::MAX)).collect();
         let fee = total(coins).checked_sub(amounts.iter().map(|amount| amount.units()).sum());
         Ok(Inspection {
             kind: None,
@@ -333,10 +308,7 @@ impl<'a> Inspector<'a> {
             // Only the lock time follows the outputs.
             amount_offset: bytes.len() - outputs - size_of::<u32>(),
             transaction: hex::encode(bytes),
-            coins: coins
-                .iter()
-                .map(|coin| coin.amount.to_decimal_string8())
-                .collect(),
+            coins: coins.iter().map(|coin| coin.amount.to_decimal_string8()).collect(),
             change: amounts.get(1).map(|change| change.to_decimal_string8()),
             fee: fee.and_then(|units| Some(Amount::from_units(units).ok()?.to_decimal_string8())),
             signature: self.check_signature(tx)?,
@@ -358,9 +330,7 @@ pub(crate) fn solve(block: &mut Block, stop: &CancellationToken) -> Result<u64, 
             return Ok(u64::from(nonce) + 1);
         }
     }
-    Err(LabError::invalid(
-        "this chain's difficulty is too high to mine the block again",
-    ))
+    Err(LabError::invalid("this chain's difficulty is too high to mine the block again"))
 }
 
 fn describe(containing: &Containing) -> Result<InspectedBlock, LabError> {

@@ -16,11 +16,7 @@ pub struct Utxo {
 impl Utxo {
     /// Describes an output whose key the lab has itself.
     pub fn new(outpoint: OutPoint, amount: Amount) -> Self {
-        Self {
-            outpoint,
-            amount,
-            script: String::new(),
-        }
+        Self { outpoint, amount, script: String::new() }
     }
 }
 
@@ -48,11 +44,7 @@ pub fn unsigned(inputs: &[Utxo], outputs: &[(PubkeyHash, u64)]) -> Transaction {
     Transaction {
         version: 2,
         inputs: inputs.iter().map(input).collect(),
-        outputs: outputs
-            .iter()
-            .filter(|(_, units)| *units > 0)
-            .map(output)
-            .collect(),
+        outputs: outputs.iter().filter(|(_, units)| *units > 0).map(output).collect(),
         lock_time: 0,
     }
 }

@@ -60,9 +60,7 @@ fn parse(line: &str) -> Option<Record> {
             b: field(record, "b"),
             connected: field(record, "connected"),
         },
-        "partition" => Event::Partition {
-            groups: field(record, "groups"),
-        },
+        "partition" => Event::Partition { groups: field(record, "groups") },
         "block" => Event::Block {
             hash: field(record, "hash"),
             parent: field(record, "parent"),
@@ -146,10 +144,7 @@ fn check(moment: &str) {
 
     // The histogram rounds each delay by at most 0.25 %.
     let median = seen.arrival_delays.quantile(0.5).unwrap();
-    assert!(
-        (median / expected.median_delay - 1.0).abs() < 0.0026,
-        "{median}"
-    );
+    assert!((median / expected.median_delay - 1.0).abs() < 0.0026, "{median}");
     assert_eq!(seen.arrival_delays.count(), expected.arrivals);
 
     let drawn = drawn_blocks(&seen);

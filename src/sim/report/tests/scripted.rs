@@ -61,17 +61,8 @@ impl Script {
         };
         for (node, config) in (1..).zip(script.scenario.config.nodes.clone()) {
             let (name, color, state) = (config.name, "#3b82f6", NodeState::Up);
-            script.push(
-                0.0,
-                Event::Node {
-                    node,
-                    name,
-                    color,
-                    state,
-                    explorer: None,
-                    reason: None,
-                },
-            );
+            script
+                .push(0.0, Event::Node { node, name, color, state, explorer: None, reason: None });
         }
         script.block(0, usize::MAX - 1);
         script.push(0.0, Event::Started);
@@ -113,14 +104,7 @@ impl Script {
         let others = (1..=self.scenario.config.nodes.len()).filter(|node| *node != miner);
         for node in others.chain([miner]) {
             let t = block as f64 + if node == miner { 0.0 } else { 0.25 };
-            self.push(
-                t,
-                Event::BlockSeen {
-                    hash,
-                    node,
-                    mined: node == miner,
-                },
-            );
+            self.push(t, Event::BlockSeen { hash, node, mined: node == miner });
             let tip = self.seen.tip(node);
             if tip.is_none_or(|tip| self.seen.tree.height(tip) < height) {
                 self.push(t, Event::Tip { node, hash, height });
@@ -222,10 +206,7 @@ fn stale_rate_explanation(period: usize) -> String {
             (parent, tip) = (tip, script.find(1, tip));
         }
     }
-    script.summary()["comparison"]["explanation"]
-        .as_str()
-        .unwrap()
-        .to_owned()
+    script.summary()["comparison"]["explanation"].as_str().unwrap().to_owned()
 }
 
 #[test]
@@ -233,19 +214,10 @@ fn measured_delay_is_named_as_the_cause_only_if_it_accounts_for_the_difference()
     // x = 0.5 * 0.25 s / 1 s, so the formula gives 1/9.
     let explained = stale_rate_explanation(9);
     assert!(explained.contains("lies outside"), "{explained}");
-    assert!(
-        explained.contains("measured delay of 250.0 ms"),
-        "{explained}"
-    );
-    assert!(
-        explained.contains("gives 11.1 %, which lies inside"),
-        "{explained}"
-    );
+    assert!(explained.contains("measured delay of 250.0 ms"), "{explained}");
+    assert!(explained.contains("gives 11.1 %, which lies inside"), "{explained}");
     let unexplained = stale_rate_explanation(3);
-    assert!(
-        unexplained.contains("outside the interval too"),
-        "{unexplained}"
-    );
+    assert!(unexplained.contains("outside the interval too"), "{unexplained}");
 }
 
 #[test]
@@ -265,10 +237,7 @@ fn gamma_counts_the_ties_that_honest_miners_decide() {
         summary["comparison"]["factors"]["gamma"],
         json!({ "measured": 0.25, "assumed": 0.0 })
     );
-    assert_eq!(
-        summary["comparison"]["factors"]["natural_stale_rate"]["measured"],
-        0.0
-    );
+    assert_eq!(summary["comparison"]["factors"]["natural_stale_rate"]["measured"], 0.0);
     assert_eq!(summary["measurements"]["revenue"]["value"], 0.3);
 }
 
@@ -343,11 +312,9 @@ fn small_sample_gets_no_verdict() {
 
 #[test]
 fn stale_rate_has_a_theory_only_with_a_fixed_delay() {
-    for (link, has_theory) in [
-        ("", true),
-        ("jitter = '40ms'", false),
-        ("bandwidth = '1mbit'", false),
-    ] {
+    for (link, has_theory) in
+        [("", true), ("jitter = '40ms'", false), ("bandwidth = '1mbit'", false)]
+    {
         let summary = Script::new(&format!("[network]\nlatency = '50ms'\n{link}")).summary();
         let theory = &summary["measurements"]["stale_rate"]["theory"];
         assert_eq!(theory.is_number(), has_theory, "{link}");
@@ -358,10 +325,7 @@ fn stale_rate_has_a_theory_only_with_a_fixed_delay() {
 fn link_and_size_settings_that_empty_blocks_do_not_test_get_a_warning() {
     for (text, expected) in [
         ("", None),
-        (
-            "[network]\nbandwidth = '1mbit'",
-            Some("every block was empty"),
-        ),
+        ("[network]\nbandwidth = '1mbit'", Some("every block was empty")),
         (
             "[parameters]\nmax_block_size = 1000\n[chain]\nmax_block_size = '$max_block_size'",
             Some("max_block_size had no effect"),
@@ -426,9 +390,7 @@ fn series_of_a_two_key_sweep_have_their_own_colours_and_theory() {
         (vec![n.to_string(), format!("0.0{q}")], script)
     });
     let report = write_sweep(&["n", "q"], runs.collect())("report.html");
-    let plots = report
-        .split("<figcaption>Successful attacks against n")
-        .skip(1);
+    let plots = report.split("<figcaption>Successful attacks against n").skip(1);
     let series = plots.map(|plot| {
         let (plot, _) = plot.split_once("</svg>").unwrap();
         let ticks = plot.split(r#"text-anchor="middle">"#).skip(1);
@@ -461,11 +423,7 @@ fn run_of_one_block() -> Script {
 #[test]
 fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
     let text = run_of_one_block().finish()("summary.json");
-    for part in [
-        "\n  \"seed\": 1,\n",
-        "\n  \"duration\": 10.0,\n",
-        "\"status\": \"passed\"",
-    ] {
+    for part in ["\n  \"seed\": 1,\n", "\n  \"duration\": 10.0,\n", "\"status\": \"passed\""] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     let summary: Value = serde_json::from_str(&text).unwrap();
@@ -503,10 +461,7 @@ fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
              adjusted_theory_in_interval_95",
         ),
         ("/comparison/factors/delay", "measured assumed"),
-        (
-            "/load",
-            "event_lag_median event_lag_p95 hash_rate_checks hash_rate_checks_failed",
-        ),
+        ("/load", "event_lag_median event_lag_p95 hash_rate_checks hash_rate_checks_failed"),
     ] {
         assert_eq!(keys(summary.pointer(pointer).unwrap()), expected);
     }
@@ -523,10 +478,7 @@ fn sweep_summary_keeps_its_keys_and_their_order() {
              warnings limits",
         ),
         ("/points/0", "parameters measurements runs"),
-        (
-            "/points/0/runs/0",
-            "directory seed status error overloaded comparison results warnings",
-        ),
+        ("/points/0/runs/0", "directory seed status error overloaded comparison results warnings"),
     ] {
         assert_eq!(keys(summary.pointer(pointer).unwrap()), expected);
     }

@@ -10,10 +10,7 @@ pub const BUILT_IN: [(&str, &str); 18] = [
     ("eclipse", include_str!("eclipse.toml")),
     ("stubborn-mining", include_str!("stubborn-mining.toml")),
     ("optimal-mining", include_str!("optimal-mining.toml")),
-    (
-        "two-selfish-miners",
-        include_str!("two-selfish-miners.toml"),
-    ),
+    ("two-selfish-miners", include_str!("two-selfish-miners.toml")),
     ("time-to-profit", include_str!("time-to-profit.toml")),
     ("hash-rate-shock", include_str!("hash-rate-shock.toml")),
     ("block-size", include_str!("block-size.toml")),

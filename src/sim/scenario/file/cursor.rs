@@ -18,10 +18,7 @@ pub(super) struct Problem {
 
 impl Problem {
     pub(super) fn new(offset: usize, message: impl Display) -> Self {
-        Self {
-            offset,
-            message: message.to_string(),
-        }
+        Self { offset, message: message.to_string() }
     }
 }
 
@@ -99,11 +96,7 @@ impl<'a> Cursor<'a> {
     /// The elements of a list. Other values have none.
     pub(super) fn items(self) -> Vec<Self> {
         let list = self.value.get_ref().as_array().into_iter().flatten();
-        let item = |value| Self {
-            value,
-            parent: Parent::List,
-            ..self
-        };
+        let item = |value| Self { value, parent: Parent::List, ..self };
         list.map(item).collect()
     }
 
@@ -122,9 +115,7 @@ impl<'a> Cursor<'a> {
 
     pub(super) fn check_table(self) -> Parsed<()> {
         let is_table = self.value.get_ref().is_table();
-        is_table
-            .then_some(())
-            .ok_or_else(|| self.expected("a table"))
+        is_table.then_some(()).ok_or_else(|| self.expected("a table"))
     }
 
     /// Rejects anything but a table that has no keys besides `keys`.

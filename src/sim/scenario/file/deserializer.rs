@@ -127,12 +127,9 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
         match self.value.get_ref() {
             DeValue::String(text) => visitor.visit_str(text),
             DeValue::Integer(number) => visitor.visit_i64(self.integer(number)?),
-            DeValue::Float(number) => visitor.visit_f64(
-                number
-                    .as_str()
-                    .parse()
-                    .map_err(|error| self.invalid(error))?,
-            ),
+            DeValue::Float(number) => {
+                visitor.visit_f64(number.as_str().parse().map_err(|error| self.invalid(error))?)
+            }
             DeValue::Boolean(flag) => visitor.visit_bool(*flag),
             DeValue::Datetime(_) => Err(self.expected("a duration").into()),
             DeValue::Array(_) => {
@@ -155,12 +152,10 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
             _ => None,
         };
         let number = number.ok_or_else(|| self.expected("a whole number"))?;
-        visitor
-            .visit_i64(number)
-            .map_err(|_: ReadError| match number {
-                ..=0 => self.expected("a positive whole number").into(),
-                _ => self.expected("a smaller number").into(),
-            })
+        visitor.visit_i64(number).map_err(|_: ReadError| match number {
+            ..=0 => self.expected("a positive whole number").into(),
+            _ => self.expected("a smaller number").into(),
+        })
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -214,10 +209,7 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
             ["One", "List"] => "One",
             names => names[self.keyword(names)?],
         };
-        visitor.visit_enum(Variant {
-            name,
-            content: self,
-        })
+        visitor.visit_enum(Variant { name, content: self })
     }
 
     expecting!(
@@ -227,12 +219,7 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
     );
 
     like_i64!(deserialize_i8, deserialize_i16, deserialize_i32);
-    like_i64!(
-        deserialize_u8,
-        deserialize_u16,
-        deserialize_u32,
-        deserialize_u64
-    );
+    like_i64!(deserialize_u8, deserialize_u16, deserialize_u32, deserialize_u64);
 
     forward_to_deserialize_any! {
         f32 char str bytes byte_buf unit unit_struct tuple tuple_struct map identifier ignored_any
@@ -256,8 +243,7 @@ impl<'de> de::MapAccess<'de> for Children<'_> {
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
         let next = self.0.as_slice().first();
-        next.map(|entry| seed.deserialize(StrDeserializer::new(entry.key)))
-            .transpose()
+        next.map(|entry| seed.deserialize(StrDeserializer::new(entry.key))).transpose()
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {

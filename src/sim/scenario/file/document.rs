@@ -20,10 +20,7 @@ pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
         let hint = line
             .find(|c| !c.is_ascii() && !c.is_alphanumeric())
             .map(|c| format!("; the line has the character U+{:04X}", u32::from(c)));
-        Problem::new(
-            offset,
-            error.message().to_owned() + &hint.unwrap_or_default(),
-        )
+        Problem::new(offset, error.message().to_owned() + &hint.unwrap_or_default())
     })?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     check(Cursor::root(&root), 0)?;

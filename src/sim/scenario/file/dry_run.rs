@@ -73,10 +73,7 @@ pub(super) fn validate(
     let assertions = dry_run.conditions(&file.assert, root.at("assert"))?;
     let has = |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
     if has(|action| {
-        matches!(
-            action,
-            Action::Mining { .. } | Action::Shares { .. } | Action::HashRate { .. }
-        )
+        matches!(action, Action::Mining { .. } | Action::Shares { .. } | Action::HashRate { .. })
     }) {
         config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
     }
@@ -105,11 +102,7 @@ pub(super) fn validate(
         let reason = "the end is never reached, because mining is off";
         return Err(root.at("end").problem(reason));
     }
-    Ok(Timeline {
-        steps,
-        end,
-        assertions,
-    })
+    Ok(Timeline { steps, end, assertions })
 }
 
 /// The state of the lab after the steps read so far.
@@ -130,10 +123,7 @@ struct DryRun<'a> {
 
 impl DryRun<'_> {
     fn names(&self) -> Names<'_> {
-        Names {
-            names: &self.desired.names,
-            attackers: self.attackers,
-        }
+        Names { names: &self.desired.names, attackers: self.attackers }
     }
 
     fn end(&self, table: &EndTable, cursor: Cursor<'_>) -> Parsed<End> {
@@ -201,9 +191,7 @@ impl DryRun<'_> {
     ) -> Parsed<Option<Caption>> {
         check_dependent_keys(cursor)?;
         let (task, question) = (self.task(&step, cursor)?, question(&step, cursor)?);
-        let keys = [
-            "title", "text", "focus", "holds", "show", "task", "question",
-        ];
+        let keys = ["title", "text", "focus", "holds", "show", "task", "question"];
         if keys.iter().all(|key| cursor.get(key).is_none()) {
             return Ok(None);
         }
@@ -234,20 +222,14 @@ impl DryRun<'_> {
             .map(|node| self.running(node, cursor.at("learner")))
             .transpose()?;
         let is_about = |wanted: usize| {
-            let mut named = goals
-                .iter()
-                .flat_map(|goal| goal.node.iter().chain(&goal.peer));
+            let mut named = goals.iter().flat_map(|goal| goal.node.iter().chain(&goal.peer));
             named.any(|(node, _)| *node == wanted)
         };
         if learner.is_some_and(|learner| !is_about(learner)) {
             let reason = "no condition of the task names this node";
             return Err(cursor.at("learner").invalid(reason));
         }
-        if step
-            .goals
-            .as_ref()
-            .is_some_and(|names| names.len() != goals.len())
-        {
+        if step.goals.as_ref().is_some_and(|names| names.len() != goals.len()) {
             let reason = format!(
                 "it needs one name for each condition of `task`, which has {}",
                 goals.len()
@@ -257,10 +239,7 @@ impl DryRun<'_> {
         let mut names = step.goals.iter().flatten().cloned();
         let buttons = cursor.at("buttons").items().into_iter();
         let terms = TaskTerms {
-            plan: goals
-                .iter()
-                .map(|goal| describe_goal(goal, names.next(), learner))
-                .collect(),
+            plan: goals.iter().map(|goal| describe_goal(goal, names.next(), learner)).collect(),
             buttons: buttons
                 .map(|table| step::read_button(table, &self.desired.names))
                 .collect::<Parsed<_>>()?,
@@ -289,12 +268,8 @@ impl DryRun<'_> {
 
     /// The sender of the earlier payment that has this label.
     fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
-        let unknown = || {
-            cursor.invalid(format!(
-                "no earlier payment has the label {}",
-                quoted(label)
-            ))
-        };
+        let unknown =
+            || cursor.invalid(format!("no earlier payment has the label {}", quoted(label)));
         self.labels.get(label).copied().ok_or_else(unknown)
     }
 
@@ -315,11 +290,7 @@ impl DryRun<'_> {
         match action {
             Action::Cut { groups, .. } => {
                 let first = [vec![NodeRef::from(1)]];
-                let groups = if groups.is_empty() {
-                    &first[..]
-                } else {
-                    &groups[..]
-                };
+                let groups = if groups.is_empty() { &first[..] } else { &groups[..] };
                 self.desired.cut(groups).map_err(failed("groups"))?;
             }
             Action::Link(change) => {
@@ -415,10 +386,9 @@ impl DryRun<'_> {
             let cursor = step.at("label");
             check_label(label).map_err(|error| cursor.invalid(error))?;
             if self.labels.insert(label.clone(), from).is_some() {
-                return Err(cursor.invalid(format!(
-                    "an earlier payment has the label {}",
-                    quoted(label)
-                )));
+                return Err(
+                    cursor.invalid(format!("an earlier payment has the label {}", quoted(label)))
+                );
             }
         }
         self.running(&payment.to, step.at("to"))?;
@@ -444,19 +414,15 @@ impl DryRun<'_> {
 
     fn conditions(&self, tables: &[ConditionTable], list: Cursor<'_>) -> Parsed<Vec<Condition>> {
         let tables = tables.iter().zip(list.items());
-        tables
-            .map(|(table, cursor)| self.condition(table, cursor))
-            .collect()
+        tables.map(|(table, cursor)| self.condition(table, cursor)).collect()
     }
 
     fn condition(&self, table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<Condition> {
         let metric = table.metric;
         self.check_metric(metric, cursor.at("metric"))?;
-        for (key, need) in [
-            ("node", metric.node()),
-            ("peer", metric.peer()),
-            ("payment", metric.payment()),
-        ] {
+        for (key, need) in
+            [("node", metric.node()), ("peer", metric.peer()), ("payment", metric.payment())]
+        {
             match (need, cursor.get(key)) {
                 (Need::Always, None) => return Err(cursor.missing(key)),
                 (Need::Never, Some(given)) => {
@@ -467,9 +433,7 @@ impl DryRun<'_> {
         }
         let (min, max) = bounds(table, cursor)?;
         let named = |node: &Option<NodeRef>, key| -> Parsed<_> {
-            let number = node
-                .as_ref()
-                .map(|node| self.names().node(node, cursor.at(key)));
+            let number = node.as_ref().map(|node| self.names().node(node, cursor.at(key)));
             let with_name = |number: usize| (number, self.desired.names[number - 1].clone());
             Ok(number.transpose()?.map(with_name))
         };
@@ -477,14 +441,7 @@ impl DryRun<'_> {
         if let Some(label) = &table.payment {
             self.sender(label, cursor.at("payment"))?;
         }
-        Ok(Condition {
-            metric,
-            node,
-            peer,
-            payment: table.payment.clone(),
-            min,
-            max,
-        })
+        Ok(Condition { metric, node, peer, payment: table.payment.clone(), min, max })
     }
 }
 
@@ -516,10 +473,7 @@ fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
             .at("question")
             .invalid("a task cannot have one; ask it in a step of its own"));
     }
-    let choices = step
-        .choices
-        .clone()
-        .ok_or_else(|| cursor.missing("choices"))?;
+    let choices = step.choices.clone().ok_or_else(|| cursor.missing("choices"))?;
     let different: BTreeSet<_> = choices.iter().map(|choice| choice.trim()).collect();
     if !(2..=MAX_CHOICES).contains(&choices.len())
         || different.len() < choices.len()
@@ -533,11 +487,7 @@ fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
         let range = format!("the number of a choice, from 1 to {}", choices.len());
         return Err(cursor.at("answer").expected(range));
     }
-    Ok(Some(Question {
-        text,
-        choices,
-        answer,
-    }))
+    Ok(Some(Question { text, choices, answer }))
 }
 
 /// The least and the greatest value of a condition, in the unit of its metric.

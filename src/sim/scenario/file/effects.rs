@@ -149,13 +149,8 @@ impl Parts<'_> {
             let text = "`traffic` or a payment fills the blocks, and `block_size` is not set";
             vec![(has_payments && model.block_size.is_none(), text)]
         });
-        for (key, rate) in [
-            ("upload", file.model.upload),
-            ("download", file.model.download),
-        ] {
-            add(key, is_flag(key) && is_limited(rate), &|| {
-                vec![links, contents]
-            });
+        for (key, rate) in [("upload", file.model.upload), ("download", file.model.download)] {
+            add(key, is_flag(key) && is_limited(rate), &|| vec![links, contents]);
         }
         add("gamma", model.gamma.is_some(), &|| {
             let forces_ties = self.attackers.iter().any(|role| !role.kind.is_race());
@@ -180,20 +175,12 @@ impl Parts<'_> {
             config.backend == BackendKind::Simulator,
             "the simulator runs the scenario, because real nodes have delays of their own",
         );
-        for (key, delay) in [
-            ("hop_delay", model.hop),
-            ("validation_delay", model.validation),
-        ] {
-            add(key, is_flag(key) || delay > MAX_REAL_DELAY, &|| {
-                vec![simulator]
-            });
+        for (key, delay) in [("hop_delay", model.hop), ("validation_delay", model.validation)] {
+            add(key, is_flag(key) || delay > MAX_REAL_DELAY, &|| vec![simulator]);
         }
         let has_reaction = is_flag("reaction_delay") || model.reaction > MAX_REAL_DELAY;
         add("reaction_delay", has_reaction, &|| {
-            vec![
-                simulator,
-                (!self.attackers.is_empty(), "a node has a strategy"),
-            ]
+            vec![simulator, (!self.attackers.is_empty(), "a node has a strategy")]
         });
         effects
     }

@@ -71,9 +71,7 @@ impl InputReader<'_> {
         // The reader allocates as many bytes as it may read.
         let text = fs::metadata(&path).and_then(|file| read_text(&path, file.len().min(max_bytes)));
         let text = text.map_err(|error| format!("cannot read {shown}: {error}"))?;
-        self.inputs
-            .files
-            .push((path, SipHasher13::new().hash(text.as_bytes())));
+        self.inputs.files.push((path, SipHasher13::new().hash(text.as_bytes())));
         // macOS can store an accent as a character of its own.
         match text.is_ascii() || is_nfc(&text) {
             true => Ok((shown, text)),

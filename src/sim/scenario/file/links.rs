@@ -54,21 +54,13 @@ impl Names<'_> {
     }
 
     fn linked_node(self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
-        self.check_linked(self.node(node, cursor)?)
-            .map_err(|error| cursor.invalid(error))
+        self.check_linked(self.node(node, cursor)?).map_err(|error| cursor.invalid(error))
     }
 
     /// The nodes of a group or a range, or a single node.
     fn linked_range(self, nodes: &NodeRef, cursor: Cursor<'_>) -> Parsed<RangeInclusive<usize>> {
-        let nodes = self
-            .names
-            .nodes(nodes)
-            .map_err(|error| cursor.invalid(error))?;
-        match self
-            .attackers
-            .iter()
-            .any(|role| !role.is_linked && nodes.contains(&role.node))
-        {
+        let nodes = self.names.nodes(nodes).map_err(|error| cursor.invalid(error))?;
+        match self.attackers.iter().any(|role| !role.is_linked && nodes.contains(&role.node)) {
             true => Err(cursor.invalid(NO_LINKS)),
             false => Ok(nodes),
         }
@@ -76,9 +68,7 @@ impl Names<'_> {
 
     fn linked_nodes(self, nodes: &[NodeRef], list: Cursor<'_>) -> Parsed<Vec<usize>> {
         let nodes = nodes.iter().zip(list.items());
-        nodes
-            .map(|(node, cursor)| self.linked_node(node, cursor))
-            .collect()
+        nodes.map(|(node, cursor)| self.linked_node(node, cursor)).collect()
     }
 
     /// Returns the change with the numbers of its nodes.
@@ -157,9 +147,7 @@ pub(super) fn topology(
     } else if size == names.names.len() {
         return Ok(named);
     }
-    let count = named
-        .link_count(linked.len())
-        .map_err(|error| cursor.problem(error))?;
+    let count = named.link_count(linked.len()).map_err(|error| cursor.problem(error))?;
     limits::check_link_count(count, backend).map_err(|error| cursor.problem(error))?;
     let edges = named.edges(linked.len(), seed);
     let edges = edges.map_err(|error| cursor.problem(error))?.into_iter();
@@ -176,19 +164,11 @@ fn between(
     if all_pairs {
         let is_repeated = |x: usize, y: usize| x >= y && a.contains(&y) && b.contains(&x);
         let pairs = iproduct!(a.clone(), b.clone()).filter(|(x, y)| !is_repeated(*x, *y));
-        return pairs
-            .map(|(x, y)| edge(x, y))
-            .take(MAX_SIMULATED_LINKS + 1)
-            .collect();
+        return pairs.map(|(x, y)| edge(x, y)).take(MAX_SIMULATED_LINKS + 1).collect();
     }
     let lower = (*a.start().min(b.start()), 0)..(a.end().min(b.end()) + 1, 0);
     let joins = |(x, y): &Edge| a.contains(x) && b.contains(y) || a.contains(y) && b.contains(x);
-    desired
-        .links
-        .range(lower)
-        .map(|(edge, _)| *edge)
-        .filter(joins)
-        .collect()
+    desired.links.range(lower).map(|(edge, _)| *edge).filter(joins).collect()
 }
 
 /// Applies the `[[link]]` tables to `desired`, and adds their changes to `config`.
@@ -217,9 +197,7 @@ pub(super) fn apply_tables(
         if edges.is_empty() && !is_done {
             // The error for a single link names its cause.
             if is_pair {
-                desired
-                    .change_link(change)
-                    .map_err(|error| table.problem(error))?;
+                desired.change_link(change).map_err(|error| table.problem(error))?;
             }
             let LinkChange { a, b, .. } = change;
             return Err(table.problem(format!(
@@ -234,9 +212,7 @@ pub(super) fn apply_tables(
             )));
         }
         for edge in edges {
-            desired
-                .set_link(edge, change.settings())
-                .map_err(|error| table.problem(error))?;
+            desired.set_link(edge, change.settings()).map_err(|error| table.problem(error))?;
             config.links.push((edge, change.settings()));
         }
     }

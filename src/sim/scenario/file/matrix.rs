@@ -92,11 +92,8 @@ fn columns(
     body: &[(u64, StringRecord)],
 ) -> Result<Vec<(usize, String)>, Fault> {
     // R writes no cell above the names of the rows.
-    let shift = usize::from(
-        header
-            .get(label.0)
-            .is_some_and(|cell| is_same_name(clean(cell), label.1)),
-    );
+    let shift =
+        usize::from(header.get(label.0).is_some_and(|cell| is_same_name(clean(cell), label.1)));
     let mut columns: Vec<(usize, String)> = Vec::new();
     let column = |index| body.iter().filter_map(move |(_, row)| row.get(index));
     let is_region = |(index, name): &(usize, &str)| {
@@ -128,10 +125,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
     let label = label.ok_or(no_layout(header_line))?;
     // Without names, the first row and the first column of a symmetric matrix would pass for them.
     if is_latency(header.get(label.0).unwrap_or_default()) {
-        return Err((
-            (header_line, label.0 + 1),
-            format!("the regions need names; {LAYOUT}"),
-        ));
+        return Err(((header_line, label.0 + 1), format!("the regions need names; {LAYOUT}")));
     }
     let mut columns = columns(&header, header_line, label, &body)?;
     columns.sort_by_key(|(index, _)| index.abs_diff(label.0));
@@ -149,15 +143,9 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
     for (line, row) in &body {
         let name = clean(row.get(label.0).unwrap_or_default());
         let fault = |message| ((*line, label.0 + 1), message);
-        let from = columns
-            .iter()
-            .position(|(_, other)| is_same_name(name, other));
-        let from = from.ok_or_else(|| {
-            fault(format!(
-                "the header has no region {}; {LAYOUT}",
-                shown(name)
-            ))
-        })?;
+        let from = columns.iter().position(|(_, other)| is_same_name(name, other));
+        let from = from
+            .ok_or_else(|| fault(format!("the header has no region {}; {LAYOUT}", shown(name))))?;
         if lines[from].replace(*line).is_some() {
             return Err(fault(format!("the region {} has two rows", shown(name))));
         }
@@ -169,12 +157,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
         }
     }
     let region = |(from, (column, name)): (usize, &(usize, String))| {
-        let no_row = || {
-            (
-                (header_line, column + 1),
-                format!("the region {} has no row", shown(name)),
-            )
-        };
+        let no_row =
+            || ((header_line, column + 1), format!("the region {} has no row", shown(name)));
         let line = lines[from].ok_or_else(no_row)?;
         let latencies = columns.iter().enumerate().map(|(to, (column, other))| {
             let micros = match (given[from][to], given[to][from]) {
@@ -211,10 +195,7 @@ mod tests {
     fn matrix_is_read_as_spreadsheets_and_scripts_save_it() {
         let expected =
             parse("region,north,South Pole\nnorth,10,80.5\nSouth Pole,80.5,0\n").unwrap();
-        assert_eq!(
-            expected[0].latencies,
-            [10_000, 80_500].map(Duration::from_micros)
-        );
+        assert_eq!(expected[0].latencies, [10_000, 80_500].map(Duration::from_micros));
         for text in [
             ";north;South Pole\r\nnorth;10;80,5\r\nSouth Pole;80,5;0\r\n;;\r\n",
             ",north,South Pole\nnorth,10,80.5\nSouth Pole,0,0\n",
@@ -235,34 +216,19 @@ mod tests {
             ("", (1, 1), "expected a header"),
             (",a,b\n", (1, 1), "expected a header"),
             ("2,55,100\n55,5,140\n100,140,4\n", (1, 1), "need names"),
-            (
-                "a,b,c\n2,55,100\n55,5,140\n100,140,4\n",
-                (2, 1),
-                "no region \"2\"",
-            ),
+            ("a,b,c\n2,55,100\n55,5,140\n100,140,4\n", (2, 1), "no region \"2\""),
             (",a,A\na,1,2\n", (1, 3), "twice"),
             (",a,b\na,1,2\n", (1, 3), "\"b\" has no row"),
             (",a,b\na,1,2\n\nc,2,1\n", (4, 1), "no region \"c\""),
             (",a,b\na,1,2\na,2,1\n", (3, 1), "two rows"),
-            (
-                ",a,b\na,1,fast\nb,2,1\n",
-                (2, 3),
-                "invalid latency \"fast\"",
-            ),
+            (",a,b\na,1,fast\nb,2,1\n", (2, 3), "invalid latency \"fast\""),
             (",a,b\na,1,2\nb,-2,1\n", (3, 2), "invalid latency"),
             (",a,b\na,1,2,5\nb,2,1\n", (2, 4), "no region above"),
-            (
-                ",a,b\na,1\nb,,1\n",
-                (2, 3),
-                "between \"a\" and \"b\" is missing",
-            ),
+            (",a,b\na,1\nb,,1\n", (2, 3), "between \"a\" and \"b\" is missing"),
             (";a;b\na;1;1.250\nb;;1\n", (2, 3), "thousands separator"),
         ] {
             let (at, message) = parse(text).unwrap_err();
-            assert!(
-                at == position && message.contains(cause),
-                "{text}: {at:?} {message}"
-            );
+            assert!(at == position && message.contains(cause), "{text}: {at:?} {message}");
         }
     }
 }

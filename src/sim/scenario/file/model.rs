@@ -22,14 +22,8 @@ use crate::model::values::{Bandwidth, NodeBandwidth};
 const MAX_MATRIX_BYTES: u64 = 8 << 20;
 /// The regions that an error lists.
 const MAX_LISTED: usize = 12;
-const SIMULATED_KEYS: [&str; 6] = [
-    "gamma",
-    "block_size",
-    "miss_rate",
-    "miss_size",
-    "upload",
-    "download",
-];
+const SIMULATED_KEYS: [&str; 6] =
+    ["gamma", "block_size", "miss_rate", "miss_size", "upload", "download"];
 
 /// Rejects any of these keys of a table, unless the simulator will run the scenario.
 pub(super) fn need_simulator(table: Cursor<'_>, keys: &[&str], backend: BackendKind) -> Parsed<()> {
@@ -82,11 +76,7 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
         // The steps decide this.
         signs_payments: false,
         hop: delay(table.hop_delay, "hop_delay", default.hop)?,
-        validation: delay(
-            table.validation_delay,
-            "validation_delay",
-            default.validation,
-        )?,
+        validation: delay(table.validation_delay, "validation_delay", default.validation)?,
         reaction: delay(table.reaction_delay, "reaction_delay", default.reaction)?,
         gamma: table.gamma.map(|gamma| gamma.0),
         ties,
@@ -105,12 +95,10 @@ fn table(name: &str, reader: &mut InputReader<'_>, cursor: Cursor<'_>) -> Parsed
         reader.inputs.has_simblock_regions = regions::is_simblock(name);
         return Ok(regions);
     }
-    let (shown, text) = reader
-        .read(name, cursor, MAX_MATRIX_BYTES)
-        .map_err(|error| {
-            let tables = regions::TABLES;
-            cursor.invalid(format!("expected {tables} or a CSV file, but {error}"))
-        })?;
+    let (shown, text) = reader.read(name, cursor, MAX_MATRIX_BYTES).map_err(|error| {
+        let tables = regions::TABLES;
+        cursor.invalid(format!("expected {tables} or a CSV file, but {error}"))
+    })?;
     matrix::parse(&text).map_err(|((line, column), message)| {
         cursor.invalid(format!("{shown}, line {line}, column {column}: {message}"))
     })
@@ -118,9 +106,7 @@ fn table(name: &str, reader: &mut InputReader<'_>, cursor: Cursor<'_>) -> Parsed
 
 /// The error lists the regions.
 fn find(regions: &[Region], name: &str) -> Result<usize, String> {
-    let found = regions
-        .iter()
-        .position(|region| is_same_name(&region.name, name));
+    let found = regions.iter().position(|region| is_same_name(&region.name, name));
     found.ok_or_else(|| {
         let names = regions.iter().map(|region| escape_controls(&region.name));
         let mut names = Vec::from_iter(names.take(MAX_LISTED));
@@ -146,12 +132,7 @@ pub(super) fn placement(
     let is_used = !file.region.is_empty()
         || rows().any(|(_, row)| row.region.as_deref().is_some_and(is_region))
         || file.node.iter().any(|node| node.region.is_some());
-    let Some(name) = file
-        .network
-        .regions
-        .as_deref()
-        .or(is_used.then_some(DEFAULT_TABLE))
-    else {
+    let Some(name) = file.network.regions.as_deref().or(is_used.then_some(DEFAULT_TABLE)) else {
         return Ok(None);
     };
     let (network, cursor) = (&file.network, root.at("network").at("regions"));
@@ -165,43 +146,32 @@ pub(super) fn placement(
         && has_bandwidths();
     let longest = regions.iter().flat_map(|region| &region.latencies).max();
     let others = [network.latency, network.jitter].into_iter().flatten();
-    let longest = others.fold(*longest.unwrap_or(&Duration::ZERO), |sum, delay| {
-        sum.saturating_add(delay.0)
-    });
+    let longest =
+        others.fold(*longest.unwrap_or(&Duration::ZERO), |sum, delay| sum.saturating_add(delay.0));
     limits::check_delay(longest, backend).map_err(|error| cursor.invalid(error))?;
     for region in &mut regions {
-        set_bandwidth(
-            &mut region.bandwidth,
-            [file.model.upload, file.model.download],
-        );
+        set_bandwidth(&mut region.bandwidth, [file.model.upload, file.model.download]);
     }
     let mut changed = Vec::new();
     for (table, cursor) in file.region.iter().zip(root.at("region").items()) {
         need_simulator(cursor, &["upload", "download"], backend)?;
         let index = find(&regions, &table.name).map_err(|all| cursor.at("name").expected(all))?;
         if changed.contains(&index) {
-            return Err(cursor
-                .at("name")
-                .invalid("an earlier [[region]] has this name"));
+            return Err(cursor.at("name").invalid("an earlier [[region]] has this name"));
         }
         changed.push(index);
         let region = &mut regions[index];
         set_bandwidth(&mut region.bandwidth, [table.upload, table.download]);
         region.weight = table.weight.map_or(region.weight, |weight| weight.0);
         if regions.iter().all(|region| region.weight == 0.0) {
-            return Err(cursor
-                .at("weight")
-                .invalid("at least one region needs a weight above 0"));
+            return Err(cursor.at("weight").invalid("at least one region needs a weight above 0"));
         }
     }
     let mut given = vec![None; nodes.names.len()];
     if let Some(file) = &nodes.file {
         for (node, row) in &file.rows {
             let unknown = |name, all| {
-                file.error(
-                    row,
-                    format!("unknown region {}: expected {all}", shown(name)),
-                )
+                file.error(row, format!("unknown region {}: expected {all}", shown(name)))
             };
             let index = row
                 .region
@@ -219,11 +189,7 @@ pub(super) fn placement(
         }
     }
     reader.inputs.names_regions = given.iter().any(Option::is_some) && !gives_only_latencies;
-    Ok(Some(Placement::new(
-        regions,
-        &given,
-        network.topology_seed(),
-    )))
+    Ok(Some(Placement::new(regions, &given, network.topology_seed())))
 }
 
 /// Returns [`Model::bandwidths`]. Real nodes get only the latencies of a table.
@@ -242,10 +208,9 @@ pub(super) fn bandwidths(
             if backend == BackendKind::Nodes
                 && row.bandwidth.iter().flatten().any(|bits| bits.0.is_some())
             {
-                return Err(file.error(
-                    row,
-                    format!("`upload` or `download`: {}", limits::ONLY_SIMULATED),
-                ));
+                return Err(
+                    file.error(row, format!("`upload` or `download`: {}", limits::ONLY_SIMULATED))
+                );
             }
             set_bandwidth(&mut all[node - 1], row.bandwidth);
         }
@@ -253,10 +218,7 @@ pub(super) fn bandwidths(
     for described in &nodes.tables {
         need_simulator(described.cursor, &["upload", "download"], backend)?;
         for bandwidth in &mut all[described.indices()] {
-            set_bandwidth(
-                bandwidth,
-                [described.table.upload, described.table.download],
-            );
+            set_bandwidth(bandwidth, [described.table.upload, described.table.download]);
         }
     }
     if backend == BackendKind::Nodes || all.iter().all(|own| *own == NodeBandwidth::default()) {

@@ -52,15 +52,10 @@ pub(super) fn validate(
         model.known_gamma(),
     )?;
     let is_program = |node| {
-        attackers
-            .iter()
-            .any(|role| role.node == node && matches!(role.kind, Kind::External(_)))
+        attackers.iter().any(|role| role.node == node && matches!(role.kind, Kind::External(_)))
     };
     if nodes.tables.iter().any(|described| {
-        described
-            .cursor
-            .get("strategy")
-            .is_some_and(|it| reader.is_flag(it))
+        described.cursor.get("strategy").is_some_and(|it| reader.is_flag(it))
             && described.nodes.clone().all(is_program)
     }) {
         reader.inputs.doubts.push(
@@ -68,29 +63,17 @@ pub(super) fn validate(
                 .to_owned(),
         );
     }
-    for described in nodes
-        .tables
-        .iter()
-        .filter(|described| described.table.linked == Some(true))
-    {
+    for described in nodes.tables.iter().filter(|described| described.table.linked == Some(true)) {
         model::need_simulator(described.cursor, &["linked"], backend)?;
     }
     let linked = attackers.iter().filter(|role| role.is_linked);
     model.linked_attackers = linked.map(|role| role.node).collect();
-    let names = Names {
-        names: &nodes.names,
-        attackers: &attackers,
-    };
+    let names = Names { names: &nodes.names, attackers: &attackers };
     let block_time = network.block_time.map(|time| time.0);
     let spacing = block_time.unwrap_or(DEFAULT_BLOCK_TIME);
     limits::check_block_time(spacing, backend)
         .map_err(|error| cursor.at("block_time").invalid(error))?;
-    check_link_values(
-        [network.latency, network.jitter],
-        network.bandwidth,
-        cursor,
-        backend,
-    )?;
+    check_link_values([network.latency, network.jitter], network.bandwidth, cursor, backend)?;
     let traffic = network.traffic.map_or(0.0, |rate| rate.0);
     limits::check_traffic(traffic, backend).map_err(|error| cursor.at("traffic").invalid(error))?;
     let mining = network.mining.unwrap_or(true);
@@ -98,24 +81,14 @@ pub(super) fn validate(
     let (topology, links) = if let Some(list) = link_file {
         // The default of a built-in scenario is no statement about the user's file.
         let is_own = Source::built_in(&reader.source.name).is_none();
-        let states = |key| {
-            root.at("network")
-                .get(key)
-                .is_some_and(|it| is_own || reader.is_flag(it))
-        };
+        let states =
+            |key| root.at("network").get(key).is_some_and(|it| is_own || reader.is_flag(it));
         let has_regions = states("regions") || reader.inputs.names_regions;
         let has_default = states("latency") || has_regions || is_own && placement.is_some();
         list.check_weights(has_default)?;
-        let mut links = list.links(
-            names.names,
-            |node| names.check_linked(node),
-            backend,
-            &mut reader.inputs,
-        )?;
-        reader
-            .inputs
-            .doubts
-            .extend(missing_latency(&links, file, root, has_default));
+        let mut links =
+            list.links(names.names, |node| names.check_linked(node), backend, &mut reader.inputs)?;
+        reader.inputs.doubts.extend(missing_latency(&links, file, root, has_default));
         reader.inputs.has_simblock_regions &= links.iter().any(|(_, link)| link.latency.is_none());
         let edges = links.iter().map(|(edge, _)| *edge).collect();
         links.retain(|(_, settings)| *settings != LinkSettings::default());
@@ -190,9 +163,7 @@ pub(super) fn validate(
             names.names[role.node - 1]
         ));
     }
-    inputs
-        .doubts
-        .extend(unusable_delays(&config, &desired, &attackers));
+    inputs.doubts.extend(unusable_delays(&config, &desired, &attackers));
     Ok((config, desired, attackers))
 }
 
@@ -228,15 +199,9 @@ fn missing_latency(
     root: Cursor<'_>,
     has_default: bool,
 ) -> Option<String> {
-    let blanks = links
-        .iter()
-        .filter(|(_, link)| link.latency.is_none())
-        .count();
+    let blanks = links.iter().filter(|(_, link)| link.latency.is_none()).count();
     let adds_links = links::adds_nodes(root)
-        || file
-            .link
-            .iter()
-            .any(|link| link.up == Some(true) && link.latency.is_none());
+        || file.link.iter().any(|link| link.up == Some(true) && link.latency.is_none());
     ((blanks > 0 || adds_links) && blanks < links.len() && !has_default).then(|| {
         let which = match blanks {
             0 => "the links that the scenario adds".to_owned(),
@@ -303,9 +268,7 @@ fn chain(table: &ChainTable, cursor: Cursor<'_>, block_time: Duration) -> Parsed
             maturity: table.maturity.map_or(default.maturity, |blocks| blocks.0),
             max_block_size: (table.max_block_size).map_or(default.max_block_size, |size| size.0),
             retargeting: table.retarget.unwrap_or_default(),
-            half_life: table
-                .half_life
-                .map(|time| time.0.as_secs_f64().round() as u32),
+            half_life: table.half_life.map(|time| time.0.as_secs_f64().round() as u32),
         };
         lab_chain(SCENARIO_CHAIN, block_time, parameters)
     };

@@ -44,11 +44,7 @@ pub(super) fn number<'a>(
         let count = count.map_or(Ok(1), |count| count.read(cursor.at("count"), backend))?;
         let first = last + 1;
         last = last.saturating_add(count);
-        described.push(Described {
-            table,
-            cursor,
-            nodes: first..=last,
-        });
+        described.push(Described { table, cursor, nodes: first..=last });
     }
     Ok(described)
 }
@@ -104,23 +100,13 @@ pub(super) fn build<'a>(
     }
     let key = cursor.get("nodes").unwrap_or(cursor.at("links"));
     check_node_count(names.len(), backend).map_err(|error| key.invalid(error))?;
-    let named = names
-        .iter()
-        .cloned()
-        .zip(shares(names.len(), &tables, file.as_ref())?);
-    let configs: Vec<_> = named
-        .map(|(name, share)| LabNodeConfig { name, share })
-        .collect();
+    let named = names.iter().cloned().zip(shares(names.len(), &tables, file.as_ref())?);
+    let configs: Vec<_> = named.map(|(name, share)| LabNodeConfig { name, share }).collect();
     if let Some(group) = remaining_group(&configs, names.groups(), described) {
         let added = names.push_group(group);
         added.map_err(|error| cursor.problem(error))?;
     }
-    Ok(Nodes {
-        configs,
-        names,
-        tables,
-        file,
-    })
+    Ok(Nodes { configs, names, tables, file })
 }
 
 /// The number of nodes that `nodes` or the tables state.
@@ -168,10 +154,7 @@ fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
         }
         let mut push = |name: String| {
             let nodes = described.nodes.clone();
-            let group = NodeGroup {
-                name: name.clone(),
-                nodes,
-            };
+            let group = NodeGroup { name: name.clone(), nodes };
             names.push_group(group).map(|()| name)
         };
         // A group is named after its region, unless that name is invalid or in use.

@@ -5,9 +5,8 @@ use crate::model::names::NodeNames;
 use crate::model::values::NodeRef;
 
 /// The keys of a scenario whose values can be nodes.
-const NODE_KEYS: [&str; 11] = [
-    "a", "b", "node", "peer", "peers", "from", "to", "via", "learner", "groups", "topology",
-];
+const NODE_KEYS: [&str; 11] =
+    ["a", "b", "node", "peer", "peers", "from", "to", "via", "learner", "groups", "topology"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Numbers {
@@ -59,11 +58,9 @@ impl Numbers {
         }
         references.iter().find_map(|reference| {
             let number = reference.split('-').next()?.trim().parse().ok()?;
-            let [position, label] = [
-                Self::default().node(number, names)?,
-                self.node(number, names)?,
-            ]
-            .map(|node| &names[node - 1]);
+            let [position, label] =
+                [Self::default().node(number, names)?, self.node(number, names)?]
+                    .map(|node| &names[node - 1]);
             (position != label).then(|| {
                 format!(
                     "the number {number} means {position} in the scenario, where it is a \

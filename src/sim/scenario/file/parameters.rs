@@ -47,12 +47,7 @@ impl<'a> Override<'a> {
         let literal = (whole.map(|number: i64| number.to_string()))
             .or(float.map(|number| format!("{number:?}")))
             .or(text.parse().ok().map(|flag: bool| flag.to_string()));
-        Self {
-            key,
-            text,
-            offset,
-            literal,
-        }
+        Self { key, text, offset, literal }
     }
 
     /// Returns the `KEY=TEXT` of the flag to which a position belongs.
@@ -76,9 +71,7 @@ impl<'a> Override<'a> {
         let found = SETTABLE.iter().find_map(|(section, keys)| {
             let bare = self.key.strip_prefix(&format!("{section}."));
             let key = bare.unwrap_or(self.key);
-            keys.iter()
-                .any(|known| known == key)
-                .then_some((*section, key))
+            keys.iter().any(|known| known == key).then_some((*section, key))
         });
         found.ok_or_else(|| {
             let parameters = match parameters {
@@ -167,9 +160,7 @@ fn entry<'t, 'a>(table: &'t mut Tree<'a>, key: &'a str) -> &'t mut Tree<'a> {
         unreachable!("the caller has checked that this is a table");
     };
     let empty = Spanned::new(span.clone(), DeValue::Table(DeTable::new()));
-    entries
-        .entry(Spanned::new(span, Cow::Borrowed(key)))
-        .or_insert(empty)
+    entries.entry(Spanned::new(span, Cow::Borrowed(key))).or_insert(empty)
 }
 
 /// Replaces every string of the form `"$name"` with that parameter's value and position. Returns
@@ -204,10 +195,7 @@ fn substitute(tree: &mut Tree<'_>) -> Parsed<BTreeSet<String>> {
 
 /// Collects each `"$name"` with its name.
 fn find_references<'t, 'a>(value: &'t mut Tree<'a>, found: &mut Vec<(String, &'t mut Tree<'a>)>) {
-    let name = value
-        .get_ref()
-        .as_str()
-        .and_then(|text| text.strip_prefix('$'));
+    let name = value.get_ref().as_str().and_then(|text| text.strip_prefix('$'));
     if let Some(name) = name.filter(|name| is_identifier(name)) {
         return found.push((name.to_owned(), value));
     }
@@ -223,7 +211,5 @@ fn find_references<'t, 'a>(value: &'t mut Tree<'a>, found: &mut Vec<(String, &'t
 
 fn is_identifier(name: &str) -> bool {
     name.starts_with(|first: char| first.is_alphabetic() || first == '_')
-        && name
-            .chars()
-            .all(|c| c.is_alphanumeric() || "_-".contains(c))
+        && name.chars().all(|c| c.is_alphanumeric() || "_-".contains(c))
 }

@@ -70,10 +70,7 @@ fn parse(
     let mut file: File = deserialize(root)?;
     file.network.seed = Some(Whole(file.network.seed() + repeat));
     let validate = |may_rotate| -> Parsed<_> {
-        let mut reader = InputReader {
-            source,
-            inputs: Inputs::default(),
-        };
+        let mut reader = InputReader { source, inputs: Inputs::default() };
         let (mut config, desired, attackers) =
             network::validate(&file, root, &mut reader, programs, backend, may_rotate)?;
         let shapes = Links::of(&desired);

@@ -70,11 +70,9 @@ fn remove_null(schema: &mut Schema) {
 
 /// Lets `"$name"` stand for the values that do not accept every string anyway.
 fn allow_parameter(schema: &mut Schema) {
-    for (kind, pattern) in [
-        ("boolean", PARAMETER),
-        ("number", PARAMETER),
-        ("integer", PARAMETER_OR_DIGITS),
-    ] {
+    for (kind, pattern) in
+        [("boolean", PARAMETER), ("number", PARAMETER), ("integer", PARAMETER_OR_DIGITS)]
+    {
         let types = schema.get("type");
         if types == Some(&json!(kind)) || types == Some(&json!([kind])) {
             schema.insert("type".to_owned(), json!([kind, "string"]));

@@ -47,12 +47,7 @@ pub(super) fn validate(
         }
     };
     for described in tables {
-        let open = Vec::from_iter(
-            described
-                .nodes
-                .clone()
-                .filter(|node| !kinds.contains_key(node)),
-        );
+        let open = Vec::from_iter(described.nodes.clone().filter(|node| !kinds.contains_key(node)));
         if let Some(&first) = open.first()
             && let Some(kind) = kind(described.table, described.cursor, &nodes[first - 1], gamma)?
         {
@@ -68,10 +63,7 @@ pub(super) fn validate(
             let reason = "the attacker and the honest nodes both need some of the hash rate";
             return Err(problem(node, "share", reason));
         } else if (roles.len() + 1) * nodes.len() > MAX_CONTACTS {
-            let most = format!(
-                "at most {} of so many nodes can have a strategy",
-                roles.len()
-            );
+            let most = format!("at most {} of so many nodes can have a strategy", roles.len());
             return Err(problem(node, "count", &most));
         }
         let described = tables.iter().find(|table| table.nodes.contains(&node));
@@ -79,22 +71,13 @@ pub(super) fn validate(
         let is_linked = described.is_some_and(|table| table.table.linked == Some(true));
         let peers = match listed {
             Some(_) if is_linked => {
-                return Err(problem(
-                    node,
-                    "peers",
-                    "the links of this attacker give its peers",
-                ));
+                return Err(problem(node, "peers", "the links of this attacker give its peers"));
             }
             Some((list, table)) => peers(list, table.at("peers"), names, &kinds)?,
             None => Arc::clone(&honest),
         };
         let kind = kind.clone();
-        roles.push(Role {
-            node,
-            kind,
-            peers,
-            is_linked,
-        });
+        roles.push(Role { node, kind, peers, is_linked });
     }
     Ok(roles)
 }
@@ -104,10 +87,7 @@ fn given_programs(programs: &[GivenProgram], names: &NodeNames) -> Parsed<BTreeM
     for (nodes, program) in programs {
         let nodes = names.nodes(nodes);
         for node in nodes.map_err(|error| Problem::new(PROGRAM_OFFSET, error))? {
-            if kinds
-                .insert(node, Kind::External(Arc::clone(program)))
-                .is_some()
-            {
+            if kinds.insert(node, Kind::External(Arc::clone(program))).is_some() {
                 let message = format!("node {node} ({}) is given two programs", names[node - 1]);
                 return Err(Problem::new(PROGRAM_OFFSET, message));
             }
@@ -153,10 +133,7 @@ fn kind(
     let give_up = |default| table.give_up.map_or(default, |depth| depth.0);
     let kind = match table.strategy.unwrap_or(StrategyName::Honest) {
         StrategyName::Honest => {
-            reject(
-                &["peers", "confirmations", "give_up", "rules"],
-                "a `strategy`",
-            )?;
+            reject(&["peers", "confirmations", "give_up", "rules"], "a `strategy`")?;
             return Ok(None);
         }
         StrategyName::Race => Kind::Race {
@@ -167,26 +144,17 @@ fn kind(
         StrategyName::Selfish => Kind::Selfish,
         StrategyName::LeadStubborn => Kind::LeadStubborn,
         StrategyName::EqualForkStubborn => Kind::EqualForkStubborn,
-        StrategyName::TrailStubborn => Kind::TrailStubborn {
-            give_up: give_up(DEFAULT_TRAIL_GIVE_UP),
-        },
+        StrategyName::TrailStubborn => {
+            Kind::TrailStubborn { give_up: give_up(DEFAULT_TRAIL_GIVE_UP) }
+        }
         StrategyName::Optimal if node.share >= 0.5 => {
             let reason = "\"optimal\" needs less than half of the hash rate; with more, the best \
                           strategy is never to adopt";
-            return Err(cursor
-                .get("share")
-                .unwrap_or(cursor.at("strategy"))
-                .invalid(reason));
+            return Err(cursor.get("share").unwrap_or(cursor.at("strategy")).invalid(reason));
         }
-        StrategyName::Optimal => Kind::Optimal {
-            share: node.share,
-            gamma: gamma.unwrap_or(0.0),
-        },
+        StrategyName::Optimal => Kind::Optimal { share: node.share, gamma: gamma.unwrap_or(0.0) },
         StrategyName::Rules => {
-            let rules = table
-                .rules
-                .as_ref()
-                .ok_or_else(|| cursor.missing("rules"))?;
+            let rules = table.rules.as_ref().ok_or_else(|| cursor.missing("rules"))?;
             Kind::Rules(rule_table(rules, cursor.at("rules"))?)
         }
         StrategyName::External => {
@@ -215,14 +183,7 @@ fn rule_table(tables: &[RuleTable], list: Cursor<'_>) -> Parsed<Arc<[Rule]>> {
     let rule = |table: &RuleTable| {
         let [private, public, lead] = [&table.private, &table.public, &table.lead]
             .map(|bounds| bounds.as_ref().map_or(ANY, |bounds| bounds.0.clone()));
-        Rule {
-            event: table.event,
-            private,
-            public,
-            lead,
-            tie: table.tie,
-            choice: table.r#do,
-        }
+        Rule { event: table.event, private, public, lead, tie: table.tie, choice: table.r#do }
     };
     let (table, items): (Arc<[Rule]>, _) = (tables.iter().map(rule).collect(), list.items());
     rules::check(&table).map_err(|fault| match fault {

@@ -18,18 +18,10 @@ const GROUPS: &str = "[[node]]\nname = 'pool'\ncount = 3\nshare = 0.6\n\
 
 /// Loads `text`, followed by a step that does nothing.
 fn load(text: &str, set: &[(&str, &str)], backend: BackendKind) -> Result<Scenario, String> {
-    let source = Source {
-        name: "test.toml".to_owned(),
-        text: format!("{text}\n[[step]]").into(),
-    };
+    let source = Source { name: "test.toml".to_owned(), text: format!("{text}\n[[step]]").into() };
     let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-    Scenario::from_source(
-        &source,
-        &Vec::from_iter(set.iter().map(owned)),
-        &[],
-        backend,
-    )
-    .map_err(|error| error.to_string())
+    Scenario::from_source(&source, &Vec::from_iter(set.iter().map(owned)), &[], backend)
+        .map_err(|error| error.to_string())
 }
 
 /// Returns the message for a text in which `^` marks the position that the error must name.
@@ -59,33 +51,18 @@ fn real_nodes_name_the_simulator_for_what_only_it_can_honour() {
     for (marked, limit) in [
         ("[network]\nnodes = ^513", "from 1 to 512, not 513"),
         ("[[node]]\ncount = ^513", "from 1 to 512, not 513"),
-        (
-            "[[node]]\ncount = 500\n[[node]]\ncount = ^13",
-            "1 to 512 nodes, not 513",
-        ),
-        (
-            "[network]\nnodes = 72\ntopology = ^'mesh'",
-            "2556 links, and the limit is 2500",
-        ),
-        (
-            "[network]\nblock_time = ^'1ms'",
-            "from 20ms to 3600s, not 1ms",
-        ),
+        ("[[node]]\ncount = 500\n[[node]]\ncount = ^13", "1 to 512 nodes, not 513"),
+        ("[network]\nnodes = 72\ntopology = ^'mesh'", "2556 links, and the limit is 2500"),
+        ("[network]\nblock_time = ^'1ms'", "from 20ms to 3600s, not 1ms"),
         ("[network]\nblock_time = ^'8760h'", "from 20ms to 3600s"),
         ("[network]\nlatency = ^'8760h'", "at most 2s"),
         ("[network]\njitter = ^'3s'", "at most 2s"),
-        (
-            "^[network]\nlatency = '2s'\njitter = '1s'",
-            "add up to at most 2s",
-        ),
+        ("^[network]\nlatency = '2s'\njitter = '1s'", "add up to at most 2s"),
         ("[network]\nbandwidth = ^'300bit'", "at least 10kbit"),
         ("[network]\ntraffic = ^1001", "from 0 to 1000"),
         ("[[link]]\na = 1\nb = 2\nlatency = ^'3s'", "at most 2s"),
         (&format!("{link}\nbandwidth = ^'1bit'"), "at least 10kbit"),
-        (
-            "[[step]]\naction = 'traffic'\nrate = ^1e6",
-            "from 0 to 1000",
-        ),
+        ("[[step]]\naction = 'traffic'\nrate = ^1e6", "from 0 to 1000"),
         ("[[step]]\nheight = ^1e9", "from 0 to 200000"),
         ("[end]\nblocks = ^100001", "from 1 to 100000"),
         ("[end]\nheight = ^1e9", "from 1 to 100000"),
@@ -99,10 +76,7 @@ fn real_nodes_name_the_simulator_for_what_only_it_can_honour() {
 
 #[test]
 fn value_that_no_back_end_can_honour_does_not_name_the_simulator() {
-    let endless = format!(
-        "[network]\nlatency = ^'{0}s'\njitter = '{0}s'",
-        u64::MAX / 3 * 2
-    );
+    let endless = format!("[network]\nlatency = ^'{0}s'\njitter = '{0}s'", u64::MAX / 3 * 2);
     for (marked, limit) in [
         ("[network]\nnodes = ^100001", "from 1 to 100000"),
         ("[[node]]\ncount = ^0", "from 1 to 100000"),
@@ -120,10 +94,7 @@ fn value_that_no_back_end_can_honour_does_not_name_the_simulator() {
     ] {
         let simulated = message(marked, Simulator);
         assert!(simulated.contains(limit), "{simulated}");
-        assert!(
-            !(simulated + &message(marked, Nodes)).contains("--simulate"),
-            "{marked}"
-        );
+        assert!(!(simulated + &message(marked, Nodes)).contains("--simulate"), "{marked}");
     }
 }
 
@@ -214,14 +185,8 @@ fn undescribed_nodes_of_a_large_network_form_a_group() {
     assert_eq!(groups(&of("", "256")), []);
     assert_eq!(groups(&of("", "100000")), [("nodes", 1..=100_000)]);
     assert_eq!(groups(&of(GROUPS, "257"))[2..], [("others", 7..=257)]);
-    assert_eq!(
-        groups(&of("[[node]]\nname = 'Others'", "300")),
-        [("others2", 2..=300)]
-    );
-    assert_eq!(
-        groups(&of("[[node]]\ncount = 300", "300")),
-        [("group1", 1..=300)]
-    );
+    assert_eq!(groups(&of("[[node]]\nname = 'Others'", "300")), [("others2", 2..=300)]);
+    assert_eq!(groups(&of("[[node]]\ncount = 300", "300")), [("group1", 1..=300)]);
 }
 
 #[test]
@@ -253,10 +218,7 @@ fn cut_takes_groups_and_ranges_in_a_step_and_in_a_live_lab() {
 fn peers_of_an_attacker_can_be_groups_and_ranges() {
     let text = format!("{GROUPS}[[node]]\nstrategy = 'selfish'\npeers = ['group3', '2-5']");
     let attacker = load(&text, &[], Nodes).unwrap().attackers.remove(0);
-    assert_eq!(
-        (attacker.node, attacker.peers.to_vec()),
-        (7, vec![5, 6, 2, 3, 4])
-    );
+    assert_eq!((attacker.node, attacker.peers.to_vec()), (7, vec![5, 6, 2, 3, 4]));
 }
 
 #[test]
@@ -296,18 +258,12 @@ fn misused_group_is_rejected_at_its_position() {
             "[[step]]\naction = 'shares'\nshares = ^[50, 50]",
             "6 nodes, or 3 with one for each group",
         ),
-        (
-            "[[node]]\nstrategy = 'selfish'\npeers = [^'6-7']",
-            "has no links",
-        ),
+        ("[[node]]\nstrategy = 'selfish'\npeers = [^'6-7']", "has no links"),
         ("[[node]]\nname = ^'POOL'", "used twice"),
         ("[[node]]\nname = ^'pool-2'", "used twice"),
         ("[[node]]\nname = ^'solo'\ncount = 2", "used twice"),
         ("[[node]]\nname = ^'12'\ncount = 2", "read as node numbers"),
-        (
-            "[network]\nnodes = ^5",
-            "describe 6 nodes, which is more than 5",
-        ),
+        ("[network]\nnodes = ^5", "describe 6 nodes, which is more than 5"),
     ] {
         let message = message(&format!("{GROUPS}{marked}"), Nodes);
         assert!(message.contains(expected), "{message}");
@@ -318,14 +274,8 @@ fn misused_group_is_rejected_at_its_position() {
 fn broken_strategy_is_rejected_at_its_position() {
     let rules = |rules: &str| format!("strategy = 'rules'\nrules = {rules}");
     for (marked, expected) in [
-        (
-            rules("^[]"),
-            "no rule applies when event = \"public\", private = 0, public = 1",
-        ),
-        (
-            rules("^[{ lead = '<0', do = 'adopt' }]"),
-            "private = 1, public = 0",
-        ),
+        (rules("^[]"), "no rule applies when event = \"public\", private = 0, public = 1"),
+        (rules("^[{ lead = '<0', do = 'adopt' }]"), "private = 1, public = 0"),
         (
             rules("[\n{ lead = '<0', do = 'adopt' },\n{ do = ^'override' }]"),
             "rule 2 also applies when event = \"public\", private = 1, public = 1",
@@ -334,45 +284,21 @@ fn broken_strategy_is_rejected_at_its_position() {
             rules("[{ lead = '<=0', do = ^'adopt' }, { do = 'wait' }]"),
             "needs a longer public chain",
         ),
-        (
-            rules("[{ do = 'wait' }, ^{ lead = 1, do = 'override' }]"),
-            "rule 2 never applies",
-        ),
-        (
-            rules("[^{ lead = '3..1', do = 'wait' }, { do = 'wait' }]"),
-            "rule 1 never applies",
-        ),
+        (rules("[{ do = 'wait' }, ^{ lead = 1, do = 'override' }]"), "rule 2 never applies"),
+        (rules("[^{ lead = '3..1', do = 'wait' }, { do = 'wait' }]"), "rule 1 never applies"),
         (
             rules("[{ private = 40, public = '<=41', do = ^'override' }, { do = 'wait' }]"),
             "private = 40, public = 40",
         ),
-        (
-            rules("[{ lead = ^'=>1', do = 'wait' }]"),
-            "a condition such as",
-        ),
+        (rules("[{ lead = ^'=>1', do = 'wait' }]"), "a condition such as"),
         (rules("[{ lead = ^101, do = 'wait' }]"), "from -100 to 100"),
         (rules("[{ ^led = 1, do = 'wait' }]"), "unknown key `led`"),
-        (
-            rules("[{ do = ^'publish' }]"),
-            "wait, adopt, match, override",
-        ),
+        (rules("[{ do = ^'publish' }]"), "wait, adopt, match, override"),
         (rules("[^{ lead = 1 }]"), "`do` is missing"),
-        (
-            "strategy = 'selfish'\n^rules = []".into(),
-            "needs strategy = \"rules\"",
-        ),
-        (
-            "strategy = 'optimal'\n^give_up = 2".into(),
-            "\"trail-stubborn\"",
-        ),
-        (
-            "strategy = 'optimal'\nshare = ^0.5".into(),
-            "less than half",
-        ),
-        (
-            "name = 'x'\nstrategy = ^'external'".into(),
-            "--strategy 'x=COMMAND'",
-        ),
+        ("strategy = 'selfish'\n^rules = []".into(), "needs strategy = \"rules\""),
+        ("strategy = 'optimal'\n^give_up = 2".into(), "\"trail-stubborn\""),
+        ("strategy = 'optimal'\nshare = ^0.5".into(), "less than half"),
+        ("name = 'x'\nstrategy = ^'external'".into(), "--strategy 'x=COMMAND'"),
         (
             "strategy = 'selfish'\nshare = ^0.5\n[[node]]\nstrategy = 'selfish'\nshare = 0.5"
                 .into(),
@@ -404,18 +330,10 @@ fn keys_that_real_nodes_cannot_honour_name_the_simulator() {
         "[chain]\nretarget = ^'bitcoin'",
         "[[step]]\naction = 'hash_rate'\nfactor = ^500",
     ] {
-        assert!(
-            message(marked, Nodes).contains("add --simulate"),
-            "{marked}"
-        );
+        assert!(message(marked, Nodes).contains("add --simulate"), "{marked}");
         load(&marked.replace('^', ""), &[], Simulator).unwrap();
     }
-    let real = load(
-        "[[node]]\nregion = 'japan'\n[model]\nrelay = 'flood'",
-        &[],
-        Nodes,
-    )
-    .unwrap();
+    let real = load("[[node]]\nregion = 'japan'\n[model]\nrelay = 'flood'", &[], Nodes).unwrap();
     assert!(real.config.model.bandwidths.is_empty());
 }
 
@@ -423,27 +341,12 @@ fn keys_that_real_nodes_cannot_honour_name_the_simulator() {
 fn wrong_region_or_model_is_rejected_at_its_position() {
     for (marked, expected) in [
         ("[[node]]\nregion = ^'mars'", "one of north-america, europe"),
-        (
-            "[network]\nregions = ^'internet-2030'",
-            "\"simblock-2015\" or a CSV file",
-        ),
-        (
-            "[[region]]\nname = 'japan'\n[[region]]\nname = ^'Japan'",
-            "an earlier",
-        ),
+        ("[network]\nregions = ^'internet-2030'", "\"simblock-2015\" or a CSV file"),
+        ("[[region]]\nname = 'japan'\n[[region]]\nname = ^'Japan'", "an earlier"),
         ("[model]\nblock_size = ^100", "at least 177 bytes"),
-        (
-            "[network]\ntraffic = 1\n[model]\nblock_size = ^1000",
-            "only one of them",
-        ),
-        (
-            "[network]\nblock_time = '1500ms'\n[chain]\nretarget = ^'quarry'",
-            "whole seconds",
-        ),
-        (
-            "[[step]]\naction = 'hash_rate'\nfactor = ^0",
-            "must stay from 0.01",
-        ),
+        ("[network]\ntraffic = 1\n[model]\nblock_size = ^1000", "only one of them"),
+        ("[network]\nblock_time = '1500ms'\n[chain]\nretarget = ^'quarry'", "whole seconds"),
+        ("[[step]]\naction = 'hash_rate'\nfactor = ^0", "must stay from 0.01"),
     ] {
         let message = message(marked, Simulator);
         assert!(message.contains(expected), "{message}");

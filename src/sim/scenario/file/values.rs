@@ -76,9 +76,7 @@ impl Quantity {
         match &self.0 {
             Value::String(text) => units::parse_duration(text).map_err(E::custom),
             Value::Integer(0) => Ok(Duration::ZERO),
-            _ => Err(expected(
-                "a duration with its unit, such as \"200ms\" or \"5s\"",
-            )),
+            _ => Err(expected("a duration with its unit, such as \"200ms\" or \"5s\"")),
         }
     }
 }
@@ -123,10 +121,7 @@ pub(super) struct Bounds(#[schemars(with = "NumberOrString")] pub(super) RangeIn
 
 impl Bounds {
     fn parse(text: &str) -> Option<RangeInclusive<i64>> {
-        let text = text
-            .replace('≤', "<=")
-            .replace('≥', ">=")
-            .replace(['−', '–'], "-");
+        let text = text.replace('≤', "<=").replace('≥', ">=").replace(['−', '–'], "-");
         let number =
             |text| parse_whole(text).filter(|number| (-MAX_BOUND..=MAX_BOUND).contains(number));
         let digits = text.trim_start_matches(['<', '>', '=', ' ']);
@@ -182,9 +177,7 @@ pub(super) struct Whole<T, const MIN: i64, const MAX: i64>(pub(super) T);
 
 impl<'de, T: TryFrom<i64>, const MIN: i64, const MAX: i64> Deserialize<'de> for Whole<T, MIN, MAX> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Quantity::deserialize(deserializer)?
-            .whole(MIN, MAX)
-            .map(Self)
+        Quantity::deserialize(deserializer)?.whole(MIN, MAX).map(Self)
     }
 }
 
@@ -211,10 +204,7 @@ impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> Limited<MIN, REAL, S
     /// The text, if it is the name of a file with an extension instead of a number.
     pub(super) fn as_path(&self) -> Option<&str> {
         let text = self.0.0.as_str()?;
-        text.rsplit_once('.')?
-            .1
-            .starts_with(char::is_alphabetic)
-            .then_some(text)
+        text.rsplit_once('.')?.1.starts_with(char::is_alphabetic).then_some(text)
     }
 
     pub(super) fn read<T: TryFrom<i64>>(

@@ -78,11 +78,7 @@ pub struct Played {
 impl Played {
     /// Describes a run whose network did not start.
     pub fn not_started(scenario: &Scenario, error: LabError) -> Self {
-        Self {
-            result: Err(error),
-            seen: Observations::new(scenario.roster()),
-            checks: Vec::new(),
-        }
+        Self { result: Err(error), seen: Observations::new(scenario.roster()), checks: Vec::new() }
     }
 }
 
@@ -110,11 +106,7 @@ pub(crate) async fn play_yielding<'a>(
     {
         player.report_failure(error).await;
     }
-    Played {
-        result,
-        seen: player.seen,
-        checks: player.checks,
-    }
+    Played { result, seen: player.seen, checks: player.checks }
 }
 
 struct Player<'a> {
@@ -151,10 +143,7 @@ impl<'a> Player<'a> {
         let now = backend.now();
         let mut seen = Observations::new(scenario.roster());
         if let [role] = &scenario.attackers[..]
-            && let Kind::Race {
-                confirmations,
-                give_up,
-            } = role.kind
+            && let Kind::Race { confirmations, give_up } = role.kind
         {
             seen.follow_race(confirmations, give_up);
         }
@@ -215,28 +204,18 @@ impl<'a> Player<'a> {
         }
         let skipped = &scenario.steps[self.done..];
         if let Some(lesson) = self.lesson.as_mut().filter(|_| !skipped.is_empty()) {
-            lesson.stop(
-                self.backend,
-                &LabError::invalid("the scenario has reached its [end]"),
-            );
+            lesson.stop(self.backend, &LabError::invalid("the scenario has reached its [end]"));
         }
         if !skipped.is_empty() {
-            let text = format!(
-                "the run ended before its last {}",
-                format::count(skipped.len(), "step")
-            );
+            let text =
+                format!("the run ended before its last {}", format::count(skipped.len(), "step"));
             self.backend.note(Level::Warning, text);
         }
-        self.checks.extend(
-            skipped
-                .iter()
-                .flat_map(|step| &step.assert)
-                .map(|assert| Check {
-                    condition: assert.to_string(),
-                    value: None,
-                    passed: false,
-                }),
-        );
+        self.checks.extend(skipped.iter().flat_map(|step| &step.assert).map(|assert| Check {
+            condition: assert.to_string(),
+            value: None,
+            passed: false,
+        }));
         self.finish().await?;
         if !self.ends_with_caption() {
             let assertions = scenario.assertions.iter();
@@ -260,11 +239,7 @@ impl<'a> Player<'a> {
         let had_attackers = !std::mem::take(&mut self.attackers).is_empty();
         let pause = Operation::Apply(Action::Mining { on: false });
         let is_paused = had_attackers && self.run(pause).await.is_ok();
-        if !self
-            .lesson
-            .as_mut()
-            .is_some_and(|lesson| lesson.stop(self.backend, error))
-        {
+        if !self.lesson.as_mut().is_some_and(|lesson| lesson.stop(self.backend, error)) {
             let text = match is_paused {
                 true => format!("the scenario cannot go on, and mining is paused: {error}"),
                 false => format!("the scenario cannot go on: {error}"),
@@ -275,10 +250,7 @@ impl<'a> Player<'a> {
 
     /// Returns false if the run ended first.
     async fn step(&mut self, step: &'a Step) -> Result<bool, LabError> {
-        let time = step
-            .at
-            .as_secs_f64()
-            .max(self.time() + step.after.as_secs_f64());
+        let time = step.at.as_secs_f64().max(self.time() + step.after.as_secs_f64());
         let waits = step.delays_audience || self.is_headless();
         if waits && !self.wait(time, &step.until, false).await? {
             return Ok(false);
@@ -404,8 +376,7 @@ impl<'a> Player<'a> {
             if self.counted_fraction() < 1.0 {
                 self.seen.timed_end = Some(self.backend.now());
             }
-            self.run(Operation::Apply(Action::Mining { on: false }))
-                .await?;
+            self.run(Operation::Apply(Action::Mining { on: false })).await?;
         }
         self.run(Operation::Settle).await?;
         if !self.attackers.is_empty() {
@@ -433,9 +404,7 @@ impl<'a> Player<'a> {
         if !end.is_set() {
             return self.done as f64 / self.scenario.steps.len() as f64;
         }
-        let time = end
-            .time
-            .map_or(0.0, |time| self.time() / time.as_secs_f64());
+        let time = end.time.map_or(0.0, |time| self.time() / time.as_secs_f64());
         self.counted_fraction().max(time)
     }
 
@@ -494,8 +463,7 @@ impl<'a> Player<'a> {
             } else {
                 f64::INFINITY
             };
-            self.read_records(ends_at.map_or(deadline, |at| at.min(deadline)))
-                .await?;
+            self.read_records(ends_at.map_or(deadline, |at| at.min(deadline))).await?;
         }
     }
 
@@ -655,20 +623,15 @@ impl<'a> Player<'a> {
         self.record(record)?;
         match &record.event {
             // The results would describe another network than the scenario does.
-            Event::Node {
-                node,
-                state: NodeState::Failed,
-                reason,
-                ..
-            } if self.is_headless() => {
+            Event::Node { node, state: NodeState::Failed, reason, .. } if self.is_headless() => {
                 let reason = reason.as_deref().unwrap_or("no reason is known");
                 Err(LabError::invalid(format!("node {node} failed: {reason}")))
             }
-            Event::Node {
-                node,
-                state: NodeState::Stopped,
-                ..
-            } if self.is_headless() && self.seen.network.attached => Err(LabError::NodeDown(*node)),
+            Event::Node { node, state: NodeState::Stopped, .. }
+                if self.is_headless() && self.seen.network.attached =>
+            {
+                Err(LabError::NodeDown(*node))
+            }
             Event::Block { .. } if self.seen.blocks.len() > MAX_BLOCKS => {
                 Err(LabError::invalid(format!(
                     "the run has passed {MAX_BLOCKS} blocks, which is the limit; give it an \

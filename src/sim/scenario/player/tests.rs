@@ -107,10 +107,7 @@ struct Discard;
 impl Recorder for Discard {}
 
 fn scenario(text: &str) -> Scenario {
-    let source = Source {
-        name: "test".to_owned(),
-        text: text.into(),
-    };
+    let source = Source { name: "test".to_owned(), text: text.into() };
     Scenario::from_source(&source, &[], &[], BackendKind::Nodes).unwrap()
 }
 

@@ -29,19 +29,14 @@ impl Strategy {
     /// Starts with both the attacker and the public network at `tip`.
     pub(crate) fn new(kind: &Kind, seat: &Seat, tip: BlockId) -> Result<Self, LabError> {
         let chooser = match *kind {
-            Kind::Race {
-                confirmations,
-                give_up,
-            } => Chooser::Race(Race::new(confirmations, give_up)),
+            Kind::Race { confirmations, give_up } => {
+                Chooser::Race(Race::new(confirmations, give_up))
+            }
             Kind::Optimal { share, gamma } => Chooser::Optimal(optimal::best(share, gamma)),
             Kind::External(ref program) => Chooser::External(program.start(seat)?),
             _ => Chooser::Fixed(kind.clone()),
         };
-        let tips = Tips {
-            private: tip,
-            public: tip,
-            published: 0,
-        };
+        let tips = Tips { private: tip, public: tip, published: 0 };
         Ok(Self { tips, chooser })
     }
 

@@ -79,12 +79,7 @@ impl Situation {
 
 impl fmt::Display for Situation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            event,
-            private,
-            public,
-            tie,
-        } = self;
+        let Self { event, private, public, tie } = self;
         let lead = self.lead();
         write!(
             f,
@@ -144,10 +139,7 @@ impl Tips {
                 let distance = |block: &BlockId| tree.work(*block).abs_diff(work);
                 let above = (distance(&below) > 0)
                     .then(|| tree.ancestor(self.private, tree.height(below) + 1));
-                let block = [below]
-                    .into_iter()
-                    .chain(above.flatten())
-                    .min_by_key(distance)?;
+                let block = [below].into_iter().chain(above.flatten()).min_by_key(distance)?;
                 if tree.work(block) != work && tree.contains(rival, block) {
                     return None;
                 }
@@ -156,11 +148,7 @@ impl Tips {
                 }
                 let publish = self.publish(tree, block);
                 let is_answer = event == Cause::Public && self.published == work;
-                Some(if is_answer {
-                    Move::Answer { block, rival }
-                } else {
-                    publish
-                })
+                Some(if is_answer { Move::Answer { block, rival } } else { publish })
             }
             Choice::Override => {
                 // The public nodes may not have switched to the last published block yet.

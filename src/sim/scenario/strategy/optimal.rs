@@ -106,22 +106,14 @@ impl Solver {
     /// Returns the policy's choice or else the best one, with its value.
     fn choose(&self, a: usize, h: usize, fork: Fork, policy: Policy<'_>) -> (Choice, f64) {
         let now = Situation {
-            event: if fork == Fork::Public {
-                Cause::Public
-            } else {
-                Cause::Found
-            },
+            event: if fork == Fork::Public { Cause::Public } else { Cause::Found },
             private: a as u32,
             public: h as u32,
             tie: matches!(fork, Fork::Tie | Fork::LateTie),
         };
         let with_value = |choice| (choice, self.value(a, h, fork, choice));
         if a.max(h) == self.solution.limit {
-            return with_value(if a > h {
-                Choice::Override
-            } else {
-                Choice::Adopt
-            });
+            return with_value(if a > h { Choice::Override } else { Choice::Adopt });
         } else if let Some(choice) = policy(now) {
             return with_value(choice);
         }
@@ -173,11 +165,7 @@ fn solve(alpha: f64, gamma: f64, limit: usize, policy: Policy<'_>) -> Solution {
         alpha,
         gamma,
         values: vec![0.0; states],
-        solution: Solution {
-            limit,
-            choices: vec![Choice::Wait; states],
-            revenue: 0.0,
-        },
+        solution: Solution { limit, choices: vec![Choice::Wait; states], revenue: 0.0 },
     };
     let mut before = (1.0, solver.cycle(1.0, policy));
     // No strategy earns more than this.

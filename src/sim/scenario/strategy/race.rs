@@ -28,12 +28,7 @@ pub(super) struct Race {
 
 impl Race {
     pub(super) const fn new(confirmations: u32, give_up: u32) -> Self {
-        Self {
-            confirmations,
-            give_up,
-            premined: None,
-            finished: None,
-        }
+        Self { confirmations, give_up, premined: None, finished: None }
     }
 
     pub(super) fn decide(&mut self, tree: &Tree, tips: &mut Tips) -> Option<Move> {

@@ -52,20 +52,12 @@ pub(crate) fn check(rules: &[Rule]) -> Result<(), Fault> {
             (Cause::Found, true, public > 0 && private > public),
         ];
         for (event, tie, _) in causes.into_iter().filter(|(.., can_occur)| *can_occur) {
-            situations.push(Situation {
-                event,
-                private,
-                public,
-                tie,
-            });
+            situations.push(Situation { event, private, public, tie });
         }
     }
     // A block that adds nothing to `private` has far less work than the public ones, which is rare.
     situations.sort_by_key(|now| {
-        (
-            now.event == Cause::Found && now.private == 0,
-            now.private + now.public,
-        )
+        (now.event == Cause::Found && now.private == 0, now.private + now.public)
     });
     for now in situations {
         let index = first_match(rules, now).ok_or(Fault::NoRule(now))?;

@@ -72,17 +72,13 @@ impl Simulation {
                 self.carry_out();
             }
         }
-        self.pending
-            .extend(self.strategy.finish(&self.tree).map(Move::Publish));
+        self.pending.extend(self.strategy.finish(&self.tree).map(Move::Publish));
         self.carry_out();
         self
     }
 
     fn show(&mut self, event: Cause, block: BlockId) {
-        let clock = Clock {
-            time: 0.0,
-            is_stopping: &|| false,
-        };
+        let clock = Clock { time: 0.0, is_stopping: &|| false };
         if self.strategy.see(&self.tree, event, block) {
             let next = self.strategy.decide(&self.tree, event, clock).unwrap();
             self.pending.extend(next);
@@ -102,14 +98,7 @@ impl Simulation {
         *tip = self.tree.extend(*tip, work);
         let block = *tip;
         self.own.push(is_attacker);
-        self.show(
-            if is_attacker {
-                Cause::Found
-            } else {
-                Cause::Public
-            },
-            block,
-        );
+        self.show(if is_attacker { Cause::Found } else { Cause::Public }, block);
     }
 
     fn carry_out(&mut self) {
@@ -153,10 +142,7 @@ impl Simulation {
 }
 
 const fn race(confirmations: u32, give_up: u32) -> Kind {
-    Kind::Race {
-        confirmations,
-        give_up,
-    }
+    Kind::Race { confirmations, give_up }
 }
 
 #[track_caller]
@@ -259,10 +245,7 @@ fn strategies_stay_near_the_theory_when_moves_are_late() {
     };
     let success = run(race(2, 15), 0.3).success();
     assert!(success.size() > 5_000);
-    assert!(
-        (success.value().unwrap() - 0.432).abs() < 0.02,
-        "{success:?}"
-    );
+    assert!((success.value().unwrap() - 0.432).abs() < 0.02, "{success:?}");
     let revenue = run(Kind::Selfish, 0.4).revenue().value().unwrap();
     assert!((revenue - 0.484).abs() < 0.02, "{revenue}");
 }
@@ -294,10 +277,7 @@ fn selfish_miner_compares_work_and_not_height() {
     assert_eq!(moves(&[(true, 1), (true, 1), (false, 3)]), [Move::Adopt(3)]);
     assert_eq!(moves(&[(true, 3), (false, 1)]), [Move::Publish(1)]);
     let (block, rival) = (2, 3);
-    assert_eq!(
-        moves(&[(true, 1), (true, 1), (false, 2)]),
-        [Move::Answer { block, rival }]
-    );
+    assert_eq!(moves(&[(true, 1), (true, 1), (false, 2)]), [Move::Answer { block, rival }]);
 }
 
 #[test]
@@ -306,17 +286,12 @@ fn interval_of_the_revenue_per_hour_keeps_its_level() {
     // Each find takes a second.
     let truth = theory::selfish_revenue(alpha, 0.0) * theory::selfish_main_fraction(alpha) * 3600.0;
     let covers = |seed: &u64| {
-        let tally = Simulation::new(Kind::Selfish, *seed)
-            .run(alpha, 3_000)
-            .tally();
+        let tally = Simulation::new(Kind::Selfish, *seed).run(alpha, 3_000).tally();
         assert_eq!(
             tally.revenue_of(ATTACKER).interval(Level::P95),
             tally.revenue.interval(Level::P95)
         );
-        tally
-            .revenue_per_hour(ATTACKER, None)
-            .contains(truth, Level::P95)
-            .unwrap()
+        tally.revenue_per_hour(ATTACKER, None).contains(truth, Level::P95).unwrap()
     };
     let covered = (0..1_000).filter(covers).count();
     assert!((920..=980).contains(&covered), "{covered}");

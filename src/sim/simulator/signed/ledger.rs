@@ -42,8 +42,7 @@ impl UtxoView for Coins {
 
 impl Coins {
     pub(super) fn add_unconfirmed(&mut self, tx: &Transaction) {
-        self.unspent
-            .extend(coins_of(tx, tx.txid(), self.height, tx.is_coinbase()));
+        self.unspent.extend(coins_of(tx, tx.txid(), self.height, tx.is_coinbase()));
     }
 
     fn apply(&mut self, tx: &Transaction) {
@@ -55,11 +54,8 @@ impl Coins {
 
     /// Returns the coins that a transaction spends, if it may. The lab's transactions have no lock times.
     pub(super) fn check(&self, spec: &ChainSpec, tx: &Transaction) -> Result<Vec<Coin>, RuleError> {
-        let context = SpendContext {
-            height: self.height,
-            median_time_past: 0,
-            median_time_at: &|_| 0,
-        };
+        let context =
+            SpendContext { height: self.height, median_time_past: 0, median_time_at: &|_| 0 };
         check_transaction_inputs(spec, tx, &context, self).map(|(_, spent)| spent)
     }
 }
@@ -96,8 +92,7 @@ impl Ledger {
         network: &Network,
         node: usize,
     ) -> impl Iterator<Item = &Utxo> {
-        self.wallets
-            .spendable(network, node, self.spec.wallet_maturity())
+        self.wallets.spendable(network, node, self.spec.wallet_maturity())
     }
 
     pub(in crate::simulator) fn outputs(&self, tx: &Transaction) -> Vec<Output> {
@@ -106,9 +101,7 @@ impl Ledger {
             amount: coin.value.to_decimal_string8(),
             node: self.wallets.owner(coin.pubkey_hash).map(|node| node + 1),
         };
-        coins_of(tx, tx.txid(), 0, tx.is_coinbase())
-            .map(output)
-            .collect()
+        coins_of(tx, tx.txid(), 0, tx.is_coinbase()).map(output).collect()
     }
 
     /// Gives `terms` the fee, the parents and the rivals that follow from their coins.
@@ -163,15 +156,9 @@ impl Ledger {
     }
 
     pub(super) fn coins_after(&self, tree: &Tree, tip: BlockId) -> Coins {
-        let mut coins = Coins {
-            unspent: BTreeMap::new(),
-            height: 0,
-        };
+        let mut coins = Coins { unspent: BTreeMap::new(), height: 0 };
         for block in tree.chain(tip).collect::<Vec<_>>().into_iter().rev() {
-            self.blocks[block]
-                .transactions
-                .iter()
-                .for_each(|tx| coins.apply(tx));
+            self.blocks[block].transactions.iter().for_each(|tx| coins.apply(tx));
             coins.height += 1;
         }
         coins
@@ -260,8 +247,7 @@ impl Ledger {
         }
         block.header.merkle_root = block.compute_merkle_root().0;
         solve(&mut block, &self.stop)?;
-        self.wallets
-            .receive(&block.transactions[0], Origin::Reward(number));
+        self.wallets.receive(&block.transactions[0], Origin::Reward(number));
         self.blocks.push(block);
         Ok(&self.blocks[number])
     }

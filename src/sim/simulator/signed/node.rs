@@ -21,11 +21,7 @@ pub(in crate::simulator) struct SimulatedNode<'a> {
 
 impl SimulatedNode<'_> {
     fn check_transaction(&self, tx: &Transaction) -> Result<(), RuleError> {
-        let Self {
-            ledger,
-            network,
-            node,
-        } = *self;
+        let Self { ledger, network, node } = *self;
         check_transaction_context_free(&ledger.spec, tx)?;
         let mut coins = ledger.coins_after(&network.blocks.tree, network.nodes[node].tip.block);
         for payment in network.payments.in_mempool(node) {
@@ -41,26 +37,12 @@ impl InspectedNode for SimulatedNode<'_> {
     }
 
     fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)> {
-        let Self {
-            ledger,
-            network,
-            node,
-        } = *self;
+        let Self { ledger, network, node } = *self;
         let (tree, tip) = (&network.blocks.tree, network.nodes[node].tip);
-        let payment = network
-            .output
-            .txids
-            .iter()
-            .position(|known| *known == txid)?;
+        let payment = network.output.txids.iter().position(|known| *known == txid)?;
         let (_, first) = network.payments.all[payment].block_in(tree, tip.block)?;
         let chain = (first..=tip.height).filter_map(|height| tree.ancestor(tip.block, height));
-        Some((
-            first,
-            chain
-                .take(count)
-                .map(|block| ledger.blocks[block].clone())
-                .collect(),
-        ))
+        Some((first, chain.take(count).map(|block| ledger.blocks[block].clone()).collect()))
     }
 
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
@@ -73,10 +55,6 @@ impl InspectedNode for SimulatedNode<'_> {
         let spec = &self.ledger.spec;
         let checked = check_header_context_free(spec, &block.header, &block.hash())
             .and_then(|()| check_block_context_free(spec, Arc::new(block.clone())));
-        Ok(Some(
-            checked
-                .map_or_else(|error| error.reject_reason(), |_| SIDE_BRANCH)
-                .to_owned(),
-        ))
+        Ok(Some(checked.map_or_else(|error| error.reject_reason(), |_| SIDE_BRANCH).to_owned()))
     }
 }

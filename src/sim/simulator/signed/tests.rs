@@ -34,9 +34,7 @@ fn network() -> Simulator {
 }
 
 fn act(simulator: &mut Simulator, action: &Value) -> Outcome {
-    let outcome = simulator
-        .apply(&serde_json::from_str(&action.to_string()).unwrap())
-        .unwrap();
+    let outcome = simulator.apply(&serde_json::from_str(&action.to_string()).unwrap()).unwrap();
     let later = simulator.now() + 1.0;
     while simulator.now() < later {
         simulator.next(later).unwrap();
@@ -53,18 +51,12 @@ fn mine(simulator: &mut Simulator, node: usize) -> usize {
     assert_eq!(json!(outcome)["blocks"], json!([block.hash()]));
     check_header_context_free(spec, &block.header, &block.hash()).unwrap();
     let checked = check_block_context_free(spec, Arc::new(block.clone())).unwrap();
-    let context = ConnectContext {
-        height: parent.height + 1,
-        median_time_past: 0,
-        median_time_at: &|_| 0,
-    };
+    let context =
+        ConnectContext { height: parent.height + 1, median_time_past: 0, median_time_at: &|_| 0 };
     check_block_contextual(&checked, context.height, 0).unwrap();
     let coins = ledger.coins_after(&simulator.world.network.blocks.tree, parent.block);
     let effect = connect_block(spec, &checked, &context, &coins, &|_| false).unwrap();
-    effect
-        .script_checks
-        .iter()
-        .for_each(|(_, scripts)| scripts.verify().unwrap());
+    effect.script_checks.iter().for_each(|(_, scripts)| scripts.verify().unwrap());
     effect.script_checks.len()
 }
 
@@ -116,10 +108,7 @@ fn replacement_evicts_the_descendants_of_its_rival() {
 fn payment_from_a_stale_reward_enters_no_block() {
     let simulator = &mut network();
     act(simulator, &json!({ "action": "cut", "groups": [[2]] }));
-    act(
-        simulator,
-        &json!({ "action": "pay", "from": 2, "to": 1, "amount": 1 }),
-    );
+    act(simulator, &json!({ "action": "pay", "from": 2, "to": 1, "amount": 1 }));
     mine(simulator, 3);
     mine(simulator, 3);
     act(simulator, &json!({ "action": "heal" }));

@@ -35,10 +35,7 @@ pub(super) struct Wallets {
 
 impl Wallets {
     pub(super) fn new(seed: u64) -> Self {
-        Self {
-            seed,
-            ..Self::default()
-        }
+        Self { seed, ..Self::default() }
     }
 
     pub(super) fn key(&self, node: usize) -> SecretKey {
@@ -65,32 +62,16 @@ impl Wallets {
     pub(super) fn receive(&mut self, tx: &Transaction, origin: Origin) {
         for (outpoint, coin) in coins_of(tx, tx.txid(), 0, tx.is_coinbase()) {
             let script = hex::encode(Script::p2pkh(&coin.pubkey_hash).as_bytes());
-            let utxo = Utxo {
-                outpoint,
-                amount: coin.value,
-                script,
-            };
-            let coins = self
-                .coins
-                .entry(self.owners[&coin.pubkey_hash])
-                .or_default();
-            coins.insert(
-                outpoint,
-                OwnedCoin {
-                    utxo,
-                    origin,
-                    spenders: Vec::new(),
-                },
-            );
+            let utxo = Utxo { outpoint, amount: coin.value, script };
+            let coins = self.coins.entry(self.owners[&coin.pubkey_hash]).or_default();
+            coins.insert(outpoint, OwnedCoin { utxo, origin, spenders: Vec::new() });
         }
     }
 
     pub(super) fn spend(&mut self, node: usize, tx: &Transaction, payment: usize) {
         let coins = self.coins.entry(node).or_default();
         for input in &tx.inputs {
-            coins
-                .entry(input.previous_output)
-                .and_modify(|coin| coin.spenders.push(payment));
+            coins.entry(input.previous_output).and_modify(|coin| coin.spenders.push(payment));
         }
     }
 
@@ -113,14 +94,9 @@ impl Wallets {
             },
         };
         let is_unspent = move |coin: &&OwnedCoin| {
-            coin.spenders
-                .iter()
-                .all(|number| payments[*number].holding(node) == Holding::Nowhere)
+            coin.spenders.iter().all(|number| payments[*number].holding(node) == Holding::Nowhere)
         };
         let coins = self.coins.get(&node).into_iter().flat_map(BTreeMap::values);
-        coins
-            .filter(is_unspent)
-            .filter(exists)
-            .map(|coin| &coin.utxo)
+        coins.filter(is_unspent).filter(exists).map(|coin| &coin.utxo)
     }
 }

@@ -59,8 +59,7 @@ impl ChangeLog {
 
     pub(super) fn record_fork(&mut self, height: u32) {
         self.position.change += 1;
-        self.forks
-            .truncate(self.forks.partition_point(|it| it.1 < height));
+        self.forks.truncate(self.forks.partition_point(|it| it.1 < height));
         self.forks.push((self.position.change, height));
     }
 
@@ -103,13 +102,9 @@ impl ChangeLog {
         let seen = cursor.and_then(|it| self.number_of(it));
         let changed = self.unconfirmed.iter().rev();
         let changed = changed.take_while(|(_, number)| Some(**number) > seen);
-        let changed = changed
-            .filter_map(|(txid, _)| store.transaction(txid))
-            .collect_vec();
-        let (pending, mut payments): (Vec<_>, Vec<_>) = changed
-            .into_iter()
-            .rev()
-            .partition(|tx| tx.place == TxStatus::Mempool);
+        let changed = changed.filter_map(|(txid, _)| store.transaction(txid)).collect_vec();
+        let (pending, mut payments): (Vec<_>, Vec<_>) =
+            changed.into_iter().rev().partition(|tx| tx.place == TxStatus::Mempool);
 
         let cursor = match cursor {
             Some(it) if it.confirmations < confirmations || has_used_import(context, open, it)? => {

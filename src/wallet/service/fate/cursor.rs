@@ -57,16 +57,8 @@ impl Since {
             "now" => return Some(Self::Now),
             text => text.split('-'),
         };
-        let [
-            height,
-            hash,
-            confirmations,
-            imports,
-            length,
-            digest,
-            log,
-            change,
-        ] = fields.next_array()?;
+        let [height, hash, confirmations, imports, length, digest, log, change] =
+            fields.next_array()?;
         let next_height = fields.at_most_one().ok()?;
         Some(Self::Cursor(Cursor {
             block: (hash.parse().ok()?, height.parse().ok()?),
@@ -113,30 +105,15 @@ mod tests {
             block: (BlockHash::from_bytes([0x11; 32]), 12),
             confirmations: 3,
             imports: 2,
-            history: HistoryEnd {
-                length: 4096,
-                digest: 0xab,
-            },
-            position: LogPosition {
-                log: 0xcd,
-                change: 7,
-            },
+            history: HistoryEnd { length: 4096, digest: 0xab },
+            position: LogPosition { log: 0xcd, change: 7 },
             next_height: None,
         };
         assert_eq!(cursor.to_string(), text);
-        assert_eq!(
-            Since::parse(&format!("{text}\r\n")),
-            Some(Since::Cursor(cursor))
-        );
-        let in_list = Cursor {
-            next_height: Some(5),
-            ..cursor
-        };
+        assert_eq!(Since::parse(&format!("{text}\r\n")), Some(Since::Cursor(cursor)));
+        let in_list = Cursor { next_height: Some(5), ..cursor };
         assert_eq!(in_list.to_string(), format!("{text}-5"));
-        assert_eq!(
-            Since::parse(&in_list.to_string()),
-            Some(Since::Cursor(in_list))
-        );
+        assert_eq!(Since::parse(&in_list.to_string()), Some(Since::Cursor(in_list)));
         let [empty, long] = ["-", "-5-1"].map(|end| format!("{text}{end}"));
         for invalid in ["12", &text[..text.len() - 1], &empty, &long, "é"] {
             assert_eq!(Since::parse(invalid), None, "{invalid}");

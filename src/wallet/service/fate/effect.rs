@@ -50,27 +50,18 @@ impl Effect {
         } else {
             (Direction::Sent, tx.payees.to_vec())
         };
-        let net = u64::try_from(net.unsigned_abs())
-            .ok()
-            .and_then(|it| Amount::from_units(it).ok());
+        let net = u64::try_from(net.unsigned_abs()).ok().and_then(|it| Amount::from_units(it).ok());
         let net = net.filter(|_| tx.fee.is_none() && direction != Direction::Internal);
         let amount = net.unwrap_or_else(|| total(&outputs));
-        Self {
-            direction,
-            outputs,
-            amount,
-        }
+        Self { direction, outputs, amount }
     }
 }
 
 /// Returns what a transaction pays to each address of the wallet, apart from change, in output order.
 pub fn received_by_address(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<(PubkeyHash, Amount)> {
     let is_joint = tx.fee.is_none() && !tx.debits.is_empty();
-    let mut outputs = if tx.is_outgoing() && !is_joint {
-        without_change(open, tx)
-    } else {
-        tx.credits.to_vec()
-    };
+    let mut outputs =
+        if tx.is_outgoing() && !is_joint { without_change(open, tx) } else { tx.credits.to_vec() };
     // Only the wallet's own transactions have its change.
     if tx.is_outgoing() {
         outputs.retain(|output| !open.is_change(&output.hash));

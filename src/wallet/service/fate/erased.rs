@@ -63,11 +63,7 @@ fn search(reader: &ChainReader) -> Result<HashMap<Txid, Txid>, StorageError> {
     for tx in side_blocks::transactions(reader)?.into_iter().rev() {
         let mut parents = tx.inputs.iter().map(|point| point.txid);
         let inherited = parents.find_map(|parent| rewards.get(&parent).copied());
-        let reward = if tx.is_reward {
-            Some(tx.txid)
-        } else {
-            inherited
-        };
+        let reward = if tx.is_reward { Some(tx.txid) } else { inherited };
         rewards.extend(reward.map(|reward| (tx.txid, reward)));
     }
     Ok(rewards)

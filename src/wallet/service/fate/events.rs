@@ -50,10 +50,7 @@ impl fmt::Display for PaymentEvent {
 type Facts = (TxStatus, Option<(MissingAncestor, bool)>);
 
 fn facts_of(store: &TxStore, txid: &Txid) -> Option<Facts> {
-    Some((
-        store.unconfirmed_view(txid)?.place,
-        store.missing_ancestor(txid),
-    ))
+    Some((store.unconfirmed_view(txid)?.place, store.missing_ancestor(txid)))
 }
 
 /// The fate of an unconfirmed transaction, and the facts from which it was derived.
@@ -146,10 +143,7 @@ impl Reporter {
         if old_tip == tip {
             return (tip.1, has_rollback);
         }
-        let fork = last_active(context.reader(), old_tip)
-            .unwrap_or(tip)
-            .1
-            .min(tip.1);
+        let fork = last_active(context.reader(), old_tip).unwrap_or(tip).1.min(tip.1);
         if fork < old_tip.1 {
             self.changes.record_fork(fork);
         }
@@ -175,11 +169,7 @@ impl Reporter {
             Some(changed) => outdated_fates(store, &known, changed, &confirmed),
             None => {
                 self.changes = ChangeLog::new();
-                store
-                    .unconfirmed_txids()
-                    .into_iter()
-                    .chain(known.keys().copied())
-                    .collect()
+                store.unconfirmed_txids().into_iter().chain(known.keys().copied()).collect()
             }
         };
         if has_reorg {
@@ -190,9 +180,7 @@ impl Reporter {
         for (tx, was_confirmed) in store.unconfirmed_among(&outdated) {
             let fate = Fate::of(context, open, tx);
             let facts = (tx.place, store.missing_ancestor(&tx.txid));
-            let old = known
-                .insert(tx.txid, Known { fate, facts })
-                .map(|it| it.fate);
+            let old = known.insert(tx.txid, Known { fate, facts }).map(|it| it.fate);
             if is_new_store || old != Some(fate) {
                 self.changes.record(tx.txid);
             }
@@ -237,9 +225,7 @@ impl Reporter {
         fate: Fate,
         was_confirmed: bool,
     ) -> PaymentEvent {
-        let Effect {
-            direction, amount, ..
-        } = Effect::of(open, tx);
+        let Effect { direction, amount, .. } = Effect::of(open, tx);
         let was_lost = self.lost.contains(&tx.txid).then_some(PaymentState::Lost);
         PaymentEvent {
             txid: tx.txid,
@@ -257,16 +243,11 @@ impl Reporter {
 
 /// Returns the height of the highest stored block, which an `invalidateblock` can leave above the tip.
 fn highest_stored(reader: &ChainReader, tip: u32) -> u32 {
-    let higher = reader
-        .side_headers(tip.saturating_add(1)..u32::MAX)
-        .into_iter()
-        .flatten()
-        .flatten();
+    let higher =
+        reader.side_headers(tip.saturating_add(1)..u32::MAX).into_iter().flatten().flatten();
     // A download in progress may have millions of headers.
     let stored = higher.take_while(|(_, hash)| {
-        reader
-            .header_info(hash)
-            .is_some_and(|it| it.state != BodyState::HeaderOnly)
+        reader.header_info(hash).is_some_and(|it| it.state != BodyState::HeaderOnly)
     });
     stored.last().map_or(tip, |(height, _)| height)
 }
@@ -283,12 +264,8 @@ fn outdated_fates(
     // A fate names the rival that replaces a transaction, unless that rival is replaced in turn.
     let mut latest = changed.clone();
     for confirmed in [confirmed, &[]] {
-        let unconfirmed = latest
-            .iter()
-            .filter_map(|txid| store.unconfirmed_view(txid));
-        let rivals = unconfirmed
-            .chain(confirmed)
-            .flat_map(|tx| store.wallet_conflicts(tx));
+        let unconfirmed = latest.iter().filter_map(|txid| store.unconfirmed_view(txid));
+        let rivals = unconfirmed.chain(confirmed).flat_map(|tx| store.wallet_conflicts(tx));
         latest = rivals.filter(|txid| changed.insert(*txid)).collect();
     }
     changed

@@ -131,12 +131,7 @@ impl Fate {
             _ if !tx.is_outgoing() => Self::Dropped,
             (TxStatus::Abandoned, _) => Self::Abandoned,
             _ => cancelled_by(open.wallet, open.chain, open.tx_store, &tx.txid)
-                .filter(|by| {
-                    !open
-                        .tx_store
-                        .status(by)
-                        .is_some_and(|it| it.reserves_inputs())
-                })
+                .filter(|by| !open.tx_store.status(by).is_some_and(|it| it.reserves_inputs()))
                 .map_or(Self::Inactive, Self::Cancelled),
         }
     }
@@ -169,9 +164,7 @@ impl Fate {
                 "the mempool does not accept it yet, for its lock time, its fee or its ancestors; \
                  the node keeps trying"
             }
-            Self::Missing(MissingAncestor {
-                is_reward, txid, ..
-            }) => &format!(
+            Self::Missing(MissingAncestor { is_reward, txid, .. }) => &format!(
                 "its coins come from the {} {txid}, which this node's chain does not have",
                 if is_reward { "reward" } else { "payment" }
             ),

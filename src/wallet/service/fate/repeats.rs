@@ -61,13 +61,9 @@ pub(crate) fn repeated_by(
     };
     let paid: HashSet<_> = outputs(tx).collect();
     let sent = open.wallet.outgoing(&open.chain);
-    let last = sent
-        .filter(|it| outputs(&it.tx).any(|it| paid.contains(&it)))
-        .last();
+    let last = sent.filter(|it| outputs(&it.tx).any(|it| paid.contains(&it))).last();
     // The journal may have dropped an abandoned payment.
-    let last = last
-        .filter(|it| it.time >= last_absent.seen)
-        .map_or(last_absent.txid, |it| it.txid);
+    let last = last.filter(|it| it.time >= last_absent.seen).map_or(last_absent.txid, |it| it.txid);
     let is_named = |earlier: &&WalletTx| {
         if earlier.txid != last && open.tx_store.is_abandoned(&earlier.txid) {
             return false;
@@ -77,11 +73,7 @@ pub(crate) fn repeated_by(
             fate => earlier.txid == last || !fate.state().has_failed(),
         }
     };
-    earlier
-        .into_iter()
-        .filter(is_named)
-        .map(|it| it.txid)
-        .collect()
+    earlier.into_iter().filter(is_named).map(|it| it.txid).collect()
 }
 
 /// Abandons the lost payments that `tx` makes again, so that the wallet does not pay twice if a reorg

@@ -50,11 +50,7 @@ pub(crate) fn cancelled_by(
 /// Finds a confirmed transaction that conflicts with `tx`, and pays one of its recipients any amount.
 pub(super) fn similar(open: &OpenWallet<'_>, tx: &WalletTx) -> Option<Txid> {
     let recipients = |tx: &WalletTx| -> HashSet<_> {
-        Effect::of(open, tx)
-            .outputs
-            .iter()
-            .map(|it| it.hash)
-            .collect()
+        Effect::of(open, tx).outputs.iter().map(|it| it.hash).collect()
     };
     open.tx_store.wallet_conflicts(tx).into_iter().find(|txid| {
         let other = open.tx_store.transaction(txid);
@@ -118,9 +114,7 @@ fn foreign_fee_difference(
         let values = tx.outputs.iter().filter_map(|it| it.value.check().ok());
         values.map(Amount::units).sum()
     };
-    inputs(&one)
-        .eq(inputs(&other))
-        .then(|| paid(&one).abs_diff(paid(&other)))
+    inputs(&one).eq(inputs(&other)).then(|| paid(&one).abs_diff(paid(&other)))
 }
 
 /// Whether `tx` has each of `outputs`, with values that differ by at most `tolerance` in total.
@@ -133,7 +127,5 @@ fn pays_the_same(outputs: &[Payee], tx: &WalletTx, tolerance: Amount) -> bool {
         let nearest = values.iter().position_min_by_key(|it| difference(**it))?;
         Some(difference(values.swap_remove(nearest)))
     });
-    differences
-        .sum::<Option<u64>>()
-        .is_some_and(|sum| sum <= tolerance.units())
+    differences.sum::<Option<u64>>().is_some_and(|sum| sum <= tolerance.units())
 }

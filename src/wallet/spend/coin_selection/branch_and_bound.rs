@@ -18,11 +18,7 @@ pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
     let mut smaller = vec![0; values.len()];
     for (at, value) in values.iter().enumerate().rev() {
         left[at] = left[at + 1] + value;
-        smaller[at] = if values.get(at + 1) == Some(value) {
-            smaller[at + 1]
-        } else {
-            at + 1
-        };
+        smaller[at] = if values.get(at + 1) == Some(value) { smaller[at + 1] } else { at + 1 };
     }
     if left[0] < min || min == 0 {
         return None;
@@ -92,10 +88,7 @@ mod tests {
     fn equal_values_do_not_exhaust_search() {
         let mut values = vec![7; 5_000];
         values.extend([4, 3]);
-        assert_eq!(
-            search(&values, 7 * 3_000 + 4, 7 * 3_000 + 4).map(|c| c.len()),
-            Some(3_001)
-        );
+        assert_eq!(search(&values, 7 * 3_000 + 4, 7 * 3_000 + 4).map(|c| c.len()), Some(3_001));
         assert_eq!(search(&vec![2; 100_000], 3, 3), None);
     }
 

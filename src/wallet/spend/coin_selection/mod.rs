@@ -95,11 +95,9 @@ impl Target {
     /// `max_bytes`.
     fn bytes(&self, inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
         match tx_bytes(inputs, outputs)? {
-            bytes if bytes > self.max_bytes => Err(PaymentError::TooLarge {
-                bytes,
-                inputs,
-                outputs,
-            }),
+            bytes if bytes > self.max_bytes => {
+                Err(PaymentError::TooLarge { bytes, inputs, outputs })
+            }
             bytes => Ok(bytes),
         }
     }
@@ -217,23 +215,15 @@ fn select_largest(
 ) -> Result<Selection, PaymentError> {
     let available = sum(fixed.iter().chain(sorted))?;
     if available < target.amount {
-        return Err(PaymentError::NotEnoughFunds {
-            available,
-            needed: needed(target, 1)?,
-        });
+        return Err(PaymentError::NotEnoughFunds { available, needed: needed(target, 1)? });
     }
     let mut chosen = fixed.to_vec();
     let mut total = fixed_sum;
     // Stop at the first coin that costs more to spend than it is worth; the rest are smaller.
     let input_cost = sender_input_fee(target)?;
-    for coin in sorted
-        .iter()
-        .take_while(|coin| coin.coin.value > input_cost)
-    {
+    for coin in sorted.iter().take_while(|coin| coin.coin.value > input_cost) {
         chosen.push(*coin);
-        total = total
-            .checked_add(coin.coin.value)
-            .ok_or(PaymentError::SumOverflow)?;
+        total = total.checked_add(coin.coin.value).ok_or(PaymentError::SumOverflow)?;
         if total >= needed(target, count(&chosen))? {
             return finish(chosen, total, target);
         }
@@ -249,27 +239,15 @@ fn finish(
     target: &Target,
 ) -> Result<Selection, PaymentError> {
     let inputs = count(&coins);
-    let rest = total
-        .checked_sub(target.amount)
-        .ok_or(PaymentError::SumOverflow)?;
+    let rest = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
     // Check for dust first: the transaction may fit the size limit only without a change output.
     if rest.units() < target.dust_limit {
         return finish_without_change(coins, total, target);
     }
-    let fee = target
-        .fee_rate
-        .fee(target.bytes(inputs, target.outputs + 1)?)?;
-    let change = if target.recipients_pay {
-        Some(rest)
-    } else {
-        rest.checked_sub(fee)
-    };
+    let fee = target.fee_rate.fee(target.bytes(inputs, target.outputs + 1)?)?;
+    let change = if target.recipients_pay { Some(rest) } else { rest.checked_sub(fee) };
     match change.filter(|change| change.units() >= target.dust_limit) {
-        Some(change) => Ok(Selection {
-            coins,
-            fee,
-            change: Some(change),
-        }),
+        Some(change) => Ok(Selection { coins, fee, change: Some(change) }),
         None => finish_without_change(coins, total, target),
     }
 }
@@ -281,31 +259,19 @@ fn finish_without_change(
     total: Amount,
     target: &Target,
 ) -> Result<Selection, PaymentError> {
-    let rest = total
-        .checked_sub(target.amount)
-        .ok_or(PaymentError::SumOverflow)?;
+    let rest = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
     let fee = if target.recipients_pay {
-        let whole = target
-            .fee_rate
-            .fee(target.bytes(count(&coins), target.outputs)?)?;
+        let whole = target.fee_rate.fee(target.bytes(count(&coins), target.outputs)?)?;
         whole.max(rest)
     } else {
         rest
     };
-    Ok(Selection {
-        coins,
-        fee,
-        change: None,
-    })
+    Ok(Selection { coins, fee, change: None })
 }
 
 /// Returns the sender's fee for one input, which is zero if the recipients pay the fee.
 fn sender_input_fee(target: &Target) -> Result<Amount, PaymentError> {
-    if target.recipients_pay {
-        Ok(Amount::ZERO)
-    } else {
-        target.fee_rate.fee(INPUT_BYTES)
-    }
+    if target.recipients_pay { Ok(Amount::ZERO) } else { target.fee_rate.fee(INPUT_BYTES) }
 }
 
 /// Returns the value that `inputs` inputs must have without change: the amount, plus the fee if the
@@ -315,10 +281,7 @@ fn needed(target: &Target, inputs: u64) -> Result<Amount, PaymentError> {
     if target.recipients_pay {
         return Ok(target.amount);
     }
-    target
-        .amount
-        .checked_add(fee)
-        .ok_or(PaymentError::SumOverflow)
+    target.amount.checked_add(fee).ok_or(PaymentError::SumOverflow)
 }
 
 fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, PaymentError> {
@@ -328,23 +291,13 @@ fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, Paymen
 /// Returns the maximum signed size in bytes of a transaction with these input and output counts.
 pub(crate) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
     let bytes = || {
-        let inputs_bytes = inputs
-            .checked_mul(INPUT_BYTES)?
-            .checked_add(count_bytes(inputs))?;
-        let outputs_bytes = outputs
-            .checked_mul(OUTPUT_BYTES)?
-            .checked_add(count_bytes(outputs))?;
-        inputs_bytes
-            .checked_add(outputs_bytes)?
-            .checked_add(FIXED_BYTES)
+        let inputs_bytes = inputs.checked_mul(INPUT_BYTES)?.checked_add(count_bytes(inputs))?;
+        let outputs_bytes = outputs.checked_mul(OUTPUT_BYTES)?.checked_add(count_bytes(outputs))?;
+        inputs_bytes.checked_add(outputs_bytes)?.checked_add(FIXED_BYTES)
     };
     let bytes = bytes().unwrap_or(u64::MAX);
     if bytes > MAX_TX_BYTES {
-        return Err(PaymentError::TooLarge {
-            bytes,
-            inputs,
-            outputs,
-        });
+        return Err(PaymentError::TooLarge { bytes, inputs, outputs });
     }
     Ok(bytes)
 }

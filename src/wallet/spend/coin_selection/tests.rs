@@ -8,10 +8,7 @@ use super::*;
 
 fn coin(tag: u8, units: u64) -> WalletCoin {
     WalletCoin {
-        outpoint: OutPoint {
-            txid: Txid::from_bytes([tag; 32]),
-            vout: 0,
-        },
+        outpoint: OutPoint { txid: Txid::from_bytes([tag; 32]), vout: 0 },
         coin: Coin {
             value: Amount::from_units(units).expect("amount"),
             pubkey_hash: PubkeyHash::from_bytes([tag; 20]),
@@ -34,21 +31,12 @@ fn target(units: u64, fee_rate: u64) -> Target {
 }
 
 fn values(selection: &Selection) -> Vec<u64> {
-    selection
-        .coins
-        .iter()
-        .map(|c| c.coin.value.units())
-        .collect()
+    selection.coins.iter().map(|c| c.coin.value.units()).collect()
 }
 
 #[test]
 fn prefers_changeless_then_smallest_sufficient_then_largest_first() {
-    let coins = [
-        coin(1, 10 * COIN),
-        coin(2, 50 * COIN),
-        coin(3, 20 * COIN),
-        coin(4, 30 * COIN),
-    ];
+    let coins = [coin(1, 10 * COIN), coin(2, 50 * COIN), coin(3, 20 * COIN), coin(4, 30 * COIN)];
     let pick = |units| select_coins(&[], &coins, &target(units, 0)).expect("sufficient funds");
     assert_eq!(values(&pick(20 * COIN)), [20 * COIN]);
     assert_eq!(pick(20 * COIN).change, None);
@@ -57,20 +45,14 @@ fn prefers_changeless_then_smallest_sufficient_then_largest_first() {
     assert_eq!(values(&pick(60 * COIN)), [50 * COIN, 10 * COIN]);
     assert_eq!(pick(60 * COIN).change, None);
     assert_eq!(values(&pick(61 * COIN)), [50 * COIN, 30 * COIN]);
-    assert_eq!(
-        values(&pick(110 * COIN)),
-        [50 * COIN, 30 * COIN, 20 * COIN, 10 * COIN]
-    );
+    assert_eq!(values(&pick(110 * COIN)), [50 * COIN, 30 * COIN, 20 * COIN, 10 * COIN]);
 }
 
 /// The recipients receive the amount minus the fee, and the change is the coins minus the amount.
 #[test]
 fn recipients_can_pay_the_fee() {
     let coins = [coin(1, 50_000), coin(2, 20_000)];
-    let subtracted = |units| Target {
-        recipients_pay: true,
-        ..target(units, 10)
-    };
+    let subtracted = |units| Target { recipients_pay: true, ..target(units, 10) };
     let exact = select_coins(&[], &coins, &subtracted(70_000)).expect("sufficient funds");
     assert_eq!(exact.fee.units(), 10 * tx_bytes(2, 1).expect("small"));
     assert_eq!(exact.change, None);
@@ -88,10 +70,7 @@ fn recipients_can_pay_the_fee() {
     assert_eq!(dust.fee.units(), 10 * tx_bytes(1, 1).expect("small"));
     assert_eq!(part(&dust, 49_900), dust.fee.units() - 100);
     // Dust goes to the fee even if that exceeds the requested fee.
-    let free = Target {
-        fee_rate: FeeRate::ZERO,
-        ..subtracted(49_900)
-    };
+    let free = Target { fee_rate: FeeRate::ZERO, ..subtracted(49_900) };
     let free = select_coins(&[], &coins, &free).expect("sufficient funds");
     assert_eq!((free.fee.units(), part(&free, 49_900)), (100, 0));
 }
@@ -115,14 +94,8 @@ fn entire_balance_is_spendable_at_zero_fee() {
     let all = select_coins(&[], &coins, &target(50 * COIN, 0)).expect("sufficient funds");
     assert_eq!((all.fee, all.change), (Amount::ZERO, None));
     let error = select_coins(&[], &coins, &target(51 * COIN, 0)).expect_err("insufficient funds");
-    let (available, needed) = (
-        coins[0].coin.value,
-        Amount::from_units(51 * COIN).expect("amount"),
-    );
-    assert_eq!(
-        error.to_string(),
-        PaymentError::NotEnoughFunds { available, needed }.to_string()
-    );
+    let (available, needed) = (coins[0].coin.value, Amount::from_units(51 * COIN).expect("amount"));
+    assert_eq!(error.to_string(), PaymentError::NotEnoughFunds { available, needed }.to_string());
     assert!(matches!(
         select_coins(&[], &[], &target(1, 0)),
         Err(PaymentError::NotEnoughFunds { .. })
@@ -134,10 +107,7 @@ fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
     let with_rest = |rest| {
         select_coins(&[], &[coin(1, COIN + rest)], &target(COIN, 0)).expect("sufficient funds")
     };
-    assert_eq!(
-        with_rest(DUST_LIMIT).change,
-        Amount::from_units(DUST_LIMIT).ok()
-    );
+    assert_eq!(with_rest(DUST_LIMIT).change, Amount::from_units(DUST_LIMIT).ok());
     assert_eq!(with_rest(DUST_LIMIT - 1).change, None);
     assert_eq!(with_rest(DUST_LIMIT - 1).fee.units(), DUST_LIMIT - 1);
 }
@@ -146,38 +116,20 @@ fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
 #[test]
 fn size_limit_ignores_absent_change_output() {
     let coins = [coin(1, COIN)];
-    let exact = Target {
-        max_bytes: tx_bytes(1, 1).expect("small"),
-        ..target(COIN, 0)
-    };
+    let exact = Target { max_bytes: tx_bytes(1, 1).expect("small"), ..target(COIN, 0) };
     let chosen = select_coins(&coins, &[], &exact).expect("the transaction fits the size limit");
     assert_eq!(chosen.change, None);
-    let less = Target {
-        amount: Amount::from_units(COIN / 2).expect("amount"),
-        ..exact
-    };
-    assert!(matches!(
-        select_coins(&coins, &[], &less),
-        Err(PaymentError::TooLarge { .. })
-    ));
+    let less = Target { amount: Amount::from_units(COIN / 2).expect("amount"), ..exact };
+    assert!(matches!(select_coins(&coins, &[], &less), Err(PaymentError::TooLarge { .. })));
 }
 
 #[test]
 fn invalid_targets_and_duplicate_coins_are_rejected() {
     let coins = [coin(1, 50 * COIN)];
     let refused = |target| select_coins(&[], &coins, &target).expect_err("must be rejected");
-    assert!(matches!(
-        refused(target(1, u64::MAX)),
-        PaymentError::FeeRateTooHigh { .. }
-    ));
-    assert!(matches!(
-        refused(target(Amount::MAX.units(), 1)),
-        PaymentError::SumOverflow
-    ));
-    let many = Target {
-        outputs: u64::MAX - 1,
-        ..target(1, 0)
-    };
+    assert!(matches!(refused(target(1, u64::MAX)), PaymentError::FeeRateTooHigh { .. }));
+    assert!(matches!(refused(target(Amount::MAX.units(), 1)), PaymentError::SumOverflow));
+    let many = Target { outputs: u64::MAX - 1, ..target(1, 0) };
     assert!(matches!(refused(many), PaymentError::TooLarge { .. }));
     let twice = select_coins(&[], &[coins[0], coins[0]], &target(1, 0));
     assert!(matches!(twice, Err(PaymentError::DuplicateCoin(point)) if point == coins[0].outpoint));
@@ -196,10 +148,7 @@ fn rejects_selection_over_size_limit() {
     let error = select_coins(&[], &coins, &target(790 * COIN, 1)).expect_err("must be rejected");
     assert!(matches!(error, PaymentError::TooLarge { .. }), "{error}");
     let error = select_coins(&[], &coins, &target(801 * COIN, 1)).expect_err("must be rejected");
-    assert!(
-        matches!(error, PaymentError::NotEnoughFunds { .. }),
-        "{error}"
-    );
+    assert!(matches!(error, PaymentError::NotEnoughFunds { .. }), "{error}");
 }
 
 #[test]
@@ -216,10 +165,7 @@ fn skips_uneconomical_coins() {
 fn small_coins_help_where_the_recipients_pay_the_fee() {
     let small = (2..12).map(|tag| coin(tag, 100));
     let coins: Vec<WalletCoin> = small.chain([coin(1, 100_000)]).collect();
-    let subtracted = Target {
-        recipients_pay: true,
-        ..target(100_550, 10)
-    };
+    let subtracted = Target { recipients_pay: true, ..target(100_550, 10) };
     let chosen = select_coins(&[], &coins, &subtracted).expect("sufficient funds");
     assert_eq!(values(&chosen).iter().sum::<u64>(), 100_600);
 }
@@ -229,10 +175,7 @@ fn coins_strategy() -> impl Strategy<Value = Vec<WalletCoin>> {
     proptest::collection::vec((value, 0..5_u32), 0..30).prop_map(|values| {
         let tags = 0_u8..;
         tags.zip(values)
-            .map(|(tag, (units, confirmations))| WalletCoin {
-                confirmations,
-                ..coin(tag, units)
-            })
+            .map(|(tag, (units, confirmations))| WalletCoin { confirmations, ..coin(tag, units) })
             .collect()
     })
 }

@@ -25,10 +25,7 @@ fn model_with_coin() -> (Model, OutPoint) {
 }
 
 fn first_output(tx: &Transaction) -> OutPoint {
-    OutPoint {
-        txid: tx.txid(),
-        vout: 0,
-    }
+    OutPoint { txid: tx.txid(), vout: 0 }
 }
 
 /// Returns a 50-coin self-transfer and two conflicting children that spend its output.
@@ -77,10 +74,7 @@ fn reorg_of_funding_coinbase_abandons_outgoing_tx() {
         model.store.transaction(&payment.txid()).map(|tx| tx.place),
         Some(TxStatus::Abandoned)
     );
-    assert_eq!(
-        observable_state(&model.store).0,
-        observable_state(&model.rescan()).0
-    );
+    assert_eq!(observable_state(&model.store).0, observable_state(&model.rescan()).0);
 }
 
 #[test]
@@ -121,16 +115,10 @@ fn confirmed_conflict_releases_reserved_inputs() {
     let before = observable_state(&model.store);
     model.mine(9, u64::MAX, true);
     assert_ne!(observable_state(&model.store).0, before.0);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
     model.disconnect_blocks(1);
     model.reload_mempool();
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 #[test]
@@ -149,18 +137,10 @@ fn abandoning_evicted_tx_abandons_descendants() {
     for tx in [&child, &parent] {
         model.store.remove_mempool_tx(&tx.txid());
     }
-    assert_eq!(
-        model.store.balances().trusted,
-        Amount::ZERO,
-        "its coin stays reserved"
-    );
+    assert_eq!(model.store.balances().trusted, Amount::ZERO, "its coin stays reserved");
     let before = observable_state(&model.store);
     let abandon_set = model.store.abandon_set(&parent.txid());
-    assert_eq!(
-        observable_state(&model.store),
-        before,
-        "abandon_set must not modify the store"
-    );
+    assert_eq!(observable_state(&model.store), before, "abandon_set must not modify the store");
     let abandoned = model.store.abandon(&parent.txid());
     assert_eq!(abandoned, [parent.txid(), child.txid()]);
     assert_eq!(abandoned, abandon_set);
@@ -192,15 +172,9 @@ fn conflict_propagates_to_all_outgoing_descendants() {
     model.mine(9, u64::MAX, false);
     for tx in &model.sent {
         let place = model.store.transaction(&tx.txid()).map(|tx| tx.place);
-        assert!(
-            matches!(place, Some(TxStatus::Conflicted { .. })),
-            "{place:?}"
-        );
+        assert!(matches!(place, Some(TxStatus::Conflicted { .. })), "{place:?}");
     }
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// A transaction is replaced twice, and then the original is mined. The coin has several
@@ -221,10 +195,7 @@ fn balance_is_correct_when_twice_replaced_tx_confirms() {
         model.store.remove_mempool_tx(&gone.txid());
     }
     assert_eq!(model.store.balances().trusted.units(), 40 * COIN);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// An outgoing transaction's parent spends a wallet coin but was not sent by this wallet. When a
@@ -235,9 +206,7 @@ fn balance_is_correct_when_twice_replaced_tx_confirms() {
 fn child_of_conflicted_foreign_tx_is_conflicted() {
     let (mut model, coin) = model_with_coin();
     let foreign = tx(&[coin], &[(1, 50 * COIN)], 1);
-    model
-        .store
-        .add_mempool_tx(&foreign, foreign.txid(), 5, &owns);
+    model.store.add_mempool_tx(&foreign, foreign.txid(), 5, &owns);
     let child = tx(&[first_output(&foreign)], &[(8, 40 * COIN)], 2);
     model.send(&child);
     model.pool.push(tx(&[coin], &[(9, 50 * COIN)], 3));
@@ -248,10 +217,7 @@ fn child_of_conflicted_foreign_tx_is_conflicted() {
     let place = model.store.transaction(&child.txid()).map(|tx| tx.place);
     let with = Some((model.blocks[4].hash(), 5));
     assert_eq!(place, Some(TxStatus::Conflicted { with }));
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// Abandoning an evicted replacement must also abandon the transactions that it replaced. Otherwise
@@ -263,11 +229,7 @@ fn abandoning_replacement_abandons_originals() {
     send_and_drop(&mut model, &versions);
     let [first, second, third] = versions.map(|tx| tx.txid());
     assert_eq!(model.store.rebroadcast_candidates(), [third]);
-    assert_eq!(
-        model.store.abandon(&first),
-        [first],
-        "later replacements are not abandoned"
-    );
+    assert_eq!(model.store.abandon(&first), [first], "later replacements are not abandoned");
     assert_eq!(model.store.balances().trusted, Amount::ZERO);
     assert_eq!(model.store.abandon(&third), [third, second]);
     assert_eq!(model.store.balances().trusted.units(), 50 * COIN);
@@ -319,10 +281,7 @@ fn rebroadcast_ends_abandonment() {
     assert_eq!(place(&model), Some(TxStatus::Sent));
     model.reload_mempool();
     assert_eq!(place(&model), Some(TxStatus::Mempool));
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// The store is built on a branch that lacks an outgoing transaction's input. After a reorg to the
@@ -344,10 +303,7 @@ fn mempool_tx_reserves_input_that_confirms_later() {
     model.sent.push(payment.clone());
     model.pool.push(payment);
     assert_eq!(model.store.balances().trusted.units(), 30 * COIN);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// The store is rebuilt while a block conflicts with an outgoing transaction. Once that block is
@@ -369,17 +325,9 @@ fn disconnecting_conflict_reserves_input_again() {
     reorg_to_empty_blocks(&mut model);
     let txid = model.sent[0].txid();
     assert!(model.store.has_spender(&coin));
-    assert!(
-        model
-            .store
-            .all_spenders(coin)
-            .any(|spender| spender == txid)
-    );
+    assert!(model.store.all_spenders(coin).any(|spender| spender == txid));
     assert_eq!(model.store.balances().trusted, Amount::ZERO);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// Two blocks conflict with a transaction, and the later one spends its first input. After a
@@ -404,10 +352,7 @@ fn tx_stays_conflicted_until_lowest_conflict_is_disconnected() {
     reorg_to_empty_blocks(&mut model);
     assert_eq!(model.store.abandon(&disconnected), [disconnected]);
     assert_eq!(model.store.balances().trusted.units(), 50 * COIN);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// After a reorg removes an outgoing transaction's only input, its change must not be reported as
@@ -422,9 +367,7 @@ fn tx_stays_outgoing_when_reorg_removes_its_input() {
     model.disconnect_blocks(model.blocks.len());
     model.reload_mempool();
     for store in [&model.store, &model.rescan()] {
-        let known = store
-            .transaction(&payment.txid())
-            .expect("outgoing transactions are kept");
+        let known = store.transaction(&payment.txid()).expect("outgoing transactions are kept");
         assert!(known.is_outgoing());
         assert_eq!(known.payees.len(), 1);
         assert_eq!(known.balance_change(), -i128::from(10 * COIN));
@@ -438,10 +381,7 @@ fn tx_stays_outgoing_when_reorg_removes_its_input() {
 #[test]
 fn tx_stays_outgoing_when_one_input_is_missing() {
     let (model, coin) = model_with_coin();
-    let gone = OutPoint {
-        txid: Txid::from_bytes([7; 32]),
-        vout: 0,
-    };
+    let gone = OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 };
     let mut payment = tx(&[coin, gone], &[(8, 10 * COIN), (1, 90 * COIN)], 1);
     let key = SecretKey::from_bytes(&[7; 32]).expect("in range");
     for index in 0..2 {
@@ -453,9 +393,7 @@ fn tx_stays_outgoing_when_one_input_is_missing() {
         let is_own = |hash: &PubkeyHash| if *hash == signer { is_ours } else { owns(hash) };
         let mut store = model.rescan();
         store.add_sent_tx(&payment, txid, 5, false, &is_own);
-        let known = store
-            .transaction(&txid)
-            .expect("outgoing transactions are kept");
+        let known = store.transaction(&txid).expect("outgoing transactions are kept");
         assert_eq!(known.balance_change(), coins * i128::from(COIN));
     }
 }
@@ -491,16 +429,10 @@ fn outgoing_tx_with_foreign_inputs_keeps_payees() {
     model.send(&payment);
     model.pool.push(payment.clone());
     model.mine(9, u64::MAX, false);
-    let known = model
-        .store
-        .transaction(&payment.txid())
-        .expect("outgoing transactions are kept");
+    let known = model.store.transaction(&payment.txid()).expect("outgoing transactions are kept");
     assert!(known.place.is_confirmed());
     assert_eq!(known.payees.len(), 1);
-    assert_eq!(
-        observable_state(&model.store),
-        observable_state(&model.rescan())
-    );
+    assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
 /// Replaces the tip with two empty blocks, and empties the mempool.
@@ -526,10 +458,7 @@ fn moved_wallet_keeps_rewards_on_disk_and_writes_payments_once() {
     let dir = tempfile::tempdir().unwrap();
     let db = TableDb::open(dir.path(), b"test").unwrap();
     let restart = |store: &mut TxStore| {
-        let mark = HistoryMark {
-            length: 0,
-            digest: [0; 32],
-        };
+        let mark = HistoryMark { length: 0, digest: [0; 32] };
         store.checkpoint(&db, mark).unwrap();
         (*store, _) = TxStore::resume(&db, MATURITY, &owns).unwrap();
         assert_eq!(store.rows_in_memory(), 0);

@@ -83,10 +83,7 @@ impl Model {
     fn clean_pool(&mut self) {
         let mut coins = self.coins();
         self.pool.retain(|tx| {
-            let is_valid = tx
-                .inputs
-                .iter()
-                .all(|input| coins.contains_key(&input.previous_output));
+            let is_valid = tx.inputs.iter().all(|input| coins.contains_key(&input.previous_output));
             if is_valid {
                 for input in &tx.inputs {
                     coins.remove(&input.previous_output);
@@ -99,8 +96,7 @@ impl Model {
 
     fn connect(&mut self, block: Block) {
         let height = u32::try_from(self.blocks.len()).expect("the count is small") + 1;
-        self.store
-            .connect(block.header.hash(), height, &block, &owns);
+        self.store.connect(block.header.hash(), height, &block, &owns);
         self.blocks.push(block);
     }
 
@@ -112,10 +108,7 @@ impl Model {
         let mut transactions = vec![tx(&[OutPoint::NULL], &[(to, 50 * COIN)], salt)];
         let mut coins = self.coins();
         for (at, in_mempool) in self.pool.clone().iter().enumerate() {
-            let known = in_mempool
-                .inputs
-                .iter()
-                .all(|i| coins.contains_key(&i.previous_output));
+            let known = in_mempool.inputs.iter().all(|i| coins.contains_key(&i.previous_output));
             if (include >> (at % 64)) & 1 == 0 || !known {
                 continue;
             }
@@ -129,10 +122,7 @@ impl Model {
             coins.extend(coins_of(&taken, taken.txid(), 0, false));
             transactions.push(taken);
         }
-        let prev_block = self
-            .blocks
-            .last()
-            .map_or(BlockHash::ZERO, |b| b.header.hash());
+        let prev_block = self.blocks.last().map_or(BlockHash::ZERO, |b| b.header.hash());
         let header = BlockHeader {
             version: 4,
             prev_block,
@@ -141,10 +131,7 @@ impl Model {
             bits: CompactTarget(0),
             nonce: salt,
         };
-        self.connect(Block {
-            header,
-            transactions,
-        });
+        self.connect(Block { header, transactions });
         let before: Vec<Transaction> = self.pool.clone();
         let mined: HashSet<Txid> = self
             .blocks
@@ -164,10 +151,7 @@ impl Model {
         let mut back = Vec::new();
         for _ in 0..depth.min(self.blocks.len()) {
             let height = u32::try_from(self.blocks.len()).expect("the count is small");
-            let block = self
-                .blocks
-                .pop()
-                .expect("depth is capped at the chain length");
+            let block = self.blocks.pop().expect("depth is capped at the chain length");
             self.store.disconnect(&block.header.hash(), height, &block);
             let mut held: Vec<_> = block.transactions.into_iter().skip(1).collect();
             held.append(&mut back);
@@ -210,8 +194,7 @@ impl Model {
         if owns(&coin.pubkey_hash) {
             self.send(&payment);
         } else {
-            self.store
-                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
+            self.store.add_mempool_tx(&payment, payment.txid(), 5, &owns);
         }
         self.pool.push(payment);
     }
@@ -240,11 +223,8 @@ impl Model {
         let points = Vec::from_iter(chosen.keys().copied());
         let new = tx(&points, &[(to % 8, half), (change % 8, half)], self.salt());
         let before = self.pool.clone();
-        let conflicts = |tx: &Transaction| {
-            tx.inputs
-                .iter()
-                .any(|it| points.contains(&it.previous_output))
-        };
+        let conflicts =
+            |tx: &Transaction| tx.inputs.iter().any(|it| points.contains(&it.previous_output));
         self.pool.retain(|tx| !conflicts(tx));
         self.pool.push(new.clone());
         self.clean_pool();
@@ -280,8 +260,7 @@ impl Model {
         self.pool.push(payment.clone());
         self.clean_pool();
         if self.pool.contains(&payment) {
-            self.store
-                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
+            self.store.add_mempool_tx(&payment, payment.txid(), 5, &owns);
         }
     }
 
@@ -373,9 +352,7 @@ impl Model {
         }
         let mut records = [self.history.clone(), self.unsaved_records()].concat();
         for record in &mut records {
-            record
-                .conflicts
-                .retain(|it| spends.values().any(|spend| spend == it));
+            record.conflicts.retain(|it| spends.values().any(|spend| spend == it));
         }
         for record in &records {
             store.restore(record.clone(), &owns);
@@ -389,11 +366,7 @@ impl Model {
             store.add_mempool_tx(tx, tx.txid(), 5, &owns);
         }
         for txid in store.unconfirmed_txids() {
-            for conflict in store
-                .unchecked_inputs(&txid)
-                .iter()
-                .filter_map(|it| spends.get(it))
-            {
+            for conflict in store.unchecked_inputs(&txid).iter().filter_map(|it| spends.get(it)) {
                 store.add_conflicts(&txid, [*conflict]);
             }
         }
@@ -418,15 +391,7 @@ fn observable_state(store: &TxStore) -> (WalletBalances, Vec<String>, BTreeSet<S
     let mut unspent: Vec<String> = unspent.collect();
     unspent.sort();
     let history = store.history().map(|tx| {
-        let WalletTx {
-            txid,
-            place,
-            credits,
-            debits,
-            payees,
-            fee,
-            ..
-        } = &*tx;
+        let WalletTx { txid, place, credits, debits, payees, fee, .. } = &*tx;
         format!("{txid} {place:?} {credits:?} {debits:?} {payees:?} {fee:?}")
     });
     (store.balances(), unspent, history.collect())

@@ -150,10 +150,7 @@ impl Confirmed {
 
     /// Returns the origin of a transaction's outputs. Its fee is known if all its inputs are debits.
     fn origin_of(&self, tx: &WalletTx, location: Location) -> u32 {
-        let origins = tx
-            .debits
-            .iter()
-            .map(|(point, coin)| self.origin(point, coin));
+        let origins = tx.debits.iter().map(|(point, coin)| self.origin(point, coin));
         let inherited = origins.max().filter(|_| tx.fee.is_some());
         inherited.unwrap_or(location.height)
     }
@@ -166,8 +163,7 @@ impl Confirmed {
 
     fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
         if let Some(output) = self.outputs.get(&output_key(&point)).map(Cow::into_owned) {
-            self.outputs
-                .insert(output_key(&point), OutputRow { spender, ..output });
+            self.outputs.insert(output_key(&point), OutputRow { spender, ..output });
             self.set_unspent(point, &output, spender.is_none());
         }
     }
@@ -177,10 +173,7 @@ impl Confirmed {
         let coin = output.coin;
         let kind =
             u8::from(coin.is_coinbase) * MINED + u8::from(coin.value == Amount::ZERO) * ZERO_VALUE;
-        let (position, vout) = (
-            position(coin.height, output.index),
-            point.vout.to_be_bytes(),
-        );
+        let (position, vout) = (position(coin.height, output.index), point.vout.to_be_bytes());
         let by_age = key(&[&[kind], &position, &vout], 0);
         let by_value: [u8; 20] = key(&[&descending(coin.value), &position, &vout], 0);
         let by_address = key(&[coin.pubkey_hash.as_bytes(), &by_value], 0);
@@ -210,11 +203,7 @@ impl Confirmed {
         for credit in &tx.credits {
             let row = rows.entry(credit.hash).or_insert_with_key(stored);
             row.units = row.units.saturating_add_signed(signed(credit.value));
-            let received = if tx.is_coinbase {
-                &mut row.mined
-            } else {
-                &mut row.paid
-            };
+            let received = if tx.is_coinbase { &mut row.mined } else { &mut row.paid };
             received.add(sign, &[*credit]);
         }
         for (_, coin) in &tx.debits {
@@ -292,12 +281,9 @@ impl Confirmed {
     pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
         match self.locations.get(txid.as_bytes()) {
             Some(location) => Some(location.status()),
-            None => Some(
-                self.transactions
-                    .get(&self.position_by_output(*txid)?)?
-                    .location
-                    .status(),
-            ),
+            None => {
+                Some(self.transactions.get(&self.position_by_output(*txid)?)?.location.status())
+            }
         }
     }
 
@@ -317,10 +303,7 @@ impl Confirmed {
 
     /// Returns the transactions other than rewards at or above `height`.
     pub(super) fn payments(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
-        let rows = self
-            .transactions
-            .payments
-            .range(position(height, 0)..=[0xff; 8], order);
+        let rows = self.transactions.payments.range(position(height, 0)..=[0xff; 8], order);
         rows.map(|(_, row)| row.transaction())
     }
 
@@ -340,18 +323,13 @@ impl Confirmed {
 
     /// Returns the rewards, newest first.
     pub(super) fn rewards(&self) -> impl Iterator<Item = WalletTx> {
-        let rows = self
-            .transactions
-            .rewards
-            .range([0; 8]..=self.counters.last, Order::Descending);
+        let rows = self.transactions.rewards.range([0; 8]..=self.counters.last, Order::Descending);
         rows.map(|(_, row)| row.transaction())
     }
 
     /// Returns the transactions at or above `height`.
     pub(super) fn since(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
-        let rows = self
-            .transactions
-            .range(position(height, 0)..=[0xff; 8], order);
+        let rows = self.transactions.range(position(height, 0)..=[0xff; 8], order);
         rows.map(|(_, row)| row.transaction())
     }
 
@@ -386,11 +364,8 @@ impl Confirmed {
         &self,
         heights: RangeInclusive<u32>,
     ) -> impl Iterator<Item = (OutPoint, Coin)> {
-        self.coins_since(
-            &[0, MINED, ZERO_VALUE, MINED | ZERO_VALUE],
-            *heights.start(),
-        )
-        .take_while(move |(_, coin)| coin.height <= *heights.end())
+        self.coins_since(&[0, MINED, ZERO_VALUE, MINED | ZERO_VALUE], *heights.start())
+            .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
     /// Returns the UTXOs with a nonzero value, lowest origin first.
@@ -414,33 +389,21 @@ impl Confirmed {
     fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
         let of_kind = |kind: &u8| {
             let keys = key(&[&[*kind], &height.to_be_bytes()], 0)..=key(&[&[*kind]], 0xff);
-            Box::new(
-                self.by_age
-                    .range(keys, Order::Ascending, &self.transactions),
-            )
+            Box::new(self.by_age.range(keys, Order::Ascending, &self.transactions))
         };
-        let rows = kinds
-            .iter()
-            .map(of_kind)
-            .kmerge_by(|one, other| one.0[1..] < other.0[1..]);
+        let rows = kinds.iter().map(of_kind).kmerge_by(|one, other| one.0[1..] < other.0[1..]);
         rows.map(|(_, row)| row.parts())
     }
 
     /// Returns the UTXOs of an address, oldest first.
     pub(super) fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
-        if self
-            .address(&hash)
-            .is_some_and(|it| it.transactions > max_sorted())
-        {
+        if self.address(&hash).is_some_and(|it| it.transactions > max_sorted()) {
             return Either::Left(
-                self.coins_at(0..=u32::MAX)
-                    .filter(move |it| it.1.pubkey_hash == hash),
+                self.coins_at(0..=u32::MAX).filter(move |it| it.1.pubkey_hash == hash),
             );
         }
         let keys = key(&[hash.as_bytes()], 0)..=key(&[hash.as_bytes()], 0xff);
-        let rows = self
-            .by_address
-            .range(keys, Order::Ascending, &self.transactions);
+        let rows = self.by_address.range(keys, Order::Ascending, &self.transactions);
         // The position and the output index follow the address and the value.
         let rows = rows.sorted_unstable_by(|one, other| one.0[28..].cmp(&other.0[28..]));
         Either::Right(rows.map(|(_, row)| row.parts()))
@@ -502,14 +465,6 @@ fn outputs_of(
             height: location.height,
             is_coinbase: tx.is_coinbase,
         };
-        (
-            tx.outpoint(credit),
-            OutputRow {
-                coin,
-                index: location.index,
-                origin,
-                spender: None,
-            },
-        )
+        (tx.outpoint(credit), OutputRow { coin, index: location.index, origin, spender: None })
     })
 }

@@ -132,37 +132,19 @@ impl TxRow {
     /// # Panics
     /// If the transaction is unconfirmed.
     pub(super) fn new(tx: &WalletTx) -> Self {
-        let TxStatus::Block {
-            hash,
-            height,
-            index,
-            time,
-        } = tx.place
-        else {
+        let TxStatus::Block { hash, height, index, time } = tx.place else {
             unreachable!("callers store only confirmed transactions");
         };
-        let rows = |all: &[Payee]| {
-            all.iter()
-                .map(|it| (it.vout, it.hash.to_bytes(), it.value))
-                .collect()
-        };
+        let rows =
+            |all: &[Payee]| all.iter().map(|it| (it.vout, it.hash.to_bytes(), it.value)).collect();
         Self {
             txid: RawTxid(tx.txid),
-            location: Location {
-                block: hash.to_bytes(),
-                height,
-                index,
-                time,
-            },
+            location: Location { block: hash.to_bytes(), height, index, time },
             seen: tx.seen,
             is_coinbase: tx.is_coinbase,
             is_own: tx.is_own,
             credits: rows(&tx.credits),
-            debits: tx
-                .debits
-                .iter()
-                .map(|it| CoinRow::new(it.0, it.1))
-                .collect(),
+            debits: tx.debits.iter().map(|it| CoinRow::new(it.0, it.1)).collect(),
             payees: rows(&tx.payees),
             fee: tx.fee,
             lock_time: tx.lock_time,

@@ -55,18 +55,13 @@ impl Transactions {
         keys: RangeInclusive<Position>,
         order: Order,
     ) -> impl Iterator<Item = (Position, Cow<'_, TxRow>)> {
-        order.merge(
-            self.rewards.range(keys.clone(), order),
-            self.payments.range(keys, order),
-        )
+        order.merge(self.rewards.range(keys.clone(), order), self.payments.range(keys, order))
     }
 
     /// Returns the first outputs of the rewards at `heights`, which must ascend.
     fn reward_coins(&self, heights: &[u32]) -> Vec<CoinRow> {
         if heights.len() < min_scanned() {
-            let rows = heights
-                .iter()
-                .filter_map(|it| self.rewards.get(&position(*it, 0)));
+            let rows = heights.iter().filter_map(|it| self.rewards.get(&position(*it, 0)));
             return rows.filter_map(|row| row.first_credit()).collect();
         }
         let keys = position(heights[0], 0)..=position(heights[heights.len() - 1], 0);
@@ -93,10 +88,8 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
                 None => self.rows.remove(key),
             };
         }
-        let (page, bit) = (
-            Self::page_of(key),
-            1 << (Self::height_of(key) % u32::from(page_heights())),
-        );
+        let (page, bit) =
+            (Self::page_of(key), 1 << (Self::height_of(key) % u32::from(page_heights())));
         let others = self.bits.get(&page).map_or(0, |bits| *bits & !bit);
         match row.map_or(others, |_| others | bit) {
             0 => self.bits.remove(page),
@@ -110,13 +103,8 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         order: Order,
         transactions: &Transactions,
     ) -> impl Iterator<Item = ([u8; N], CoinRow)> {
-        let rows = self
-            .rows
-            .range(keys.clone(), order)
-            .map(|(key, row)| (key, *row));
-        let pages = self
-            .bits
-            .range(Self::page_of(*keys.start())..=*keys.end(), order);
+        let rows = self.rows.range(keys.clone(), order).map(|(key, row)| (key, *row));
+        let pages = self.bits.range(Self::page_of(*keys.start())..=*keys.end(), order);
         let rewards = pages.flat_map(move |(page, bits)| {
             let set = (0..page_heights()).filter(|bit| *bits >> bit & 1 == 1);
             let heights = set.map(|bit| Self::height_of(page) + u32::from(bit));
@@ -125,9 +113,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
             if order == Order::Descending {
                 coins.reverse();
             }
-            coins
-                .into_iter()
-                .map(move |row| (Self::with_height(page, row.parts().1.height), row))
+            coins.into_iter().map(move |row| (Self::with_height(page, row.parts().1.height), row))
         });
         order.merge(rows, rewards)
     }

@@ -38,11 +38,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
         hash: PubkeyHash::from_bytes([(id + vout) % 3; 20]),
         value: Amount::from_units(((id + vout) % 5).into()).expect("small"),
     };
-    let outputs = |own| {
-        (0..4)
-            .filter(move |vout| has(pays, *vout) == own)
-            .map(output)
-    };
+    let outputs = |own| (0..4).filter(move |vout| has(pays, *vout) == own).map(output);
     let debits = (0..3).zip(unspent(list).into_iter().rev());
     let debits = debits.filter(|(bit, _)| has(spends, *bit));
     WalletTx {
@@ -73,10 +69,7 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
         assert_eq!(tables.status(&tx.txid), Some(tx.place));
         for (point, coin) in &tx.debits {
             assert_eq!(tables.spender(point), Some(tx.txid));
-            assert_eq!(
-                [tables.coin(point), tables.output(point)],
-                [None, Some(*coin)]
-            );
+            assert_eq!([tables.coin(point), tables.output(point)], [None, Some(*coin)]);
         }
         for payee in &tx.payees {
             assert_eq!(tables.output(&tx.outpoint(payee)), None);
@@ -84,10 +77,7 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     }
     let all = unspent(list);
     for (point, coin) in &all {
-        assert_eq!(
-            (tables.coin(point), tables.spender(point)),
-            (Some(*coin), None)
-        );
+        assert_eq!((tables.coin(point), tables.spender(point)), (Some(*coin), None));
     }
     let such = |takes: &dyn Fn(&Coin) -> bool| -> Vec<(OutPoint, Coin)> {
         all.iter().filter(|it| takes(&it.1)).copied().collect()
@@ -99,17 +89,10 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
                 || tx.debits.iter().any(|it| it.1.pubkey_hash == hash)
         };
         let [mined, paid] = [true, false].map(|is_coinbase| {
-            let credits = list
-                .iter()
-                .filter(|tx| tx.is_coinbase == is_coinbase)
-                .flat_map(|tx| &tx.credits);
-            let units = credits
-                .filter(|it| it.hash == hash)
-                .map(|it| u128::from(it.value.units()));
-            Total {
-                count: units.clone().count(),
-                units: units.sum(),
-            }
+            let credits =
+                list.iter().filter(|tx| tx.is_coinbase == is_coinbase).flat_map(|tx| &tx.credits);
+            let units = credits.filter(|it| it.hash == hash).map(|it| u128::from(it.value.units()));
+            Total { count: units.clone().count(), units: units.sum() }
         });
         let totals = AddressRow {
             mined,
@@ -117,25 +100,16 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
             transactions: list.iter().filter(uses).count(),
             units: tables.coins_of(hash).map(|it| it.1.value.units()).sum(),
         };
-        assert_eq!(
-            tables.address(&hash),
-            Some(totals).filter(|it| it.transactions > 0)
-        );
+        assert_eq!(tables.address(&hash), Some(totals).filter(|it| it.transactions > 0));
     }
     let start = Amount::from_units((low % 5).into()).expect("small");
     for address in [None, Some(PubkeyHash::ZERO)] {
         let mut coins = such(&|it| address.is_none_or(|hash| it.pubkey_hash == hash));
         coins.sort_by_key(|it| std::cmp::Reverse(it.1.value));
         let below = coins.iter().copied().filter(|it| it.1.value <= start);
-        itertools::assert_equal(
-            tables.coins_by_value(address, start, Order::Descending),
-            below,
-        );
+        itertools::assert_equal(tables.coins_by_value(address, start, Order::Descending), below);
         let above = coins.iter().copied().rev().filter(|it| it.1.value >= start);
-        itertools::assert_equal(
-            tables.coins_by_value(address, start, Order::Ascending),
-            above,
-        );
+        itertools::assert_equal(tables.coins_by_value(address, start, Order::Ascending), above);
     }
     let within = such(&|coin| (low..=high).contains(&coin.height));
     itertools::assert_equal(tables.coins_at(low..=high), within);

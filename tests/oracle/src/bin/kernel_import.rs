@@ -52,9 +52,8 @@ fn import(file: &str, dir: &str) -> Result<String, Box<dyn std::error::Error>> {
         .build()?;
     let cores = i32::try_from(std::thread::available_parallelism()?.get())?;
     let blocks = format!("{dir}/blocks");
-    let chain = ChainstateManager::builder(&context, dir, &blocks)?
-        .worker_threads(cores)
-        .build()?;
+    let chain =
+        ChainstateManager::builder(&context, dir, &blocks)?.worker_threads(cores).build()?;
     chain.import_blocks()?;
     let mut input = BufReader::with_capacity(1 << 20, File::open(file)?);
     let mut count = 0_u64;
@@ -78,9 +77,7 @@ fn import(file: &str, dir: &str) -> Result<String, Box<dyn std::error::Error>> {
     }
     let height = chain.active_chain().height();
     match invalid.load(Ordering::Relaxed) {
-        0 => Ok(format!(
-            "Imported {count} blocks. The tip is at height {height}."
-        )),
+        0 => Ok(format!("Imported {count} blocks. The tip is at height {height}.")),
         bad => Err(format!("{bad} blocks were found invalid").into()),
     }
 }

@@ -42,9 +42,8 @@ impl Generator {
         let mut stale = stale.chunks(stale.len().div_ceil(length).max(1));
         let mut branch = Vec::new();
         for place in 0..length {
-            let invalid_block = (invalid_at == Some(place))
-                .then(|| self.invalid_block(&mut view))
-                .flatten();
+            let invalid_block =
+                (invalid_at == Some(place)).then(|| self.invalid_block(&mut view)).flatten();
             let hash = invalid_block.unwrap_or_else(|| {
                 let reuse = stale.next().unwrap_or_default().to_vec();
                 self.make(&mut view, &reuse)
@@ -83,11 +82,7 @@ impl Generator {
         self.harness.coverage.mutations += 1;
         finish(&mut draft.block);
         let hash = self.keep(&before, view, &draft.block, Vec::new());
-        let made = self
-            .made
-            .get_mut(&hash)
-            .and_then(Rc::get_mut)
-            .expect("just made");
+        let made = self.made.get_mut(&hash).and_then(Rc::get_mut).expect("just made");
         made.created.clear();
         Some(hash)
     }

@@ -30,11 +30,7 @@ pub struct Shape {
 impl Shape {
     /// Chains of a few hundred blocks. On regtest, Bitcoin Core checks its whole block index after
     /// every block, so longer chains are slow.
-    pub const DEFAULT: Self = Self {
-        steps: 200,
-        payments: 10,
-        depth: 30,
-    };
+    pub const DEFAULT: Self = Self { steps: 200, payments: 10, depth: 30 };
 }
 
 /// A generated block.
@@ -100,9 +96,7 @@ impl Generator {
     /// If the implementations diverge.
     pub fn ready(seed: u64) -> Self {
         let mut chain = Self::new(seed, 1, Shape::DEFAULT);
-        chain
-            .grow(MATURITY as usize + 5)
-            .expect("all implementations accept a valid chain");
+        chain.grow(MATURITY as usize + 5).expect("all implementations accept a valid chain");
         chain
     }
 
@@ -250,9 +244,7 @@ impl Generator {
             self.harness.coverage.inputs += inputs as u64;
             drop(made);
             let again = self.made.get_mut(hash).and_then(Rc::get_mut);
-            again
-                .expect("there is no other reference to the block")
-                .counted = true;
+            again.expect("there is no other reference to the block").counted = true;
         }
         Ok(outcome)
     }

@@ -27,11 +27,8 @@ impl Generator {
         let time = if height == 1 { 1_700_000_000 } else { time };
         let mut payments: Vec<Spend> = Vec::new();
         let mut fees = 0;
-        let wanted = if height <= MATURITY {
-            0
-        } else {
-            self.rng.below(2 * self.shape.payments + 1)
-        };
+        let wanted =
+            if height <= MATURITY { 0 } else { self.rng.below(2 * self.shape.payments + 1) };
         for spend in reuse {
             if self.rng.chance(70) && may_spend_again(view, spend, median) {
                 fees += self.apply(view, spend, height, median);
@@ -66,10 +63,8 @@ impl Generator {
         let hash = block.hash();
         let height = before.height + 1;
         let created = self.created(block, height, before.median());
-        let spent = payments
-            .iter()
-            .flat_map(|(_, coins)| coins.iter().map(|coin| coin.outpoint))
-            .collect();
+        let spent =
+            payments.iter().flat_map(|(_, coins)| coins.iter().map(|coin| coin.outpoint)).collect();
         let made = GeneratedBlock {
             raw: block.to_bytes(),
             parent: before.tip,
@@ -90,12 +85,8 @@ impl Generator {
     }
 
     pub(super) fn created(&self, block: &Block, height: u32, median: u32) -> Vec<Owned> {
-        let mut view = View {
-            tip: BlockHash::ZERO,
-            height,
-            times: vec![median],
-            coins: Vec::new(),
-        };
+        let mut view =
+            View { tip: BlockHash::ZERO, height, times: vec![median], coins: Vec::new() };
         for (index, tx) in block.transactions.iter().enumerate() {
             self.own(&mut view, tx, height, index == 0, median);
         }
@@ -121,8 +112,7 @@ impl Generator {
     /// Applies a transaction to the view's coins and returns its fee.
     pub(super) fn apply(&self, view: &mut View, spend: &Spend, height: u32, median: u32) -> u64 {
         let (tx, coins) = spend;
-        view.coins
-            .retain(|coin| coins.iter().all(|gone| gone.outpoint != coin.outpoint));
+        view.coins.retain(|coin| coins.iter().all(|gone| gone.outpoint != coin.outpoint));
         self.own(view, tx, height, false, median);
         let value_in: u64 = coins.iter().map(|coin| coin.value).sum();
         value_in - tx.outputs.iter().map(|output| output.value.0).sum::<u64>()
@@ -138,11 +128,7 @@ impl Generator {
     ) {
         let txid = tx.txid();
         for (vout, output) in (0..).zip(&tx.outputs) {
-            let key = self
-                .factory
-                .keys
-                .iter()
-                .position(|key| key.script == output.script_pubkey);
+            let key = self.factory.keys.iter().position(|key| key.script == output.script_pubkey);
             if let Some(key) = key {
                 view.coins.push(Owned {
                     outpoint: OutPoint { txid, vout },
@@ -172,17 +158,11 @@ impl Generator {
         for _ in 0..3 * inputs {
             // A quarter of the inputs use the newest coins, to create chains within the block.
             let count = view.coins.len();
-            let from = if self.rng.chance(25) {
-                count.saturating_sub(12)
-            } else {
-                0
-            };
+            let from = if self.rng.chance(25) { count.saturating_sub(12) } else { 0 };
             let coin = *view
                 .coins
                 .get(from + self.rng.below(count.checked_sub(from).filter(|n| *n > 0)?))?;
-            let fresh = chosen
-                .iter()
-                .all(|(other, _)| other.outpoint != coin.outpoint);
+            let fresh = chosen.iter().all(|(other, _)| other.outpoint != coin.outpoint);
             if fresh && view.is_mature(&coin) && chosen.len() < inputs {
                 let sequence = self.sequence(&coin, version, height, median);
                 chosen.push((coin, sequence));
@@ -195,12 +175,7 @@ impl Generator {
         let fee = self.rng.between(0, total.min(10_000));
         let outputs = self.outputs(total - fee, view.coins.len());
         let lock_time = self.lock_time(&mut chosen, height, median);
-        Some(TxSpec {
-            version,
-            lock_time,
-            inputs: chosen,
-            outputs,
-        })
+        Some(TxSpec { version, lock_time, inputs: chosen, outputs })
     }
 
     /// Picks a sequence number whose BIP68 lock is satisfied, often exactly, or is ignored because
@@ -269,18 +244,10 @@ impl Generator {
 fn may_spend_again(view: &View, spend: &Spend, median: u32) -> bool {
     let (tx, coins) = spend;
     let height = view.height + 1;
-    let reached = if tx.lock_time < 500_000_000 {
-        height
-    } else {
-        median
-    };
+    let reached = if tx.lock_time < 500_000_000 { height } else { median };
     let unlocked = tx.lock_time < reached || tx.inputs.iter().all(|input| input.sequence == FINAL);
-    let here = |wanted: &Owned| {
-        view.coins
-            .iter()
-            .find(|coin| coin.outpoint == wanted.outpoint)
-            .copied()
-    };
+    let here =
+        |wanted: &Owned| view.coins.iter().find(|coin| coin.outpoint == wanted.outpoint).copied();
     unlocked
         && coins.iter().zip(&tx.inputs).all(|(coin, input)| {
             let Some(coin) = here(coin) else {

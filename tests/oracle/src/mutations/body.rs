@@ -8,68 +8,33 @@ use crate::factory::{FINAL, TxSpec};
 
 /// The body mutations.
 pub const ALL: &[Mutation] = &[
-    received(
-        "wrong merkle root",
-        "MerkleRootMismatch",
-        Core::Same,
-        |draft, _| {
-            draft.commit = false;
-            true
-        },
-    ),
-    received(
-        "the last transaction is doubled",
-        "MerkleTreeMutated",
-        Core::Same,
-        doubled_tail,
-    ),
-    received(
-        "a coinbase of 64 bytes",
-        "SixtyFourByteTransaction",
-        Core::Accepts,
-        sixty_four_bytes,
-    ),
+    received("wrong merkle root", "MerkleRootMismatch", Core::Same, |draft, _| {
+        draft.commit = false;
+        true
+    }),
+    received("the last transaction is doubled", "MerkleTreeMutated", Core::Same, doubled_tail),
+    received("a coinbase of 64 bytes", "SixtyFourByteTransaction", Core::Accepts, sixty_four_bytes),
     received("no coinbase", "CoinbaseMissing", Core::Same, |draft, _| {
         draft.block.transactions.remove(0);
         true
     }),
-    received(
-        "no transactions",
-        "CoinbaseMissing",
-        Core::Rejects("bad-blk-length"),
-        |draft, _| {
-            draft.block.transactions.clear();
-            true
-        },
-    ),
-    received(
-        "the coinbase is second",
-        "CoinbaseMissing",
-        Core::Same,
-        |draft, _| {
-            draft.block.transactions.swap(0, 1);
-            true
-        },
-    ),
-    received(
-        "two coinbases",
-        "CoinbaseNotFirst",
-        Core::Same,
-        |draft, ctx| {
-            let second = ctx.factory.coinbase(ctx.height(), &[(2, 0)]);
-            draft.block.transactions.push(second);
-            true
-        },
-    ),
-    received(
-        "the height is one too high",
-        "CoinbaseHeight",
-        Core::Same,
-        |draft, ctx| {
-            let push = [height_push(ctx.height() + 1), vec![1, 2, 3, 4]].concat();
-            coinbase_script(draft, push)
-        },
-    ),
+    received("no transactions", "CoinbaseMissing", Core::Rejects("bad-blk-length"), |draft, _| {
+        draft.block.transactions.clear();
+        true
+    }),
+    received("the coinbase is second", "CoinbaseMissing", Core::Same, |draft, _| {
+        draft.block.transactions.swap(0, 1);
+        true
+    }),
+    received("two coinbases", "CoinbaseNotFirst", Core::Same, |draft, ctx| {
+        let second = ctx.factory.coinbase(ctx.height(), &[(2, 0)]);
+        draft.block.transactions.push(second);
+        true
+    }),
+    received("the height is one too high", "CoinbaseHeight", Core::Same, |draft, ctx| {
+        let push = [height_push(ctx.height() + 1), vec![1, 2, 3, 4]].concat();
+        coinbase_script(draft, push)
+    }),
     received(
         "the height is not pushed in the shortest form",
         "CoinbaseHeight",
@@ -79,12 +44,9 @@ pub const ALL: &[Mutation] = &[
             coinbase_script(draft, vec![3, low, high, 0, 9, 9])
         },
     ),
-    received(
-        "the coinbase script has 1 byte",
-        "CoinbaseScriptLength",
-        Core::Same,
-        |draft, _| coinbase_script(draft, vec![0x51]),
-    ),
+    received("the coinbase script has 1 byte", "CoinbaseScriptLength", Core::Same, |draft, _| {
+        coinbase_script(draft, vec![0x51])
+    }),
     received(
         "the coinbase script has 101 bytes",
         "CoinbaseScriptLength",
@@ -104,11 +66,7 @@ pub const ALL: &[Mutation] = &[
             true
         },
     ),
-    heavy(
-        "20,001 signature operations",
-        "TooManySigops",
-        too_many_sigops,
-    ),
+    heavy("20,001 signature operations", "TooManySigops", too_many_sigops),
     heavy("1,000,001 bytes", "BlockTooLarge", one_byte_too_large),
 ];
 
@@ -132,10 +90,8 @@ fn doubled_tail(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
 fn sixty_four_bytes(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
     let mut script = height_push(ctx.height());
     script.resize(4, 7);
-    draft.block.transactions[0].outputs = vec![TxOut {
-        value: UncheckedAmount(0),
-        script_pubkey: Script::default(),
-    }];
+    draft.block.transactions[0].outputs =
+        vec![TxOut { value: UncheckedAmount(0), script_pubkey: Script::default() }];
     coinbase_script(draft, script)
 }
 
@@ -151,10 +107,7 @@ fn too_many_sigops(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
 fn one_byte_too_large(draft: &mut Draft, _: &mut MutationContext<'_>) -> bool {
     use quarry_core::primitives::{Encode, Txid};
     let input = |index: u32, script_len: usize| TxIn {
-        previous_output: OutPoint {
-            txid: Txid::from_bytes([7; 32]),
-            vout: index,
-        },
+        previous_output: OutPoint { txid: Txid::from_bytes([7; 32]), vout: index },
         script_sig: Script::from(vec![0; script_len]),
         sequence: FINAL,
     };

@@ -27,22 +27,14 @@ pub const ALL: &[Mutation] = &[
 
 fn input(script_len: usize) -> TxIn {
     TxIn {
-        previous_output: OutPoint {
-            txid: Txid::from_bytes([7; 32]),
-            vout: 0,
-        },
+        previous_output: OutPoint { txid: Txid::from_bytes([7; 32]), vout: 0 },
         script_sig: Script::from(vec![0; script_len]),
         sequence: FINAL,
     }
 }
 
 fn transaction(inputs: Vec<TxIn>) -> Transaction {
-    Transaction {
-        version: 2,
-        inputs,
-        outputs: vec![Factory::new().output(0, 1)],
-        lock_time: 0,
-    }
+    Transaction { version: 2, inputs, outputs: vec![Factory::new().output(0, 1)], lock_time: 0 }
 }
 
 #[cfg(test)]
@@ -56,10 +48,7 @@ mod tests {
     #[test]
     fn both_accept_the_unmutated_transaction() {
         let tx = transaction(vec![input(100)]);
-        assert_eq!(
-            check_transaction_context_free(&ChainSpec::regtest(), &tx),
-            Ok(())
-        );
+        assert_eq!(check_transaction_context_free(&ChainSpec::regtest(), &tx), Ok(()));
         assert!(kernel::accepts_transaction(&tx.to_bytes()));
     }
 }

@@ -118,43 +118,20 @@ pub struct Mutation {
 }
 
 const fn received(name: &'static str, rule: &'static str, core: Core, make: Make) -> Mutation {
-    Mutation {
-        name,
-        rule,
-        core,
-        how: How::Block(Stage::Received, make),
-    }
+    Mutation { name, rule, core, how: How::Block(Stage::Received, make) }
 }
 
 const fn connected(name: &'static str, rule: &'static str, core: Core, make: Make) -> Mutation {
-    Mutation {
-        name,
-        rule,
-        core,
-        how: How::Block(Stage::Connected, make),
-    }
+    Mutation { name, rule, core, how: How::Block(Stage::Connected, make) }
 }
 
 const fn heavy(name: &'static str, rule: &'static str, make: Make) -> Mutation {
-    Mutation {
-        name,
-        rule,
-        core: Core::Same,
-        how: How::Heavy(make),
-    }
+    Mutation { name, rule, core: Core::Same, how: How::Heavy(make) }
 }
 
 /// Returns all mutations.
 pub fn all() -> Vec<Mutation> {
-    [
-        headers::ALL,
-        body::ALL,
-        transactions::ALL,
-        scripts::ALL,
-        rich::ALL,
-        direct::ALL,
-    ]
-    .concat()
+    [headers::ALL, body::ALL, transactions::ALL, scripts::ALL, rich::ALL, direct::ALL].concat()
 }
 
 /// Drafts a block with one transaction on the view's tip. Returns `None` if too few coins are
@@ -179,21 +156,8 @@ pub fn draft<'a>(
     let height = view.height + 1;
     let coinbase = factory.coinbase(height, &[(0, subsidy(height))]);
     let block = factory.block(view, view.median() + 600, vec![coinbase, payment.0]);
-    let draft = Draft {
-        block,
-        commit: true,
-        meet: true,
-    };
-    Some((
-        draft,
-        MutationContext {
-            factory,
-            view,
-            rng,
-            spent,
-            left: mature,
-        },
-    ))
+    let draft = Draft { block, commit: true, meet: true };
+    Some((draft, MutationContext { factory, view, rng, spent, left: mature }))
 }
 
 /// Returns the regtest block subsidy at a height, in satoshis.
@@ -236,9 +200,7 @@ impl Mutation {
                 }
                 panic!("{}: the mutation is not applicable", self.name)
             }
-            How::Rich(run) => run()?
-                .last()
-                .map_or(Ok(()), |outcome| self.check_outcome(outcome)),
+            How::Rich(run) => run()?.last().map_or(Ok(()), |outcome| self.check_outcome(outcome)),
             How::Direct(make) => {
                 let tx = make();
                 let ours = check_transaction_context_free(&ChainSpec::regtest(), &tx);
@@ -279,12 +241,7 @@ impl Mutation {
     /// # Errors
     /// If the rule or the reject reason differs.
     pub fn check_outcome(&self, outcome: &Outcome) -> Result<(), Divergence> {
-        let Outcome::Rejected {
-            rule,
-            reason,
-            kernel,
-        } = outcome
-        else {
+        let Outcome::Rejected { rule, reason, kernel } = outcome else {
             return Err(Divergence(format!("{}: {outcome:?}", self.name)));
         };
         if *rule != self.rule {

@@ -18,12 +18,7 @@ pub const ALL: &[Mutation] = &[
         how: How::Rich(|| {
             run(|factory, coins| {
                 let inputs = coins.iter().map(|coin| (*coin, FINAL)).collect();
-                let payment = TxSpec {
-                    inputs,
-                    outputs: vec![(0, 1)],
-                    version: 2,
-                    lock_time: 0,
-                };
+                let payment = TxSpec { inputs, outputs: vec![(0, 1)], version: 2, lock_time: 0 };
                 vec![factory.pay(&payment).0]
             })
         }),
@@ -71,10 +66,7 @@ fn run(spend: fn(&mut Factory, &[Owned]) -> Vec<Transaction>) -> Result<Vec<Outc
         let mut block = factory.block(&view, time, transactions);
         finish(&mut block);
         outcomes.push(harness.block(block.to_bytes(), &factory.signed)?);
-        let outpoint = OutPoint {
-            txid: block.transactions[0].txid(),
-            vout: 0,
-        };
+        let outpoint = OutPoint { txid: block.transactions[0].txid(), vout: 0 };
         view.coins.push(Owned {
             outpoint,
             value: claimed,

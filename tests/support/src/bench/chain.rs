@@ -52,18 +52,10 @@ pub struct Chain {
 impl Chain {
     pub fn new(spec: ChainSpec) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        let options = ChainOptions {
-            sync_writes: false,
-            ..ChainOptions::default()
-        };
+        let options = ChainOptions { sync_writes: false, ..ChainOptions::default() };
         let (handle, writer) = quarry_chain::open(&dir.path().join("db"), spec, options)
             .expect("the directory is empty and writable");
-        Self {
-            handle,
-            writer: Some(writer),
-            blocks: Vec::new(),
-            _dir: dir,
-        }
+        Self { handle, writer: Some(writer), blocks: Vec::new(), _dir: dir }
     }
 
     /// Mines and connects a block with `transactions`.
@@ -90,16 +82,12 @@ impl Chain {
             let first = coins.len();
             let outputs =
                 (first..first + number).map(|at| output(value, owners[at % owners.len()]));
-            let point = OutPoint {
-                txid: rewarded.txid(),
-                vout: 0,
-            };
+            let point = OutPoint { txid: rewarded.txid(), vout: 0 };
             let made = signed(point, outputs.collect());
             let txid = made.txid();
-            coins.extend((0..).take(number).map(|vout| OwnCoin {
-                outpoint: OutPoint { txid, vout },
-                value,
-            }));
+            coins.extend(
+                (0..).take(number).map(|vout| OwnCoin { outpoint: OutPoint { txid, vout }, value }),
+            );
             self.block(vec![made]);
         }
         coins
@@ -117,9 +105,7 @@ impl Drop for Chain {
 
 fn output(value: u64, owner: PubkeyHash) -> TxOut {
     TxOut {
-        value: Amount::from_units(value)
-            .expect("the amount is in range")
-            .into(),
+        value: Amount::from_units(value).expect("the amount is in range").into(),
         script_pubkey: Script::p2pkh(&owner),
     }
 }
@@ -148,15 +134,11 @@ pub fn pay_all(
             .map(|(at, coins)| {
                 scope.spawn(move || -> Vec<Transaction> {
                     let numbered = (at * piece..).zip(coins);
-                    numbered
-                        .map(|(number, coin)| pay(*coin, to(number), fee))
-                        .collect()
+                    numbered.map(|(number, coin)| pay(*coin, to(number), fee)).collect()
                 })
             })
             .collect();
         let parts = running.into_iter().map(|thread| thread.join());
-        parts
-            .flat_map(|part| part.expect("signing works"))
-            .collect()
+        parts.flat_map(|part| part.expect("signing works")).collect()
     })
 }

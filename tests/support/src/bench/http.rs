@@ -49,9 +49,7 @@ impl Client {
             }
         }
         let mut response = vec![0; length];
-        self.stream
-            .read_exact(&mut response)
-            .expect("the node responds");
+        self.stream.read_exact(&mut response).expect("the node responds");
         response
     }
 

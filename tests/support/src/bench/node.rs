@@ -44,10 +44,7 @@ pub fn height(datadir: &Path, chain: &str) -> Option<u64> {
     let node = file(datadir, chain)?;
     let cookie = fs::read_to_string(datadir.join(chain).join(".cookie")).ok()?;
     let response = ureq::post(format!("http://{}/", node["rpc"].as_str()?))
-        .header(
-            "Authorization",
-            format!("Basic {}", base64(cookie.trim().as_bytes())),
-        )
+        .header("Authorization", format!("Basic {}", base64(cookie.trim().as_bytes())))
         .header("Content-Type", "application/json")
         .send(r#"{"jsonrpc":"2.0","id":1,"method":"getblockcount","params":[]}"#)
         .ok()?

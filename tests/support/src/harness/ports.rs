@@ -7,14 +7,8 @@ use std::path::Path;
 use serde_json::Value;
 
 /// Flags of `quarry up` that bind every service to an ephemeral loopback port.
-pub const FREE_PORTS: [&str; 6] = [
-    "--listen",
-    "127.0.0.1:0",
-    "--rpc-listen",
-    "127.0.0.1:0",
-    "--explorer-listen",
-    "127.0.0.1:0",
-];
+pub const FREE_PORTS: [&str; 6] =
+    ["--listen", "127.0.0.1:0", "--rpc-listen", "127.0.0.1:0", "--explorer-listen", "127.0.0.1:0"];
 
 /// Returns distinct loopback ports that are free now. Another process can still take them, so use
 /// this only for a program that does not accept port 0.

@@ -51,11 +51,7 @@ impl Process {
 
     pub(super) fn try_spawn(command: &mut Command) -> io::Result<Self> {
         let child = command.spawn()?;
-        Ok(Self {
-            watchdog: Some(Watchdog::over(child.id())),
-            child,
-            log: None,
-        })
+        Ok(Self { watchdog: Some(Watchdog::over(child.id())), child, log: None })
     }
 
     /// Turns the watchdog off, for a process whose run time the user chooses.

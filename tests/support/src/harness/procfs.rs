@@ -49,8 +49,5 @@ fn seconds_in_stat(pid: impl Display, first: usize) -> f64 {
     // The process name may contain spaces, so split after it; the next field is number 3.
     let fields = stat.rsplit(')').next().unwrap_or_default();
     let ticks = fields.split_whitespace().skip(first - 3).take(2);
-    ticks
-        .map(|ticks| ticks.parse::<f64>().expect("a number"))
-        .sum::<f64>()
-        / TICKS_PER_SECOND
+    ticks.map(|ticks| ticks.parse::<f64>().expect("a number")).sum::<f64>() / TICKS_PER_SECOND
 }

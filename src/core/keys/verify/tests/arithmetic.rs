@@ -53,13 +53,7 @@ fn signed(k: i64) -> Scalar {
 }
 
 fn extreme_integers() -> Vec<u128> {
-    let patterns: [u128; 5] = [
-        0,
-        u128::MAX,
-        u128::MAX / 3,
-        u128::MAX / 31,
-        u128::MAX / 255 * 128,
-    ];
+    let patterns: [u128; 5] = [0, u128::MAX, u128::MAX / 3, u128::MAX / 31, u128::MAX / 255 * 128];
     let shifted =
         |shift: u32| patterns.map(|bits| [bits >> shift, bits << shift, bits ^ (1 << shift)]);
     (0..128).flat_map(shifted).flatten().collect()
@@ -79,10 +73,8 @@ fn extreme_scalars() -> Vec<Scalar> {
 
 #[test]
 fn field_operations_match_k256_at_extreme_limbs() {
-    let values: Vec<_> = extreme_limbs()
-        .into_iter()
-        .map(|limbs| (Element(limbs), reference(limbs)))
-        .collect();
+    let values: Vec<_> =
+        extreme_limbs().into_iter().map(|limbs| (Element(limbs), reference(limbs))).collect();
     for &(a, x) in &values {
         assert_same(a, x);
         assert_same(-a, -x);
@@ -129,20 +121,14 @@ fn zeros_do_not_spoil_a_shared_inversion() {
     assert_eq!(inverses.iter().filter(|value| value.is_zero()).count(), 2);
     invert_all(&mut inverses);
     for (limbs, inverse) in limbs.into_iter().zip(inverses) {
-        assert_same(
-            inverse,
-            reference(limbs).invert().unwrap_or(K256Element::ZERO),
-        );
+        assert_same(inverse, reference(limbs).invert().unwrap_or(K256Element::ZERO));
     }
 }
 
 #[test]
 fn constants_match_k256() {
     assert_eq!(convert(times_g(Scalar::ONE)), Some(Affine::GENERATOR));
-    assert_eq!(
-        convert(times_g(lambda())),
-        Some(Affine::GENERATOR.endomorphism())
-    );
+    assert_eq!(convert(times_g(lambda())), Some(Affine::GENERATOR.endomorphism()));
 }
 
 #[test]
@@ -167,20 +153,10 @@ fn signed_digits_add_up_to_their_integer() {
             });
             assert_eq!(sum, Scalar::from(k), "{k:x} in windows of {width}");
         }
-        let digits = scalar::non_adjacent_form(Half {
-            magnitude: k,
-            is_negative: true,
-        });
-        assert!(
-            digits
-                .iter()
-                .all(|digit| *digit == 0 || (digit % 2 != 0 && digit.abs() <= 15))
-        );
+        let digits = scalar::non_adjacent_form(Half { magnitude: k, is_negative: true });
+        assert!(digits.iter().all(|digit| *digit == 0 || (digit % 2 != 0 && digit.abs() <= 15)));
         let push = |sum: Scalar, digit: &i8| sum + sum + signed((*digit).into());
-        assert_eq!(
-            digits.iter().rev().fold(Scalar::ZERO, push),
-            -Scalar::from(k)
-        );
+        assert_eq!(digits.iter().rev().fold(Scalar::ZERO, push), -Scalar::from(k));
     }
 }
 
@@ -190,9 +166,7 @@ fn every_table_entry_and_extreme_multiple_of_the_generator_matches_k256() {
     // Between them, these use every entry of the first 32 rows.
     let repeated = |byte| Scalar::reduce(&FieldBytes::from([byte; 32]));
     scalars.extend((1..=128).map(repeated));
-    scalars.extend((0..32).scan(signed(128), |k, _| {
-        Some(std::mem::replace(k, *k * signed(256)))
-    }));
+    scalars.extend((0..32).scan(signed(128), |k, _| Some(std::mem::replace(k, *k * signed(256)))));
     for (k, multiple) in scalars.iter().zip(generator::multiples(&scalars)) {
         assert_eq!(multiple, convert(times_g(*k)), "{k:?}");
         assert_eq!(generator::multiples(&[*k]), [multiple], "{k:?}");
@@ -226,15 +200,8 @@ fn sums_handle_equal_points_opposite_points_and_infinity() {
 
 #[test]
 fn linear_combinations_match_k256() {
-    let logarithms = [
-        signed(1),
-        signed(-1),
-        signed(2),
-        lambda(),
-        arbitrary(0),
-        -arbitrary(0),
-        arbitrary(1),
-    ];
+    let logarithms =
+        [signed(1), signed(-1), signed(2), lambda(), arbitrary(0), -arbitrary(0), arbitrary(1)];
     let points = logarithms.map(|k| convert(times_g(k)).unwrap());
     let integers = extreme_integers();
     // The sizes select different window widths, and one or several windows per pass.

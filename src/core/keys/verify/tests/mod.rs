@@ -42,10 +42,7 @@ fn forged_with(secret: Scalar, u1: Scalar, u2: Scalar, r: Scalar) -> SignatureCh
     let mut key = [2 + point.y_is_odd().unwrap_u8(); 33];
     key[1..].copy_from_slice(&point.x());
     let s = r * u2.invert_vartime().unwrap();
-    let der = EcdsaSignature::from_scalars(r, s)
-        .unwrap()
-        .normalize_s()
-        .to_der();
+    let der = EcdsaSignature::from_scalars(r, s).unwrap().normalize_s().to_der();
     SignatureCheck {
         key,
         digest: (u1 * s).to_bytes().into(),
@@ -67,16 +64,11 @@ fn neighbours() -> Vec<SignatureCheck> {
 
 fn without_hints(checks: &[SignatureCheck]) -> Vec<SignatureCheck> {
     let hint = Hint::NONE;
-    checks
-        .iter()
-        .map(|check| SignatureCheck { hint, ..*check })
-        .collect()
+    checks.iter().map(|check| SignatureCheck { hint, ..*check }).collect()
 }
 
 fn key_point(check: &SignatureCheck) -> AffinePoint {
-    *k256::PublicKey::from_sec1_bytes(&check.key)
-        .unwrap()
-        .as_affine()
+    *k256::PublicKey::from_sec1_bytes(&check.key).unwrap().as_affine()
 }
 
 /// Returns u₁·G + u₂·Q.
@@ -91,10 +83,7 @@ fn nonce_point(check: &SignatureCheck) -> AffinePoint {
 /// Returns the hint for ±R and ±Q. Without negation it is the correct one, if the check is valid.
 fn hint_with_signs(check: &SignatureCheck, negate_nonce: bool, negate_key: bool) -> Hint {
     let signed = |point: AffinePoint, negate| if negate { -point } else { point };
-    hint_for(
-        signed(nonce_point(check), negate_nonce),
-        signed(key_point(check), negate_key),
-    )
+    hint_for(signed(nonce_point(check), negate_nonce), signed(key_point(check), negate_key))
 }
 
 fn hint_for(nonce: AffinePoint, key: AffinePoint) -> Hint {

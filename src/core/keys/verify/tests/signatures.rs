@@ -59,15 +59,7 @@ fn shift(check: &mut SignatureCheck, multiple: Scalar) {
 #[test]
 fn ordinary_signatures_do_not_take_the_fallback() {
     let checks = ordinary(UNHINTED_BATCH + 1);
-    for count in [
-        0,
-        1,
-        2,
-        MIN_HINTED_BATCH - 1,
-        MIN_HINTED_BATCH,
-        40,
-        checks.len(),
-    ] {
+    for count in [0, 1, 2, MIN_HINTED_BATCH - 1, MIN_HINTED_BATCH, 40, checks.len()] {
         assert_fast_paths_accept(&checks[..count]);
     }
 }
@@ -149,10 +141,7 @@ fn malformed_keys_are_rejected() {
 fn hint_for_points_on_another_curve_does_not_decode() {
     let checks: Vec<_> = ordinary(16)
         .into_iter()
-        .map(|check| SignatureCheck {
-            hint: Hint::from_bytes(check.digest),
-            ..check
-        })
+        .map(|check| SignatureCheck { hint: Hint::from_bytes(check.digest), ..check })
         .collect();
     let claims = Claim::parse_all(&checks);
     let (equations, rest) = batch::decode(&claims, &checks);
@@ -167,17 +156,11 @@ fn errors_that_cancel_under_equal_randomisers_are_rejected() {
     let claims = Claim::parse_all(&checks);
     let (equations, _) = batch::decode(&claims, &checks);
     let mut randomisers = vec![0x1234_5678_9abc_def0_0fed_cba9_8765_4321; checks.len()];
-    assert_eq!(
-        batch::combination_is_infinity(&equations, &randomisers),
-        Some(true)
-    );
+    assert_eq!(batch::combination_is_infinity(&equations, &randomisers), Some(true));
     // Every bit of a randomiser counts.
     for bit in 0..128 {
         randomisers[0] = randomisers[1] ^ (1 << bit);
-        assert_eq!(
-            batch::combination_is_infinity(&equations, &randomisers),
-            Some(false)
-        );
+        assert_eq!(batch::combination_is_infinity(&equations, &randomisers), Some(false));
     }
     assert!(!batch::all_hold(&equations));
     assert_eq!(verify_many(&mut checks).invalid, [0, 1]);
@@ -231,10 +214,7 @@ fn errors_that_cancel_under_small_randomisers_are_rejected() {
         let claims = Claim::parse_all(&checks);
         let (equations, _) = batch::decode(&claims, &checks);
         let known = [a.into(), b.into(), 1, 1];
-        assert_eq!(
-            batch::combination_is_infinity(&equations, &known),
-            Some(true)
-        );
+        assert_eq!(batch::combination_is_infinity(&equations, &known), Some(true));
         assert_eq!(verify_many(&mut checks).invalid, [0, 1], "{a} and {b}");
     }
 }
@@ -297,10 +277,7 @@ fn extreme_scalars_do_not_take_the_fallback() {
     let half = Scalar::from(2_u64).invert().unwrap();
     let sizes = [1, 2, 15, 16, 17, 128, 1 << 127, u128::MAX].map(Scalar::from);
     let mut checks = Vec::new();
-    for k in sizes
-        .into_iter()
-        .chain([half, lambda(), lambda() + Scalar::ONE])
-    {
+    for k in sizes.into_iter().chain([half, lambda(), lambda() + Scalar::ONE]) {
         for k in [k, k * lambda()] {
             checks.push(signed_with(arbitrary(0), k, arbitrary(1)));
             checks.push(signed_with(arbitrary(0), arbitrary(1), k));
@@ -349,10 +326,7 @@ fn signature_whose_hint_would_be_zero_gets_none() {
     // With R = −Q the y coordinates cancel. Low S decides the sign of R, so try several.
     let secret = arbitrary(0);
     let build = |seed| signed_with(secret, -secret - arbitrary(seed) * secret, arbitrary(seed));
-    let check = (1..40)
-        .map(build)
-        .find(|check| check.hint.is_none())
-        .unwrap();
+    let check = (1..40).map(build).find(|check| check.hint.is_none()).unwrap();
     let mut checks = [check];
     assert_eq!(verify_many(&mut checks), Verdicts::default());
     assert_eq!(checks, [check]);

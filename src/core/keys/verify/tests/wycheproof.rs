@@ -35,17 +35,8 @@ fn cases() -> Vec<Case> {
                     continue;
                 };
                 let (digest, hint) = (sha256(&bytes(message)), Hint::NONE);
-                let check = SignatureCheck {
-                    key,
-                    digest,
-                    signature,
-                    hint,
-                };
-                cases.push(Case {
-                    id: id.parse().unwrap(),
-                    is_valid,
-                    check,
-                });
+                let check = SignatureCheck { key, digest, signature, hint };
+                cases.push(Case { id: id.parse().unwrap(), is_valid, check });
             }
             _ => panic!("malformed line: {line}"),
         }
@@ -60,17 +51,10 @@ fn cases() -> Vec<Case> {
 fn hints(case: &Case) -> [Hint; 4] {
     let (r, _) = case.check.signature.scalars();
     let lifted = AffinePoint::decompress(&r.to_bytes(), 0.into()).into_option();
-    let nonce = lifted
-        .filter(|_| !case.is_valid)
-        .unwrap_or_else(|| nonce_point(&case.check));
+    let nonce = lifted.filter(|_| !case.is_valid).unwrap_or_else(|| nonce_point(&case.check));
     let key = key_point(&case.check);
     let garbage = Hint::from_bytes(sha256(&case.id.to_le_bytes()));
-    [
-        hint_for(nonce, key),
-        hint_for(-nonce, key),
-        hint_for(nonce, -key),
-        garbage,
-    ]
+    [hint_for(nonce, key), hint_for(-nonce, key), hint_for(nonce, -key), garbage]
 }
 
 /// Verifies the case with `hint` at every position among `others`, whose hints must end up as in
@@ -94,10 +78,7 @@ fn assert_at_every_position(
             assert_eq!((verdicts.fallbacks, learned), (1, Hint::NONE), "{context}");
             assert!(!verdicts.has_wrong_hints, "{context}");
         } else if EXCEPTIONAL.contains(&case.id) {
-            assert!(
-                verdicts.invalid.is_empty() && verdicts.fallbacks <= 1,
-                "{context}"
-            );
+            assert!(verdicts.invalid.is_empty() && verdicts.fallbacks <= 1, "{context}");
             assert!(learned == right || learned.is_none(), "{context}");
         } else {
             assert!(verdicts.invalid.is_empty(), "{context}");

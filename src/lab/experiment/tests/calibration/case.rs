@@ -51,25 +51,16 @@ fn attacker(random: &mut Random, shares: &[f64]) -> String {
 /// The list of the nodes. `a` and `b` have equivalent positions in the topology.
 fn nodes(random: &mut Random, topology: &str) -> String {
     let (twin, third) = match random.below(10) {
-        0..3 => (
-            format!("share = {}", pick(random, &[0.15, 0.3, 0.45])),
-            None,
-        ),
+        0..3 => (format!("share = {}", pick(random, &[0.15, 0.3, 0.45])), None),
         3 => (attacker(random, &[0.15, 0.24, 0.33]), None),
-        _ => (
-            "share = 0.2".to_owned(),
-            Some(attacker(random, &[0.2, 0.3, 0.4])),
-        ),
+        _ => ("share = 0.2".to_owned(), Some(attacker(random, &[0.2, 0.3, 0.4]))),
     };
     let others = match topology {
         "random:2" | "random:3" => pick(random, &[5, 6]),
         _ => pick(random, &[1, 2, 3]),
     };
     let mut nodes = vec![format!("name = 'a', {twin}"), format!("name = 'b', {twin}")];
-    nodes.insert(
-        usize::from(topology != "star"),
-        format!("name = 'others', count = {others}"),
-    );
+    nodes.insert(usize::from(topology != "star"), format!("name = 'others', count = {others}"));
     if let Some(keys) = third {
         nodes.insert(random.below(4), format!("name = 'attacker', {keys}"));
     }
@@ -88,28 +79,13 @@ fn features(random: &mut Random, delay: f64, is_plain: bool) -> String {
         (true, 0.2, format!("model.validation_delay = '{delay}s'")),
         (true, 0.1, format!("model.hop_delay = '{delay}s'")),
         (true, 0.1, format!("model.reaction_delay = '{delay}s'")),
-        (
-            true,
-            0.5,
-            format!("model.gamma = {}", pick(random, &[0.25, 0.5, 0.9])),
-        ),
+        (true, 0.5, format!("model.gamma = {}", pick(random, &[0.25, 0.5, 0.9]))),
         (false, 0.2, format!("network.jitter = '{delay}s'")),
         (false, 0.2, "network.bandwidth = '8mbit'".to_owned()),
-        (
-            false,
-            0.3,
-            format!(
-                "network.regions = 'internet-{}'",
-                pick(random, &[2015, 2019])
-            ),
-        ),
+        (false, 0.3, format!("network.regions = 'internet-{}'", pick(random, &[2015, 2019]))),
         (false, 0.4, "model.upload = '4mbit'".to_owned()),
         (false, 0.2, "model.download = '8mbit'".to_owned()),
-        (
-            false,
-            0.5,
-            format!("model.relay = '{}'", pick(random, &["announce", "compact"])),
-        ),
+        (false, 0.5, format!("model.relay = '{}'", pick(random, &["announce", "compact"]))),
         (false, 0.5, "model.miss_rate = 0.3".to_owned()),
     ] {
         lines.extend((random.fraction() < chance && (is_simple || !is_plain)).then_some(line));
@@ -123,11 +99,7 @@ impl Case {
         // Most theories apply only to a plain network.
         let is_plain = random.below(4) == 0;
         let topologies = ["mesh", "ring", "line", "star", "random:2", "random:3"];
-        let topology = if is_plain {
-            "mesh"
-        } else {
-            pick(random, &topologies)
-        };
+        let topology = if is_plain { "mesh" } else { pick(random, &topologies) };
         let (nodes, block_time) = (nodes(random, topology), pick(random, &[10, 60, 600]));
         let delays = if nodes.contains("strategy") {
             [0.0, 0.1, 2.0, 10.0]
@@ -169,23 +141,13 @@ impl Case {
             text += "link = [{ a = 'others', b = 'others', latency = 0, up = true }]\n";
         }
         if retarget == "quarry" && random.below(2) == 0 {
-            text += &format!(
-                "chain.half_life = '{}s'\n",
-                pick(random, &[6, 48]) * block_time
-            );
+            text += &format!("chain.half_life = '{}s'\n", pick(random, &[6, 48]) * block_time);
         }
         let has_random_network = load(&text, &end, 0).has_random_network;
         if keeps_network {
             text += &format!("network.topology_seed = {}\n", number * 1_000);
         }
-        Self {
-            has_random_network,
-            keeps_network,
-            text,
-            end,
-            blocks,
-            warm_up,
-        }
+        Self { has_random_network, keeps_network, text, end, blocks, warm_up }
     }
 
     /// Whether its runs differ in their networks, and so in their long-run values.
@@ -205,10 +167,7 @@ impl Case {
 }
 
 pub(super) fn load(text: &str, end: &str, repeat: u64) -> Scenario {
-    let source = Source {
-        name: "calibration".to_owned(),
-        text: format!("{text}{end}").into(),
-    };
+    let source = Source { name: "calibration".to_owned(), text: format!("{text}{end}").into() };
     let scenario = Scenario::for_repeat(&source, &[], &[], BackendKind::Simulator, repeat);
     scenario.unwrap_or_else(|error| panic!("{error}\n{text}{end}"))
 }
@@ -242,14 +201,8 @@ pub(super) fn measure(scenario: &Scenario) -> Vec<Measurement> {
     let mut simulator = Simulator::new(&scenario.config, options).unwrap();
     let mut traffic = Traffic::default();
     let played = play(scenario, &mut simulator, Mode::Headless(&mut traffic));
-    played
-        .result
-        .unwrap_or_else(|error| panic!("{error}\n{}", scenario.source.text));
-    traffic
-        .0
-        .end_period(simulator.now(), traffic.0.due_at(simulator.now()));
+    played.result.unwrap_or_else(|error| panic!("{error}\n{}", scenario.source.text));
+    traffic.0.end_period(simulator.now(), traffic.0.due_at(simulator.now()));
     let analysis = Analysis::new(scenario, &played.seen);
-    analysis
-        .with_traffic(&traffic.0, BackendKind::Simulator)
-        .measurements
+    analysis.with_traffic(&traffic.0, BackendKind::Simulator).measurements
 }

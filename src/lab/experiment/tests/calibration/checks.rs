@@ -106,18 +106,12 @@ pub(super) fn asymmetry(runs: &[Vec<Measurement>], index: usize) -> Option<f64> 
 }
 
 pub(super) fn check(case: &Case) -> Vec<Finding> {
-    let runs: Vec<_> = (0..RUNS as u64)
-        .map(|repeat| case.run(&case.end, repeat))
-        .collect();
+    let runs: Vec<_> = (0..RUNS as u64).map(|repeat| case.run(&case.end, repeat)).collect();
     let pools = REPEATS
         .iter()
         .flat_map(|size| runs.chunks(*size).step_by((RUNS / size / 4).max(1)).take(4));
     let pools: Vec<_> = pools.map(|runs| pool(runs.iter().flatten())).collect();
-    let singles = if case.varies_network() {
-        &[]
-    } else {
-        &runs[..]
-    };
+    let singles = if case.varies_network() { &[] } else { &runs[..] };
     let truths = long_run_values(case);
     let findings = runs[0].iter().enumerate().map(|(index, first)| {
         // As a difference of two runs, the estimate can be a value that is impossible.
@@ -137,10 +131,7 @@ pub(super) fn check(case: &Case) -> Vec<Finding> {
             theory_error: plain.and_then(|found| found.theory).map(|theory| {
                 // A theory of 0 has no relative error.
                 let scale = theory.max(1e-3);
-                Estimate {
-                    value: (truth.value - theory) / scale,
-                    error: truth.error / scale,
-                }
+                Estimate { value: (truth.value - theory) / scale, error: truth.error / scale }
             }),
         }
     });

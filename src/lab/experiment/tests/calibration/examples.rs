@@ -12,9 +12,7 @@ const RACE: &str = "node = [{}, { share = 0.4, strategy = 'race', confirmations 
                     network.block_time = '10m'\n";
 
 fn repeats(text: &str, end: &str, count: u64) -> Vec<Vec<Measurement>> {
-    (0..count)
-        .map(|repeat| measure(&load(text, end, repeat)))
-        .collect()
+    (0..count).map(|repeat| measure(&load(text, end, repeat))).collect()
 }
 
 fn pooled(runs: &[Vec<Measurement>], key: &str) -> Measurement {
@@ -73,27 +71,16 @@ fn pooled_interval_includes_the_variance_between_random_topologies() {
         let needed = scatter(runs, "stale_rate") / (runs.len() as f64).sqrt();
         assert!((needed..1.7 * needed).contains(&width(&pooled(runs, "stale_rate"))));
     }
-    assert!(
-        pooled(&runs[..3], "stale_rate")
-            .too_few_samples()
-            .unwrap()
-            .contains("--repeat 5")
-    );
+    assert!(pooled(&runs[..3], "stale_rate").too_few_samples().unwrap().contains("--repeat 5"));
 }
 
 #[test]
 fn short_runs_hold_the_long_run_value_however_they_end() {
-    for (end, is_marked) in [
-        ("end.time = '1d'", true),
-        ("end.blocks = 144", true),
-        ("end.trials = 3", false),
-    ] {
+    for (end, is_marked) in
+        [("end.time = '1d'", true), ("end.blocks = 144", true), ("end.trials = 3", false)]
+    {
         let rate = pooled(&repeats(RACE, end, 200), "success_rate");
-        assert_eq!(
-            rate.contains(0.493, Level::P99),
-            Some(true),
-            "{end}: {rate}"
-        );
+        assert_eq!(rate.contains(0.493, Level::P99), Some(true), "{end}: {rate}");
         assert_eq!(rate.too_few_samples().is_some(), is_marked, "{end}: {rate}");
     }
     let runs = repeats("node = [{ name = 'a' }]\n", "end.time = '4s'", 300);
@@ -109,19 +96,8 @@ fn run_that_is_too_short_for_the_leads_marks_everything_that_depends_on_them() {
     for attackers in ["share = 0.48", "share = 0.66, count = 2"] {
         let text = format!("node = [{{}}, {{ name = 'x', strategy = 'selfish', {attackers} }}]\n");
         let runs = repeats(&text, "end.blocks = 2000", 1);
-        for key in [
-            "revenue",
-            "revenue.x",
-            "stale_rate",
-            "stale_rate.x",
-            "revenue_per_hour.x",
-        ] {
-            assert!(
-                pooled(&runs, key)
-                    .too_few_samples()
-                    .unwrap()
-                    .contains("each run needs")
-            );
+        for key in ["revenue", "revenue.x", "stale_rate", "stale_rate.x", "revenue_per_hour.x"] {
+            assert!(pooled(&runs, key).too_few_samples().unwrap().contains("each run needs"));
         }
     }
 }
@@ -130,11 +106,8 @@ fn run_that_is_too_short_for_the_leads_marks_everything_that_depends_on_them() {
 fn interval_of_the_block_time_is_as_narrow_as_retargeting_makes_it() {
     let text = "network = { nodes = 1, block_time = '10m' }\nchain.retarget = 'quarry'\n";
     for half_life in ["1h", "2h", "2d"] {
-        let runs = repeats(
-            text,
-            &format!("chain.half_life = '{half_life}'\nend.blocks = 1000"),
-            60,
-        );
+        let runs =
+            repeats(text, &format!("chain.half_life = '{half_life}'\nend.blocks = 1000"), 60);
         let ratio = width(&pooled(&runs[..1], "mean_interval")) / scatter(&runs, "mean_interval");
         assert!((0.8..1.35).contains(&ratio), "{half_life}: {ratio}");
     }
@@ -189,16 +162,8 @@ fn uniform_ties_put_the_threshold_of_selfish_mining_at_one_quarter() {
         let runs = repeats(&text, "end.blocks = 100000", 1);
         let [revenue, gamma] = ["revenue", "gamma"].map(|key| pooled(&runs, key));
         let [low, high] = revenue.bounds(Level::P99).unwrap();
-        assert_eq!(
-            f64::clamp(share, low, high).total_cmp(&share),
-            expected,
-            "{revenue}"
-        );
-        assert_eq!(
-            revenue.contains(revenue.theory.unwrap(), Level::P99),
-            Some(true),
-            "{revenue}"
-        );
+        assert_eq!(f64::clamp(share, low, high).total_cmp(&share), expected, "{revenue}");
+        assert_eq!(revenue.contains(revenue.theory.unwrap(), Level::P99), Some(true), "{revenue}");
         assert_eq!(gamma.contains(0.5, Level::P99), Some(true), "{gamma}");
     }
 }

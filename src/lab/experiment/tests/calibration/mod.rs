@@ -17,9 +17,7 @@ const INTERVALS: usize = 1_000;
 
 fn count<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> [usize; 4] {
     let mut counts = [0; 4];
-    outcomes
-        .into_iter()
-        .for_each(|outcome| counts[*outcome as usize] += 1);
+    outcomes.into_iter().for_each(|outcome| counts[*outcome as usize] += 1);
     counts
 }
 
@@ -31,17 +29,9 @@ fn contradicts_theory(error: Estimate) -> bool {
 fn problem(finding: &Finding) -> Option<String> {
     let [marked, held, missed, _] = count(finding.outcomes.iter().flatten());
     if let Some(errors) = finding.asymmetry.filter(|errors| errors.abs() > MAX_ERRORS) {
-        Some(format!(
-            "symmetry: it differs from that of b by {errors:.1} standard errors"
-        ))
-    } else if let Some(error) = finding
-        .theory_error
-        .filter(|error| contradicts_theory(*error))
-    {
-        Some(format!(
-            "theory: the long run differs by {:.1} %",
-            100.0 * error.value
-        ))
+        Some(format!("symmetry: it differs from that of b by {errors:.1} standard errors"))
+    } else if let Some(error) = finding.theory_error.filter(|error| contradicts_theory(*error)) {
+        Some(format!("theory: the long run differs by {:.1} %", 100.0 * error.value))
     } else {
         (missed >= 15 && missed > (held + marked) / 2)
             .then(|| format!("coverage: {missed} of {} intervals miss", held + missed))
@@ -69,42 +59,21 @@ fn report(name: &str, findings: &[Finding], is_long: bool) -> Vec<String> {
             ));
         }
     }
-    let differences: Vec<_> = findings
-        .iter()
-        .filter_map(|found| found.asymmetry)
-        .collect();
+    let differences: Vec<_> = findings.iter().filter_map(|found| found.asymmetry).collect();
     let asymmetry = differences.iter().sum::<f64>() / (differences.len() as f64).sqrt();
     if asymmetry.abs() > MAX_ERRORS {
-        problems.push(format!(
-            "{name}: symmetry: a and b differ by {asymmetry:.1} standard errors"
-        ));
+        problems
+            .push(format!("{name}: symmetry: a and b differ by {asymmetry:.1} standard errors"));
     }
-    let theories: Vec<_> = findings
-        .iter()
-        .filter_map(|found| found.theory_error)
-        .collect();
+    let theories: Vec<_> = findings.iter().filter_map(|found| found.theory_error).collect();
     let weight = |theory: &Estimate| theory.error.max(1e-3).powi(-2);
     let total: f64 = theories.iter().map(weight).sum();
-    let value = theories
-        .iter()
-        .map(|theory| weight(theory) * theory.value)
-        .sum::<f64>()
-        / total;
-    if contradicts_theory(Estimate {
-        value,
-        error: total.powf(-0.5),
-    }) {
-        problems.push(format!(
-            "{name}: theory: long runs differ by {:.1} %",
-            100.0 * value
-        ));
+    let value = theories.iter().map(|theory| weight(theory) * theory.value).sum::<f64>() / total;
+    if contradicts_theory(Estimate { value, error: total.powf(-0.5) }) {
+        problems.push(format!("{name}: theory: long runs differ by {:.1} %", 100.0 * value));
     }
     let cell = |text, count| {
-        if count == 0 {
-            "–".to_owned()
-        } else {
-            format!("{text} in {count}")
-        }
+        if count == 0 { "–".to_owned() } else { format!("{text} in {count}") }
     };
     println!(
         "{row} {} | {} |",
@@ -132,11 +101,10 @@ fn calibrate(numbers: Range<u64>, is_long: bool) {
             let key = &finding.key;
             problems.extend(problem(&finding).map(|text| format!("case {number}, {key}: {text}")));
             let name =
-                key.split_once('.')
-                    .map_or(key.clone(), |(name, part)| match part.parse::<u32>() {
-                        Ok(_) => format!("{name}.DEPTH"),
-                        Err(_) => format!("{name}.NAME"),
-                    });
+                key.split_once('.').map_or(key.clone(), |(name, part)| match part.parse::<u32>() {
+                    Ok(_) => format!("{name}.DEPTH"),
+                    Err(_) => format!("{name}.NAME"),
+                });
             by_name.entry(name).or_default().push(finding);
         }
         if problems.len() > before {
@@ -163,8 +131,7 @@ fn statistics_hold_in_random_scenarios() {
 fn statistics_are_calibrated() {
     let [first, cases]: [u64; 2] = ["FIRST", "CASES"].map(|name| {
         let text = std::env::var(format!("QUARRY_CALIBRATE_{name}")).unwrap_or_default();
-        text.parse()
-            .unwrap_or_else(|_| panic!("invalid {name} '{text}': expected a number"))
+        text.parse().unwrap_or_else(|_| panic!("invalid {name} '{text}': expected a number"))
     });
     calibrate(first..first + cases, true);
 }
@@ -176,23 +143,15 @@ fn mean_interval_is_calibrated() {
     for block_time in [1, 10, 600] {
         let half_lives = [3, 12, 288, 500, 17_280]
             .map(|blocks| format!("'quarry', half_life = '{}s'", blocks * block_time));
-        for rule in half_lives
-            .iter()
-            .map(String::as_str)
-            .chain(["'bitcoin'", "'none'"])
-        {
+        for rule in half_lives.iter().map(String::as_str).chain(["'bitcoin'", "'none'"]) {
             let text = format!(
                 "network = {{ nodes = 1, block_time = '{block_time}s' }}\nchain = {{ retarget = {rule} }}\n"
             );
             let scenario = case::load(&text, "end.blocks = 400000", 0);
-            let mean = case::measure(&scenario)
-                .into_iter()
-                .find(|found| found.key == "mean_interval");
+            let mean =
+                case::measure(&scenario).into_iter().find(|found| found.key == "mean_interval");
             let error = mean.unwrap().sample.value().unwrap() / f64::from(block_time) - 1.0;
-            println!(
-                "mean interval against {block_time} s with {rule}: {:+.2} %",
-                100.0 * error
-            );
+            println!("mean interval against {block_time} s with {rule}: {:+.2} %", 100.0 * error);
             assert_eq!(
                 error.abs() <= THEORY_TOLERANCE,
                 scenario.inputs.warnings.is_empty(),

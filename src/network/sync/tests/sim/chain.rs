@@ -43,11 +43,7 @@ impl BlockStore {
     pub(crate) fn new(spec: ChainSpec) -> Self {
         let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
-        let genesis_block = MinedBlock {
-            header: spec.genesis_block().header,
-            chain,
-            bytes: 300,
-        };
+        let genesis_block = MinedBlock { header: spec.genesis_block().header, chain, bytes: 300 };
         Self {
             spec: Arc::new(spec),
             invalid_bodies: HashSet::new(),
@@ -78,11 +74,7 @@ impl BlockStore {
 
     /// Returns the status that a peer with this tip would advertise.
     pub(crate) fn status(&self, hash: &BlockHash) -> PeerStatus {
-        PeerStatus {
-            best_hash: *hash,
-            best_height: self.height(hash),
-            work: self.work(hash),
-        }
+        PeerStatus { best_hash: *hash, best_height: self.height(hash), work: self.work(hash) }
     }
 
     /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
@@ -118,11 +110,7 @@ impl BlockStore {
         let mut chain = self.get(&header.prev_block).chain.clone();
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
-        let block = MinedBlock {
-            header,
-            chain,
-            bytes,
-        };
+        let block = MinedBlock { header, chain, bytes };
         self.blocks.insert(hash, block);
         hash
     }
@@ -243,15 +231,8 @@ impl Chain {
 
     pub(crate) fn invalidate(&mut self, block_store: &BlockStore, hash: BlockHash) {
         self.invalid.insert(hash);
-        for hash in self
-            .headers
-            .iter()
-            .sorted_by_key(|it| block_store.height(it))
-        {
-            if self
-                .invalid
-                .contains(&block_store.get(hash).header.prev_block)
-            {
+        for hash in self.headers.iter().sorted_by_key(|it| block_store.height(it)) {
+            if self.invalid.contains(&block_store.get(hash).header.prev_block) {
                 self.invalid.insert(*hash);
             }
         }
@@ -361,9 +342,7 @@ impl Chain {
         locator: &[BlockHash],
     ) -> Vec<BlockHeader> {
         let active_height = |hash: &BlockHash| {
-            let known = self
-                .has_header(hash)
-                .then(|| block_store.height(hash) as usize);
+            let known = self.has_header(hash).then(|| block_store.height(hash) as usize);
             known.filter(|height| self.active.get(*height) == Some(hash))
         };
         let start = locator.iter().find_map(active_height).unwrap_or(0) + 1;

@@ -98,34 +98,21 @@ impl World {
         let chains = sync.peer_chains(|_| true);
         let ends =
             [chains.download, chains.claim].map(|it| it.map(|it| (it.end.best_hash, it.height)));
-        let of_peer = |key: &PeerKey| {
-            (
-                sync.obstacle(*key).map(|it| it as u8),
-                sync.presync_height(*key),
-            )
-        };
+        let of_peer =
+            |key: &PeerKey| (sync.obstacle(*key).map(|it| it as u8), sync.presync_height(*key));
         let peers: Vec<_> = peers.keys().map(of_peer).collect();
         self.record_value((ends, chains.has_other_chain, sync.is_idle(), peers));
     }
 
     fn record_action(&mut self, host: usize, action: &SyncAction) {
         match action {
-            SyncAction::RequestHeaders {
-                peer,
-                request,
-                locator,
-            } => self.record_value((1, host, peer, request, locator)),
-            SyncAction::RequestBlocks {
-                peer,
-                request,
-                hashes,
-            } => self.record_value((2, host, peer, request, hashes)),
-            SyncAction::ValidateHeaders {
-                peer,
-                headers,
-                min_work,
-                presync,
-            } => {
+            SyncAction::RequestHeaders { peer, request, locator } => {
+                self.record_value((1, host, peer, request, locator))
+            }
+            SyncAction::RequestBlocks { peer, request, hashes } => {
+                self.record_value((2, host, peer, request, hashes))
+            }
+            SyncAction::ValidateHeaders { peer, headers, min_work, presync } => {
                 let details = (headers.len(), min_work.to_be_bytes(), presync.is_some());
                 self.record_value((3, host, peer, details));
             }
@@ -142,42 +129,15 @@ impl World {
     fn execute(&mut self, host: usize, action: SyncAction) {
         self.record_action(host, &action);
         match action {
-            SyncAction::RequestHeaders {
-                peer,
-                request,
-                locator,
-            } => self.send_request(
-                host,
-                peer,
-                request,
-                15,
-                Message::GetHeaders { request, locator },
-            ),
-            SyncAction::RequestBlocks {
-                peer,
-                request,
-                hashes,
-            } => self.send_request(
-                host,
-                peer,
-                request,
-                30,
-                Message::GetBlocks { request, hashes },
-            ),
-            SyncAction::ValidateHeaders {
-                peer,
-                headers,
-                min_work,
-                presync,
-            } => self.spawn_task(
-                host,
-                Task::Headers {
-                    peer,
-                    headers,
-                    min_work,
-                    presync,
-                },
-            ),
+            SyncAction::RequestHeaders { peer, request, locator } => {
+                self.send_request(host, peer, request, 15, Message::GetHeaders { request, locator })
+            }
+            SyncAction::RequestBlocks { peer, request, hashes } => {
+                self.send_request(host, peer, request, 30, Message::GetBlocks { request, hashes })
+            }
+            SyncAction::ValidateHeaders { peer, headers, min_work, presync } => {
+                self.spawn_task(host, Task::Headers { peer, headers, min_work, presync })
+            }
             SyncAction::ValidateBlocks(blocks) => self.submit(host, blocks),
             SyncAction::Misbehaved { peer, misbehavior } => self.penalize(host, peer, misbehavior),
         }
@@ -185,9 +145,7 @@ impl World {
 
     /// Starts validating blocks, and checks the invariant that each follows its parent.
     fn submit(&mut self, host: usize, blocks: Vec<PreparedBlock>) {
-        let Host {
-            chain, validating, ..
-        } = &mut self.hosts[host];
+        let Host { chain, validating, .. } = &mut self.hosts[host];
         for block in &blocks {
             let parent = &block.block().header.prev_block;
             let follows = chain.has_body(parent) || validating.iter().rev().any(|it| it == parent);
@@ -221,14 +179,7 @@ impl World {
             return;
         }
         let incarnation = self.hosts[host].incarnation;
-        self.after(
-            seconds * SECOND,
-            SimEvent::RequestTimeout {
-                host,
-                incarnation,
-                request,
-            },
-        );
+        self.after(seconds * SECOND, SimEvent::RequestTimeout { host, incarnation, request });
     }
 
     fn refresh_snapshot(&mut self, host: usize) {
@@ -251,9 +202,7 @@ impl World {
         self.record_trace(&[self.now, 5, host as u64, other as u64]);
         let time = self.hosts[host].uptime(self.now);
         let misbehavior = Misbehavior::Sync(misbehavior);
-        let action = self.hosts[host]
-            .scores
-            .punish(time, peer_id(other), misbehavior);
+        let action = self.hosts[host].scores.punish(time, peer_id(other), misbehavior);
         if action == BanAction::Ban {
             let is_honest = self.hosts[other].is_honest();
             assert!(
@@ -271,17 +220,10 @@ impl World {
     fn check_sizes(&mut self, host: usize) {
         let sizes = self.hosts[host].sync.sizes();
         let peers = self.hosts[host].peers.len();
-        assert!(
-            sizes.peers <= peers,
-            "sync knows {} of {peers} peers",
-            sizes.peers
-        );
+        assert!(sizes.peers <= peers, "sync knows {} of {peers} peers", sizes.peers);
         assert!(sizes.requests <= 10 * peers, "{sizes:?} with {peers} peers");
         assert!(sizes.wanted <= MISSING_WINDOW, "{sizes:?}");
-        assert!(
-            sizes.weighing_bytes <= HeadersPresync::MAX_BYTES * peers,
-            "{sizes:?}"
-        );
+        assert!(sizes.weighing_bytes <= HeadersPresync::MAX_BYTES * peers, "{sizes:?}");
         let report = &mut self.report;
         report.max_requests = report.max_requests.max(sizes.requests);
         report.max_held_bytes = report.max_held_bytes.max(sizes.held_bytes);
@@ -290,18 +232,11 @@ impl World {
     /// Completes a background validation task.
     pub(crate) fn complete_task(&mut self, host: usize, task: Task) {
         match task {
-            Task::Headers {
-                peer,
-                headers,
-                min_work,
-                presync,
-            } => self.validate_headers(host, peer, headers, min_work, presync),
+            Task::Headers { peer, headers, min_work, presync } => {
+                self.validate_headers(host, peer, headers, min_work, presync)
+            }
             Task::Blocks(blocks) => self.validate_blocks(host, &blocks),
-            Task::Gossip {
-                peer,
-                hash,
-                is_full,
-            } => self.validate_gossip(host, peer, hash, is_full),
+            Task::Gossip { peer, hash, is_full } => self.validate_gossip(host, peer, hash, is_full),
         }
     }
 
@@ -369,15 +304,10 @@ impl World {
             return Ok(CheckedHeaders { store, presync });
         }
         let chain = &self.hosts[host].chain;
-        let known = headers
-            .iter()
-            .take_while(|header| chain.has_header(&header.hash()));
+        let known = headers.iter().take_while(|header| chain.has_header(&header.hash()));
         let known = known.count();
         let Some(first) = headers.get(known) else {
-            return Ok(CheckedHeaders {
-                store: headers,
-                presync: None,
-            });
+            return Ok(CheckedHeaders { store: headers, presync: None });
         };
         if !chain.has_header(&first.prev_block) {
             return Err(PresyncError::Unconnected);
@@ -416,17 +346,9 @@ impl World {
         if tip == before {
             return;
         }
-        self.record_trace(&[
-            self.now,
-            6,
-            host as u64,
-            u64::from(self.block_store.height(&tip)),
-        ]);
+        self.record_trace(&[self.now, 6, host as u64, u64::from(self.block_store.height(&tip))]);
         let mut fork_point = before;
-        while !self.hosts[host]
-            .chain
-            .is_active(&self.block_store, &fork_point)
-        {
+        while !self.hosts[host].chain.is_active(&self.block_store, &fork_point) {
             fork_point = self.block_store.get(&fork_point).header.prev_block;
         }
         let depth = self.block_store.height(&before) - self.block_store.height(&fork_point);
@@ -434,13 +356,8 @@ impl World {
         self.report.deepest_reorg = self.report.deepest_reorg.max(depth);
         self.refresh_snapshot(host);
         let snapshot =
-            self.hosts[host]
-                .chain
-                .snapshot(&self.block_store, &CandidateTips::default(), 0);
-        let ahead = snapshot
-            .best_header_height
-            .saturating_sub(snapshot.tip_height)
-            > 1;
+            self.hosts[host].chain.snapshot(&self.block_store, &CandidateTips::default(), 0);
+        let ahead = snapshot.best_header_height.saturating_sub(snapshot.tip_height) > 1;
         let gossiped = &self.hosts[host].gossiped;
         let was_gossiped = gossiped.contains(&(tip, true)) || gossiped.contains(&(tip, false));
         let behind = ahead && self.hosts[host].sync.is_downloading();
@@ -470,14 +387,7 @@ impl World {
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links {
             let is_response = false;
-            self.send(
-                host,
-                link,
-                Message::Status {
-                    status,
-                    is_response,
-                },
-            );
+            self.send(host, link, Message::Status { status, is_response });
         }
     }
 
@@ -496,9 +406,7 @@ impl World {
         let hash = self.block_store.mine(&tip, now, salt, bytes);
         self.record_trace(&[self.now, 7, host as u64]);
         self.report.blocks += 1;
-        self.hosts[host]
-            .chain
-            .accept_body(&self.block_store, &hash, now);
+        self.hosts[host].chain.accept_body(&self.block_store, &hash, now);
         self.after_blocks(host, tip);
         true
     }
@@ -506,21 +414,11 @@ impl World {
     /// Handles a message from a peer.
     pub(crate) fn receive(&mut self, host: usize, peer: PeerKey, link: usize, message: Message) {
         match message {
-            Message::Status {
-                status,
-                is_response,
-            } => {
+            Message::Status { status, is_response } => {
                 if !is_response {
                     let status = self.hosts[host].advertised_status(&self.block_store);
                     let is_response = true;
-                    self.send(
-                        host,
-                        link,
-                        Message::Status {
-                            status,
-                            is_response,
-                        },
-                    );
+                    self.send(host, link, Message::Status { status, is_response });
                 }
                 if self.hosts[host].chain.has_header(&status.best_hash) {
                     let status = self.block_store.status(&status.best_hash);
@@ -543,11 +441,7 @@ impl World {
             Message::Headers { request, headers } => {
                 self.sync_event(host, SyncEvent::HeadersReceived { request, headers });
             }
-            Message::Blocks {
-                request,
-                hashes,
-                mutated,
-            } => {
+            Message::Blocks { request, hashes, mutated } => {
                 let block = |hash: &BlockHash| Block {
                     header: self.block_store.get(hash).header,
                     transactions: if mutated {
@@ -604,14 +498,7 @@ impl World {
                 self.send(host, other, Message::Block { hash, is_full });
             }
         }
-        self.spawn_task(
-            host,
-            Task::Gossip {
-                peer,
-                hash,
-                is_full,
-            },
-        );
+        self.spawn_task(host, Task::Gossip { peer, hash, is_full });
     }
 
     pub(crate) fn validate_gossip(
@@ -643,10 +530,5 @@ impl World {
 
 /// Returns a placeholder transaction that marks a block body as mutated.
 fn placeholder_transaction() -> Transaction {
-    Transaction {
-        version: 1,
-        inputs: Vec::new(),
-        outputs: Vec::new(),
-        lock_time: 0,
-    }
+    Transaction { version: 1, inputs: Vec::new(), outputs: Vec::new(), lock_time: 0 }
 }

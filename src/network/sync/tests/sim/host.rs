@@ -120,10 +120,7 @@ impl Host {
         self.syncing = false;
         self.scores = Scores::default();
         self.banned.clear();
-        self.sync = Sync::new(
-            self.chain
-                .snapshot(block_store, &CandidateTips::default(), 0),
-        );
+        self.sync = Sync::new(self.chain.snapshot(block_store, &CandidateTips::default(), 0));
     }
 
     /// Returns the host's uptime in milliseconds.
@@ -145,8 +142,7 @@ impl Host {
     ) -> ChainSnapshot {
         self.stamp += 1;
         self.candidate_tips.had.extend(peer_tip);
-        self.chain
-            .snapshot(block_store, &self.candidate_tips, self.stamp)
+        self.chain.snapshot(block_store, &self.candidate_tips, self.stamp)
     }
 
     pub(crate) fn snapshot_event(&mut self, block_store: &BlockStore) -> SyncEvent {
@@ -162,10 +158,7 @@ impl Host {
                 best_height: actual.best_height + 3_000,
                 work: actual.work.checked_add(actual.work).unwrap_or(Work::ZERO),
             },
-            Behaviour::Claims(blocks) => PeerStatus {
-                work: work(blocks),
-                ..actual
-            },
+            Behaviour::Claims(blocks) => PeerStatus { work: work(blocks), ..actual },
             Behaviour::Branches => PeerStatus {
                 best_hash: BlockHash::from_bytes([0xbb; 32]),
                 best_height: 1_000_000,

@@ -164,8 +164,7 @@ impl Plan {
             let side = rng.between(2, 4);
             let sides = (0..count).map(|_| rng.one_in(side)).collect();
             let from = rng.between(20 * SECOND, FAILURES_END - 60 * SECOND);
-            self.schedule
-                .push((from, ScheduledChange::Partition(sides)));
+            self.schedule.push((from, ScheduledChange::Partition(sides)));
             let until = rng.between(from + SECOND, FAILURES_END);
             self.schedule.push((until, ScheduledChange::Heal));
         }
@@ -173,8 +172,7 @@ impl Plan {
             if rng.one_in(4) {
                 let from = rng.between(5 * SECOND, FAILURES_END - 60 * SECOND);
                 let keeps_disk = !rng.one_in(3);
-                self.schedule
-                    .push((from, ScheduledChange::Crash { host, keeps_disk }));
+                self.schedule.push((from, ScheduledChange::Crash { host, keeps_disk }));
                 let until = rng.between(from + 100, FAILURES_END);
                 self.schedule.push((until, ScheduledChange::Start(host)));
             }
@@ -183,11 +181,9 @@ impl Plan {
                 // Limit the positive offset: blocks beyond the future drift limit would be rejected
                 // for hours, correctly.
                 let error = rng.between(0, 17_000) as i64 - 10_000;
-                self.schedule
-                    .push((from, ScheduledChange::Clock { host, error }));
+                self.schedule.push((from, ScheduledChange::Clock { host, error }));
                 let until = rng.between(from, FAILURES_END);
-                self.schedule
-                    .push((until, ScheduledChange::Clock { host, error: 0 }));
+                self.schedule.push((until, ScheduledChange::Clock { host, error: 0 }));
             }
         }
         // The sort is stable, so simultaneous events keep their order.
@@ -198,9 +194,8 @@ impl Plan {
 /// Generates the topology: a ring of the honest hosts, which keeps them connected without relying
 /// on attackers, plus random links between any hosts.
 fn links(rng: &mut SimRng, behaviours: &[Behaviour]) -> Vec<([usize; 2], u64, u64, u64)> {
-    let honest: Vec<usize> = (0..behaviours.len())
-        .filter(|host| behaviours[*host] == Behaviour::Honest)
-        .collect();
+    let honest: Vec<usize> =
+        (0..behaviours.len()).filter(|host| behaviours[*host] == Behaviour::Honest).collect();
     let next = honest.iter().cycle().skip(1);
     let mut pairs: Vec<[usize; 2]> = honest.iter().zip(next).map(|(a, b)| [*a, *b]).collect();
     let mut ring = pairs.clone();

@@ -95,9 +95,7 @@ impl World {
             let mut last = self.block_store.genesis;
             let salt = self.rng.next();
             for height in 0..self.rng.between(50, 2_000) {
-                last = self
-                    .block_store
-                    .mine(&last, 1_600_000_000 + height, salt, 300);
+                last = self.block_store.mine(&last, 1_600_000_000 + height, salt, 300);
             }
             self.hosts[host].fake_tips.push(last);
         }

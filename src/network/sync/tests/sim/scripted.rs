@@ -75,8 +75,7 @@ impl World {
     pub(crate) fn connect(&mut self, chain: &[BlockHeader], behaviour: Behaviour) -> PeerKey {
         let number = self.hosts.len();
         let keys = [PeerKey(number as u64); 2];
-        self.hosts
-            .push(new_host(number, behaviour, &self.block_store));
+        self.hosts.push(new_host(number, behaviour, &self.block_store));
         self.hosts[0].peers.insert(keys[0], self.links.len());
         self.links.push(Link {
             ends: [0, number],
@@ -126,12 +125,7 @@ impl World {
             return false;
         };
         let (link, delay) = (self.hosts[0].peers[&peer], self.peer(peer).delay);
-        let delivery = SimEvent::Deliver {
-            link,
-            session: 0,
-            to: 0,
-            message,
-        };
+        let delivery = SimEvent::Deliver { link, session: 0, to: 0, message };
         self.after(delay, delivery);
         true
     }

@@ -71,8 +71,7 @@ impl World {
         let host = &mut self.hosts[number];
         let in_transit: usize = requests.values().map(|it| it.meter.received()).sum();
         host.open_requests = requests;
-        host.sync
-            .on_traffic(now, host.received + in_transit as u64, arrivals);
+        host.sync.on_traffic(now, host.received + in_transit as u64, arrivals);
         for (request, progress) in arriving {
             host.sync.on_progress(now, request, progress);
         }

@@ -132,11 +132,7 @@ impl World {
             .map(|(number, (behaviour, share))| {
                 // Some hosts start with only the genesis block.
                 let is_late = number > 0 && rng.one_in(5);
-                let chain = if is_late {
-                    Chain::new(block_store.genesis)
-                } else {
-                    full.clone()
-                };
+                let chain = if is_late { Chain::new(block_store.genesis) } else { full.clone() };
                 Host::new(number, *behaviour, *share, &block_store, chain)
             })
             .collect();
@@ -151,12 +147,7 @@ impl World {
                 ..Link::default()
             })
             .collect();
-        let mut world = Self {
-            links,
-            rng,
-            spacing: plan.spacing,
-            ..Self::of(block_store, hosts)
-        };
+        let mut world = Self { links, rng, spacing: plan.spacing, ..Self::of(block_store, hosts) };
         for link in 0..world.links.len() {
             world.dial_soon(link);
         }
@@ -230,12 +221,9 @@ impl World {
 
     pub(crate) fn dispatch(&mut self, sim_event: SimEvent) {
         match sim_event {
-            SimEvent::Deliver {
-                link,
-                session,
-                to,
-                message,
-            } => self.deliver(link, session, to, message),
+            SimEvent::Deliver { link, session, to, message } => {
+                self.deliver(link, session, to, message)
+            }
             SimEvent::Dial(link) => self.dial(link),
             SimEvent::Disconnected { host, key } => {
                 if self.hosts[host].peers.remove(&key).is_some() {
@@ -252,11 +240,7 @@ impl World {
             SimEvent::Tick(host, incarnation) => {
                 if self.hosts[host].incarnation == incarnation {
                     self.tick(host);
-                    let pause = if self.is_scripted {
-                        SCRIPTED_TICK
-                    } else {
-                        TICK
-                    };
+                    let pause = if self.is_scripted { SCRIPTED_TICK } else { TICK };
                     self.after(pause, SimEvent::Tick(host, incarnation));
                 }
             }
@@ -278,20 +262,12 @@ impl World {
                     self.complete_task(host, task);
                 }
             }
-            SimEvent::RequestTimeout {
-                host,
-                incarnation,
-                request,
-            } => {
+            SimEvent::RequestTimeout { host, incarnation, request } => {
                 if self.hosts[host].incarnation != incarnation {
                     return;
                 }
                 if self.is_arriving(host, request) {
-                    let again = SimEvent::RequestTimeout {
-                        host,
-                        incarnation,
-                        request,
-                    };
+                    let again = SimEvent::RequestTimeout { host, incarnation, request };
                     self.after(5 * SECOND, again);
                 } else {
                     let failure = RequestFailure::Timeout;
@@ -354,10 +330,7 @@ impl World {
     /// Returns whether a partition or a crashed host blocks the link.
     pub(crate) fn is_cut(&self, link: usize) -> bool {
         let [a, b] = self.links[link].ends;
-        let is_partitioned = self
-            .sides
-            .as_ref()
-            .is_some_and(|sides| sides[a] != sides[b]);
+        let is_partitioned = self.sides.as_ref().is_some_and(|sides| sides[a] != sides[b]);
         is_partitioned || !self.hosts[a].up || !self.hosts[b].up
     }
 
@@ -380,22 +353,13 @@ impl World {
             return;
         }
         self.record_trace(&[self.now, 3, link as u64]);
-        let keys = [
-            PeerKey(self.last_peer_key + 1),
-            PeerKey(self.last_peer_key + 2),
-        ];
+        let keys = [PeerKey(self.last_peer_key + 1), PeerKey(self.last_peer_key + 2)];
         self.last_peer_key += 2;
-        self.links[link].session = Some(Session {
-            number: self.last_peer_key,
-            keys,
-        });
+        self.links[link].session = Some(Session { number: self.last_peer_key, keys });
         for (host, key) in [(a, keys[0]), (b, keys[1])] {
             self.hosts[host].peers.insert(key, link);
             let status = self.hosts[host].advertised_status(&self.block_store);
-            let message = Message::Status {
-                status,
-                is_response: false,
-            };
+            let message = Message::Status { status, is_response: false };
             self.send(host, link, message);
         }
     }
@@ -438,12 +402,7 @@ impl World {
         self.start_transit(to, &message, self.now + latency..sent + latency, bytes);
         self.at(
             sent + latency,
-            SimEvent::Deliver {
-                link: at,
-                session: session.number,
-                to,
-                message,
-            },
+            SimEvent::Deliver { link: at, session: session.number, to, message },
         );
     }
 
@@ -534,10 +493,7 @@ impl World {
 fn size_of(block_store: &BlockStore, message: &Message) -> u64 {
     match message {
         Message::Status { .. } | Message::RateLimited(_) => 200,
-        Message::Block {
-            hash,
-            is_full: true,
-        } => 100 + block_store.get(hash).bytes,
+        Message::Block { hash, is_full: true } => 100 + block_store.get(hash).bytes,
         Message::Block { is_full: false, .. } => 150,
         Message::GetHeaders { locator, .. } => 50 + 32 * locator.len() as u64,
         Message::Headers { headers, .. } => 50 + 80 * headers.len() as u64,

@@ -86,18 +86,9 @@ impl Column {
             .collect();
         let (index, unit) = found.first().copied().unzip();
         if found.len() > 1 {
-            return Err((
-                table.line,
-                format!("the header has {name} twice; rename one column"),
-            ));
+            return Err((table.line, format!("the header has {name} twice; rename one column")));
         }
-        Ok(Self {
-            name,
-            kind,
-            index,
-            unit: unit.unwrap_or_default().to_owned(),
-            decimal_mark: '.',
-        })
+        Ok(Self { name, kind, index, unit: unit.unwrap_or_default().to_owned(), decimal_mark: '.' })
     }
 
     pub(super) const fn exists(&self) -> bool {
@@ -106,11 +97,7 @@ impl Column {
 
     pub(super) fn text<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {
         let cell = clean(row.get(self.index?)?);
-        let is_blank = if self.kind == Kind::Text {
-            cell.is_empty()
-        } else {
-            is_missing(cell)
-        };
+        let is_blank = if self.kind == Kind::Text { cell.is_empty() } else { is_missing(cell) };
         (!is_blank).then_some(cell)
     }
 
@@ -141,9 +128,7 @@ impl Column {
             }
             (Some(value), unit) if unit != "days" => format!("{value}{unit}"),
             _ if ["inf", "unlimited"].contains(&&*cell.to_lowercase()) => "unlimited".to_owned(),
-            _ => timedelta(cell)
-                .map(|seconds| format!("{seconds}s"))
-                .unwrap_or_default(),
+            _ => timedelta(cell).map(|seconds| format!("{seconds}s")).unwrap_or_default(),
         };
         text.parse().map(Some).map_err(|_| {
             let (cell, mark) = (shown(cell), self.decimal_mark);
@@ -248,9 +233,7 @@ pub(super) fn find<const N: usize>(
     table: &Table<'_>,
     wanted: [(&'static str, Kind); N],
 ) -> Result<[Column; N], LineError> {
-    let found = wanted
-        .into_iter()
-        .map(|(name, kind)| Column::find(table, name, kind));
+    let found = wanted.into_iter().map(|(name, kind)| Column::find(table, name, kind));
     let mut columns = found.collect::<Result<Vec<_>, _>>()?;
     let is_numeric = |column: &&Column| column.kind != Kind::Text && column.exists();
     let numeric = || columns.iter().filter(is_numeric);
@@ -261,8 +244,5 @@ pub(super) fn find<const N: usize>(
             .filter_map(move |column| Some((line, split_unit(column.text(&row)?).0.to_owned())))
     });
     let decimal_mark = decimal_mark(numbers, table.delimiter)?;
-    Ok(std::array::from_fn(|_| Column {
-        decimal_mark,
-        ..columns.remove(0)
-    }))
+    Ok(std::array::from_fn(|_| Column { decimal_mark, ..columns.remove(0) }))
 }

@@ -125,9 +125,7 @@ fn spaced_header(text: &str) -> Option<(Table<'_>, [usize; 2])> {
 fn header_of_row_names(text: &str) -> Option<(Table<'_>, [usize; 2])> {
     let ((line, row), (_, below)) = data_lines(text).next_tuple()?;
     let delimiter = delimiter_of(below);
-    let first = cells(row, delimiter)
-        .into_iter()
-        .map(|cell| cell.trim_matches('"'));
+    let first = cells(row, delimiter).into_iter().map(|cell| cell.trim_matches('"'));
     let is_unnamed = matches!(
         first.collect_vec()[..],
         ["", "0", "1"] | ["", "V1", "V2"] | ["V1", "V2"] | ["", "X1", "X2"]
@@ -186,24 +184,16 @@ fn doubt(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> {
 /// Returns the columns of a file without a header, or else the headers that would settle its meaning.
 fn without_header(text: &str) -> Result<Table<'_>, LineError> {
     let mut rows = data_lines(text).take(MAX_HEADER_ROW);
-    let (line, row) = rows
-        .next()
-        .ok_or((1, format!("there are no rows; {LAYOUT}")))?;
+    let (line, row) = rows.next().ok_or((1, format!("there are no rows; {LAYOUT}")))?;
     let delimiter = delimiter_of(row);
     let first = cells(row, delimiter);
     let Some(doubt) = doubt(text, &first, delimiter) else {
-        let third = if text.starts_with('%') {
-            "weight"
-        } else {
-            "ignore"
-        };
+        let third = if text.starts_with('%') { "weight" } else { "ignore" };
         return Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)));
     };
     if first.len() > 2 && first[0].trim_matches('"').is_empty() {
-        let header = shown_header(
-            &headings(row, delimiter, "latency_ms")[..first.len() - 1],
-            delimiter,
-        );
+        let header =
+            shown_header(&headings(row, delimiter, "latency_ms")[..first.len() - 1], delimiter);
         return Err((
             line,
             format!(
@@ -217,10 +207,7 @@ fn without_header(text: &str) -> Result<Table<'_>, LineError> {
     let headers = iproduct!(delimiters, ["latency_ms", "ignore"])
         .map(|(delimiter, third)| shown_header(&headings(sample, delimiter, third), delimiter));
     let headers = headers.dedup().join(" or ");
-    Err((
-        line,
-        format!("{doubt}; give the links a header such as {headers}"),
-    ))
+    Err((line, format!("{doubt}; give the links a header such as {headers}")))
 }
 
 /// Gives a table its rows as CSV, each on the line that it has in the file. Each of NetworkX's attributes,
@@ -231,10 +218,7 @@ fn with_rows<'a>(mut table: Table<'a>, text: &str) -> Result<Table<'a>, LineErro
         let mut row = cells(row, table.delimiter);
         let attributes = row.pop_if(|cell| cell.starts_with('{')).unwrap_or_default();
         if !attributes.is_empty() && row.len() > 2 {
-            return Err((
-                line,
-                "a label has a space; use tabs between cells".to_owned(),
-            ));
+            return Err((line, "a label has a space; use tabs between cells".to_owned()));
         } else if line > table.line && row.len() != width {
             // This also rejects adjacency lists, GML and Pajek files, which would give wrong links.
             let count = format::count(row.len(), "cell");

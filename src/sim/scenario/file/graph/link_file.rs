@@ -25,11 +25,7 @@ pub(in crate::scenario::file) struct LinkFile<'a> {
 impl<'a> LinkFile<'a> {
     pub(crate) fn read(reader: &mut InputReader<'_>, key: (&str, Cursor<'a>)) -> Parsed<Self> {
         let (origin, list) = Origin::read(reader, key, parse_links)?;
-        Ok(Self {
-            origin,
-            list,
-            numbers: Numbers::Labels,
-        })
+        Ok(Self { origin, list, numbers: Numbers::Labels })
     }
 
     /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
@@ -63,9 +59,7 @@ impl<'a> LinkFile<'a> {
                 .filter_map(|label| label.number)
                 .map(|number| number - lowest.min(1))
                 .all(|index| index < count && !is_outside(index + 1))
-            && labels
-                .iter()
-                .all(|label| label.number.is_none() || is_new(label))
+            && labels.iter().all(|label| label.number.is_none() || is_new(label))
         {
             let first = lowest.min(1);
             self.numbers = Numbers::Positions { first };
@@ -85,10 +79,8 @@ impl<'a> LinkFile<'a> {
         }
         if let Some(count) = count.filter(|count| *count < needed) {
             let label = self.rarest(&new);
-            let known: HashSet<_> = labels
-                .iter()
-                .filter_map(|label| described.named(&label.name))
-                .collect();
+            let known: HashSet<_> =
+                labels.iter().filter_map(|label| described.named(&label.name)).collect();
             if let Some(node) =
                 (1..=described.len()).find(|node| !known.contains(node) && !is_outside(*node))
             {
@@ -115,22 +107,15 @@ impl<'a> LinkFile<'a> {
             ));
         }
         // A graph that Quarry has written has the default names, which keep their numbers.
-        let defaults: Vec<_> = (described.len() + 1..=count.unwrap_or(needed))
-            .map(default_name)
-            .collect();
-        if defaults
-            .iter()
-            .filter(|name| seen.contains(&name.to_ascii_lowercase()))
-            .count()
+        let defaults: Vec<_> =
+            (described.len() + 1..=count.unwrap_or(needed)).map(default_name).collect();
+        if defaults.iter().filter(|name| seen.contains(&name.to_ascii_lowercase())).count()
             == new.len()
         {
             return Ok(defaults);
         }
         // The order of the rows then changes no result.
-        let mut names: Vec<_> = new
-            .into_iter()
-            .map(|index| labels[index].name.clone())
-            .collect();
+        let mut names: Vec<_> = new.into_iter().map(|index| labels[index].name.clone()).collect();
         names.sort_by_cached_key(|name| (name.len(), name.to_ascii_lowercase()));
         Ok(names)
     }
@@ -146,10 +131,9 @@ impl<'a> LinkFile<'a> {
     }
 
     fn node(&self, label: &Label, names: &NodeNames) -> Result<usize, String> {
-        let node = label.number.map_or_else(
-            || names.named(&label.name),
-            |number| self.numbers.node(number, names),
-        );
+        let node = label
+            .number
+            .map_or_else(|| names.named(&label.name), |number| self.numbers.node(number, names));
         node.ok_or_else(|| {
             format!(
                 "unknown node {}: neither the file of nodes nor a [[node]] table has it",
@@ -181,12 +165,7 @@ impl<'a> LinkFile<'a> {
                 .and_then(&check)
                 .map_err(|error| origin.error(label.line, error))
         };
-        let nodes = self
-            .list
-            .labels
-            .iter()
-            .map(node)
-            .collect::<Parsed<Vec<_>>>()?;
+        let nodes = self.list.labels.iter().map(node).collect::<Parsed<Vec<_>>>()?;
         if self.list.labels.iter().any(|label| label.number.is_some()) {
             inputs.numbers = self.numbers;
         }

@@ -33,17 +33,13 @@ impl<'a> NodeFile<'a> {
         if rows.iter().any(|row| row.label.number.is_some()) {
             reader.inputs.numbers = Numbers::Labels;
         }
-        let mut file = Self {
-            origin,
-            rows: Vec::new(),
-        };
+        let mut file = Self { origin, rows: Vec::new() };
         let (mut lines, mut new) = (HashMap::new(), Vec::new());
         for row in rows {
             if let Some(line) = lines.insert(row.label.name.to_ascii_lowercase(), row.label.line) {
-                return Err(file.error(
-                    &row,
-                    format!("line {line} has the node {} too", row.label.shown()),
-                ));
+                return Err(
+                    file.error(&row, format!("line {line} has the node {} too", row.label.shown()))
+                );
             }
             match names.named(&row.label.name) {
                 Some(number) => file.rows.push((number, row)),
@@ -56,11 +52,7 @@ impl<'a> NodeFile<'a> {
         let mut miners: IndexMap<_, Vec<NodeRow>> = IndexMap::new();
         for mut row in new {
             row.group = row.group.or_else(|| has_many.then(|| "others".to_owned()));
-            let key = row
-                .group
-                .as_deref()
-                .map(str::to_ascii_lowercase)
-                .ok_or(row.label.line);
+            let key = row.group.as_deref().map(str::to_ascii_lowercase).ok_or(row.label.line);
             miners.entry(key).or_default().push(row);
         }
         for members in miners.into_values() {
@@ -71,9 +63,7 @@ impl<'a> NodeFile<'a> {
                     .map_err(|error| file.error(&members[0], format!("invalid group: {error}")))?;
             }
             for row in members {
-                names
-                    .push(row.label.name.clone())
-                    .map_err(|error| file.error(&row, error))?;
+                names.push(row.label.name.clone()).map_err(|error| file.error(&row, error))?;
                 file.rows.push((names.len(), row));
             }
         }
@@ -87,11 +77,7 @@ impl<'a> NodeFile<'a> {
     /// Completes the shares that the tables give. Returns `None` if the file adds none. If every row has
     /// a share, the rows divide what the tables leave, so that a sweep can vary one miner.
     pub(crate) fn shares(&self, of_tables: &[Option<f64>]) -> Parsed<Option<Vec<f64>>> {
-        let listed = || {
-            self.rows
-                .iter()
-                .filter_map(|(node, row)| Some((node - 1, row.share?)))
-        };
+        let listed = || self.rows.iter().filter_map(|(node, row)| Some((node - 1, row.share?)));
         let added = || listed().filter(|(index, _)| of_tables[*index].is_none());
         if added().next().is_none() {
             return Ok(None);
@@ -112,20 +98,10 @@ impl<'a> NodeFile<'a> {
                 .invalid(format!("with {path}, the shares add up to {sum}, not 1")));
         }
         let takes_rest = is_whole || open == 0 || sum > left;
-        let factor = if takes_rest && sum > 0.0 && (sum - left).abs() > ROUNDING {
-            left / sum
-        } else {
-            1.0
-        };
-        let rest = if takes_rest {
-            0.0
-        } else {
-            (left - sum) / open as f64
-        };
-        let mut shares: Vec<_> = of_tables
-            .iter()
-            .map(|share| share.unwrap_or(rest))
-            .collect();
+        let factor =
+            if takes_rest && sum > 0.0 && (sum - left).abs() > ROUNDING { left / sum } else { 1.0 };
+        let rest = if takes_rest { 0.0 } else { (left - sum) / open as f64 };
+        let mut shares: Vec<_> = of_tables.iter().map(|share| share.unwrap_or(rest)).collect();
         for (index, share) in added() {
             shares[index] = share * factor;
         }

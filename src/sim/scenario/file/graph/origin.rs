@@ -21,16 +21,14 @@ impl<'a> Origin<'a> {
         (name, cursor): (&str, Cursor<'a>),
         parse: impl FnOnce(&str) -> Result<T, LineError>,
     ) -> Parsed<(Self, T)> {
-        let (path, text) = reader
-            .read(name, cursor, MAX_BYTES)
-            .map_err(|error| cursor.invalid(error))?;
+        let (path, text) =
+            reader.read(name, cursor, MAX_BYTES).map_err(|error| cursor.invalid(error))?;
         let origin = Self { cursor, path };
         let content = parse(&text).map_err(|(line, message)| origin.error(line.max(1), message))?;
         Ok((origin, content))
     }
 
     pub(super) fn error(&self, line: u64, message: impl Display) -> Problem {
-        self.cursor
-            .invalid(format!("{}, line {line}: {message}", self.path))
+        self.cursor.invalid(format!("{}, line {line}: {message}", self.path))
     }
 }

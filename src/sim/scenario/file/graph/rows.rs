@@ -61,18 +61,12 @@ impl Label {
             (None, word) => word.replace(", ", " ").replace(',', " "),
         };
         check_name(&name).map_err(|error| error.to_string())?;
-        Ok(Self {
-            name,
-            number,
-            may_be_missing: may_be_missing(cell, text),
-            line,
-        })
+        Ok(Self { name, number, may_be_missing: may_be_missing(cell, text), line })
     }
 
     /// The label for a message.
     pub(super) fn shown(&self) -> String {
-        self.number
-            .map_or_else(|| shown(&self.name), |number| number.to_string())
+        self.number.map_or_else(|| shown(&self.name), |number| number.to_string())
     }
 }
 
@@ -99,12 +93,8 @@ fn each_row<T>(
 ) -> Result<Vec<T>, LineError> {
     let mut all = Vec::new();
     // `#1` could be a label, so it gets an error.
-    let is_data = |row: &StringRecord| {
-        cell(row, 0)
-            .chars()
-            .nth(1)
-            .is_some_and(char::is_alphanumeric)
-    };
+    let is_data =
+        |row: &StringRecord| cell(row, 0).chars().nth(1).is_some_and(char::is_alphanumeric);
     for row in table.body(is_data) {
         let (line, row) = row?;
         if all.len() == most {
@@ -159,9 +149,7 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
         let other = spellings.insert(look, cell.to_owned());
         if let Some(other) = other.filter(|other| !is_same_label(other, cell)) {
             let [a, b] = [&other, cell].map(shown);
-            return Err(format!(
-                "{a} and {b} can be one node or two; write them alike"
-            ));
+            return Err(format!("{a} and {b} can be one node or two; write them alike"));
         }
         labels.push(label);
         indexes.insert(cell.into(), index);
@@ -209,11 +197,7 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     } else if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
         (table.line, "the column latency has no value")
     } else {
-        return Ok(LinkList {
-            labels,
-            rows,
-            weighted,
-        });
+        return Ok(LinkList { labels, rows, weighted });
     };
     Err((line, problem.to_owned()))
 }

@@ -29,11 +29,8 @@ fn links(text: &str, file: &str, nodes: &str) -> String {
     let desired = DesiredState::initial(&load(text, file, nodes).unwrap().config).unwrap();
     let links = desired.open_links().map(|((a, b), shape)| {
         let (latency, bandwidth) = (Delay(shape.latency), Bandwidth(shape.bandwidth));
-        let text = format!(
-            "{}~{} {latency} {bandwidth}",
-            desired.names[a - 1],
-            desired.names[b - 1]
-        );
+        let text =
+            format!("{}~{} {latency} {bandwidth}", desired.names[a - 1], desired.names[b - 1]);
         text.replace(" unlimited", "").replace(" 0ms", "")
     });
     links.collect::<Vec<_>>().join(", ")
@@ -68,22 +65,14 @@ fn every_form_of_a_file_gives_the_same_links() {
 fn labels_are_names_or_positions() {
     let named = "node = [{ name = 'x' }, { name = 'y', count = 2 }]";
     for (text, rows, expected) in [
-        (
-            "network.nodes = 3",
-            "701,13\n13,7018",
-            "n13~n701, n13~n7018",
-        ),
+        ("network.nodes = 3", "701,13\n13,7018", "n13~n701, n13~n7018"),
         ("", "701,13\n13,7018", "n13~n701, n13~n7018"),
         ("", "\"(0, 0)\",\"(0, 1)\"", "(0 0)~(0 1)"),
         ("", "10.200.100.100,'=x", "=x~10.200.100.100"),
         (named, "0,2\n2,1", "x~y-2, y-1~y-2"),
         (named, "1,3\n3,2", "x~y-2, y-1~y-2"),
         (named, "X,y-2\ny-2,y-1", "x~y-2, y-1~y-2"),
-        (
-            "network.nodes = 3\nnode = [{ name = 'n2' }]",
-            "0,1\n1,2",
-            "n2~n1, n0~n1",
-        ),
+        ("network.nodes = 3\nnode = [{ name = 'n2' }]", "0,1\n1,2", "n2~n1, n0~n1"),
     ] {
         assert_eq!(links(text, &format!("source,target\n{rows}"), ""), expected);
     }
@@ -93,39 +82,19 @@ fn labels_are_names_or_positions() {
 fn mistake_is_rejected_with_its_line() {
     let attacker = "network.nodes = 3\nnode = [{ name = 'c', strategy = 'selfish' }]";
     for (text, rows, expected) in [
-        (
-            "",
-            "a,b,50",
-            "links.csv, line 2: the latency \"50\" has no unit",
-        ),
+        ("", "a,b,50", "links.csv, line 2: the latency \"50\" has no unit"),
         ("", "a,b,0\nb,c,-1ms", "line 3: invalid latency"),
         ("", "a,b,\"1,500ms\"", "line 2: \"1,500\" can have decimals"),
-        (
-            "",
-            "a,b,1ms\nb,a,2ms",
-            "line 3: line 2 gives this link other values",
-        ),
+        ("", "a,b,1ms\nb,a,2ms", "line 3: line 2 gives this link other values"),
         ("", "a,A", "line 2: every row links a node to itself"),
         ("", "#1,a\na,b", "line 2: expected a node"),
         ("", "a,#N/A", "line 2: expected a node"),
         ("", "a,b\nb,c\nd,e", "no links lead from d to a"),
         ("", "", "line 1: there are no rows"),
-        (
-            "network.nodes = 3",
-            "1,2\n2,7\n2,3\n3,1",
-            "line 3: unknown node 7",
-        ),
-        (
-            "network.nodes = 3",
-            "a,b\nbb,c\nc,a\nb,c",
-            "line 3: unknown node \"bb\"",
-        ),
+        ("network.nodes = 3", "1,2\n2,7\n2,3\n3,1", "line 3: unknown node 7"),
+        ("network.nodes = 3", "a,b\nbb,c\nc,a\nb,c", "line 3: unknown node \"bb\""),
         ("network.topology = 'ring'", "a,b", "give only one of them"),
-        (
-            attacker,
-            "a,b\nb,c",
-            "line 3: a node with a strategy has no links",
-        ),
+        (attacker, "a,b\nb,c", "line 3: a node with a strategy has no links"),
     ] {
         let has_third = rows.lines().any(|row| row.matches(',').count() > 1);
         let third = if has_third { ",latency" } else { "" };
@@ -134,16 +103,10 @@ fn mistake_is_rejected_with_its_line() {
     }
     for (nodes, expected) in [
         ("name\na\nb", "links.csv, line 3: unknown node \"c\""),
-        (
-            "name\na\nb\nA",
-            "nodes.csv, line 4: line 2 has the node \"A\" too",
-        ),
+        ("name\na\nb\nA", "nodes.csv, line 4: line 2 has the node \"A\" too"),
         ("name,share\na,30", "line 2: invalid share"),
         ("name,share\na,0.5\nb,0.3\nc,0.1", "add up to 0.9"),
-        (
-            "name,region\na,mars\nb\nc",
-            "line 2: unknown region \"mars\"",
-        ),
+        ("name,region\na,mars\nb\nc", "line 2: unknown region \"mars\""),
     ] {
         let error = load("", TRIANGLE, nodes).unwrap_err();
         assert!(error.contains(expected), "{error}");
@@ -154,39 +117,18 @@ fn mistake_is_rejected_with_its_line() {
 fn shares_of_a_file_divide_what_the_tables_leave() {
     let shares = |text, nodes| -> Vec<_> {
         let nodes = load(text, TRIANGLE, nodes).unwrap().config.nodes;
-        nodes
-            .iter()
-            .map(|node| format!("{} {:.3}", node.name, node.share))
-            .collect()
+        nodes.iter().map(|node| format!("{} {:.3}", node.name, node.share)).collect()
     };
-    assert_eq!(
-        shares("", "id,share\nc\nb,0.5\na"),
-        ["c 0.250", "b 0.500", "a 0.250"]
-    );
-    let (table, all) = (
-        "node = [{ name = 'c', share = 0.6 }]",
-        "name,share (%)\na,60\nb,20\nc,20",
-    );
+    assert_eq!(shares("", "id,share\nc\nb,0.5\na"), ["c 0.250", "b 0.500", "a 0.250"]);
+    let (table, all) = ("node = [{ name = 'c', share = 0.6 }]", "name,share (%)\na,60\nb,20\nc,20");
     assert_eq!(shares(table, all), ["c 0.600", "a 0.300", "b 0.100"]);
 }
 
 #[test]
 fn link_table_takes_the_groups_of_a_file() {
-    let (nodes, line) = (
-        "name,group\na,x\nb,y\nc,x\nd,y",
-        "source,target\na,b\nb,c\nc,d",
-    );
-    let with = |keys| {
-        links(
-            &format!("link = [{{ latency = '5ms', {keys} }}]"),
-            line,
-            nodes,
-        )
-    };
-    assert_eq!(
-        with("a = 'x', b = 'x', up = true"),
-        "a~c 5ms, a~b, c~b, c~d"
-    );
+    let (nodes, line) = ("name,group\na,x\nb,y\nc,x\nd,y", "source,target\na,b\nb,c\nc,d");
+    let with = |keys| links(&format!("link = [{{ latency = '5ms', {keys} }}]"), line, nodes);
+    assert_eq!(with("a = 'x', b = 'x', up = true"), "a~c 5ms, a~b, c~b, c~d");
     assert_eq!(with("a = 'y', b = 'c'"), "a~b, c~b 5ms, c~d 5ms");
     let error = load("link = [{ a = 'x', b = 'x' }]", line, nodes).unwrap_err();
     assert!(error.contains("add `up = true`"), "{error}");
@@ -214,20 +156,13 @@ fn edge_lists_of_other_tools_give_their_links() {
         "channel_id,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
         "Crawl, 1\npeer;neighbor;seen\n1;2;x\n2;3;y\n",
     ] {
-        assert_eq!(
-            links("network.latency = 0", file, ""),
-            "n1~n2, n2~n3",
-            "{file}"
-        );
+        assert_eq!(links("network.latency = 0", file, ""), "n1~n2, n2~n3", "{file}");
     }
     let key = "02ab".repeat(32);
     for (file, expected) in [
         ("(0, 0) (0, 1) {}", "(0 0)~(0 1)"),
         ("New York\tSt. John's", "New York~St. John's"),
-        (
-            "New York,San Jose\nSan Jose,Reno",
-            "Reno~San Jose, New York~San Jose",
-        ),
+        ("New York,San Jose\nSan Jose,Reno", "Reno~San Jose, New York~San Jose"),
         ("node1 node2\nnode2 node3", "node1~node2, node2~node3"),
         ("node1,node3\nnode1,node2", "node1~node2, node1~node3"),
         ("0 1\n1 2", "n0~n1, n1~n2"),
@@ -244,18 +179,9 @@ fn edge_lists_of_other_tools_give_their_links() {
 #[test]
 fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
     for (file, expected) in [
-        (
-            "# adjacency\n1 2\n2 3 4\n3\n",
-            "line 3: the row has 3 cells, not 2",
-        ),
-        (
-            "1 2\n2 3\n4 5\n",
-            "2 components, and the largest has 3 of its 5 nodes",
-        ),
-        (
-            "1 2 {'latency_s': 1}\n\n1 2 {}",
-            "line 3: line 1 gives this link other values",
-        ),
+        ("# adjacency\n1 2\n2 3 4\n3\n", "line 3: the row has 3 cells, not 2"),
+        ("1 2\n2 3\n4 5\n", "2 components, and the largest has 3 of its 5 nodes"),
+        ("1 2 {'latency_s': 1}\n\n1 2 {}", "line 3: line 1 gives this link other values"),
         ("1,2\n#N/A,2", "line 2: expected a node"),
         ("Mr Hi Actor 2 {}", "has a space"),
         ("# nothing", "there are no rows"),
@@ -271,34 +197,14 @@ fn scenario_that_does_not_fit_its_graph_is_noted() {
     let link = "link = [{ a = 1, b = 2, latency = '1s' }]";
     let attacker = |keys| format!("network.nodes = 3\nnode = [{{ strategy = 'selfish', {keys} }}]");
     for (text, file, expected) in [
-        (
-            "",
-            "from,to,latency_ms\na,b,1\nb,c,NaN",
-            "no latency for 1 link",
-        ),
-        (
-            "step = [{ action = 'add' }]",
-            timed,
-            "that the scenario adds",
-        ),
+        ("", "from,to,latency_ms\na,b,1\nb,c,NaN", "no latency for 1 link"),
+        ("step = [{ action = 'add' }]", timed, "that the scenario adds"),
         ("network.latency = '1s'", timed, "`latency`"),
         ("network.regions = 'internet-2019'", timed, "`regions`"),
-        (
-            "network.bandwidth = '1mbit'",
-            "a b {'bandwidth': inf}",
-            "`bandwidth`",
-        ),
-        (
-            &attacker("share = 0.3"),
-            timed,
-            "outside the network's graph",
-        ),
+        ("network.bandwidth = '1mbit'", "a b {'bandwidth': inf}", "`bandwidth`"),
+        (&attacker("share = 0.3"), timed, "outside the network's graph"),
         (&attacker("linked = false"), "0 1", ""),
-        (
-            &attacker("name = 'b', linked = true"),
-            "a b\nb c",
-            "through an attacker",
-        ),
+        (&attacker("name = 'b', linked = true"), "a b\nb c", "through an attacker"),
         (link, "0 1\n1 2", "in the graph's files"),
         (link, "1 2\n2 3", ""),
     ] {
@@ -315,57 +221,22 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     let named = "network.nodes = 2\nnode = [{ name = 'n2' }]";
     for (text, file, nodes, expected) in [
         ("", "from,to,latency_ms\na,b,NA", "", "has no value"),
-        (
-            "",
-            "from,to,weight\na,b,1\nb,c,40",
-            "",
-            "line 3: the links have weights",
-        ),
-        (
-            "network.latency = 0",
-            "from,to,weight\na,b,40ms",
-            "",
-            "the weight",
-        ),
-        (
-            "",
-            ",0,1,2\n0,1,2,50",
-            "",
-            "the others \"source,target,latency_ms\"",
-        ),
-        (
-            "",
-            ",target,latency_ms\n0,1,50",
-            "",
-            "name the first column",
-        ),
+        ("", "from,to,weight\na,b,1\nb,c,40", "", "line 3: the links have weights"),
+        ("network.latency = 0", "from,to,weight\na,b,40ms", "", "the weight"),
+        ("", ",0,1,2\n0,1,2,50", "", "the others \"source,target,latency_ms\""),
+        ("", ",target,latency_ms\n0,1,50", "", "name the first column"),
         ("", "from,to,delay\na,b,400-500ms", "", "unknown column"),
         ("", "from,to,delay\na,b,00:00:00.500", "", "unknown column"),
-        (
-            "",
-            "from,to,capacity\na,b,\"1,000,000\"",
-            "",
-            "unknown column",
-        ),
+        ("", "from,to,capacity\na,b,\"1,000,000\"", "", "unknown column"),
         ("", "7 1\n007 2", "", "line 2: \"7\" and \"007\" can be one"),
         ("", "a b\nb c\nc a.", "", "can be one node or two"),
         ("", "a b\nb c\nc Ａ", "", "can be one node or two"),
         ("", "7 1\nn7 2", "", "can be one node or two"),
-        (
-            "",
-            "1,2\nsource,target\n2,3",
-            "",
-            "line 1: the row can be a link",
-        ),
+        ("", "1,2\nsource,target\n2,3", "", "line 1: the row can be a link"),
         ("", "from,to\na,NA", "", "write 'NA for a node"),
         ("", "a b", "id,group\na,x\nb,NA", "write 'NA for a name"),
         ("", "a b", "id,region\na,NA\nb,NA", "unknown region \"NA\""),
-        (
-            "",
-            "",
-            "id,upload_mbit\na,1\nb,2\nTotal,3",
-            "line 4: the row can be a node",
-        ),
+        ("", "", "id,upload_mbit\na,1\nb,2\nTotal,3", "line 4: the row can be a node"),
         (named, "0 1", "", "would take the place of 0"),
     ] {
         let error = load(text, file, nodes).unwrap_err();
@@ -376,11 +247,7 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
         ("", "from,to\na,'NA", ""),
         ("", "from,to,hash,host,mac\na,b,02ab1d,gw-k8s,00:1a:2b", ""),
         ("", "from,to,ip,seen\na,b,192.0.2.1,2024-01-05 12:30", ""),
-        (
-            "",
-            "from,to\na,NA",
-            "id,group,region\na,'None,-\nNA,,europe",
-        ),
+        ("", "from,to\na,NA", "id,group,region\na,'None,-\nNA,,europe"),
     ] {
         load(text, file, nodes).expect(file);
     }
@@ -408,12 +275,7 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
     assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
     // The scenario's default latency does not say that the weights are none.
     fs::write(&file, "source,target,weight\n1,2,500").unwrap();
-    assert!(
-        load(&flags[..1])
-            .unwrap_err()
-            .to_string()
-            .contains("have weights")
-    );
+    assert!(load(&flags[..1]).unwrap_err().to_string().contains("have weights"));
     let stated = [flags[0].clone(), ("latency".to_owned(), "50ms".to_owned())];
     load(&stated).unwrap();
     fs::write(&file, "source,target,latency_ms\n1,2,500\n2,3,").unwrap();
@@ -425,41 +287,16 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
 #[test]
 fn header_in_the_message_settles_an_ambiguous_file() {
     for (first, rows, header, expected) in [
-        (
-            "",
-            "1 2 50\n2 3 50",
-            "source target latency_ms",
-            "n1~n2 50ms, n2~n3 50ms",
-        ),
+        ("", "1 2 50\n2 3 50", "source target latency_ms", "n1~n2 50ms, n2~n3 50ms"),
         ("", "1 2 50\n2 3 50", "source target ignore", "n1~n2, n2~n3"),
         ("", "0,1\n1,2", "source,target", "n0~n1, n1~n2"),
-        (
-            "",
-            "a b 0,5\nb c 1,5",
-            "source target latency_ms",
-            "a~b 0.5ms, b~c 1.5ms",
-        ),
+        ("", "a b 0,5\nb c 1,5", "source target latency_ms", "a~b 0.5ms, b~c 1.5ms"),
         ("alice,bob", "a,b", "source,target", "a~b"),
         ("Graph 1", "1;2", "source;target", "n1~n2"),
         ("child,parent,cost", "b,a,7", "source,target,ignore", "a~b"),
-        (
-            "from;to;delay_ms",
-            "a;b;40",
-            "from;to;latency_ms",
-            "a~b 40ms",
-        ),
-        (
-            "from,to,latency_min",
-            "a,b,12",
-            "from,to,latency_ms",
-            "a~b 12ms",
-        ),
-        (
-            "from,to,km,Speed (Mbps)",
-            "a,b,,8",
-            "from,to,km,bandwidth_Mbps",
-            "a~b 8mbit",
-        ),
+        ("from;to;delay_ms", "a;b;40", "from;to;latency_ms", "a~b 40ms"),
+        ("from,to,latency_min", "a,b,12", "from,to,latency_ms", "a~b 12ms"),
+        ("from,to,km,Speed (Mbps)", "a,b,,8", "from,to,km,bandwidth_Mbps", "a~b 8mbit"),
         ("from,to,", "a,b,40", "from,to,ignore_", "a~b"),
         ("from,to,up", "a,b,false", "from,to,ignore_up", "a~b"),
     ] {
