@@ -40,16 +40,19 @@ pub(super) fn verify<'v>(
     if !has_checksum(column, key) {
         return Ok(entry);
     }
-    let Some((value, found)) = entry.split_last_chunk::<LEN>() else {
+    let Some((value, stored)) = entry.split_last_chunk::<LEN>() else {
         let reason = format!("the value is too short for a checksum ({} bytes)", entry.len());
         return Err(StorageError::corrupt(column, key, reason));
     };
-    let expected = checksum(column, key, value);
-    if *found == expected {
+    let computed = checksum(column, key, value);
+    if *stored == computed {
         return Ok(value);
     }
-    let (found, expected) = (hex::encode(found), hex::encode(expected));
-    let reason = format!("checksum mismatch: computed {expected}, stored {found}");
+    let reason = format!(
+        "checksum mismatch: computed {}, stored {}",
+        hex::encode(computed),
+        hex::encode(stored)
+    );
     Err(StorageError::corrupt(column, key, reason))
 }
 

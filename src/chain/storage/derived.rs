@@ -13,7 +13,7 @@ use super::error::StorageError;
 
 /// The name of the database in checksums and error messages.
 pub(super) const NAME: &str = "index";
-const IDENTITY: &[u8] = b"v";
+const IDENTITY_KEY: &[u8] = b"v";
 
 pub(super) struct DerivedDb {
     db: DB,
@@ -34,15 +34,18 @@ impl DerivedDb {
         options.set_max_open_files(descriptors.max_open_files());
         let db = DB::open(&options, path).map_err(|error| StorageError::from_open(error, path))?;
         let store = Self { db, is_corrupt: AtomicBool::new(false), _descriptors: descriptors };
-        match store.get(IDENTITY, |reader| Ok(reader.take(reader.remaining())? == identity))? {
+
+        let has_same_identity =
+            store.get(IDENTITY_KEY, |reader| Ok(reader.take(reader.remaining())? == identity))?;
+        match has_same_identity {
             Some(true) => {}
             Some(false) => {
                 let reason = "another format or network".to_owned();
-                return Err(StorageError::corrupt(NAME, IDENTITY, reason));
+                return Err(StorageError::corrupt(NAME, IDENTITY_KEY, reason));
             }
             None => {
                 let mut batch = DerivedBatch::default();
-                batch.put(IDENTITY, identity);
+                batch.put(IDENTITY_KEY, identity);
                 store.commit(batch)?;
             }
         }
@@ -56,7 +59,7 @@ impl DerivedDb {
 
     /// Writes a batch atomically, without an fsync.
     pub(super) fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
-        self.watched(self.db.write(batch.batch).map_err(StorageError::from))
+        self.record_corruption(self.db.write(batch.batch).map_err(StorageError::from))
     }
 
     /// Iterates over entries. `parse` gets the key, without its first byte, and the value.
@@ -70,7 +73,7 @@ impl DerivedDb {
         F: Fn(&mut Reader<'_>, &mut Reader<'_>) -> Result<T, DecodeError>,
     {
         self.db.iterator_opt(start, options).map(move |entry| {
-            let (key, entry) = self.watched(entry.map_err(StorageError::from))?;
+            let (key, entry) = self.record_corruption(entry.map_err(StorageError::from))?;
             let mut untagged = Reader::new(key.get(1..).unwrap_or_default());
             self.decode(&key, &entry, |value| parse(&mut untagged, value))
         })
@@ -81,7 +84,7 @@ impl DerivedDb {
         key: &[u8],
         parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, StorageError> {
-        let entry = self.watched(self.db.get_pinned(key).map_err(StorageError::from))?;
+        let entry = self.record_corruption(self.db.get_pinned(key).map_err(StorageError::from))?;
         entry.map(|entry| self.decode(key, &entry, parse)).transpose()
     }
 
@@ -91,14 +94,15 @@ impl DerivedDb {
         entry: &[u8],
         parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, StorageError> {
-        self.watched(checksum::verify(NAME, key, entry).and_then(|value| {
+        let decoded = checksum::verify(NAME, key, entry).and_then(|value| {
             parse(&mut Reader::new(value))
                 .map_err(|error| StorageError::undecodable(NAME, key, &error))
-        }))
+        });
+        self.record_corruption(decoded)
     }
 
     /// Passes a result through, and records whether it reports corruption.
-    fn watched<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+    fn record_corruption<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         let is_corrupt = match &result {
             Err(StorageError::Database(error)) => error.kind() == ErrorKind::Corruption,
             Err(StorageError::Damaged { .. }) => true,
@@ -128,7 +132,7 @@ impl DerivedBatch {
         self.put_with(key, |entry| entry.extend_from_slice(value));
     }
 
-    /// Adds the value that `write` appends to an empty buffer.
+    /// Stores the value that `write` appends to an empty buffer, followed by its checksum.
     pub(super) fn put_with(&mut self, key: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
         let entry = &mut self.buffer;
         entry.clear();

@@ -1,52 +1,57 @@
-//! The file descriptors of the explorer's index and the wallet indexes, whose number is not known at
-//! startup.
+//! The file descriptors of the explorer's index and the wallet indexes, whose number is not known
+//! at startup.
 
 use std::io;
 use std::sync::Mutex;
 
 use quarry_core::util::sync::lock;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Descriptors that the rest of a node needs if every server has all its connections.
-const OTHERS: u64 = 2048;
+const NODE_DESCRIPTORS: u64 = 2048;
 /// Open files of one index. With fewer, a large index reopens files for its lookups.
 const WANTED: u8 = 64;
-/// The same under a low hard limit. RocksDB accepts no less.
+/// Open files of one index under a low hard limit. RocksDB accepts no less.
 const MINIMUM: u8 = 20;
 
 /// The sum of all reservations.
 static RESERVED: Mutex<u64> = Mutex::new(0);
 
 /// The descriptors of one open index.
-pub(super) struct Reservation(u8);
+pub(super) struct Reservation {
+    count: u8,
+}
 
 impl Reservation {
     /// Raises the soft limit for one more index. Fails if that index could take descriptors which
     /// the chain database needs.
     pub(super) fn acquire() -> io::Result<Self> {
         let mut reserved = lock(&RESERVED);
-        let limit = raise_fd_limit(OTHERS + *reserved + u64::from(WANTED));
+        let limit = raise_fd_limit(NODE_DESCRIPTORS + *reserved + u64::from(WANTED));
         let count = grant(limit, *reserved)?;
         *reserved += u64::from(count);
-        Ok(Self(count))
+        Ok(Self { count })
     }
 
     pub(super) fn max_open_files(&self) -> i32 {
-        self.0.into()
+        self.count.into()
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        *lock(&RESERVED) -= u64::from(self.0);
+        *lock(&RESERVED) -= u64::from(self.count);
     }
 }
 
-/// Returns the descriptors of the next index. Under a low limit, the indexes share an eighth of it,
-/// but the explorer and one wallet always fit.
+/// Returns the number of descriptors for the next index.
 fn grant(limit: u64, reserved: u64) -> io::Result<u8> {
-    if OTHERS + reserved + u64::from(WANTED) <= limit {
+    // Under a low limit, the indexes share an eighth of it, but the explorer and one wallet always
+    // fit.
+    let low_limit_share = (limit / 8).max(2 * u64::from(MINIMUM));
+    if NODE_DESCRIPTORS + reserved + u64::from(WANTED) <= limit {
         Ok(WANTED)
-    } else if reserved + u64::from(MINIMUM) <= (limit / 8).max(2 * u64::from(MINIMUM)) {
+    } else if reserved + u64::from(MINIMUM) <= low_limit_share {
         Ok(MINIMUM)
     } else {
         Err(io::Error::other(format!(
@@ -58,7 +63,6 @@ fn grant(limit: u64, reserved: u64) -> io::Result<u8> {
 
 /// Raises the soft limit to `wanted`, or to the hard limit if that is lower. Returns the new limit.
 pub fn raise_fd_limit(wanted: u64) -> u64 {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     // `None` means unlimited.
     let Some(current) = current else {

@@ -4,6 +4,25 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::DecodeError;
 
+/// OS error messages for disk failures, each with its remedy. RocksDB reports the OS error only as
+/// text, so it has to be matched by substring.
+const DISK_FAILURES: [(&str, &str); 5] = [
+    ("Too many open files", "; raise `ulimit -n` and restart"),
+    (
+        "No space left on device",
+        "; free some space on this disk and restart: no acknowledged data was lost",
+    ),
+    (
+        "Disk quota exceeded",
+        "; free some of your disk quota and restart: no acknowledged data was lost",
+    ),
+    (
+        "Input/output error",
+        "; the disk cannot be read or written: check the system log before restarting",
+    ),
+    ("Read-only file system", "; the data directory must be on a writable file system"),
+];
+
 /// A database error. It is always local, and never caused by a block or a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
@@ -64,7 +83,8 @@ impl StorageError {
         if message.contains("lock hold by current process") {
             return Some(Self::InUse(path));
         }
-        let (_, reason) = message.split_once("While lock file")?.1.rsplit_once(": ")?;
+        let (_, details) = message.split_once("While lock file")?;
+        let (_, reason) = details.rsplit_once(": ")?;
         // POSIX reports a held lock as EAGAIN or EACCES.
         if ["Resource temporarily unavailable", "Permission denied"].contains(&reason) {
             return Some(Self::InUse(path));
@@ -76,8 +96,7 @@ impl StorageError {
     }
 
     pub(super) fn io(path: &Path, source: &std::io::Error) -> Self {
-        let (path, reason) = (path.to_owned(), source.to_string());
-        Self::Io { path, reason }
+        Self::Io { path: path.to_owned(), reason: source.to_string() }
     }
 
     /// A corruption error for a record of `column` that does not decode.
@@ -96,33 +115,19 @@ impl StorageError {
     }
 }
 
-/// OS error messages for disk failures, each with its remedy. RocksDB reports the OS error only as
-/// text, so it has to be matched by substring.
-const DISK_FAILURES: [(&str, &str); 5] = [
-    ("Too many open files", "; raise `ulimit -n` and restart"),
-    (
-        "No space left on device",
-        "; free some space on this disk and restart: no acknowledged data was lost",
-    ),
-    (
-        "Disk quota exceeded",
-        "; free some of your disk quota and restart: no acknowledged data was lost",
-    ),
-    (
-        "Input/output error",
-        "; the disk cannot be read or written: check the system log before restarting",
-    ),
-    ("Read-only file system", "; the data directory must be on a writable file system"),
-];
-
 /// Whether an error message contains an OS disk error (full, over quota, read-only, I/O error or no
 /// file descriptor). The database itself may then be intact.
 pub fn mentions_disk_failure(error: &str) -> bool {
-    DISK_FAILURES.iter().any(|(name, _)| error.contains(name))
+    advice_for(error).is_some()
+}
+
+/// The remedy for the disk failure that an error message mentions, if any.
+fn advice_for(error: &str) -> Option<&'static str> {
+    let (_, advice) = DISK_FAILURES.iter().find(|(failure, _)| error.contains(failure))?;
+    Some(advice)
 }
 
 fn with_advice(error: &rocksdb::Error) -> String {
     let text: &str = error.as_ref();
-    let advice = DISK_FAILURES.iter().find(|(name, _)| text.contains(name));
-    format!("{text}{}", advice.map_or("", |(_, advice)| advice))
+    format!("{text}{}", advice_for(text).unwrap_or_default())
 }

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
 
-/// Returns the directory for a network whose name another one has taken. No name has an underscore.
+/// Returns the directory for a network whose name is already used by another network. The path
+/// cannot collide with a network name, because no name has an underscore.
 pub fn path_by_id(datadir: &Path, spec: &ChainSpec) -> PathBuf {
     datadir.join(format!("{}_{}", spec.name, spec.chain_id().short()))
 }

@@ -1,22 +1,24 @@
 //! RocksDB options.
 
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{LazyLock, OnceLock};
 
 use quarry_core::util::caches;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompactionStyle, DBCompressionType,
     DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, LruCacheOptions, Options, WriteBufferManager,
 };
+use rustix::process::{Resource, getrlimit};
 
 use super::keys::column;
 
 /// Capacity of the block cache, shared by all column families and filled on demand. It fits the
 /// filter and index blocks for ten million UTXOs, which every lookup would otherwise read again.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
-/// The same for a small database. One rescan fills any capacity, with blocks that it reads once.
+/// Capacity of the block cache for a small database. One rescan fills any capacity, with blocks
+/// that it reads only once.
 const MIN_BLOCK_CACHE_BYTES: usize = 16 << 20;
-/// Between these two limits, the block cache grows by this much for each entry ever written.
+/// Growth of the block cache for each entry ever written, between its minimum and maximum capacity.
 const BLOCK_CACHE_BYTES_PER_ENTRY: u64 = 3;
 /// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
 /// than a shard, so the filter or index of a large SST file would be read on every lookup.
@@ -27,9 +29,9 @@ const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// Total memtable size across all column families. Memory use reaches twice this while a flush is
 /// running. Each flush adds a level-0 file, so a smaller size means more compactions.
 const ALL_WRITE_BUFFERS_BYTES: usize = 32 << 20;
-/// The same for a new database, whose few files are cheap to compact.
+/// Total memtable size for a new database, whose few files are cheap to compact.
 const MIN_WRITE_BUFFERS_BYTES: usize = 16 << 20;
-/// Between these two limits, the memtables grow by this much for each entry ever written.
+/// Growth of the total memtable size for each entry ever written, between its minimum and maximum.
 const WRITE_BUFFER_BYTES_PER_ENTRY: u64 = 8;
 /// Memtables per column family at which writes wait. With the default of 2, one slow fsync of a
 /// flush stalls them.
@@ -37,18 +39,19 @@ const MAX_MEMTABLES: i32 = 3;
 /// The unit in which a memtable allocates. With the default of 1 MiB, the unused ends of nine
 /// memtables would count for much of their total size.
 const ARENA_BLOCK_BYTES: usize = 256 << 10;
-/// With [small caches](caches): the size of the block cache and of all memtables, and that unit.
+/// Capacity of the block cache, and total memtable size, with [small caches](caches).
 const SMALL_BYTES: usize = 2 << 20;
+/// The unit in which a memtable allocates with [small caches](caches).
 const SMALL_ARENA_BLOCK_BYTES: usize = 32 << 10;
 /// Makes a memtable start each insertion from the position of the previous one, which is fast for
 /// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
 /// The `rocksdb` crate has no setter for this option.
 const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
 /// Once any snapshot has been released, RocksDB would rewrite each file of the last level, and so
-/// all blocks, only to reset their sequence numbers. This delay is the longest one.
+/// all blocks, only to reset their sequence numbers. This is the longest delay that can be set.
 const NO_BOTTOMMOST_REWRITE: &str = "bottommost_file_compaction_delay=4294967295";
 /// RocksDB would reserve 22 MiB for the write-ahead log and the manifest of even an empty database.
-/// The `rocksdb` crate has no setter for this option either.
+/// The `rocksdb` crate has no setter for this option.
 const NO_PREALLOCATION: &str = "allow_fallocate=false";
 /// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
 /// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
@@ -67,8 +70,23 @@ const MAX_OPEN_FILES: i32 = 256;
 /// Number of RocksDB info log files to keep.
 const KEEP_LOG_FILES: usize = 2;
 
-/// RocksDB's default depends on the libraries that it was built with, and a build without them
-/// cannot read compressed files.
+/// Size of the Bloom filters, which gives about 1 % false positives.
+const BLOOM_BITS_PER_KEY: f64 = 10.0;
+
+/// Level-0 file count that triggers compaction in a wallet's index.
+const TABLE_L0_COMPACTION_TRIGGER: i32 = 16;
+/// A file of a wallet's index is compacted if this many consecutive entries include
+/// [`DELETION_TRIGGER`] deletions. Coin selection would otherwise step over the deleted rows of
+/// every consolidation.
+const DELETION_WINDOW: usize = 20_000;
+/// Number of deletions within [`DELETION_WINDOW`] that triggers a compaction. With fewer, the
+/// confirmation of mining rewards would cause more compactions.
+const DELETION_TRIGGER: usize = 15_000;
+/// Disables compaction by a file's overall share of deletions.
+const NO_DELETION_RATIO: f64 = 0.0;
+
+/// No compression. RocksDB's default depends on the libraries that it was built with, and a build
+/// without them cannot read compressed files.
 const COMPRESSION: DBCompressionType = DBCompressionType::None;
 
 /// Database-wide options.
@@ -102,39 +120,55 @@ pub(super) struct WriteBuffers(WriteBufferManager);
 impl WriteBuffers {
     /// Replaces the fixed limit in `options`.
     pub(super) fn install(options: &mut Options) -> Self {
-        let manager = WriteBufferManager::new_write_buffer_manager(ALL_WRITE_BUFFERS_BYTES, false);
+        let allow_stall = false;
+        let manager =
+            WriteBufferManager::new_write_buffer_manager(ALL_WRITE_BUFFERS_BYTES, allow_stall);
         options.set_write_buffer_manager(&manager);
         Self(manager)
     }
 
     /// Adapts the limits to a database to which `entries` entries have been written.
     pub(super) fn resize(&self, entries: u64) {
-        let limit = |per_entry: u64, least: usize, most: usize| {
-            let bytes = usize::try_from(entries.saturating_mul(per_entry));
-            caches::size(bytes.unwrap_or(most).clamp(least, most), SMALL_BYTES)
+        // The databases of a process share the block cache, so the largest one decides its
+        // capacity.
+        static LARGEST_CACHE_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+        let scaled = |bytes_per_entry: u64, min: usize, max: usize| {
+            let bytes = usize::try_from(entries.saturating_mul(bytes_per_entry)).unwrap_or(max);
+            caches::size(bytes.clamp(min, max), SMALL_BYTES)
         };
-        self.0.set_buffer_size(limit(
-            WRITE_BUFFER_BYTES_PER_ENTRY,
-            MIN_WRITE_BUFFERS_BYTES,
-            ALL_WRITE_BUFFERS_BYTES,
-        ));
-        // The databases of a process share the cache, so the largest one decides.
-        static LARGEST: AtomicUsize = AtomicUsize::new(0);
-        let bytes = limit(BLOCK_CACHE_BYTES_PER_ENTRY, MIN_BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES);
-        if LARGEST.fetch_max(bytes, Ordering::Relaxed) < bytes {
-            shared_cache().set_capacity(bytes);
+        let buffer_bytes =
+            scaled(WRITE_BUFFER_BYTES_PER_ENTRY, MIN_WRITE_BUFFERS_BYTES, ALL_WRITE_BUFFERS_BYTES);
+        self.0.set_buffer_size(buffer_bytes);
+
+        let cache_bytes =
+            scaled(BLOCK_CACHE_BYTES_PER_ENTRY, MIN_BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES);
+        if LARGEST_CACHE_BYTES.fetch_max(cache_bytes, Ordering::Relaxed) < cache_bytes {
+            shared_cache().set_capacity(cache_bytes);
         }
     }
 }
 
 fn max_open_files() -> i32 {
-    let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    let allowed = getrlimit(Resource::Nofile).current;
     let half = allowed.and_then(|allowed| i32::try_from(allowed / 2).ok());
     half.map_or(MAX_OPEN_FILES, |half| half.min(MAX_OPEN_FILES))
 }
 
+/// Gives each SST file one Bloom filter for all its keys.
+fn add_bloom_filter(table: &mut BlockBasedOptions) {
+    let block_based = false;
+    table.set_bloom_filter(BLOOM_BITS_PER_KEY, block_based);
+}
+
 /// Options for one column family.
 fn column_options(name: &str) -> Options {
+    // Parsing one option serializes all the others, so it is done once.
+    static BASE: LazyLock<Options> = LazyLock::new(|| {
+        let text = format!("{INSERT_HINT};{NO_BOTTOMMOST_REWRITE}");
+        Options::default().get_options_from_string(text).expect("RocksDB knows these options")
+    });
+
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&shared_cache());
     table.set_cache_index_and_filter_blocks(true);
@@ -142,14 +176,9 @@ fn column_options(name: &str) -> Options {
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     // These column families mostly serve point lookups, many of them for absent keys.
     if matches!(name, column::COINS | column::TRANSACTIONS | column::HEADERS) {
-        table.set_bloom_filter(10.0, false);
+        add_bloom_filter(&mut table);
     }
-    // Parsing one option serializes all the others, so it is done once.
-    static BASE: LazyLock<Options> = LazyLock::new(|| {
-        let text = format!("{INSERT_HINT};{NO_BOTTOMMOST_REWRITE}");
-        let parsed = Options::default().get_options_from_string(text);
-        parsed.expect("RocksDB knows these options")
-    });
+
     let mut options = BASE.clone();
     options.set_compression_type(COMPRESSION);
     options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
@@ -168,7 +197,7 @@ pub(super) fn column_descriptors() -> Vec<ColumnFamilyDescriptor> {
         .iter()
         .map(|name| ColumnFamilyDescriptor::new(*name, column_options(name)))
         .collect();
-    // RocksDB demands this one, which stays empty. Its options are stored too.
+    // RocksDB requires the default column family. It stays empty, but its options are stored too.
     let mut unused = Options::default();
     unused.set_compression_type(COMPRESSION);
     descriptors.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, unused));
@@ -180,7 +209,8 @@ pub(super) fn index_options() -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&shared_cache());
     table.set_cache_index_and_filter_blocks(true);
-    table.set_bloom_filter(10.0, false);
+    add_bloom_filter(&mut table);
+
     let mut options = database_options();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
@@ -196,16 +226,18 @@ pub(super) fn table_options() -> Options {
     // Keys by txid make each new file overlap all others, so leveled compaction would rewrite the
     // whole index again and again.
     options.set_compaction_style(DBCompactionStyle::Universal);
-    options.set_level_zero_file_num_compaction_trigger(16);
-    // Coin selection would otherwise step over the deleted rows of every consolidation.
-    // With a lower threshold, the rewards that a moved wallet confirms would cause more compactions.
-    options.add_compact_on_deletion_collector_factory(20_000, 15_000, 0.0);
+    options.set_level_zero_file_num_compaction_trigger(TABLE_L0_COMPACTION_TRIGGER);
+    options.add_compact_on_deletion_collector_factory(
+        DELETION_WINDOW,
+        DELETION_TRIGGER,
+        NO_DELETION_RATIO,
+    );
     options
 }
 
 /// The block cache shared by all column families of all databases in the process.
 pub(super) fn shared_cache() -> Cache {
-    static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
+    static CACHE: OnceLock<Cache> = OnceLock::new();
     CACHE
         .get_or_init(|| {
             let mut options = LruCacheOptions::default();
@@ -216,7 +248,7 @@ pub(super) fn shared_cache() -> Cache {
         .clone()
 }
 
-/// Empties the block cache, so that a test reads the files that it has damaged.
+/// Empties the block cache, so that a test reads the files that it has corrupted.
 #[doc(hidden)]
 pub fn clear_block_cache() {
     shared_cache().set_capacity(0);

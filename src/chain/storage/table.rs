@@ -18,12 +18,14 @@ use super::derived::{DerivedBatch, DerivedDb, NAME};
 use super::error::StorageError;
 use super::options::table_options;
 
-/// The database of some tables. Clones share it.
+/// The database that holds the rows of several tables. Clones share it.
 ///
 /// Reading a table cannot fail. Instead, an unreadable row counts as absent, and the owner must
 /// check [`TableDb::failure`] before it acts on what it has read.
 #[derive(Clone)]
-pub struct TableDb(Arc<AssertUnwindSafe<Shared>>);
+pub struct TableDb {
+    shared: Arc<AssertUnwindSafe<Shared>>,
+}
 
 struct Shared {
     db: DerivedDb,
@@ -39,35 +41,34 @@ impl fmt::Debug for TableDb {
 impl TableDb {
     /// Opens or creates the database in `dir`. Fails if it was created with another `identity`.
     pub fn open(dir: &Path, identity: &[u8]) -> Result<Self, StorageError> {
-        Ok(Self(Arc::new(AssertUnwindSafe(Shared {
-            db: DerivedDb::open(dir, &table_options(), identity)?,
-            failure: OnceLock::new(),
-        }))))
+        let db = DerivedDb::open(dir, &table_options(), identity)?;
+        let shared = Shared { db, failure: OnceLock::new() };
+        Ok(Self { shared: Arc::new(AssertUnwindSafe(shared)) })
     }
 
     /// Writes the batch atomically.
     pub fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
-        let written = self.0.db.commit(batch);
+        let written = self.shared.db.commit(batch);
         // A compaction reports corruption through the next write.
         if let Err(error) = &written
-            && self.0.db.is_corrupt()
+            && self.shared.db.is_corrupt()
         {
-            self.fail(error);
+            self.record_failure(error);
         }
         written
     }
 
     /// The first error that has shown the database to be unreadable.
     pub fn failure(&self) -> Option<&str> {
-        self.0.failure.get().map(String::as_str)
+        self.shared.failure.get().map(String::as_str)
     }
 
-    fn fail(&self, error: &StorageError) {
-        self.0.failure.get_or_init(|| error.to_string());
+    fn record_failure(&self, error: &StorageError) {
+        self.shared.failure.get_or_init(|| error.to_string());
     }
 
-    fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
-        result.inspect_err(|error| self.fail(error)).ok()
+    fn ok_or_record_failure<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+        result.inspect_err(|error| self.record_failure(error)).ok()
     }
 }
 
@@ -84,10 +85,13 @@ impl Order {
     /// Merges two sequences whose keys are in this order.
     pub fn merge<K: Ord, V>(
         self,
-        one: impl Iterator<Item = (K, V)>,
-        other: impl Iterator<Item = (K, V)>,
+        left: impl Iterator<Item = (K, V)>,
+        right: impl Iterator<Item = (K, V)>,
     ) -> impl Iterator<Item = (K, V)> {
-        one.merge_by(other, move |one, other| (one.0 < other.0) == (self == Self::Ascending))
+        left.merge_by(right, move |(left_key, _), (right_key, _)| match self {
+            Self::Ascending => left_key < right_key,
+            Self::Descending => left_key >= right_key,
+        })
     }
 }
 
@@ -113,8 +117,9 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
             return change.as_ref().map(Cow::Borrowed);
         }
         let db = self.db.as_ref()?;
-        let row = db.0.db.get(&tagged(TAG, key), |value| Ok(decode(key, value)));
-        db.checked(db.checked(row)??).map(Cow::Owned)
+        let row = db.shared.db.get(&tagged(TAG, key), |value| Ok(decode(key, value)));
+        let decoded = db.ok_or_record_failure(row).flatten()?;
+        db.ok_or_record_failure(decoded).map(Cow::Owned)
     }
 
     /// Adds or replaces a row. The change stays in memory until the table is committed.
@@ -137,24 +142,18 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
         order: Order,
     ) -> impl Iterator<Item = ([u8; N], Cow<'_, V>)> {
         let changes = self.changes.range(keys.clone());
-        let (changes, start) = match order {
-            Order::Ascending => (Either::Left(changes), IteratorMode::Start),
-            Order::Descending => (Either::Right(changes.rev()), IteratorMode::End),
+        let changes = match order {
+            Order::Ascending => Either::Left(changes),
+            Order::Descending => Either::Right(changes.rev()),
         };
-        let stored = self.db.iter().flat_map(move |db| {
-            let mut options = ReadOptions::default();
-            let after_end = [&[TAG], &keys.end()[..], &[0]].concat();
-            options.set_iterate_range(tagged(TAG, keys.start())..after_end);
-            let rows = db.0.db.entries(options, start, |key, value| {
-                let key: [u8; N] = key.array()?;
-                Ok(decode::<V>(&key, value).map(|value| (key, value)))
+        let stored = self.db.iter().flat_map(move |db| Self::stored_rows(db, keys.clone(), order));
+
+        let rows =
+            changes.merge_join_by(stored, move |(changed_key, _), (stored_key, _)| match order {
+                Order::Ascending => (*changed_key).cmp(stored_key),
+                Order::Descending => stored_key.cmp(changed_key),
             });
-            rows.map_while(|row| db.checked(row.flatten()))
-        });
-        let rows = changes.merge_join_by(stored, move |(changed, _), (stored, _)| match order {
-            Order::Ascending => (*changed).cmp(stored),
-            Order::Descending => stored.cmp(changed),
-        });
+        // A change in memory replaces or hides the stored row.
         rows.filter_map(|row| match row {
             EitherOrBoth::Left((key, change)) | EitherOrBoth::Both((key, change), _) => {
                 Some((*key, Cow::Borrowed(change.as_ref()?)))
@@ -162,9 +161,30 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
             EitherOrBoth::Right((key, value)) => Some((key, Cow::Owned(value))),
         })
     }
+
+    /// Iterates over this table's rows in `db` within `keys`. Ends at the first unreadable row.
+    fn stored_rows(
+        db: &TableDb,
+        keys: RangeInclusive<[u8; N]>,
+        order: Order,
+    ) -> impl Iterator<Item = ([u8; N], V)> {
+        // RocksDB excludes the upper bound. Appending a zero gives the next possible key.
+        let after_end = [&[TAG], &keys.end()[..], &[0]].concat();
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(tagged(TAG, keys.start())..after_end);
+        let start = match order {
+            Order::Ascending => IteratorMode::Start,
+            Order::Descending => IteratorMode::End,
+        };
+        let rows = db.shared.db.entries(options, start, |key, value| {
+            let key: [u8; N] = key.array()?;
+            Ok(decode::<V>(&key, value).map(|value| (key, value)))
+        });
+        rows.map_while(|row| db.ok_or_record_failure(row.flatten()))
+    }
 }
 
-/// What the owner of several tables does with all of them at once.
+/// The operations that an owner applies to all its tables, whatever their key and value types.
 pub trait AnyTable {
     /// The number of rows in memory.
     fn changes(&self) -> usize;
@@ -244,7 +264,7 @@ mod tests {
         let db = TableDb::open(dir.path(), b"test").unwrap();
         let mut table = Table::<b'T', 1, u32>::default();
         table.attach(&db);
-        db.0.db.put_raw(b"T1", b"garbage");
+        db.shared.db.put_raw(b"T1", b"garbage");
         assert_eq!(table.get(b"1"), None);
         assert!(db.failure().unwrap().contains("checksum mismatch"));
     }
