@@ -42,7 +42,7 @@ impl SettableClock {
         let time = Arc::clone(&self.time);
         Arc::new(move || match time.load(Ordering::Relaxed) {
             0 => unix_now(),
-            set => set,
+            mock_time => mock_time,
         })
     }
 }

@@ -13,13 +13,13 @@ fn shard_count() -> usize {
 
 /// Maximum coins per shard: the capacity of a table with 2^13 slots. All shards together then hold
 /// 1.8 million coins in 138 MiB. Small in tests, so that they exercise eviction.
-fn shard_coins() -> usize {
+fn max_shard_coins() -> usize {
     small_in_unit_tests((1 << 13) / 8 * 7, 7)
 }
 
 /// Number of coins that an eviction leaves in a shard.
-fn kept_coins() -> usize {
-    shard_coins() * 7 / 8
+fn coins_after_eviction() -> usize {
+    max_shard_coins() * 7 / 8
 }
 
 /// A [`Coin`] without padding, which makes a table entry 68 bytes instead of 80.
@@ -32,7 +32,8 @@ struct PackedCoin {
 }
 
 impl PackedCoin {
-    /// Rewards are not cached. They would fill the cache on a chain that rarely spends one.
+    /// Returns `None` for a coinbase output. On a chain that rarely spends them, they would fill
+    /// the cache.
     fn new(coin: &Coin) -> Option<Self> {
         (!coin.is_coinbase).then_some(Self {
             value: coin.value,
@@ -55,7 +56,8 @@ impl PackedCoin {
 ///
 /// # Invariants
 /// Every cached coin is in the UTXO set of the last staged block, or of the tip if no block is
-/// staged. After each change, the caller must pass the diff to [`CoinCache::apply`] or clear the cache.
+/// staged. After each change, the caller must pass the diff to [`CoinCache::apply`] or clear the
+/// cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
     /// Empty until the first diff.
@@ -73,15 +75,13 @@ impl CoinCache {
     pub(super) fn apply(&mut self, diff: &UtxoDiff) {
         self.shards.resize_with(shard_count(), CoinMap::default);
         for (outpoint, _) in diff.spent() {
-            let at = self.shard_of(outpoint);
-            self.shards[at].remove(outpoint);
+            self.shard_mut(outpoint).remove(outpoint);
         }
         for (outpoint, coin) in diff.created() {
-            let at = self.shard_of(outpoint);
-            let shard = &mut self.shards[at];
+            let shard = self.shard_mut(outpoint);
             // Removals leave tombstones, so a table can be full well below its original capacity.
-            if shard.len() == shard.capacity() && shard.len() >= shard_coins() / 2 {
-                make_room(shard);
+            if shard.len() == shard.capacity() && shard.len() >= max_shard_coins() / 2 {
+                rebuild(shard);
             }
             match PackedCoin::new(coin) {
                 Some(coin) => shard.insert(*outpoint, coin),
@@ -90,9 +90,16 @@ impl CoinCache {
         }
     }
 
-    /// The first shard gets twice the share of the last. Equal shards would all double their memory
-    /// at the same time.
+    fn shard_mut(&mut self, outpoint: &OutPoint) -> &mut CoinMap<PackedCoin> {
+        let index = self.shard_of(outpoint);
+        &mut self.shards[index]
+    }
+
+    /// The index of an outpoint's shard. The first shard gets twice as many coins as the last,
+    /// because equal shards would all double their memory at the same time.
     fn shard_of(&self, outpoint: &OutPoint) -> usize {
+        // Fixed-point arithmetic: `x` is uniform in [0, 1), and `x * (x + 2) / 3` maps it to the
+        // same range with a slope that doubles from one end to the other.
         const ONE: u64 = 1 << 16;
         let x = self.hasher.hash_one(outpoint) % ONE;
         (shard_count() as u64 * x * (x + 2 * ONE) / (3 * ONE * ONE)) as usize
@@ -105,13 +112,13 @@ impl CoinCache {
 }
 
 /// Rebuilds a full table at the maximum size, without tombstones and without its oldest coins.
-fn make_room(shard: &mut CoinMap<PackedCoin>) {
-    let mut coins = Vec::from_iter(shard.drain());
-    if coins.len() > kept_coins() {
-        coins.select_nth_unstable_by_key(kept_coins(), |(_, coin)| Reverse(coin.height));
-        coins.truncate(kept_coins());
+fn rebuild(shard: &mut CoinMap<PackedCoin>) {
+    let mut coins: Vec<_> = shard.drain().collect();
+    if coins.len() > coins_after_eviction() {
+        coins.select_nth_unstable_by_key(coins_after_eviction(), |(_, coin)| Reverse(coin.height));
+        coins.truncate(coins_after_eviction());
     }
-    shard.reserve(shard_coins());
+    shard.reserve(max_shard_coins());
     shard.extend(coins);
 }
 
@@ -156,7 +163,7 @@ mod tests {
                     }
                 }
                 cache.apply(&diff);
-                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= shard_coins()));
+                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= max_shard_coins()));
                 for number in 0..=40 {
                     if let Some(found) = cache.get(&outpoint(number)) {
                         prop_assert_eq!(stored.get(&outpoint(number)), Some(&found));
@@ -175,7 +182,7 @@ mod tests {
             cache.apply(&diff);
         }
         assert_eq!(cache.get(&outpoint(1)), None);
-        for number in (0..200).rev().take(kept_coins()) {
+        for number in (0..200).rev().take(coins_after_eviction()) {
             let expected = Some(coin(number.into())).filter(|coin| !coin.is_coinbase);
             assert_eq!(cache.get(&outpoint(number)), expected);
         }

@@ -1,4 +1,4 @@
-//! Verification hints that arrive with a block, and the peer that answers for them.
+//! Verification hints that arrive with a block, and the peer that is responsible for them.
 //!
 //! A block has one hint per non-coinbase input, in block order. Hints are never trusted: a wrong
 //! one marks its [`HintSource`] and has no effect on the validity of the block.
@@ -67,6 +67,5 @@ impl OfferedHints {
 
 /// The number of non-coinbase inputs in `transactions`.
 pub(super) fn hint_count(transactions: &[Transaction]) -> usize {
-    let spenders = transactions.iter().filter(|tx| !tx.is_coinbase());
-    spenders.map(|tx| tx.inputs.len()).sum()
+    transactions.iter().filter(|tx| !tx.is_coinbase()).map(|tx| tx.inputs.len()).sum()
 }

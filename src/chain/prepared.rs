@@ -137,10 +137,12 @@ impl PreparedBlock {
     /// Runs the context-free checks, or returns their cached result.
     pub fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
         let checked = self.checked.get_or_insert_with(|| {
-            let (block, hash) = (Arc::clone(&self.block), self.hash);
+            let block = Arc::clone(&self.block);
             let hashed = match self.txids.take() {
-                Some(txids) => CheckedBlock::hashed(block, hash, txids, self.block.encoded_len()),
-                None => CheckedBlock::trusted(block, hash),
+                Some(txids) => {
+                    CheckedBlock::hashed(block, self.hash, txids, self.block.encoded_len())
+                }
+                None => CheckedBlock::trusted(block, self.hash),
             };
             check_hashed_block_context_free(spec, hashed)
         });

@@ -36,10 +36,10 @@ struct Check {
     /// Index of the transaction in the block.
     index: usize,
     scripts: SharedScriptChecks,
-    /// Total number of inputs in the job's earlier checks.
-    before: usize,
-    /// Position of the first input's hint among the block's hints. Unlike `before`, it counts the
-    /// inputs of transactions that need no verification.
+    /// The job's number for the first input, which is the total of inputs in its earlier checks.
+    first_input: usize,
+    /// Position of the first input's hint among the block's hints. Unlike `first_input`, it counts
+    /// the inputs of transactions that need no verification.
     first_hint: usize,
 }
 
@@ -54,13 +54,14 @@ struct Job {
 
 struct Progress {
     /// Number of inputs not verified yet.
-    left: usize,
+    remaining: usize,
     /// The verified hint of each input.
     hints: Vec<Hint>,
     /// The earliest failure in block order, regardless of the order of verification.
     first_failure: Option<(usize, RuleError)>,
-    /// Whether a worker panicked on this job, and the payload if this job got it.
+    /// Whether a worker panicked on a unit with inputs of this job.
     has_panicked: bool,
+    /// The panic's payload. Only one job of the unit gets it.
     panic: Option<Box<dyn Any + Send>>,
 }
 
@@ -124,10 +125,9 @@ impl ScriptPool {
             return None;
         }
         let job = Arc::new(Job::new(block, checks, offered));
-        let inputs = job.lock().left;
+        let inputs = job.lock().remaining;
         if inputs > 0 {
-            let source = offered.map(OfferedHints::source);
-            let source = source.filter(|source| !source.has_failed());
+            let source = offered.map(OfferedHints::source).filter(|source| !source.has_failed());
             self.jobs.update(|queue| match urgency {
                 Urgency::Now => queue.push_now(&job, inputs, source),
                 Urgency::Batched => queue.push_batched(&job, inputs, source),
@@ -179,8 +179,7 @@ impl JobQueue {
             if let Some(unit) = queue.pop() {
                 return Some(unit);
             }
-            let woken = self.changed.wait(queue);
-            queue = woken.unwrap_or_else(PoisonError::into_inner);
+            queue = self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
         None
     }
@@ -193,9 +192,11 @@ fn run(unit: &Unit<Job>) {
     for (job, inputs) in &unit.parts {
         let mut progress = job.lock();
         progress.has_panicked |= has_panicked;
-        progress.panic = progress.panic.take().or_else(|| panic.take());
-        progress.left -= inputs.len();
-        if progress.left == 0 {
+        if progress.panic.is_none() {
+            progress.panic = panic.take();
+        }
+        progress.remaining -= inputs.len();
+        if progress.remaining == 0 {
             job.done.notify_all();
         }
     }
@@ -204,50 +205,58 @@ fn run(unit: &Unit<Job>) {
 /// Verifies each block of a unit up to its first failure.
 fn verify_unit(unit: &Unit<Job>) {
     let is_hinted = unit.is_hinted();
-    let (mut ranges, mut origins, mut block_ends) = (Vec::new(), Vec::new(), Vec::new());
+    // For each range, `origins` has its job and first input, and `block_ends` has the index after
+    // the last range of its block.
+    let mut ranges = Vec::new();
+    let mut origins = Vec::new();
+    let mut block_ends = Vec::new();
     for (job, inputs) in &unit.parts {
         if job.lock().has_failed_before(inputs.start) {
             continue;
         }
-        for (first, range) in job.input_ranges(inputs.clone(), is_hinted) {
+        for (first_input, range) in job.input_ranges(inputs.clone(), is_hinted) {
             ranges.push(range);
-            origins.push((job, first));
+            origins.push((job, first_input));
         }
         block_ends.resize(ranges.len(), ranges.len());
     }
-    let outcome = verify_range_groups(&ranges, |number| block_ends[number]);
+
+    let outcome = verify_range_groups(&ranges, |index| block_ends[index]);
     if outcome.has_wrong_hints
         && let Some(source) = &unit.source
     {
         source.mark_failed();
     }
-    for ((job, first), result) in origins.into_iter().zip(outcome.results) {
-        job.lock().record(first, result);
+    for ((job, first_input), result) in origins.into_iter().zip(outcome.results) {
+        job.lock().record(first_input, result);
     }
 }
 
 impl Job {
     fn new(
         block: &CheckedBlock,
-        checks: Vec<(usize, ScriptChecks<'_>)>,
+        script_checks: Vec<(usize, ScriptChecks<'_>)>,
         offered: Option<&OfferedHints>,
     ) -> Self {
         let transactions = &block.block().transactions;
-        let (mut inputs, mut first_hint, mut counted) = (0, 0, 0);
-        let to_check = |(index, checks): (usize, ScriptChecks<'_>)| {
-            first_hint += hint_count(&transactions[counted..index]);
-            counted = index;
-            let before = inputs;
-            inputs += checks.key_hashes.len();
-            Check { index, scripts: checks.into(), before, first_hint }
-        };
-        let checks = checks.into_iter().map(to_check).collect();
+        let mut checks = Vec::with_capacity(script_checks.len());
+        let mut inputs = 0;
+        let mut first_hint = 0;
+        let mut previous_index = 0;
+        for (index, scripts) in script_checks {
+            first_hint += hint_count(&transactions[previous_index..index]);
+            previous_index = index;
+            let first_input = inputs;
+            inputs += scripts.key_hashes.len();
+            checks.push(Check { index, scripts: scripts.into(), first_input, first_hint });
+        }
+
         Self {
             block: block.clone(),
             checks,
             offered: offered.cloned(),
             progress: Mutex::new(Progress {
-                left: inputs,
+                remaining: inputs,
                 hints: vec![Hint::NONE; inputs],
                 first_failure: None,
                 has_panicked: false,
@@ -268,24 +277,23 @@ impl Job {
         is_hinted: bool,
     ) -> impl Iterator<Item = (usize, InputRange<'_>)> {
         let Range { start, end } = inputs;
-        let offered = self.offered.as_ref().filter(|_| is_hinted);
+        let offered = if is_hinted { self.offered.as_ref() } else { None };
         // The last check that begins at or before the first input.
-        let from = self.checks.partition_point(|check| check.before <= start) - 1;
-        let checks = self.checks[from..].iter();
-        let checks = checks.take_while(move |check| check.before < end);
-        checks.map(move |check| {
-            let range =
-                start.saturating_sub(check.before)..check.scripts.inputs().min(end - check.before);
-            let hints = check.first_hint + range.start..check.first_hint + range.end;
-            let hints = offered.and_then(|offered| offered.hints().get(hints));
-            let first = check.before + range.start;
+        let first_check = self.checks.partition_point(|check| check.first_input <= start) - 1;
+        let overlapping =
+            self.checks[first_check..].iter().take_while(move |check| check.first_input < end);
+        overlapping.map(move |check| {
+            let start_in_tx = start.saturating_sub(check.first_input);
+            let end_in_tx = check.scripts.inputs().min(end - check.first_input);
+            let hint_range = check.first_hint + start_in_tx..check.first_hint + end_in_tx;
+            let hints = offered.and_then(|offered| offered.hints().get(hint_range));
             let range = InputRange {
                 tx: &self.block.block().transactions[check.index],
                 checks: &check.scripts,
-                range,
+                range: start_in_tx..end_in_tx,
                 hints: hints.unwrap_or_default(),
             };
-            (first, range)
+            (check.first_input + start_in_tx, range)
         })
     }
 }
@@ -293,15 +301,14 @@ impl Job {
 impl Check {
     /// This transaction's share of the job's hints.
     fn hints<'a>(&self, progress: &'a Progress) -> &'a [Hint] {
-        &progress.hints[self.before..][..self.scripts.inputs()]
+        &progress.hints[self.first_input..][..self.scripts.inputs()]
     }
 }
 
 impl Progress {
     /// Whether an input before `input` has failed, so that later ones cannot change the result.
     fn has_failed_before(&self, input: usize) -> bool {
-        let failure = self.first_failure.as_ref();
-        failure.is_some_and(|(at, _)| *at < input)
+        self.first_failure.as_ref().is_some_and(|(failed_input, _)| *failed_input < input)
     }
 
     /// Records the result for the inputs from `first` on.
@@ -327,9 +334,8 @@ impl PendingScripts {
             self.jobs.update(|queue| queue.release(&self.job));
         }
         let mut progress = self.job.lock();
-        while progress.left > 0 {
-            let woken = self.job.done.wait(progress);
-            progress = woken.unwrap_or_else(PoisonError::into_inner);
+        while progress.remaining > 0 {
+            progress = self.job.done.wait(progress).unwrap_or_else(PoisonError::into_inner);
         }
         if progress.has_panicked {
             let panic = progress.panic.take();
@@ -345,8 +351,9 @@ impl PendingScripts {
     /// The block's verified hints, concatenated for storage, or `None` if no input has one. The
     /// hints of transactions that needed no verification come from `cache`. [`Self::wait`] must
     /// have succeeded.
-    pub(crate) fn hints(&self, cache: &SignatureCache) -> Option<Vec<u8>> {
-        let (job, progress) = (&self.job, self.job.lock());
+    pub(super) fn hints(&self, cache: &SignatureCache) -> Option<Vec<u8>> {
+        let job = &self.job;
+        let progress = job.lock();
         let transactions = &job.block.block().transactions;
         let mut hints = Vec::with_capacity(hint_count(transactions));
         let mut checks = job.checks.iter().peekable();
@@ -359,13 +366,16 @@ impl PendingScripts {
                 hints.resize(end, Hint::NONE);
             }
         }
-        let has_any = hints.iter().any(|hint| !hint.is_none());
-        has_any.then(|| hints.into_iter().flat_map(Hint::to_bytes).collect())
+
+        if hints.iter().all(|hint| hint.is_none()) {
+            return None;
+        }
+        Some(hints.into_iter().flat_map(Hint::to_bytes).collect())
     }
 
     /// Adds the verified transactions and their hints to `cache`, for the mempool and for other
     /// branches after a reorg. [`Self::wait`] must have succeeded.
-    pub(crate) fn add_to_cache(&self, cache: &SignatureCache) {
+    pub(super) fn add_to_cache(&self, cache: &SignatureCache) {
         let progress = self.job.lock();
         for check in &self.job.checks {
             let txid = self.job.block.txids()[check.index];
@@ -374,7 +384,7 @@ impl PendingScripts {
     }
 
     fn is_done(&self) -> bool {
-        self.job.lock().left == 0
+        self.job.lock().remaining == 0
     }
 }
 

@@ -30,30 +30,32 @@ impl<J> Unit<J> {
     }
 
     /// Whether the unit has hints that are still worth trying.
-    pub(crate) fn is_hinted(&self) -> bool {
-        self.source.as_ref().is_some_and(|it| !it.has_failed())
+    pub(super) fn is_hinted(&self) -> bool {
+        self.source.as_ref().is_some_and(|source| !source.has_failed())
     }
 
     fn has_source(&self, source: Option<&HintSource>) -> bool {
         match (&self.source, source) {
-            (Some(own), Some(other)) => own.is_same(other),
-            (own, other) => own.is_none() && other.is_none(),
+            (Some(unit_source), Some(source)) => unit_source.is_same(source),
+            (None, None) => true,
+            _ => false,
         }
     }
 
     /// Appends units of exactly `size` inputs to `full`, and returns the remainder, if any.
-    fn cut(self, size: usize, full: &mut VecDeque<Self>) -> Option<Self> {
-        let (mut unit, mut room) = (Self::empty(self.source.clone()), size);
+    fn split(self, size: usize, full: &mut VecDeque<Self>) -> Option<Self> {
+        let mut unit = Self::empty(self.source.clone());
+        let mut capacity_left = size;
         for (job, mut range) in self.parts {
             while !range.is_empty() {
-                let end = range.end.min(range.start + room);
+                let end = range.end.min(range.start + capacity_left);
                 unit.parts.push((Arc::clone(&job), range.start..end));
-                room -= end - range.start;
+                capacity_left -= end - range.start;
                 range.start = end;
-                if room == 0 {
+                if capacity_left == 0 {
                     let next = Self::empty(self.source.clone());
                     full.push_back(std::mem::replace(&mut unit, next));
-                    room = size;
+                    capacity_left = size;
                 }
             }
         }
@@ -76,12 +78,12 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Adds a job's inputs, divided among all threads at once.
-    pub(crate) fn push_now(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
+    pub(super) fn push_now(&mut self, job: &Arc<J>, inputs: usize, source: Option<&HintSource>) {
         self.share(Unit { source: source.cloned(), parts: vec![(Arc::clone(job), 0..inputs)] });
     }
 
     /// Adds a job's inputs to those held back for `source`, and releases the units that fill up.
-    pub(crate) fn push_batched(
+    pub(super) fn push_batched(
         &mut self,
         job: &Arc<J>,
         inputs: usize,
@@ -94,13 +96,14 @@ impl<J> ScriptQueue<J> {
         if unit.inputs() < size {
             self.filling.push(unit);
         } else {
-            self.filling.extend(unit.cut(size, &mut self.ready));
+            self.filling.extend(unit.split(size, &mut self.ready));
         }
     }
 
     /// Releases the unit that holds back inputs of `job`, if any, divided among all threads.
-    pub(crate) fn release(&mut self, job: &Arc<J>) {
-        let has_job = |unit: &Unit<J>| unit.parts.iter().any(|(it, _)| Arc::ptr_eq(it, job));
+    pub(super) fn release(&mut self, job: &Arc<J>) {
+        let has_job =
+            |unit: &Unit<J>| unit.parts.iter().any(|(part_job, _)| Arc::ptr_eq(part_job, job));
         if let Some(unit) = self.take_filling(has_job) {
             self.share(unit);
         }
@@ -112,16 +115,16 @@ impl<J> ScriptQueue<J> {
     }
 
     /// Drops the unclaimed inputs of `job`.
-    pub(crate) fn cancel(&mut self, job: &Arc<J>) {
+    pub(super) fn cancel(&mut self, job: &Arc<J>) {
         let keep = |unit: &mut Unit<J>| {
-            unit.parts.retain(|(it, _)| !Arc::ptr_eq(it, job));
+            unit.parts.retain(|(part_job, _)| !Arc::ptr_eq(part_job, job));
             !unit.parts.is_empty()
         };
         self.ready.retain_mut(keep);
         self.filling.retain_mut(keep);
     }
 
-    pub(crate) fn has_ready(&self) -> bool {
+    pub(super) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
@@ -131,13 +134,14 @@ impl<J> ScriptQueue<J> {
     }
 
     fn take_filling(&mut self, matches: impl Fn(&Unit<J>) -> bool) -> Option<Unit<J>> {
-        let at = self.filling.iter().position(matches)?;
-        Some(self.filling.swap_remove(at))
+        let index = self.filling.iter().position(matches)?;
+        Some(self.filling.swap_remove(index))
     }
 
+    /// Releases a unit, divided among all threads.
     fn share(&mut self, unit: Unit<J>) {
         let size = shared_batch_size(unit.inputs(), self.threads, unit.is_hinted());
-        let rest = unit.cut(size, &mut self.ready);
+        let rest = unit.split(size, &mut self.ready);
         self.ready.extend(rest);
     }
 }

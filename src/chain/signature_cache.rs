@@ -2,13 +2,13 @@
 //! checked again in a block. It keeps their hints, which are stored with that block.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quarry_core::consensus::{
     InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_input_ranges,
 };
 use quarry_core::keys::Hint;
-use quarry_core::primitives::{CoinHasher, Txid};
+use quarry_core::primitives::{CoinHasher, Transaction, Txid};
 use quarry_core::util::caches;
 use quarry_core::util::limits::small_in_unit_tests;
 
@@ -22,7 +22,7 @@ fn generation_bytes() -> usize {
     small_in_unit_tests(24 << 20, 1 << 10)
 }
 
-/// The same with [small caches](caches).
+/// Size at which a generation is full with [small caches](caches).
 const SMALL_GENERATION_BYTES: usize = 128 << 10;
 
 /// The txids of transactions with verified scripts. A txid commits to the input scripts and the
@@ -38,6 +38,15 @@ struct Generations {
     young: HashMap<Txid, Box<[Hint]>, CoinHasher>,
     young_bytes: usize,
     old: HashMap<Txid, Box<[Hint]>, CoinHasher>,
+}
+
+/// A transaction that is not in the cache and has to be verified.
+struct Uncached<'a> {
+    /// Index of the transaction in the caller's list.
+    index: usize,
+    txid: Txid,
+    tx: &'a Transaction,
+    checks: SharedScriptChecks,
 }
 
 impl Generations {
@@ -71,21 +80,28 @@ impl SignatureCache {
         transactions: Vec<(Txid, ScriptChecks<'_>)>,
     ) -> Vec<Result<(), RuleError>> {
         let mut results = vec![Ok(()); transactions.len()];
-        let mut unknown = Vec::new();
-        for (at, (txid, checks)) in transactions.into_iter().enumerate() {
+        let mut uncached = Vec::new();
+        for (index, (txid, checks)) in transactions.into_iter().enumerate() {
             if !self.contains(&txid) {
-                unknown.push((at, txid, checks.tx, SharedScriptChecks::from(checks)));
+                uncached.push(Uncached { index, txid, tx: checks.tx, checks: checks.into() });
             }
         }
-        let ranges = unknown.iter().map(|(_, _, tx, checks)| InputRange {
-            tx,
-            checks,
-            range: 0..checks.inputs(),
-            hints: &[],
-        });
-        let outcome = verify_input_ranges(&ranges.collect::<Vec<_>>());
-        for ((at, txid, ..), result) in unknown.iter().zip(outcome.results) {
-            results[*at] = result.map(|hints| self.insert(*txid, &hints));
+
+        let ranges: Vec<_> = uncached
+            .iter()
+            .map(|Uncached { tx, checks, .. }| InputRange {
+                tx,
+                checks,
+                range: 0..checks.inputs(),
+                hints: &[],
+            })
+            .collect();
+        let outcome = verify_input_ranges(&ranges);
+        for (transaction, result) in uncached.iter().zip(outcome.results) {
+            match result {
+                Ok(hints) => self.insert(transaction.txid, &hints),
+                Err(error) => results[transaction.index] = Err(error),
+            }
         }
         results
     }
@@ -100,7 +116,7 @@ impl SignatureCache {
         hints.extend_from_slice(self.lock().get(txid).unwrap_or_default());
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Generations> {
+    fn lock(&self) -> MutexGuard<'_, Generations> {
         // Poisoning is harmless: the maps change only by an insertion or a generation swap.
         self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }

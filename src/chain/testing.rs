@@ -4,20 +4,24 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits};
+use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, ParentContext, height_push, required_bits};
 use quarry_core::keys::{SecretKey, sign_input};
 use quarry_core::primitives::{
-    Amount, Block, BlockHash, BlockHeader, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script,
-    Transaction, TxIn, TxOut,
+    Amount, Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
+    Script, Transaction, TxIn, TxOut,
 };
 use tempfile::TempDir;
 
 use super::{
-    BlockAccepted, ChainHandle, ChainOptions, ChainReader, ChainWriter, Clock, SubmitError, open,
+    BlockAccepted, ChainHandle, ChainOptions, ChainReader, ChainWriter, Clock, HeaderInfo,
+    SubmitError, open,
 };
 
 /// Initial mock time: one day after the regtest genesis block.
-const START: u64 = 1_296_688_602 + 86_400;
+const START_TIME: u64 = 1_296_688_602 + 86_400;
+
+/// The opcode that pushes the next four bytes.
+const OP_PUSHBYTES_4: u8 = 4;
 
 /// A running chain. Dropping it stops its thread and deletes its directory.
 pub struct TestChain {
@@ -41,7 +45,7 @@ impl TestChain {
 
     pub fn with_spec(spec: ChainSpec) -> Self {
         let dir = TempDir::new().unwrap();
-        let clock = Arc::new(AtomicU64::new(START));
+        let clock = Arc::new(AtomicU64::new(START_TIME));
         let mut chain = Self { running: None, clock, dir, spec, sync_writes: false };
         chain.start();
         chain
@@ -82,7 +86,8 @@ impl TestChain {
     }
 
     pub fn handle(&self) -> &ChainHandle {
-        &self.running.as_ref().unwrap().0
+        let (handle, _) = self.running.as_ref().unwrap();
+        handle
     }
 
     /// The chain's mock clock, for components that must share its time.
@@ -101,13 +106,13 @@ impl TestChain {
 
     /// Mines `count` empty blocks on the tip.
     pub fn extend(&self, count: u32) -> Vec<Block> {
-        (0..count)
-            .map(|_| {
-                let block = self.block_on(self.reader().tip().hash, Vec::new(), 0);
-                self.submit(&block).unwrap();
-                block
-            })
-            .collect()
+        let mut blocks = Vec::new();
+        for _ in 0..count {
+            let block = self.block_on(self.reader().tip().hash, Vec::new(), 0);
+            self.submit(&block).unwrap();
+            blocks.push(block);
+        }
+        blocks
     }
 
     /// Builds a block on the known header `parent` that pays the subsidy to [`key`]`(1)`. `salt`
@@ -127,7 +132,8 @@ impl TestChain {
         let info = self.reader().header_info(&parent).unwrap();
         let mut block = child_of(&self.spec, &info, transactions, salt);
         change(&mut block);
-        block.header.merkle_root = block.compute_merkle_root().0;
+        let (merkle_root, _) = block.compute_merkle_root();
+        block.header.merkle_root = merkle_root;
         solve(&mut block.header);
         block
     }
@@ -141,14 +147,14 @@ impl Drop for TestChain {
 
 fn child_of(
     spec: &ChainSpec,
-    parent: &super::HeaderInfo,
+    parent: &HeaderInfo,
     transactions: Vec<Transaction>,
     salt: u32,
 ) -> Block {
     let height = parent.height + 1;
     let time = parent.header.time.max(parent.median_time_past).saturating_add(1);
     let mut script = height_push(height);
-    script.push(4);
+    script.push(OP_PUSHBYTES_4);
     script.extend_from_slice(&salt.to_le_bytes());
     let coinbase = Transaction {
         version: 1,
@@ -164,7 +170,7 @@ fn child_of(
         lock_time: 0,
     };
     // Test chains do not retarget, so the difficulty rule reads only the parent's base target.
-    let context = quarry_core::consensus::ParentContext {
+    let context = ParentContext {
         hash: parent.hash,
         height: parent.height,
         latest_time: parent.header.time,
@@ -176,7 +182,7 @@ fn child_of(
         header: BlockHeader {
             version: BLOCK_VERSION,
             prev_block: parent.hash,
-            merkle_root: quarry_core::primitives::MerkleRoot::ZERO,
+            merkle_root: MerkleRoot::ZERO,
             time,
             bits: required_bits(spec, &context, time).bits,
             nonce: 0,
