@@ -18,20 +18,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quarry_core::consensus::{CheckedBlock, RuleError};
 use quarry_core::primitives::BlockHash;
 
-use super::block_index::BlockIndex;
+use super::block_index::{BlockIndex, ChainDiff, TipPath};
 use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, NewBlock, stored_block};
 use super::engine::{Engine, PendingWrite};
 use super::error::SubmitError;
 use super::state::SharedState;
 use super::verify::check_local_corruption;
 use crate::events::{BlockSeen, ChainEvent, Event};
-use crate::storage::{Batch, Durability, StorageError};
+use crate::storage::{Batch, Durability, StorageError, Store};
 
 /// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
 /// failure.
 const SYNC_EVERY: u32 = 500;
-/// Upper estimate of a write batch's size, for a block of ordinary payments. A batch that has to
-/// grow is copied.
+/// Upper estimate of a write batch's size, for a block of ordinary transactions. A batch that has
+/// to grow is copied.
 const BATCH_BYTES_PER_BLOCK_BYTE: usize = 5;
 
 /// State of a tip change in progress, which may span several write batches.
@@ -83,9 +83,22 @@ impl<'p> TipChange<'p> {
 
     /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
     fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
-        let (tip, lowest) = self.unpublished.unwrap_or((route.old_tip, route.old_height));
-        self.unpublished = Some((tip, lowest.min(base_height)));
+        let (published_tip, lowest_height) =
+            self.unpublished.unwrap_or((route.old_tip, route.old_height));
+        self.unpublished = Some((published_tip, lowest_height.min(base_height)));
         self.has_disconnected |= base_height < route.old_height;
+    }
+
+    /// Takes a disconnected or connected block from the cache, or reads it from disk.
+    fn take_block(
+        &mut self,
+        store: &Store,
+        hash: &BlockHash,
+    ) -> Result<CheckedBlock, StorageError> {
+        match self.cached_blocks.remove(hash) {
+            Some(block) => Ok(block),
+            None => stored_block(store, hash),
+        }
     }
 }
 
@@ -108,10 +121,12 @@ impl<'s> Route<'s> {
     fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
         let mut block_index = shared.block_index_mut();
         let (old_tip, &old_record) = block_index.tip();
-        let target = block_index
-            .best_candidate()
-            .filter(|best| *best != old_tip && block_index.load_fork(best))?;
-        let (disconnect, connect, fork_height) = block_index.route(&target);
+        let target = block_index.best_candidate()?;
+        if target == old_tip || !block_index.load_fork(&target) {
+            return None;
+        }
+
+        let TipPath { fork_height, disconnect, connect } = block_index.path_from_tip(&target);
         // A manual change must be complete when its caller gets the response.
         let is_interruptible = !change.is_manual && disconnect.len() + connect.len() > 1;
         Some(Self {
@@ -213,6 +228,7 @@ impl Engine {
     ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
         let mut change = TipChange::new(pending);
         while self.step(&mut change)? {}
+
         if let Some(pending) = change.pending.take() {
             let mut batch = self.shared.store.batch();
             put_pending(&mut batch, &self.shared.block_index(), pending);
@@ -220,6 +236,7 @@ impl Engine {
             self.shared.store.commit(batch, Durability::Buffered)?;
             self.shared.side_commits.fetch_add(1, Ordering::Release);
         }
+
         // The last batch skipped its fsync if another batch was expected to follow.
         if change.requires_sync() {
             self.sync()?;
@@ -235,7 +252,8 @@ impl Engine {
     pub(super) fn step(&mut self, change: &mut TipChange<'_>) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
         let Some(route) = Route::to_best_chain(&shared, change) else {
-            return shared.store.check_readable().map(|()| false);
+            shared.store.check_readable()?;
+            return Ok(false);
         };
         match self.build_step(&shared, &route, change) {
             Ok(step) => self.commit_step(step, &route, change)?,
@@ -256,13 +274,15 @@ impl Engine {
         change: &TipChange<'_>,
     ) -> Result<Step<'s>, StepError> {
         let block_index = shared.block_index();
-        let bytes = change.pending.map_or(0, |pending| pending.raw.len());
-        let batch = shared.store.batch_with_capacity(bytes * BATCH_BYTES_PER_BLOCK_BYTE);
+        let block_bytes = change.pending.map_or(0, |pending| pending.raw.len());
+        let batch = shared.store.batch_with_capacity(block_bytes * BATCH_BYTES_PER_BLOCK_BYTE);
         let mut update = ChainUpdate::new(shared, &block_index, &self.coins, batch);
+
         let base_height = route.disconnect_blocks(&mut update)?;
         if base_height < self.archived {
             update.batch().put_archived_count(base_height + 1);
         }
+
         let mut connected = 0;
         if base_height == route.fork_height {
             if let Some(pending) = change.pending {
@@ -290,16 +310,18 @@ impl Engine {
         let blocks = route.disconnect.len() + step.connected;
         let durability = self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer);
         self.shared.store.commit(step.update.batch, durability)?;
+
         // Update the block index immediately: until then, it disagrees with the database.
         let connected = &route.connect[..step.connected];
         let mut block_index = self.shared.block_index_mut();
         block_index.set_active(step.base_height, connected);
-        let is_better = block_index.tip().1.chainwork > self.shared.view().tip.chainwork;
-        if is_better || step.tip == route.target {
+        let has_more_work = block_index.tip_record().chainwork > self.shared.view().tip.chainwork;
+        if has_more_work || step.tip == route.target {
             self.shared.publish_view(&block_index);
         }
         drop(block_index);
-        // At the tip, the cache is not worth its memory.
+
+        // Outside a series of blocks, the coin cache is not worth its memory.
         if change.expects_more {
             self.coins.apply(&step.update.diff);
         } else {
@@ -327,12 +349,19 @@ impl Engine {
         check_local_corruption(
             &self.shared.store,
             &self.shared.block_index(),
-            (&hash, &rule),
-            change.new_block.map(|new| &**new.block.block()),
+            &hash,
+            &rule,
+            change.new_block.map(|new_block| new_block.block.block().as_ref()),
             &route.disconnect,
         )?;
-        let is_new = change.new_block.is_some_and(|new| new.block.hash() == hash);
-        self.reject(hash, &rule, is_new)?;
+
+        self.persist_invalid(&hash)?;
+        // `accept_block` publishes the rejection of the block being submitted.
+        let is_being_submitted =
+            change.new_block.is_some_and(|new_block| new_block.block.hash() == hash);
+        if !is_being_submitted {
+            self.publish_rejection(hash, &rule);
+        }
         change.rejected.push((hash, rule));
         // Publish the steps committed so far: the next one may go back, or to a third branch.
         self.publish_tip_change(change)
@@ -341,61 +370,83 @@ impl Engine {
     /// Publishes events for everything written since the last publication: the new block, the
     /// disconnected blocks, the connected blocks, the reorg (if any) and the new tip.
     fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
-        let shared = &self.shared;
-        if change.pending.is_none()
-            && let Some(seen) = change.seen.take()
-            && !shared.block_index().is_invalid(&seen.hash)
-        {
-            if change.unpublished.is_some() {
-                shared.events.publish_with_next(Event::BlockSeen(seen));
-            } else {
-                shared.events.publish(Event::BlockSeen(seen));
-            }
-        }
-        let Some((old_tip, lowest)) = change.unpublished.take() else {
+        self.publish_block_seen(change);
+        let Some((old_tip, fork_height)) = change.unpublished.take() else {
             return Ok(());
         };
-        // An invalid block or a shutdown has ended the change early.
-        if shared.view().tip.hash != self.stats.tip {
-            shared.publish_view(&shared.block_index());
-        }
-        let (fork, disconnected_hashes, connected_hashes) =
-            shared.block_index().path_from(&old_tip, lowest);
-        let mut block = |hash: &BlockHash| {
-            let cached = change.cached_blocks.remove(hash);
-            cached.map_or_else(|| stored_block(&shared.store, hash), Ok)
-        };
-        let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
-        let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
-        for (hash, below) in disconnected_hashes.iter().rev().zip((0..disconnected).rev()) {
-            self.publish(ChainEvent::Disconnected {
-                hash: *hash,
-                height: lowest + 1 + below,
-                block: Arc::clone(block(hash)?.block()),
-            });
-        }
-        for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
-            let block = Arc::new(block(hash)?);
-            let event = Event::Chain(ChainEvent::Connected { height, block });
-            // Subscribers must keep up with a long series, but one block wakes them only once.
-            if height == self.stats.height {
-                shared.events.publish_with_next(event);
-            } else {
-                shared.events.publish(event);
-            }
-        }
         let new_tip = self.stats.tip;
-        if disconnected > 0 {
+
+        // The view is behind if an invalid block or a shutdown has ended the change early.
+        if self.shared.view().tip.hash != new_tip {
+            self.shared.publish_view(&self.shared.block_index());
+        }
+
+        let ChainDiff { fork, disconnected, connected } =
+            self.shared.block_index().diff_since(&old_tip, fork_height);
+        self.publish_disconnected(&disconnected, fork_height, change)?;
+        self.publish_connected(&connected, fork_height, change)?;
+        if !disconnected.is_empty() {
             self.publish(ChainEvent::Reorg {
                 fork,
-                fork_height: lowest,
+                fork_height,
                 old_tip,
                 new_tip,
-                disconnected,
-                connected,
+                disconnected: block_count(&disconnected),
+                connected: block_count(&connected),
             });
         }
         self.publish(ChainEvent::TipChanged { hash: new_tip, height: self.stats.height });
+        Ok(())
+    }
+
+    /// Announces the new block once it is on disk, unless it is invalid.
+    fn publish_block_seen(&self, change: &mut TipChange<'_>) {
+        if change.pending.is_none()
+            && let Some(seen) = change.seen.take()
+            && !self.shared.block_index().is_invalid(&seen.hash)
+        {
+            if change.unpublished.is_some() {
+                self.shared.events.publish_with_next(Event::BlockSeen(seen));
+            } else {
+                self.shared.events.publish(Event::BlockSeen(seen));
+            }
+        }
+    }
+
+    /// Publishes the disconnection of `hashes`, which ascend from the fork point, highest first.
+    fn publish_disconnected(
+        &self,
+        hashes: &[BlockHash],
+        fork_height: u32,
+        change: &mut TipChange<'_>,
+    ) -> Result<(), StorageError> {
+        let heights = fork_height + 1..fork_height + 1 + block_count(hashes);
+        for (&hash, height) in hashes.iter().zip(heights).rev() {
+            let checked = change.take_block(&self.shared.store, &hash)?;
+            let block = Arc::clone(checked.block());
+            self.publish(ChainEvent::Disconnected { hash, height, block });
+        }
+        Ok(())
+    }
+
+    /// Publishes the connection of `hashes`, which ascend from the fork point.
+    fn publish_connected(
+        &self,
+        hashes: &[BlockHash],
+        fork_height: u32,
+        change: &mut TipChange<'_>,
+    ) -> Result<(), StorageError> {
+        for (hash, height) in hashes.iter().zip(fork_height + 1..) {
+            let block = Arc::new(change.take_block(&self.shared.store, hash)?);
+            let event = Event::Chain(ChainEvent::Connected { height, block });
+            // Each block wakes the subscribers, so that they keep up with a long series. The last
+            // block shares its wakeup with the next event.
+            if height == self.stats.height {
+                self.shared.events.publish_with_next(event);
+            } else {
+                self.shared.events.publish(event);
+            }
+        }
         Ok(())
     }
 
@@ -411,7 +462,7 @@ impl Engine {
     }
 
     /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
-    pub(crate) const fn has_unsynced(&self) -> bool {
+    pub(super) const fn has_unsynced(&self) -> bool {
         self.sync_writes && self.unsynced > 0
     }
 
@@ -421,25 +472,6 @@ impl Engine {
             self.shared.store.sync()?;
         }
         self.unsynced = 0;
-        Ok(())
-    }
-
-    /// Marks a block invalid and publishes its rejection. `is_new` means that it is the block being
-    /// submitted.
-    fn reject(
-        &mut self,
-        bad: BlockHash,
-        rule: &RuleError,
-        is_new: bool,
-    ) -> Result<(), StorageError> {
-        self.persist_invalid(&bad)?;
-        // `accept_block` publishes the rejection of the block being submitted.
-        if !is_new {
-            self.publish(ChainEvent::Rejected {
-                hash: bad,
-                reason: format!("{}: {rule}", rule.reject_reason()),
-            });
-        }
         Ok(())
     }
 
@@ -454,9 +486,10 @@ impl Engine {
     /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
     ///
     /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
-    pub(crate) fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
-        let known = self.shared.block_index().get(hash).map(|record| record.height);
-        if known.is_none_or(|height| height == 0) {
+    pub(super) fn invalidate(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+        let height = self.shared.block_index().get(hash).map(|record| record.height);
+        // The genesis block cannot be invalidated.
+        if matches!(height, None | Some(0)) {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         self.shared.block_index_mut().mark_invalid(hash);
@@ -464,22 +497,23 @@ impl Engine {
     }
 
     /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
-    pub(crate) fn reconsider(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+    pub(super) fn reconsider(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         let shared = Arc::clone(&self.shared);
         if shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
-        let mut failure = None;
-        let mut stored = |hash: &BlockHash| match shared.store.raw_body(hash) {
+
+        let mut read_error = None;
+        let mut has_body = |hash: &BlockHash| match shared.store.raw_body(hash) {
             Ok(body) => body.is_some(),
             Err(error) => {
-                failure = Some(error);
+                read_error = Some(error);
                 false
             }
         };
-        let changed = shared.block_index_mut().clear_invalid(hash, &mut stored);
+        let changed = shared.block_index_mut().clear_invalid(hash, &mut has_body);
         // Do not record an unreadable body as missing: fail before anything is written.
-        if let Some(error) = failure {
+        if let Some(error) = read_error {
             return Err(error.into());
         }
         self.activate_after_manual_change(changed)
@@ -487,20 +521,18 @@ impl Engine {
 
     /// Counts a manual change of the invalid flags of `changed`, stores it and moves the tip.
     fn activate_after_manual_change(&mut self, changed: Vec<BlockHash>) -> Result<(), SubmitError> {
-        let changes = &self.shared.manual_validity_changes;
-        changes.fetch_add(1, Ordering::Release);
+        self.shared.manual_validity_changes.fetch_add(1, Ordering::Release);
         self.activate(Some(&PendingWrite::of_records(changed)))?;
         Ok(())
     }
 
     /// Makes a block the tip, unless another chain has more work (`preciousblock`).
-    pub(crate) fn prefer(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
+    pub(super) fn prefer(&mut self, hash: &BlockHash) -> Result<(), SubmitError> {
         if self.shared.block_index().get(hash).is_none() {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         let changed = self.shared.block_index_mut().prefer(hash);
-        let reordered = PendingWrite::of_records(changed);
-        self.activate(Some(&reordered))?;
+        self.activate(Some(&PendingWrite::of_records(changed)))?;
         Ok(())
     }
 
@@ -508,10 +540,19 @@ impl Engine {
         self.shared.events.publish(Event::Chain(event));
     }
 
+    pub(super) fn publish_rejection(&self, hash: BlockHash, rule: &RuleError) {
+        let reason = format!("{}: {rule}", rule.reject_reason());
+        self.publish(ChainEvent::Rejected { hash, reason });
+    }
+
     /// Flushes the database before a graceful shutdown.
     pub(super) fn flush(&self) -> Result<(), StorageError> {
         self.shared.store.flush()
     }
+}
+
+fn block_count(hashes: &[BlockHash]) -> u32 {
+    u32::try_from(hashes.len()).expect("heights are 32-bit")
 }
 
 /// Adds the pending block body and header records to the batch.

@@ -11,79 +11,128 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::progress::ProgressLog;
 
-use crate::storage::{BlockSummary, Durability, ListedHeader, StorageError, Store};
+use crate::storage::{
+    BlockSummary, Durability, HeaderRecord, ListedHeader, SideSummary, StorageError, Store,
+};
 
-/// Blocks below the tip that are not archived. With fewer, ordinary queries would read the disk;
-/// each costs about 400 bytes of memory, and a read at startup.
+/// Number of blocks below the tip that are not archived. With fewer, ordinary queries would read
+/// the disk. Each block costs about 400 bytes of memory, and a read at startup.
 fn recent_blocks() -> u32 {
     small_in_tests(2_048, 3)
 }
 
-/// Blocks that are archived at least in one write batch. It holds at most 16 times as many.
-fn min_batch() -> u32 {
+/// Minimum number of blocks archived in one write batch.
+fn min_batch_blocks() -> u32 {
     small_in_tests(1_024, 4)
 }
 
+/// Maximum number of blocks archived in one write batch.
+fn max_batch_blocks() -> u32 {
+    16 * min_batch_blocks()
+}
+
 /// Reads archived blocks for the block index, whose queries cannot fail. A block that cannot be
-/// read counts as unknown, and the database then refuses every write. No wrong verdict is therefore
-/// stored, and the node stops at its next block.
+/// read counts as unknown, and the database then rejects every write. No wrong validation result is
+/// therefore stored, and the node stops at its next block.
 #[derive(Clone)]
-pub(super) struct Archive(pub Arc<Store>);
+pub(super) struct Archive {
+    store: Arc<Store>,
+}
 
 impl Archive {
+    pub(super) const fn new(store: Arc<Store>) -> Self {
+        Self { store }
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        &self.store
+    }
+
     pub(super) fn hash_at(&self, height: u32) -> Option<BlockHash> {
-        self.checked(active_hash(&self.0, height))
+        self.ok_or_reject_writes(active_hash(&self.store, height))
     }
 
-    pub(super) fn checked<T>(&self, result: Result<T, StorageError>) -> Option<T> {
-        result.map_err(|error| self.0.refuse_writes(&error)).ok()
+    pub(super) fn header(&self, hash: &BlockHash) -> Option<HeaderRecord> {
+        self.ok_or_reject_writes(self.store.header(hash)).flatten()
+    }
+
+    /// Like [`Self::header`], but a missing header counts as a read failure.
+    pub(super) fn known_header(&self, hash: &BlockHash) -> Option<HeaderRecord> {
+        self.ok_or_reject_writes(self.store.known_header(hash))
+    }
+
+    pub(super) fn summary(&self, height: u32) -> Option<BlockSummary> {
+        self.ok_or_reject_writes(self.store.summary(height))
+    }
+
+    pub(super) fn side_summary(&self, hash: &BlockHash, height: u32) -> Option<SideSummary> {
+        self.ok_or_reject_writes(self.store.side_summary(hash, height))
+    }
+
+    /// Returns the value of `result`. An error makes the database reject all later writes.
+    pub(super) fn ok_or_reject_writes<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+        result.inspect_err(|error| self.store.reject_writes(error)).ok()
     }
 }
 
-/// Archives the blocks that are old enough for a chain of height `tip`, of which `count` are
-/// archived already. Returns their new number.
-pub(super) fn extend(store: &Store, mut count: u32, tip: u32) -> Result<u32, StorageError> {
-    let (end, mut progress) = (tip.saturating_sub(recent_blocks()), ProgressLog::start());
-    while end.saturating_sub(count) >= min_batch() {
-        progress.log("archiving old headers", count.into(), end.into());
-        let next = end.min(count.saturating_add(16 * min_batch()));
-        archive(store, count..next)?;
-        count = next;
+/// Archives the blocks that are old enough, given that the lowest `archived` blocks are archived
+/// already. Returns the new number of archived blocks.
+pub(super) fn extend(
+    store: &Store,
+    mut archived: u32,
+    tip_height: u32,
+) -> Result<u32, StorageError> {
+    let end = tip_height.saturating_sub(recent_blocks());
+    let mut progress = ProgressLog::start();
+    while end.saturating_sub(archived) >= min_batch_blocks() {
+        progress.log("archiving old headers", archived.into(), end.into());
+        let batch_end = end.min(archived.saturating_add(max_batch_blocks()));
+        archive_blocks(store, archived..batch_end)?;
+        archived = batch_end;
     }
-    Ok(count)
+    Ok(archived)
 }
 
-fn archive(store: &Store, heights: Range<u32>) -> Result<(), StorageError> {
+/// Archives the active chain's blocks at `heights` in one write batch.
+fn archive_blocks(store: &Store, heights: Range<u32>) -> Result<(), StorageError> {
     let mut transactions = match heights.start.checked_sub(1) {
-        Some(below) => store.summary(below)?.transactions,
+        Some(parent_height) => store.summary(parent_height)?.transactions,
         None => 0,
     };
     // The median time past also needs the timestamps of earlier blocks.
     let span = u32::try_from(MEDIAN_TIME_SPAN).expect("the span is 11");
-    let first = heights.start.saturating_sub(span);
-    let headers: Vec<ListedHeader> = store.headers_at(first..heights.end).try_collect()?;
-    let mut by_height = headers.chunk_by(|one, next| one.height == next.height);
-    let mut times = VecDeque::new();
+    let first_height = heights.start.saturating_sub(span);
+    let headers: Vec<ListedHeader> = store.headers_at(first_height..heights.end).try_collect()?;
+
+    let mut headers_by_height = headers.chunk_by(|a, b| a.height == b.height);
+    let mut recent_times = VecDeque::new();
     let mut batch = store.batch();
-    for height in first..heights.end {
-        let (all, hash) = (by_height.next(), active_hash(store, height)?);
-        let all = all.unwrap_or_default();
-        let active = all.iter().find(|header| header.hash == hash);
-        let active = active.ok_or_else(|| no_block_at("meta", height))?;
-        times.push_front(active.time);
-        times.truncate(MEDIAN_TIME_SPAN);
+    for height in first_height..heights.end {
+        let same_height = headers_by_height.next().unwrap_or_default();
+        let hash = active_hash(store, height)?;
+        let active = same_height
+            .iter()
+            .find(|header| header.hash == hash)
+            .ok_or_else(|| no_block_at("meta", height))?;
+        recent_times.push_front(active.time);
+        recent_times.truncate(MEDIAN_TIME_SPAN);
         if height < heights.start {
             continue;
         }
+
         transactions += u64::from(active.tx_count.unwrap_or(0));
-        let summary = BlockSummary {
-            median_time: median_time(times.clone().make_contiguous()),
-            transactions,
-        };
-        batch.put_summary(height, &summary);
-        // A block without a sibling has never been in the side list.
-        for header in all.iter().filter(|_| all.len() > 1) {
-            batch.set_side(&header.hash, height, header.hash != hash);
+        let median_time = median_time(recent_times.clone().make_contiguous());
+        batch.put_summary(height, &BlockSummary { median_time, transactions });
+
+        // A block that is alone at its height has never been in the side list.
+        if same_height.len() > 1 {
+            for header in same_height {
+                if header.hash == hash {
+                    batch.delete_side(&header.hash, height);
+                } else {
+                    batch.put_side(&header.hash, height);
+                }
+            }
         }
     }
     batch.put_archived_count(heights.end);
@@ -91,8 +140,7 @@ fn archive(store: &Store, heights: Range<u32>) -> Result<(), StorageError> {
 }
 
 fn active_hash(store: &Store, height: u32) -> Result<BlockHash, StorageError> {
-    let hash = store.hash_at(height)?;
-    hash.ok_or_else(|| no_block_at("heights", height))
+    store.hash_at(height)?.ok_or_else(|| no_block_at("heights", height))
 }
 
 pub(super) fn no_block_at(column: &'static str, height: u32) -> StorageError {

@@ -22,13 +22,13 @@ use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 
 /// Maximum total size of connected blocks with script verification in flight. Above it, connection
 /// waits for the oldest block.
-fn unverified_bytes() -> usize {
+fn max_unverified_bytes() -> usize {
     small_in_unit_tests(16 << 20, 1 << 10)
 }
 
 /// Maximum total size of blocks cached for their events. A deeper reorg reads the rest from disk
 /// again, so depth costs time rather than memory. Small in tests, to cover both paths.
-fn cached_block_bytes() -> usize {
+fn max_cached_bytes() -> usize {
     small_in_unit_tests(8 << 20, 4 << 10)
 }
 
@@ -56,6 +56,18 @@ impl From<StorageError> for ConnectError {
     }
 }
 
+/// A block that is being submitted and is not on disk yet.
+pub(super) struct NewBlock {
+    pub block: CheckedBlock,
+    pub hints: Option<OfferedHints>,
+}
+
+/// A connected block whose scripts are being verified.
+struct Unverified {
+    block: CheckedBlock,
+    scripts: PendingScripts,
+}
+
 /// A series of block disconnects and connects under construction. Nothing is written until the
 /// caller commits the batch from [`ChainUpdate::finish`].
 pub(super) struct ChainUpdate<'s, 't> {
@@ -73,10 +85,10 @@ pub(super) struct ChainUpdate<'s, 't> {
 /// A [`ChainUpdate`] that is ready to commit.
 pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
-    pub(crate) diff: UtxoDiff,
+    pub diff: UtxoDiff,
     pub stats: CoinStats,
-    /// The disconnected and connected blocks, up to `cached_block_bytes`.
-    pub(crate) cached_blocks: HashMap<BlockHash, CheckedBlock>,
+    /// The disconnected and connected blocks, up to `max_cached_bytes`.
+    pub cached_blocks: HashMap<BlockHash, CheckedBlock>,
 }
 
 /// A layered view of the UTXO set: uncommitted diffs, then the coin cache, then the database.
@@ -90,28 +102,35 @@ pub(super) struct CoinsView<'a> {
 impl CoinsView<'_> {
     /// Fetches the existing coins that the block spends, with one batched database read.
     fn fetch(&self, block: &CheckedBlock) -> Result<CoinMap<Coin>, StorageError> {
-        let mut found = coin_map(block.spent_outpoints().count());
-        let mut missing = Vec::new();
+        let mut coins = coin_map(block.spent_outpoints().count());
+        let mut uncached = Vec::new();
         for outpoint in block.spent_outpoints() {
-            let changed = self.changes.iter().find_map(|diff| diff.get(&outpoint));
-            match changed.or_else(|| self.cache.get(&outpoint).map(Some)) {
-                Some(Some(coin)) => {
-                    found.insert(outpoint, coin);
-                }
-                Some(None) => {}
-                None => missing.push(outpoint),
+            let coin = match self.changes.iter().find_map(|diff| diff.get(&outpoint)) {
+                Some(Some(created)) => Some(created),
+                // An uncommitted block has spent the coin.
+                Some(None) => continue,
+                None => self.cache.get(&outpoint),
+            };
+            if let Some(coin) = coin {
+                coins.insert(outpoint, coin);
+            } else {
+                uncached.push(outpoint);
             }
         }
-        let stored = self.store.coins(&missing)?;
-        let stored = missing.into_iter().zip(stored);
-        found.extend(stored.filter_map(|(outpoint, coin)| Some((outpoint, coin?))));
-        Ok(found)
+
+        let stored = self.store.coins(&uncached)?;
+        for (outpoint, coin) in uncached.into_iter().zip(stored) {
+            if let Some(coin) = coin {
+                coins.insert(outpoint, coin);
+            }
+        }
+        Ok(coins)
     }
 }
 
 /// The effects of connecting a block, pending script verification.
 pub(super) struct ConnectEffects {
-    pub(crate) diff: UtxoDiff,
+    pub diff: UtxoDiff,
     pub undo: BlockUndo,
     /// Must succeed before the effects are committed.
     pub scripts: Option<PendingScripts>,
@@ -137,9 +156,9 @@ pub(super) fn validate_for_connect(
             ancestor.map_or(0, |hash| block_index.median_time_past(&hash))
         },
     };
-    let view = coins.fetch(block)?;
+    let spent_coins = coins.fetch(block)?;
     let is_verified = |txid: &Txid| shared.signatures.contains(txid);
-    let effect = connect_block(&shared.spec, block, &context, &view, &is_verified)
+    let effect = connect_block(&shared.spec, block, &context, &spent_coins, &is_verified)
         .map_err(|error| ConnectError::Rule(block.hash(), error))?;
     Ok(ConnectEffects {
         diff: effect.diff,
@@ -155,7 +174,8 @@ pub(super) fn put_connected(
     undo: &BlockUndo,
     record: &HeaderRecord,
 ) {
-    let (hash, height) = (block.hash(), record.height);
+    let hash = block.hash();
+    let height = record.height;
     for (address, index) in touched_addresses(block.block(), undo) {
         batch.put_history(&address, height, index, &block.txids()[index as usize]);
     }
@@ -175,18 +195,6 @@ pub(super) fn put_hints(
     if let Some(hints) = scripts.hints(&shared.signatures) {
         batch.put_hints(hash, height, &hints);
     }
-}
-
-/// A block that is being submitted and is not on disk yet.
-pub(super) struct NewBlock {
-    pub block: CheckedBlock,
-    pub hints: Option<OfferedHints>,
-}
-
-/// A connected block whose scripts are being verified.
-struct Unverified {
-    block: CheckedBlock,
-    scripts: PendingScripts,
 }
 
 impl<'s, 't> ChainUpdate<'s, 't> {
@@ -211,18 +219,17 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     }
 
     /// The write batch under construction.
-    pub(crate) const fn batch(&mut self) -> &mut Batch<'s> {
+    pub(super) const fn batch(&mut self) -> &mut Batch<'s> {
         &mut self.batch
     }
 
     /// Whether the update must be committed before more blocks are added.
-    pub(crate) fn is_full(&self) -> bool {
-        let coins = self.diff.created().size_hint().0 + self.diff.spent().size_hint().0;
-        self.batch.size() + coins * COIN_BYTES >= max_update_bytes()
+    pub(super) fn is_full(&self) -> bool {
+        self.batch.size() + changed_coin_count(&self.diff) * COIN_BYTES >= max_update_bytes()
     }
 
     /// Disconnects the current tip.
-    pub(crate) fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
+    pub(super) fn disconnect(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
         let store = &self.shared.store;
         let block = stored_block(store, hash)?;
         let undo = store.undo(hash)?.ok_or_else(|| missing("undo", hash))?;
@@ -248,10 +255,11 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         let mut spent = undo.spent.iter().rev();
         let transactions = block.block().transactions.iter().zip(block.txids());
         for (index, (tx, txid)) in transactions.enumerate().rev() {
-            for (outpoint, coin) in coins_of(tx, *txid, height, index == 0) {
+            let is_coinbase = index == 0;
+            for (outpoint, coin) in coins_of(tx, *txid, height, is_coinbase) {
                 self.diff.spend(outpoint, coin);
             }
-            if index > 0 {
+            if !is_coinbase {
                 for input in tx.inputs.iter().rev() {
                     self.diff.create(input.previous_output, *spent.next()?);
                 }
@@ -260,14 +268,14 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         spent.next().is_none().then_some(())
     }
 
-    /// Connects a block after checking all rules except scripts. [`ChainUpdate::verify`] waits for
-    /// those.
+    /// Connects a block after checking all rules except scripts. The scripts are verified in the
+    /// background, and [`ChainUpdate::verify`] waits for them.
     pub(super) fn connect(
         &mut self,
         hash: &BlockHash,
         new_block: Option<&NewBlock>,
     ) -> Result<(), ConnectError> {
-        let (shared, block_index) = (self.shared, self.block_index);
+        let shared = self.shared;
         let (block, offered, urgency) = match new_block {
             Some(NewBlock { block, hints }) if block.hash() == *hash => {
                 (block.clone(), hints.as_ref(), Urgency::Now)
@@ -275,10 +283,16 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             _ => (stored_block(&shared.store, hash)?, None, Urgency::Batched),
         };
         let height = self.height_of(hash);
-        let coins =
-            CoinsView { changes: &[&self.diff], cache: self.cache, store: &self.shared.store };
-        let validated =
-            validate_for_connect(shared, block_index, &block, height, &coins, offered, urgency);
+        let coins = CoinsView { changes: &[&self.diff], cache: self.cache, store: &shared.store };
+        let validated = validate_for_connect(
+            shared,
+            self.block_index,
+            &block,
+            height,
+            &coins,
+            offered,
+            urgency,
+        );
         let effects = match validated {
             Ok(effects) => effects,
             Err(error) => {
@@ -287,6 +301,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
                 return Err(error);
             }
         };
+
         if let Some(record) = self.block_index.get(hash) {
             put_connected(&mut self.batch, &block, &effects.undo, &record);
         }
@@ -296,10 +311,11 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             self.diff.merge(&effects.diff);
         }
         self.cache_block(&block);
+
         if let Some(scripts) = effects.scripts {
             self.unverified_bytes += block.encoded_len();
             self.unverified.push_back(Unverified { block, scripts });
-            while self.unverified_bytes > unverified_bytes() {
+            while self.unverified_bytes > max_unverified_bytes() {
                 self.verify_next()?;
             }
         }
@@ -328,7 +344,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
 
     fn cache_block(&mut self, block: &CheckedBlock) {
         self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
-        if self.cached_bytes <= cached_block_bytes() {
+        if self.cached_bytes <= max_cached_bytes() {
             self.cached_blocks.insert(block.hash(), block.clone());
         }
     }
@@ -357,6 +373,15 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     }
 }
 
+/// The number of coins that a diff creates or spends.
+pub(super) fn changed_coin_count(diff: &UtxoDiff) -> usize {
+    // Both iterators know their exact length.
+    let (created, _) = diff.created().size_hint();
+    let (spent, _) = diff.spent().size_hint();
+    created + spent
+}
+
+/// A corruption error: `what` is missing for the block `hash`.
 pub(super) fn missing(what: &str, hash: &BlockHash) -> StorageError {
     StorageError::Damaged {
         column: "chain",
@@ -367,22 +392,20 @@ pub(super) fn missing(what: &str, hash: &BlockHash) -> StorageError {
 
 /// Reads a block that must be stored. A missing body is reported as corruption.
 pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlock, StorageError> {
-    let (block, txids, length) =
-        store.body_hashed(hash)?.ok_or_else(|| missing("the body", hash))?;
-    Ok(CheckedBlock::hashed(Arc::new(block), *hash, txids, length))
+    let body = store.body_hashed(hash)?.ok_or_else(|| missing("the body", hash))?;
+    Ok(CheckedBlock::hashed(Arc::new(body.block), *hash, body.txids, body.encoded_len))
 }
 
 /// The distinct `(address, transaction index)` pairs for all addresses that a block's transactions
 /// pay to or spend from.
 pub(super) fn touched_addresses(block: &Block, undo: &BlockUndo) -> Vec<(PubkeyHash, u32)> {
-    let mut spent = undo.spent.iter();
+    let mut spent_coins = undo.spent.iter();
     let mut touched = Vec::new();
     let mut addresses = Vec::new();
     for (index, tx) in (0_u32..).zip(&block.transactions) {
-        let outputs = tx.outputs.iter();
-        addresses.extend(outputs.filter_map(|output| output.script_pubkey.as_p2pkh()));
+        addresses.extend(tx.outputs.iter().filter_map(|output| output.script_pubkey.as_p2pkh()));
         if index > 0 {
-            let coins = spent.by_ref().take(tx.inputs.len());
+            let coins = spent_coins.by_ref().take(tx.inputs.len());
             addresses.extend(coins.map(|coin| coin.pubkey_hash));
         }
         addresses.sort_unstable();

@@ -1,12 +1,10 @@
 //! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
 //! current time as an argument.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 
 use quarry_core::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
-use tokio::sync::watch;
 
 use super::archive::{self, Archive};
 use super::block_index::BlockIndex;
@@ -14,12 +12,10 @@ use super::coin_cache::CoinCache;
 use super::connect::{ChainUpdate, ConnectError, NewBlock};
 use super::error::{ChainError, SubmitError};
 use super::prepared::PreparedBlock;
-use super::script_pool::ScriptPool;
 use super::state::{SharedState, check_known_header};
 use super::verify::startup;
-use super::view::View;
 use crate::events::{BlockSeen, ChainEvent, Event, EventLog};
-use crate::storage::{BodyState, Durability, HeaderRecord, StorageError, Store};
+use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError, Store};
 
 /// The result of accepting a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,14 +52,14 @@ pub(super) struct PendingWrite {
     /// Blocks whose header records must be written.
     pub changed: Vec<BlockHash>,
     /// Whether `block` is one of a series; see [`PreparedBlock::defer_sync`].
-    pub(crate) expects_more: bool,
+    pub expects_more: bool,
     /// The announcement of `block`, published once it is on disk.
     pub seen: Option<BlockSeen>,
 }
 
 impl PendingWrite {
     /// A change of header records only.
-    pub(crate) const fn of_records(changed: Vec<BlockHash>) -> Self {
+    pub(super) const fn of_records(changed: Vec<BlockHash>) -> Self {
         Self { block: None, raw: Vec::new(), changed, expects_more: false, seen: None }
     }
 }
@@ -97,6 +93,7 @@ impl Engine {
         } else {
             startup::check_tip(&store, &genesis_hash)?
         };
+
         // After an upgrade, this archives nearly the whole chain.
         let archived = archive::extend(&store, store.archived_count()?, stats.height)?;
         let records = if is_new {
@@ -105,39 +102,33 @@ impl Engine {
             store.unarchived_headers()?
         };
         let store = Arc::new(store);
-        let loaded = BlockIndex::load(genesis_hash, Archive(Arc::clone(&store)), archived, records);
-        store.check_readable()?;
-        let block_index = loaded.map_err(|hash| {
-            ChainError::Damaged(format!("header {hash} does not connect to its parent"))
-        })?;
-        let shared = Arc::new(SharedState {
-            view: View::new(&store, &block_index).into(),
-            block_index: RwLock::new(block_index),
-            signatures: Arc::default(),
-            scripts: ScriptPool::start().map_err(ChainError::Thread)?,
-            is_shutting_down: AtomicBool::new(false),
-            manual_validity_changes: AtomicU64::new(0),
-            side_commits: AtomicU64::new(0),
-            new_block: watch::Sender::default(),
-            spec,
-            store,
-            events,
-        });
+        let block_index = load_block_index(&store, genesis_hash, archived, records)?;
+
+        let shared =
+            SharedState::new(spec, store, block_index, events).map_err(ChainError::Thread)?;
+        let shared = Arc::new(shared);
         let mut engine =
             Self { shared, stats, coins: CoinCache::default(), sync_writes, unsynced: 0, archived };
         if is_new {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
-            let tip = engine.stats.tip;
-            if !engine.shared.block_index_mut().restore_active(&tip) {
-                return Err(ChainError::Damaged(format!("blocks below the tip {tip} are missing")));
-            }
-            engine.activate(None)?;
-            // Side branches that were loaded for a change need not wait for the next batch.
-            engine.shared.block_index_mut().evict(engine.archived)?;
+            engine.resume()?;
         }
         engine.shared.publish_view(&engine.shared.block_index());
         Ok(engine)
+    }
+
+    /// Restores the stored active chain, and moves the tip on to the best chain.
+    fn resume(&mut self) -> Result<(), ChainError> {
+        let tip = self.stats.tip;
+        if !self.shared.block_index_mut().restore_active(&tip) {
+            return Err(ChainError::Damaged(format!("blocks below the tip {tip} are missing")));
+        }
+        self.activate(None)?;
+        // Old side branches that a change has loaded would otherwise stay in memory until more
+        // blocks are archived.
+        self.shared.block_index_mut().evict(self.archived)?;
+        Ok(())
     }
 
     pub(super) const fn shared(&self) -> &Arc<SharedState> {
@@ -147,7 +138,9 @@ impl Engine {
     /// Archives the blocks that have become old. No tip change may be in progress.
     pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
         let archived = archive::extend(&self.shared.store, self.archived, self.stats.height)?;
-        if std::mem::replace(&mut self.archived, archived) < archived {
+        let has_grown = archived > self.archived;
+        self.archived = archived;
+        if has_grown {
             self.shared.block_index_mut().evict(archived)?;
         }
         Ok(())
@@ -158,6 +151,7 @@ impl Engine {
         let mut batch = shared.store.batch();
         batch.put_header(&hash, &genesis_record(&genesis));
         batch.put_body(&hash, 0, &genesis.to_bytes());
+
         let block = CheckedBlock::trusted(Arc::new(genesis), hash);
         let block_index = shared.block_index();
         let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, batch);
@@ -171,17 +165,18 @@ impl Engine {
                 )));
             }
         }
-        let done = update.finish(&self.stats, &hash)?;
-        shared.store.commit(done.batch, Durability::Synced)?;
+
+        let finished = update.finish(&self.stats, &hash)?;
+        shared.store.commit(finished.batch, Durability::Synced)?;
         // Give every column family an SST file: RocksDB's repair finds column families only through
         // their SST files.
         shared.store.flush()?;
-        self.stats = done.stats;
+        self.stats = finished.stats;
         Ok(())
     }
 
     /// Accepts headers in order, stopping at the first invalid one. Each needs a known parent.
-    pub(crate) fn accept_headers(
+    pub(super) fn accept_headers(
         &mut self,
         headers: &[BlockHeader],
         now: u64,
@@ -190,49 +185,58 @@ impl Engine {
         let mut batch = shared.store.batch();
         let mut new = 0;
         let mut outcome = Ok(());
-        let before = shared.block_index().best_header().1.chainwork;
+        let old_best_work = shared.block_index().best_header_record().chainwork;
         for header in headers {
-            let hash = header.hash();
-            let validated = {
-                let block_index = shared.block_index();
-                if block_index.get_header(&hash, header).is_some() {
-                    check_known_header(&block_index, &hash).map(|()| None)
-                } else {
-                    shared.validate_header(&block_index, header, &hash, now).map(Some)
-                }
-            };
-            match validated {
-                Ok(None) => {}
-                Ok(Some(record)) => {
-                    batch.put_header(&hash, &record);
-                    if record.height < self.archived {
-                        batch.set_side(&hash, record.height, true);
-                    }
-                    shared.block_index_mut().insert(hash, record);
-                    new += 1;
-                }
+            match self.accept_header(&mut batch, header, now) {
+                Ok(is_new) => new += usize::from(is_new),
                 Err(error) => {
                     outcome = Err(error);
                     break;
                 }
             }
         }
+
         // A rejection must not blame the sender for a header that this node cannot read.
         shared.store.check_readable()?;
         if new > 0 {
             // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;
         }
-        let best = *shared.block_index().best_header().1;
-        if best.chainwork > before {
+        let best = *shared.block_index().best_header_record();
+        if best.chainwork > old_best_work {
             self.publish(ChainEvent::HeadersAdvanced { height: best.height });
         }
         outcome.map(|()| HeadersAccepted { new })
     }
 
+    /// Validates a header, and adds it to the block index and to `batch`. Returns `false` if the
+    /// header was already known.
+    fn accept_header(
+        &self,
+        batch: &mut Batch<'_>,
+        header: &BlockHeader,
+        now: u64,
+    ) -> Result<bool, SubmitError> {
+        let hash = header.hash();
+        let block_index = self.shared.block_index();
+        if block_index.get_header(&hash, header).is_some() {
+            check_known_header(&block_index, &hash)?;
+            return Ok(false);
+        }
+        let record = self.shared.validate_header(&block_index, header, &hash, now)?;
+        drop(block_index);
+
+        batch.put_header(&hash, &record);
+        if record.height < self.archived {
+            batch.put_side(&hash, record.height);
+        }
+        self.shared.block_index_mut().insert(hash, record);
+        Ok(true)
+    }
+
     /// Accepts a block whose parent header is known, and activates its chain if that is the best.
     /// A block that extends the tip is durable only after [`Engine::sync`].
-    pub(crate) fn accept_block(
+    pub(super) fn accept_block(
         &mut self,
         block: PreparedBlock,
         now: u64,
@@ -240,18 +244,18 @@ impl Engine {
         let hash = block.hash();
         let result = self.process_block(block, &hash, now);
         if let Err(SubmitError::Invalid(rule)) = &result {
-            self.publish(ChainEvent::Rejected {
-                hash,
-                reason: format!("{}: {rule}", rule.reject_reason()),
-            });
+            self.publish_rejection(hash, rule);
         }
         result
     }
 
-    /// Accepts the header of a new child of the tip without a write or a wakeup of its own, if its
-    /// body will be stored too. Returns whether it did.
+    /// Accepts the header of a new child of the tip whose body is certain to be stored. The header
+    /// then shares the body's write, and its event shares the body's wakeup of the subscribers.
+    /// Returns `false`, without a change, for any other block.
     fn accept_header_with_body(&self, block: &mut PreparedBlock, now: u64) -> bool {
-        let (shared, header, hash) = (&self.shared, block.block().header, block.hash());
+        let shared = &self.shared;
+        let header = block.block().header;
+        let hash = block.hash();
         let block_index = shared.block_index();
         if header.prev_block == self.stats.tip
             && block_index.get_header(&hash, &header).is_none()
@@ -278,11 +282,14 @@ impl Engine {
             check_known_header(&shared.block_index(), hash)?;
             return Ok(BlockAccepted::AlreadyKnown);
         }
+
         if !self.accept_header_with_body(&mut block, now) {
             self.accept_headers(&[block.block().header], now)?;
         }
-        let checked = shared.check_body(&shared.block_index(), &mut block);
-        let checked = match checked {
+        // A separate statement releases the read lock before `persist_invalid` takes the write
+        // lock.
+        let body_check = shared.check_body(&shared.block_index(), &mut block);
+        let checked = match body_check {
             Ok(checked) => checked,
             Err(rule) => {
                 if rule.validation_result() == BlockValidationResult::Invalid {
@@ -291,6 +298,7 @@ impl Engine {
                 return Err(rule.into());
             }
         };
+
         let tx_count = u32::try_from(checked.txids().len()).unwrap_or(u32::MAX);
         let mut changed = shared.block_index_mut().body_stored(hash, tx_count);
         if !changed.contains(hash) {
@@ -304,18 +312,34 @@ impl Engine {
             raw: block.take_raw(),
             changed,
         };
+
         let rejected = self.activate(Some(&pending))?;
-        if let Some((_, rule)) = rejected.into_iter().find(|(bad, _)| bad == hash) {
+        if let Some((_, rule)) = rejected.into_iter().find(|(invalid, _)| invalid == hash) {
             return Err(SubmitError::Invalid(rule));
         }
         let block_index = shared.block_index();
         check_known_header(&block_index, hash)?;
-        Ok(if block_index.is_active(hash) {
-            BlockAccepted::NewTip { height }
+        if block_index.is_active(hash) {
+            Ok(BlockAccepted::NewTip { height })
         } else {
-            BlockAccepted::SideBranch { height }
-        })
+            Ok(BlockAccepted::SideBranch { height })
+        }
     }
+}
+
+fn load_block_index(
+    store: &Arc<Store>,
+    genesis_hash: BlockHash,
+    archived: u32,
+    records: Vec<(BlockHash, HeaderRecord)>,
+) -> Result<BlockIndex, ChainError> {
+    let archive = Archive::new(Arc::clone(store));
+    let loaded = BlockIndex::load(genesis_hash, archive, archived, records);
+    // Report a read failure first, because it makes a header look unconnected.
+    store.check_readable()?;
+    loaded.map_err(|hash| {
+        ChainError::Damaged(format!("header {hash} does not connect to its parent"))
+    })
 }
 
 fn genesis_record(genesis: &Block) -> HeaderRecord {

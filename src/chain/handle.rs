@@ -21,8 +21,9 @@ pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;
 
 /// A request to the chain thread.
 pub(super) enum Command {
-    /// A block, and whether it is one of a series that the chain may write in batches.
-    Block(Box<PreparedBlock>, bool, Reply<BlockAccepted>),
+    Block(Box<PreparedBlock>, Reply<BlockAccepted>),
+    /// A block of a series, which may share a write batch with the blocks that follow.
+    BatchedBlock(Box<PreparedBlock>, Reply<BlockAccepted>),
     Headers(Vec<BlockHeader>, Reply<HeadersAccepted>),
     Invalidate(BlockHash, Reply<()>),
     Reconsider(BlockHash, Reply<()>),
@@ -37,7 +38,9 @@ pub(super) enum Command {
 
 /// A cloneable handle for submitting blocks and commands to the chain and reading its state.
 ///
-/// The async methods are for tokio tasks. Their `…_blocking` variants are for OS threads.
+/// The async methods are for tokio tasks. Their `…_blocking` variants are for OS threads, and panic
+/// if called from an async runtime. A command fails with a [`SubmitError`] on rejection, storage
+/// failure or shutdown.
 #[derive(Clone)]
 pub struct ChainHandle {
     reader: ChainReader,
@@ -72,32 +75,6 @@ impl PendingBlockResult {
     }
 }
 
-macro_rules! command {
-    ($(#[$doc:meta])* $name:ident, $blocking:ident, $argument:ident: $type:ty => $variant:ident -> $response:ty) => {
-        $(#[$doc])*
-        ///
-        /// # Errors
-        /// A [`SubmitError`] on rejection, storage failure or shutdown.
-        pub async fn $name(&self, $argument: $type) -> Result<$response, SubmitError> {
-            let (reply, response) = oneshot::channel();
-            let command = Command::$variant($argument.into(), reply);
-            self.commands.send(command).await.map_err(|_| SubmitError::Stopped)?;
-            response.await.map_err(|_| SubmitError::Stopped)?
-        }
-
-        /// Blocking variant of the async method of the same name.
-        ///
-        /// # Errors
-        /// A [`SubmitError`] on rejection, storage failure or shutdown.
-        ///
-        /// # Panics
-        /// Panics if called from an async runtime.
-        pub fn $blocking(&self, $argument: $type) -> Result<$response, SubmitError> {
-            self.request_blocking(|reply| Command::$variant($argument.into(), reply))
-        }
-    };
-}
-
 impl ChainHandle {
     pub(super) fn new(
         shared: Arc<SharedState>,
@@ -106,6 +83,16 @@ impl ChainHandle {
         clock: Clock,
     ) -> Self {
         Self { reader: ChainReader::new(Arc::clone(&shared)), shared, commands, failure, clock }
+    }
+
+    /// Sends a command and waits for its response.
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(Reply<T>) -> Command,
+    ) -> Result<T, SubmitError> {
+        let (reply, response) = oneshot::channel();
+        self.commands.send(command(reply)).await.map_err(|_| SubmitError::Stopped)?;
+        response.await.map_err(|_| SubmitError::Stopped)?
     }
 
     fn request_blocking<T>(
@@ -126,7 +113,7 @@ impl ChainHandle {
         block: impl Into<Arc<Block>> + Send,
     ) -> Result<BlockAccepted, SubmitError> {
         let block = PreparedBlock::received(block.into());
-        self.send_prepared(block, false).await?.wait().await
+        self.request(|reply| Command::Block(Box::new(block), reply)).await
     }
 
     /// Submits a block that a running miner has found, and offers it as the [new
@@ -137,7 +124,7 @@ impl ChainHandle {
     ) -> Result<BlockAccepted, SubmitError> {
         block.fsync = Fsync::AfterResponse;
         self.shared.offer_new_block(&mut block, self.now());
-        self.send_prepared(block, false).await?.wait().await
+        self.request(|reply| Command::Block(Box::new(block), reply)).await
     }
 
     /// Blocking variant of [`Self::submit_block`].
@@ -161,7 +148,7 @@ impl ChainHandle {
         mut block: PreparedBlock,
     ) -> Result<BlockAccepted, SubmitError> {
         self.shared.offer_new_block(&mut block, self.now());
-        self.request_blocking(|reply| Command::Block(Box::new(block), false, reply))
+        self.request_blocking(|reply| Command::Block(Box::new(block), reply))
     }
 
     /// Fsyncs all accepted blocks. Needed if a series of blocks with
@@ -176,20 +163,24 @@ impl ChainHandle {
         self.request_blocking(Command::Sync)
     }
 
-    /// Queues a block without waiting for its result. If `more` blocks follow, they may share a write.
+    /// Queues a block without waiting for its result. With `more_follow`, it may share a write
+    /// batch with the next blocks.
     pub async fn send_prepared(
         &self,
         block: PreparedBlock,
-        more: bool,
+        more_follow: bool,
     ) -> Result<PendingBlockResult, SubmitError> {
         let (reply, response) = oneshot::channel();
-        let command = Command::Block(Box::new(block), more, reply);
-        let sent = self.commands.send(command).await;
-        sent.map_err(|_| SubmitError::Stopped)?;
+        let command = if more_follow {
+            Command::BatchedBlock(Box::new(block), reply)
+        } else {
+            Command::Block(Box::new(block), reply)
+        };
+        self.commands.send(command).await.map_err(|_| SubmitError::Stopped)?;
         Ok(PendingBlockResult(response))
     }
 
-    /// Queues a prepared block that more will follow, without waiting for its result.
+    /// Queues one of a series of prepared blocks, without waiting for its result.
     ///
     /// # Errors
     /// [`SubmitError::Stopped`].
@@ -201,28 +192,55 @@ impl ChainHandle {
         block: PreparedBlock,
     ) -> Result<PendingBlockResult, SubmitError> {
         let (reply, response) = oneshot::channel();
-        let command = Command::Block(Box::new(block), true, reply);
-        let sent = self.commands.blocking_send(command);
-        sent.map_err(|_| SubmitError::Stopped)?;
+        let command = Command::BatchedBlock(Box::new(block), reply);
+        self.commands.blocking_send(command).map_err(|_| SubmitError::Stopped)?;
         Ok(PendingBlockResult(response))
     }
 
-    command! {
-        /// Validates and stores headers in order. Each needs a known parent.
-        submit_headers, submit_headers_blocking, headers: Vec<BlockHeader> => Headers -> HeadersAccepted
+    /// Validates and stores headers in order. Each needs a known parent.
+    pub async fn submit_headers(
+        &self,
+        headers: Vec<BlockHeader>,
+    ) -> Result<HeadersAccepted, SubmitError> {
+        self.request(|reply| Command::Headers(headers, reply)).await
     }
-    command! {
-        /// Marks a block invalid (`invalidateblock`).
-        invalidate_block, invalidate_block_blocking, hash: BlockHash => Invalidate -> ()
+
+    /// Blocking variant of [`Self::submit_headers`].
+    pub fn submit_headers_blocking(
+        &self,
+        headers: Vec<BlockHeader>,
+    ) -> Result<HeadersAccepted, SubmitError> {
+        self.request_blocking(|reply| Command::Headers(headers, reply))
     }
-    command! {
-        /// Clears the invalid flag of a block, its ancestors and its descendants
-        /// (`reconsiderblock`).
-        reconsider_block, reconsider_block_blocking, hash: BlockHash => Reconsider -> ()
+
+    /// Marks a block invalid (`invalidateblock`).
+    pub async fn invalidate_block(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request(|reply| Command::Invalidate(hash, reply)).await
     }
-    command! {
-        /// Prefers a block to all others of equal work (`preciousblock`).
-        prefer_block, prefer_block_blocking, hash: BlockHash => Prefer -> ()
+
+    /// Blocking variant of [`Self::invalidate_block`].
+    pub fn invalidate_block_blocking(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request_blocking(|reply| Command::Invalidate(hash, reply))
+    }
+
+    /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
+    pub async fn reconsider_block(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request(|reply| Command::Reconsider(hash, reply)).await
+    }
+
+    /// Blocking variant of [`Self::reconsider_block`].
+    pub fn reconsider_block_blocking(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request_blocking(|reply| Command::Reconsider(hash, reply))
+    }
+
+    /// Prefers a block to all others of equal work (`preciousblock`).
+    pub async fn prefer_block(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request(|reply| Command::Prefer(hash, reply)).await
+    }
+
+    /// Blocking variant of [`Self::prefer_block`].
+    pub fn prefer_block_blocking(&self, hash: BlockHash) -> Result<(), SubmitError> {
+        self.request_blocking(|reply| Command::Prefer(hash, reply))
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed. Does not
@@ -234,8 +252,8 @@ impl ChainHandle {
         self.shared.check_header(header, self.now())
     }
 
-    /// Watches the latest block that was submitted locally on top of the tip, from before the chain
-    /// thread has it. Its inputs are not checked, so it may prove invalid.
+    /// Watches the latest block that was submitted locally on top of the tip. The block appears
+    /// here before the chain thread has it. Its inputs are not checked, so it may prove invalid.
     pub fn new_block(&self) -> watch::Receiver<Option<Arc<CheckedBlock>>> {
         self.shared.new_block.subscribe()
     }

@@ -24,7 +24,7 @@ use quarry_core::util::limits::small_in_unit_tests;
 
 use super::block_index::BlockIndex;
 use super::connect::{
-    CoinsView, ConnectEffects, ConnectError, missing, put_connected, put_hints,
+    CoinsView, ConnectEffects, ConnectError, changed_coin_count, missing, put_connected, put_hints,
     validate_for_connect,
 };
 use super::engine::{BlockAccepted, Engine};
@@ -40,7 +40,8 @@ use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 /// more short-lived coins, but need about ten times their size in memory.
 const SEGMENT_BYTES: usize = 500_000;
 /// Number of coins spent or created at which a segment is committed. Each has three database
-/// entries, and blocks of many outputs would otherwise need much more memory than their size says.
+/// entries, and blocks of many outputs would otherwise need much more memory than their size
+/// suggests.
 const SEGMENT_COINS: usize = 7_000;
 /// Upper estimate of the size of a write batch per coin, with its index entries.
 const BATCH_BYTES_PER_COIN: usize = 300;
@@ -93,14 +94,22 @@ impl Segment {
             || self.coins >= SEGMENT_COINS
     }
 
-    /// An empty batch with room for this segment. The chain thread allocates all of them, because
-    /// glibc would retain that much memory for each other thread.
+    /// Appends a block whose changes to the UTXO set are `diff`.
+    fn push(&mut self, staged: Staged, diff: &UtxoDiff) {
+        self.bytes += staged.checked.encoded_len();
+        self.coins += changed_coin_count(diff);
+        self.diff.merge(diff);
+        self.blocks.push(staged);
+    }
+
+    /// An empty batch with capacity for this segment. Call it on the chain thread, because glibc
+    /// would retain that much memory for each thread that allocates a batch.
     fn empty_batch<'s>(&self, shared: &'s SharedState) -> Batch<'s> {
         // Hints and undo data are smaller than their block.
         let capacity = 2 * self.bytes + self.coins * BATCH_BYTES_PER_COIN;
         let mut batch = shared.store.batch_with_capacity(capacity);
-        let transactions = self.blocks.iter().map(|it| it.checked.txids().len());
-        batch.reserve_indexes(self.coins, transactions.sum());
+        let tx_count = self.blocks.iter().map(|staged| staged.checked.txids().len()).sum();
+        batch.reserve_indexes(self.coins, tx_count);
         batch
     }
 
@@ -110,28 +119,54 @@ impl Segment {
         mut batch: Batch<'s>,
         before: CoinStats,
     ) -> Result<Encoded<'s>, StorageError> {
-        let (mut tip, mut height) = (before.tip, before.height);
+        let mut tip = before.tip;
+        let mut height = before.height;
         for staged in &mut self.blocks {
-            (tip, height) = (staged.checked.hash(), staged.record.height);
+            tip = staged.checked.hash();
+            height = staged.record.height;
             batch.put_body(&tip, height, &staged.block.take_raw());
             put_connected(&mut batch, &staged.checked, &staged.undo, &staged.record);
         }
         batch.encode_indexes();
-        let stats = before.after(&self.diff, tip, height);
-        let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
+        let stats = before
+            .after(&self.diff, tip, height)
+            .ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
         batch.apply(&self.diff, &stats);
         Ok(Encoded { batch, stats })
     }
 
+    /// Encodes the segment on the thread `chain-batch`, while this thread runs `work`. Returns both
+    /// results. The first is `None` if the segment is empty or the thread cannot be spawned.
+    fn encode_during<'s, T>(
+        &mut self,
+        batch: Batch<'s>,
+        before: CoinStats,
+        work: impl FnOnce() -> T,
+    ) -> (Option<Result<Encoded<'s>, StorageError>>, T) {
+        if self.blocks.is_empty() {
+            return (None, work());
+        }
+        thread::scope(|scope| {
+            let encoder = thread::Builder::new()
+                .name("chain-batch".into())
+                .spawn_scoped(scope, || self.encode(batch, before));
+            let output = work();
+            let encoded = match encoder {
+                Ok(encoder) => Some(encoder.join().unwrap_or_else(|panic| resume_unwind(panic))),
+                Err(_) => None,
+            };
+            (encoded, output)
+        })
+    }
+
     /// Waits for the verification of the segment's scripts.
     fn has_valid_scripts(&self) -> bool {
-        let mut scripts = self.blocks.iter().flat_map(|staged| &staged.scripts);
-        scripts.all(|scripts| scripts.wait().is_ok())
+        self.blocks.iter().flat_map(|staged| &staged.scripts).all(|scripts| scripts.wait().is_ok())
     }
 
     /// Sends each submitter the result of the segment's commit, and returns that result.
     fn respond(self, written: Result<(), StorageError>) -> Result<(), StorageError> {
-        // A submitter waits for its first block first, so in this order it wakes only once.
+        // A submitter waits for its blocks in order. Responding in reverse wakes it only once.
         for staged in self.blocks.into_iter().rev() {
             let height = staged.record.height;
             let result = written.clone().map(|()| BlockAccepted::NewTip { height });
@@ -153,8 +188,7 @@ impl<'s> IbdPipeline<'s> {
 
     /// Hash of the last staged block.
     pub(super) fn last(&self) -> Option<BlockHash> {
-        let last = self.staged().next_back();
-        last.map(|staged| staged.checked.hash())
+        self.staged().next_back().map(|staged| staged.checked.hash())
     }
 
     fn staged(&self) -> impl DoubleEndedIterator<Item = &Staged> {
@@ -162,15 +196,17 @@ impl<'s> IbdPipeline<'s> {
         full.chain(&self.open.blocks)
     }
 
-    /// Stages a block of a series. If it needs the single-block path, returns it and changes nothing.
-    pub(crate) fn stage(
+    /// Stages a block of a series. If it needs the single-block path, returns it and changes
+    /// nothing.
+    pub(super) fn stage(
         &mut self,
         engine: &mut Engine,
         block: PreparedBlock,
         reply: Reply<BlockAccepted>,
         now: u64,
     ) -> Result<Option<NotStaged>, StorageError> {
-        let (shared, mut block) = (self.shared, block.defer_sync());
+        let shared = self.shared;
+        let mut block = block.defer_sync();
         let block_index = shared.block_index();
         let Some((record, is_new)) = self.stageable_record(&block_index, &block, now) else {
             return Ok(Some((block, reply)));
@@ -178,6 +214,7 @@ impl<'s> IbdPipeline<'s> {
         let Ok(checked) = shared.check_body(&block_index, &mut block) else {
             return Ok(Some((block, reply)));
         };
+
         let changes: Vec<&UtxoDiff> = std::iter::once(&self.open.diff)
             .chain(self.full.as_ref().map(|(segment, _)| &segment.diff))
             .collect();
@@ -191,7 +228,7 @@ impl<'s> IbdPipeline<'s> {
             block.offered_hints(),
             Urgency::Batched,
         );
-        let effects = match validated {
+        let ConnectEffects { diff, undo, scripts } = match validated {
             Ok(effects) => effects,
             Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
             Err(ConnectError::Storage(error)) => {
@@ -200,20 +237,18 @@ impl<'s> IbdPipeline<'s> {
             }
         };
         drop(block_index);
+
         if is_new {
             self.insert_header(engine, &checked, &record);
         }
-        let ConnectEffects { diff, undo, scripts } = effects;
         let record = HeaderRecord { tx_count: u32::try_from(checked.txids().len()).ok(), ..record };
-        let segment = &mut self.open;
-        segment.bytes += checked.encoded_len();
-        segment.coins += diff.created().size_hint().0 + diff.spent().size_hint().0;
-        segment.diff.merge(&diff);
-        // The spent coins have just been looked up, so their entries are in the processor's cache.
+        self.open.push(Staged { block, checked, record, undo, scripts, reply }, &diff);
+        // The spent coins have just been looked up, so their entries are in the CPU cache.
         engine.coins.apply(&diff);
-        segment.blocks.push(Staged { block, checked, record, undo, scripts, reply });
-        if segment.is_full() {
-            // In a batch with the next segment's checks, its last ones would delay its commit.
+
+        if self.open.is_full() {
+            // Start the segment's last script checks now. If they waited to share a batch with
+            // those of the next segment, they would delay this segment's commit.
             shared.scripts.flush();
             self.advance(engine, now)?;
         }
@@ -230,17 +265,17 @@ impl<'s> IbdPipeline<'s> {
     ) -> Option<(HeaderRecord, bool)> {
         let header = &block.block().header;
         let hash = block.hash();
-        let active = block_index.tip().0;
-        let tip = self.last().unwrap_or(active);
-        if header.prev_block != tip || block_index.best_candidate() != Some(active) {
+        let active_tip = block_index.tip_hash();
+        let staged_tip = self.last().unwrap_or(active_tip);
+        if header.prev_block != staged_tip || block_index.best_candidate() != Some(active_tip) {
             return None;
         }
         let (record, is_new) = match block_index.get_header(&hash, header) {
-            Some(known) if block_index.awaits_body(&hash) => (known, false),
+            Some(record) if block_index.awaits_body(&hash) => (record, false),
             Some(_) => return None,
             None => {
-                let effects = self.shared.validate_header(block_index, header, &hash, now);
-                (effects.ok()?, true)
+                let record = self.shared.validate_header(block_index, header, &hash, now).ok()?;
+                (record, true)
             }
         };
         let received = block_index.next_received() + self.staged().count() as u64;
@@ -262,7 +297,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     /// Commits all staged blocks.
-    pub(crate) fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
+    pub(super) fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
         while !self.is_empty() {
             self.advance(engine, now)?;
         }
@@ -270,37 +305,37 @@ impl<'s> IbdPipeline<'s> {
         Ok(())
     }
 
-    /// Commits the full segment, and puts the open one in its place. If a script of the full segment
-    /// fails, all staged blocks are resubmitted one at a time.
+    /// Commits the full segment, and puts the open one in its place. If a script of the full
+    /// segment fails, all staged blocks are resubmitted one at a time.
     fn advance(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
-        let (shared, mut open) = (self.shared, std::mem::take(&mut self.open));
-        let mut next = None;
-        if let Some((mut full, encoded)) = self.full.take() {
-            let (batch, before) = (open.empty_batch(shared), encoded.stats);
-            let written = thread::scope(|scope| {
-                let thread = thread::Builder::new().name("chain-batch".into());
-                let encoding = (!open.blocks.is_empty())
-                    .then(|| thread.spawn_scoped(scope, || open.encode(batch, before)));
-                let is_valid = full.has_valid_scripts();
-                let written = is_valid.then(|| write(engine, encoded, &full.blocks));
-                // Without a thread, the segment is encoded below.
-                if let Some(Ok(encoding)) = encoding {
-                    next = Some(encoding.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        let shared = self.shared;
+        let mut open = std::mem::take(&mut self.open);
+        let mut encoded_open = None;
+        if let Some((mut full, encoded_full)) = self.full.take() {
+            let batch = open.empty_batch(shared);
+            let (encoded, written) = open.encode_during(batch, encoded_full.stats, || {
+                if full.has_valid_scripts() {
+                    Some(commit_blocks(engine, encoded_full, &full.blocks))
+                } else {
+                    None
                 }
-                written
             });
+            encoded_open = encoded;
             let Some(written) = written else {
                 engine.coins.clear();
                 full.blocks.extend(open.blocks);
                 return resubmit_individually(engine, full.blocks, now);
             };
-            // New tables of this size would cost a page fault for every fifty coins.
+            // Reuse the diff's hash tables: new ones would cost a page fault for every fifty coins.
             self.open.diff = std::mem::take(&mut full.diff);
             self.open.diff.clear();
             full.respond(written)?;
         }
+
         if !open.blocks.is_empty() {
-            match next.unwrap_or_else(|| open.encode(open.empty_batch(shared), engine.stats)) {
+            let encoded_open =
+                encoded_open.unwrap_or_else(|| open.encode(open.empty_batch(shared), engine.stats));
+            match encoded_open {
                 Ok(encoded) => self.full = Some((open, encoded)),
                 Err(error) => return open.respond(Err(error)),
             }
@@ -311,19 +346,24 @@ impl<'s> IbdPipeline<'s> {
 
 /// Commits blocks whose scripts are verified and publishes their events. The caller responds to the
 /// submitters.
-fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result<(), StorageError> {
+fn commit_blocks(
+    engine: &mut Engine,
+    encoded: Encoded<'_>,
+    blocks: &[Staged],
+) -> Result<(), StorageError> {
     let shared = Arc::clone(engine.shared());
     let Encoded { mut batch, stats } = encoded;
     for staged in blocks {
         // The transactions stay out of the signature cache: these blocks are rarely disconnected.
         if let Some(scripts) = &staged.scripts {
-            let (hash, height) = (staged.checked.hash(), staged.record.height);
-            put_hints(&mut batch, &shared, &hash, height, scripts);
+            put_hints(&mut batch, &shared, &staged.checked.hash(), staged.record.height, scripts);
         }
     }
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
-    let durability = engine.durability(count, true);
+    let may_defer_sync = true;
+    let durability = engine.durability(count, may_defer_sync);
     shared.store.commit(batch, durability)?;
+
     // Update the block index immediately: until then, it disagrees with the database.
     let mut block_index = shared.block_index_mut();
     let hashes: Vec<BlockHash> = blocks.iter().map(|staged| staged.checked.hash()).collect();
@@ -338,13 +378,16 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
     block_index.set_active(engine.stats.height, &hashes);
     shared.publish_view(&block_index);
     engine.stats = stats;
-    shared.events.publish_connected(blocks.iter().map(|staged| {
-        let height = staged.record.height;
-        (staged.block.seen(height), height, staged.checked.clone())
-    }));
+
+    // Publish before releasing the lock. A reader that sees the new tip must find its events, or a
+    // wallet would pay from the old tip.
+    let connected = blocks
+        .iter()
+        .map(|staged| (staged.block.seen(staged.record.height), staged.checked.clone()));
+    shared.events.publish_connected(connected);
     engine.publish(ChainEvent::TipChanged { hash: stats.tip, height: stats.height });
-    // A reader of the new tip must find its events, or a wallet would pay from the old tip.
     drop(block_index);
+
     engine.archive_old_blocks()
 }
 
@@ -355,7 +398,7 @@ fn resubmit_individually(
     now: u64,
 ) -> Result<(), StorageError> {
     let shared = Arc::clone(engine.shared());
-    // Their headers are in the block index but not on disk. Store them first, because a stored
+    // The headers are in the block index but not on disk. Store them first, because a stored
     // header needs a stored parent.
     let mut batch = shared.store.batch();
     for staged in &blocks {
@@ -365,6 +408,7 @@ fn resubmit_individually(
         }
     }
     shared.store.commit(batch, Durability::Buffered)?;
+
     for staged in blocks {
         let result = engine.accept_block(staged.block, now);
         let failure = result.clone().err();

@@ -1,5 +1,5 @@
-//! Owns the chain: fork choice, block connection and disconnection, initial block download (IBD), and
-//! the database with the UTXO set. This is the only crate that uses RocksDB.
+//! Owns the chain: fork choice, block connection and disconnection, initial block download (IBD),
+//! and the database with the UTXO set. This is the only crate that uses RocksDB.
 //!
 //! [`open`] spawns the OS thread `chain`, the only writer of the block index and the database,
 //! which runs until [`ChainHandle::stop`]. Other components submit headers and blocks through a

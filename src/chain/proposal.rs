@@ -11,6 +11,7 @@ use quarry_core::consensus::{
 };
 use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint};
 
+use super::block_index::BlockIndex;
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
 use super::script_pool::Urgency;
@@ -70,25 +71,17 @@ impl SharedState {
         let mut block = PreparedBlock::received(Arc::new(block));
         let header = block.block().header;
         let parent = header.prev_block;
-        let (context, checked) = {
-            let block_index = self.block_index();
-            if let Some(record) = block_index.get(&block.hash()) {
-                return Err(match record.state {
-                    _ if block_index.is_invalid(&block.hash()) => ProposalError::DuplicateInvalid,
-                    BodyState::Connected => ProposalError::Duplicate,
-                    BodyState::HeaderOnly | BodyState::Stored | BodyState::Invalid => {
-                        ProposalError::DuplicateInconclusive
-                    }
-                });
-            }
-            if block_index.tip().0 != parent {
-                return Err(ProposalError::NotOnTip);
-            }
-            let context = block_index.parent_context(&parent);
-            let context = context.ok_or(ProposalError::NotOnTip)?;
-            check_header_contextual(&self.spec, &header, &context, now)?;
-            (context, self.check_body(&block_index, &mut block)?)
-        };
+
+        let block_index = self.block_index();
+        check_not_duplicate(&block_index, &block.hash())?;
+        if block_index.tip_hash() != parent {
+            return Err(ProposalError::NotOnTip);
+        }
+        let context = block_index.parent_context(&parent).ok_or(ProposalError::NotOnTip)?;
+        check_header_contextual(&self.spec, &header, &context, now)?;
+        let checked = self.check_body(&block_index, &mut block)?;
+        drop(block_index);
+
         let coins = self.coins_of_tip(&checked, &parent)?;
         self.connect_proposal(&checked, &context, &coins)
     }
@@ -105,8 +98,11 @@ impl SharedState {
         }
         let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
         let coins = view.snapshot.coins(&outpoints)?;
-        let found = outpoints.into_iter().zip(coins);
-        Ok(found.filter_map(|(outpoint, coin)| Some((outpoint, coin?))).collect())
+        Ok(outpoints
+            .into_iter()
+            .zip(coins)
+            .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
+            .collect())
     }
 
     fn connect_proposal(
@@ -126,9 +122,24 @@ impl SharedState {
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);
         let effect = connect_block(&self.spec, block, &context, coins, &is_verified)?;
-        match self.scripts.verify(block, effect.script_checks, None, Urgency::Now) {
-            None => Ok(()),
-            Some(scripts) => Ok(scripts.wait()?),
+        let hints = None;
+        if let Some(scripts) = self.scripts.verify(block, effect.script_checks, hints, Urgency::Now)
+        {
+            scripts.wait()?;
         }
+        Ok(())
+    }
+}
+
+fn check_not_duplicate(block_index: &BlockIndex, hash: &BlockHash) -> Result<(), ProposalError> {
+    let Some(record) = block_index.get(hash) else {
+        return Ok(());
+    };
+    if block_index.is_invalid(hash) {
+        Err(ProposalError::DuplicateInvalid)
+    } else if record.state == BodyState::Connected {
+        Err(ProposalError::Duplicate)
+    } else {
+        Err(ProposalError::DuplicateInconclusive)
     }
 }

@@ -27,9 +27,18 @@ use crate::storage::{HistoryEntry, StorageError, Store, StoredBlock};
 /// Number of consecutive hashes at the start of a block locator, before the step size doubles.
 const LOCATOR_DENSE: u32 = 10;
 
-/// Bytes of old blocks that are read for the headers of one response. Reading small blocks in order
-/// is faster than looking up their headers, but reading large ones is slower.
-fn header_scan_bytes() -> usize {
+/// Largest gap between two heights that a scan of headers steps over. A larger gap costs more than
+/// a new seek.
+const MAX_HEADER_GAP: u32 = 32;
+/// Largest gap between two heights that a scan of blocks steps over. A larger gap costs more than a
+/// lookup.
+const MAX_BLOCK_GAP: u32 = 4;
+/// Up to this many blocks are looked up one by one, which costs less than the seek of a scan.
+const MAX_BLOCK_LOOKUPS: usize = 4;
+
+/// Maximum bytes of old blocks scanned for the headers of one response. Reading small blocks in
+/// order is faster than looking up their headers, but reading large ones is slower.
+fn max_header_scan_bytes() -> usize {
     small_in_unit_tests(2 << 20, 1 << 10)
 }
 
@@ -63,8 +72,9 @@ impl ChainReader {
         Self { view: None, shared }
     }
 
-    /// Returns a reader whose active chain, coins, address histories, transactions and undo data stay
-    /// at the current tip. Hold it for one query, because the database keeps that state meanwhile.
+    /// Returns a reader whose active chain, coins, address histories, transactions and undo data
+    /// stay at the current tip. Hold it for one query, because the database keeps that state
+    /// meanwhile.
     pub fn view(&self) -> Self {
         Self {
             view: Some(self.view.clone().unwrap_or_else(|| self.shared.view())),
@@ -80,9 +90,9 @@ impl ChainReader {
         &self.shared.store
     }
 
-    /// The store for all that depends on the tip. Headers and bodies do not.
+    /// The store for data that depends on the tip, which headers and bodies do not.
     fn chainstate(&self) -> &Store {
-        self.view.as_ref().map_or(self.store(), |it| &it.snapshot)
+        self.view.as_ref().map_or(self.store(), |view| &view.snapshot)
     }
 
     fn active_at(&self, block_index: &BlockIndex, height: u32) -> Option<BlockHash> {
@@ -109,18 +119,18 @@ impl ChainReader {
     /// they all saw the same chain.
     #[doc(hidden)]
     pub fn tip_change_count(&self) -> u64 {
-        self.shared.block_index().change_counts().0
+        self.shared.block_index().tip_change_count()
     }
 
     /// Number of tip updates since startup that disconnected blocks. If it is equal before and
     /// after a series of queries, the chain only grew in between.
     pub fn rollback_count(&self) -> u64 {
-        self.shared.block_index().change_counts().1
+        self.shared.block_index().rollback_count()
     }
 
     /// The valid header with the most work; its body may be missing.
     pub fn best_header(&self) -> HeaderInfo {
-        let hash = self.shared.block_index().best_header().0;
+        let (hash, _) = self.shared.block_index().best_header();
         self.header_info(&hash).expect("headers are never removed from the block index")
     }
 
@@ -176,10 +186,13 @@ impl ChainReader {
 
     /// Returns up to `count` headers that end at the tip, oldest first, without the genesis block.
     pub fn recent_headers(&self, count: usize) -> Vec<BlockHeader> {
-        let parent = |info: &HeaderInfo| self.header_info(&info.header.prev_block);
-        let chain = std::iter::successors(self.header_info(&self.tip().hash), parent);
-        let chain = chain.take_while(|info| info.height > 0).take(count);
-        let mut headers: Vec<_> = chain.map(|info| info.header).collect();
+        let tip = self.header_info(&self.tip().hash);
+        let mut headers: Vec<_> =
+            std::iter::successors(tip, |info| self.header_info(&info.header.prev_block))
+                .take_while(|info| info.height > 0)
+                .take(count)
+                .map(|info| info.header)
+                .collect();
         headers.reverse();
         headers
     }
@@ -192,23 +205,25 @@ impl ChainReader {
     /// Reads the height, hash and timestamp of the active chain's blocks at `heights`, which must
     /// ascend. For many blocks, this is much faster than a lookup by hash for each.
     pub fn block_times(&self, heights: &[u32]) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
-        /// Stepping over more headers than this costs more than a new seek.
-        const MAX_GAP: u32 = 32;
-        let (mut blocks, tip) = (Vec::new(), self.tip().height);
-        for run in heights.chunk_by(|low, high| high - low <= MAX_GAP) {
-            let headers = self.store().headers_at(run[0]..run[run.len() - 1] + 1);
-            let headers: Vec<_> = headers.collect::<Result<_, _>>()?;
-            for rivals in headers.chunk_by(|one, next| one.height == next.height) {
-                let height = rivals[0].height;
-                if height > tip || run.binary_search(&height).is_err() {
+        let tip_height = self.tip().height;
+        let mut blocks = Vec::new();
+        for run in heights.chunk_by(|low, high| high - low <= MAX_HEADER_GAP) {
+            let headers: Vec<_> = self.store().headers_at(span_of(run)).try_collect()?;
+            for same_height in headers.chunk_by(|a, b| a.height == b.height) {
+                let height = same_height[0].height;
+                if height > tip_height || run.binary_search(&height).is_err() {
                     continue;
                 }
                 // The hash at an old height takes another read, and only a fork needs it.
-                let active = match rivals {
+                let active = match same_height {
                     [only] => Some(only),
-                    _ => rivals.iter().find(|it| self.hash_at(height) == Some(it.hash)),
+                    _ => {
+                        same_height.iter().find(|header| self.hash_at(height) == Some(header.hash))
+                    }
                 };
-                blocks.extend(active.map(|it| (height, it.hash, it.time)));
+                if let Some(header) = active {
+                    blocks.push((height, header.hash, header.time));
+                }
             }
         }
         Ok(blocks)
@@ -243,9 +258,9 @@ impl ChainReader {
         self.tips_from(0)
     }
 
-    /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
-    pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
-        self.shared.block_index().tips(lowest)
+    /// Like [`Self::tips`], but skips side branches that end below `min_height` at no cost.
+    pub fn tips_from(&self, min_height: u32) -> Vec<ChainTip> {
+        self.shared.block_index().tips(min_height)
     }
 
     /// A block locator for the active chain: hashes from the tip back to the genesis block,
@@ -253,7 +268,7 @@ impl ChainReader {
     pub fn locator(&self) -> Vec<BlockHash> {
         let block_index = self.shared.block_index();
         let mut locator = Vec::new();
-        let mut height = block_index.tip().1.height;
+        let mut height = block_index.tip_record().height;
         let mut step = 1_u32;
         while let Some(hash) = block_index.active_at(height) {
             locator.push(hash);
@@ -276,25 +291,18 @@ impl ChainReader {
         stop: &BlockHash,
         max: usize,
     ) -> Vec<BlockHeader> {
-        let (view, base) = (self.view(), self.shared.block_index().base());
-        let mut known = locator.iter().filter_map(|hash| view.header_info(hash));
-        let start = known.find(|it| it.in_active_chain).map_or(1, |it| it.height + 1);
-        let (mut headers, mut bytes) = (Vec::new(), 0);
-        let mut scanned = view
-            .old_blocks(start..base)
-            .map_while(|block| {
-                bytes += block.body.len();
-                let header = BlockHeader::from_bytes(block.body.get(..HEADER_LEN)?).ok()?;
-                (bytes <= header_scan_bytes()).then_some((block.hash, header))
-            })
-            .fuse();
+        let view = self.view();
+        let base = self.shared.block_index().base();
+        let fork_point = locator
+            .iter()
+            .filter_map(|hash| view.header_info(hash))
+            .find(|info| info.in_active_chain);
+        let start = fork_point.map_or(1, |info| info.height + 1);
+
+        let mut scanned = view.scan_old_headers(start..base);
+        let mut headers = Vec::new();
         for height in (start..).take(max) {
-            let look_up = || {
-                let block_index = self.shared.block_index();
-                let hash = view.active_at(&block_index, height)?;
-                Some((hash, block_index.get(&hash)?.header))
-            };
-            let Some((hash, header)) = scanned.next().or_else(look_up) else {
+            let Some((hash, header)) = scanned.next().or_else(|| view.active_header(height)) else {
                 break;
             };
             headers.push(header);
@@ -305,11 +313,37 @@ impl ChainReader {
         headers
     }
 
+    /// Reads the headers at archived `heights` from their blocks. Ends early at an unreadable
+    /// block, or after [`max_header_scan_bytes`].
+    fn scan_old_headers(
+        &self,
+        heights: Range<u32>,
+    ) -> impl Iterator<Item = (BlockHash, BlockHeader)> {
+        let mut scanned_bytes = 0;
+        self.old_blocks(heights)
+            .map_while(move |block| {
+                scanned_bytes += block.body.len();
+                if scanned_bytes > max_header_scan_bytes() {
+                    return None;
+                }
+                let header = BlockHeader::from_bytes(block.body.get(..HEADER_LEN)?).ok()?;
+                Some((block.hash, header))
+            })
+            .fuse()
+    }
+
+    fn active_header(&self, height: u32) -> Option<(BlockHash, BlockHeader)> {
+        let block_index = self.shared.block_index();
+        let hash = self.active_at(&block_index, height)?;
+        Some((hash, block_index.get(&hash)?.header))
+    }
+
     /// Iterates over the archived blocks of the active chain, from the height of `first`. They are
-    /// all valid. It ends at a block that cannot be read, whose lookup then reports the cause.
+    /// all valid. The iterator ends at an unreadable block; a lookup of that block reports the
+    /// cause.
     pub fn old_blocks_from(&self, first: &BlockHash) -> impl Iterator<Item = StoredBlock> {
         let block_index = self.shared.block_index();
-        let start = block_index.get(first).map_or(u32::MAX, |it| it.height);
+        let start = block_index.get(first).map_or(u32::MAX, |record| record.height);
         self.old_blocks(start..block_index.base())
     }
 
@@ -323,24 +357,31 @@ impl ChainReader {
         &self,
         heights: &[u32],
     ) -> impl Iterator<Item = Result<(BlockHash, u32, Block), StorageError>> {
-        /// Stepping over more blocks than this costs more than a lookup, as does the seek for a
-        /// run that has no more blocks.
-        const FEW: u32 = 4;
-        let runs = heights.chunk_by(|low, high| high - low <= FEW);
-        runs.flat_map(move |run| {
-            if run.len() <= FEW as usize {
-                return Either::Left(run.iter().map(|height| self.active_block(*height)));
+        heights.chunk_by(|low, high| high - low <= MAX_BLOCK_GAP).flat_map(move |run| {
+            if run.len() <= MAX_BLOCK_LOOKUPS {
+                Either::Left(run.iter().map(|height| self.active_block(*height)))
+            } else {
+                Either::Right(self.scan_blocks(run))
             }
-            let range = run[0]..run[run.len() - 1] + 1;
-            let mut stored = range.clone().zip(self.chainstate().active_blocks(range));
-            Either::Right(run.iter().map(move |height| {
-                let found = stored.find(|it| it.0 == *height).and_then(|it| it.1.ok());
-                match found.map(|it| (it.hash, Block::from_bytes(&it.body))) {
-                    Some((hash, Ok(block))) => Ok((hash, *height, block)),
-                    // The lookup reports the cause.
-                    _ => self.active_block(*height),
-                }
-            }))
+        })
+    }
+
+    /// Reads the active chain's blocks at the ascending heights of `run` in one scan.
+    fn scan_blocks(
+        &self,
+        run: &[u32],
+    ) -> impl Iterator<Item = Result<(BlockHash, u32, Block), StorageError>> {
+        let heights = span_of(run);
+        let mut scan = heights.clone().zip(self.chainstate().active_blocks(heights));
+        run.iter().map(move |&height| {
+            if let Some((_, Ok(stored))) =
+                scan.find(|(scanned_height, _)| *scanned_height == height)
+                && let Ok(block) = Block::from_bytes(&stored.body)
+            {
+                return Ok((stored.hash, height, block));
+            }
+            // If the scan cannot read the block, a lookup reports the cause.
+            self.active_block(height)
         })
     }
 
@@ -474,8 +515,7 @@ impl ChainReader {
         before: Option<(u32, u32)>,
         count: usize,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
-        let entries = self.chainstate().each_history_before(hash, before);
-        entries.take(count).collect()
+        self.chainstate().each_history_before(hash, before).take(count).collect()
     }
 
     /// Counts the transactions in an address's history by scanning all of them.
@@ -492,11 +532,14 @@ impl ChainReader {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
-        let mut coins = self.chainstate().each_address_coin(hash);
-        coins.try_fold((0, 0), |(count, sum), coin| {
-            let (_, coin) = coin?;
-            Ok((count + 1, sum + u128::from(coin.value.units())))
-        })
+        let mut count = 0;
+        let mut total = 0;
+        for entry in self.each_address_coin(hash) {
+            let (_, coin) = entry?;
+            count += 1;
+            total += u128::from(coin.value.units());
+        }
+        Ok((count, total))
     }
 
     /// Looks up a confirmed transaction.
@@ -530,21 +573,22 @@ impl ChainReader {
         let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
             return Ok(None);
         };
-        let spends = |tx: &Transaction| {
-            let mut inputs = tx.inputs.iter();
-            inputs.any(|input| input.previous_output == *outpoint)
-        };
-        let newest = self.chainstate().each_history_before(&owner, None);
-        let mut searched = HashSet::new();
-        for entry in self.each_history_since(&owner, funding.height).interleave_shortest(newest) {
+
+        let newest_first = self.chainstate().each_history_before(&owner, None);
+        let oldest_first = self.each_history_since(&owner, funding.height);
+        let mut searched_heights = HashSet::new();
+        for entry in oldest_first.interleave_shortest(newest_first) {
             let (height, index, _) = entry?;
-            // A miner's address has a coinbase, which spends nothing, in millions of blocks.
-            if index == 0 || !searched.insert(height) {
+            // A coinbase spends nothing, and a miner's address has one in millions of blocks.
+            let is_coinbase = index == 0;
+            if is_coinbase || !searched_heights.insert(height) {
                 continue;
             }
             let (hash, _, block) = self.active_block(height)?;
-            if let Some((index, tx)) = (0..).zip(block.transactions).find(|it| spends(&it.1)) {
-                return Ok(Some(TxLocation { tx, block: hash, height, index }));
+            for (index, tx) in (0..).zip(block.transactions) {
+                if tx.inputs.iter().any(|input| input.previous_output == *outpoint) {
+                    return Ok(Some(TxLocation { tx, block: hash, height, index }));
+                }
             }
         }
         Ok(None)
@@ -580,4 +624,9 @@ impl ChainReader {
     pub fn coin_stats(&self) -> Result<CoinStats, StorageError> {
         Ok(self.chainstate().coin_stats()?.unwrap_or(CoinStats::EMPTY))
     }
+}
+
+/// The smallest range that contains `heights`, which must ascend and not be empty.
+fn span_of(heights: &[u32]) -> Range<u32> {
+    heights[0]..heights[heights.len() - 1] + 1
 }

@@ -25,29 +25,52 @@ use crate::storage::{BodyState, HeaderRecord, Store};
 pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
     pub store: Arc<Store>,
-    pub(crate) block_index: RwLock<BlockIndex>,
-    /// The tip, except that it stays behind while a large reorg passes through worse chains.
-    pub view: Mutex<Arc<View>>,
+    block_index: RwLock<BlockIndex>,
+    /// The view at the tip. It stays behind while a large reorg passes through chains with less
+    /// work.
+    view: Mutex<Arc<View>>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
     /// Set at shutdown: multi-block tip changes are then neither started nor continued.
-    pub(crate) is_shutting_down: AtomicBool,
+    pub is_shutting_down: AtomicBool,
     /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
-    pub(crate) manual_validity_changes: AtomicU64,
+    pub manual_validity_changes: AtomicU64,
     /// Counts the commits that have stored a block without connecting it.
-    pub(crate) side_commits: AtomicU64,
+    pub side_commits: AtomicU64,
     /// See [`ChainHandle::new_block`](super::ChainHandle::new_block).
-    pub(crate) new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
+    pub new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
 }
 
 impl SharedState {
+    /// Fails if the script verification threads cannot be spawned.
+    pub(super) fn new(
+        spec: Arc<ChainSpec>,
+        store: Arc<Store>,
+        block_index: BlockIndex,
+        events: EventLog,
+    ) -> std::io::Result<Self> {
+        Ok(Self {
+            view: Mutex::new(View::new(&store, &block_index)),
+            block_index: RwLock::new(block_index),
+            signatures: Arc::default(),
+            scripts: ScriptPool::start()?,
+            is_shutting_down: AtomicBool::new(false),
+            manual_validity_changes: AtomicU64::new(0),
+            side_commits: AtomicU64::new(0),
+            new_block: watch::Sender::default(),
+            spec,
+            store,
+            events,
+        })
+    }
+
     /// Readers must hold this lock only for lookups, never while waiting or reading a block.
-    pub(crate) fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
+    pub(super) fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
         self.block_index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
+    pub(super) fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
         self.block_index.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -55,16 +78,17 @@ impl SharedState {
         Arc::clone(&lock(&self.view))
     }
 
-    /// Moves the view to the tip. Call it with the write lock that has moved the tip, so that
-    /// a reader of either one also finds the other.
-    pub(crate) fn publish_view(&self, block_index: &BlockIndex) {
-        let new = View::new(&self.store, block_index);
-        // Releasing a snapshot takes RocksDB's mutex, for which readers must not wait.
-        let _old = std::mem::replace(&mut *lock(&self.view), new);
+    /// Moves the view to the tip. Call it while holding the write lock that has moved the tip, so
+    /// that readers find the new tip in both the block index and the view, or in neither.
+    pub(super) fn publish_view(&self, block_index: &BlockIndex) {
+        let new_view = View::new(&self.store, block_index);
+        // Drop the old view after the lock: releasing its snapshot takes RocksDB's mutex, for which
+        // readers must not wait.
+        let _old_view = std::mem::replace(&mut *lock(&self.view), new_view);
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed.
-    pub(crate) fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
+    pub(super) fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
         let hash = header.hash();
         let block_index = self.block_index();
         if block_index.get(&hash).is_some() {
@@ -73,7 +97,7 @@ impl SharedState {
         self.validate_header(&block_index, header, &hash, now).map(|_| ())
     }
 
-    pub(crate) fn validate_header(
+    pub(super) fn validate_header(
         &self,
         block_index: &BlockIndex,
         header: &BlockHeader,
@@ -102,43 +126,46 @@ impl SharedState {
         record: HeaderRecord,
     ) -> Option<ChainEvent> {
         let mut block_index = self.block_index_mut();
-        let before = block_index.best_header().1.chainwork;
+        let old_best_work = block_index.best_header_record().chainwork;
         block_index.insert(hash, record);
-        let height = record.height;
-        (block_index.best_header().1.chainwork > before)
-            .then_some(ChainEvent::HeadersAdvanced { height })
+        let has_advanced = block_index.best_header_record().chainwork > old_best_work;
+        has_advanced.then_some(ChainEvent::HeadersAdvanced { height: record.height })
     }
 
-    /// Offers a block for announcement if it extends the tip, and passes all checks that do not need
-    /// the UTXO set (Bitcoin Core's `NewPoWValidBlock`). As in Core, a parent has one such child.
-    pub(crate) fn offer_new_block(&self, block: &mut PreparedBlock, now: u64) {
+    /// Offers a block for announcement if it extends the tip, and passes all checks that do not
+    /// need the UTXO set (Bitcoin Core's `NewPoWValidBlock`). As in Core, only the first such child
+    /// of a parent is offered.
+    pub(super) fn offer_new_block(&self, block: &mut PreparedBlock, now: u64) {
         let header = block.block().header;
-        // The first check hashes the block, and so must not hold the lock of the block index.
+        // The first call of `block.check` hashes the block, so make it before locking the block
+        // index.
         let is_candidate = !block.is_sync_deferred()
             && header.prev_block == self.view().tip.hash
             && self.check_header(&header, now).is_ok()
             && block.check(&self.spec).is_ok();
         if is_candidate && let Ok(checked) = self.check_body(&self.block_index(), block) {
             self.new_block.send_if_modified(|latest| {
-                let parent = latest.as_ref().map(|it| it.block().header.prev_block);
-                let is_first = parent != Some(header.prev_block);
-                if is_first {
+                let latest_parent =
+                    latest.as_ref().map(|offered| offered.block().header.prev_block);
+                let is_first_child = latest_parent != Some(header.prev_block);
+                if is_first_child {
                     *latest = Some(Arc::new(checked));
                 }
-                is_first
+                is_first_child
             });
         }
     }
 
     /// Runs the block checks that do not need the UTXO set. The header must be validated already.
-    pub(crate) fn check_body(
+    pub(super) fn check_body(
         &self,
         block_index: &BlockIndex,
         block: &mut PreparedBlock,
     ) -> Result<CheckedBlock, RuleError> {
         let checked = block.check(&self.spec)?;
-        let context = block_index.parent_context(&block.block().header.prev_block);
-        let context = context.expect("the parent of a validated header is known");
+        let context = block_index
+            .parent_context(&block.block().header.prev_block)
+            .expect("the parent of a validated header is known");
         check_block_contextual(&checked, context.height + 1, context.median_time_past)?;
         Ok(checked)
     }

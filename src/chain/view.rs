@@ -41,24 +41,27 @@ pub(super) struct View {
     pub snapshot: Store,
     pub tip: Tip,
     /// The block index's count of rollbacks at that tip.
-    rollbacks: u64,
+    rollback_count: u64,
 }
 
 impl View {
-    /// Takes a snapshot. Only the chain thread knows when the database and the block index agree.
+    /// Takes a snapshot. Only the chain thread may call this, because only it knows when the
+    /// database and the block index agree.
     pub(super) fn new(store: &Store, block_index: &BlockIndex) -> Arc<Self> {
         Arc::new(Self {
             snapshot: store.snapshot(),
             tip: Tip::of(block_index),
-            rollbacks: block_index.change_counts().1,
+            rollback_count: block_index.rollback_count(),
         })
     }
 
     /// Whether the active chain has only grown since this view.
-    pub(crate) const fn is_prefix_of(&self, block_index: &BlockIndex) -> bool {
-        self.rollbacks == block_index.change_counts().1
+    pub(super) const fn is_prefix_of(&self, block_index: &BlockIndex) -> bool {
+        self.rollback_count == block_index.rollback_count()
     }
 
+    /// The hash of the block at `height` in this view's chain. `store` is the live database, which
+    /// rejects further writes if the snapshot cannot be read.
     pub(super) fn hash_at(
         &self,
         store: &Arc<Store>,
@@ -70,7 +73,8 @@ impl View {
         } else if self.is_prefix_of(block_index) {
             block_index.active_at(height)
         } else {
-            Archive(Arc::clone(store)).checked(self.snapshot.hash_at(height))?
+            let archive = Archive::new(Arc::clone(store));
+            archive.ok_or_reject_writes(self.snapshot.hash_at(height)).flatten()
         }
     }
 }

@@ -82,14 +82,16 @@ pub fn open(
         .map_err(|error| to_chain_error(error, path, &spec))?;
     let engine = Engine::open(store, Arc::new(spec), EventLog::default(), options.sync_writes)?;
     let shared = Arc::clone(engine.shared());
-    let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
-    let (failed, failure) = watch::channel(None);
+
+    let (command_sender, command_receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let (failure_sender, failure_receiver) = watch::channel(None);
     let clock = Arc::clone(&options.clock);
     let thread = Builder::new()
         .name("chain".into())
-        .spawn(move || run(engine, queue, &clock, &failed))
+        .spawn(move || run(engine, command_receiver, &clock, &failure_sender))
         .map_err(ChainError::Thread)?;
-    Ok((ChainHandle::new(shared, commands, failure, options.clock), ChainWriter { thread }))
+    let handle = ChainHandle::new(shared, command_sender, failure_receiver, options.clock);
+    Ok((handle, ChainWriter { thread }))
 }
 
 /// Converts a storage error, adding the differing chain spec fields to a network mismatch.
@@ -108,20 +110,17 @@ fn run(
     mut engine: Engine,
     receiver: mpsc::Receiver<Command>,
     clock: &Clock,
-    failed: &watch::Sender<Option<StorageError>>,
+    failure_sender: &watch::Sender<Option<StorageError>>,
 ) -> Result<(), StorageError> {
     lower_priority(BACKGROUND_NICENESS);
     let shared = Arc::clone(engine.shared());
     let mut ibd = IbdPipeline::new(&shared);
-    let mut queue = Queue {
-        receiver,
-        taken: Vec::new(),
-        waker: Waker::from(Arc::new(Unpark(thread::current()))),
-    };
-    // The queue closes only after the failure is published.
-    process_commands(&mut engine, &mut ibd, &mut queue, clock).inspect_err(|failure| {
-        failed.send_replace(Some(failure.clone()));
-    })?;
+    let mut queue = Queue::new(receiver);
+    if let Err(failure) = process_commands(&mut engine, &mut ibd, &mut queue, clock) {
+        // Publish the failure before `queue` is dropped, which closes the command channel.
+        failure_sender.send_replace(Some(failure.clone()));
+        return Err(failure);
+    }
     engine.flush()
 }
 
@@ -133,20 +132,21 @@ fn process_commands(
 ) -> Result<(), StorageError> {
     loop {
         let is_idle = ibd.is_empty();
-        let sync_after = engine.has_unsynced().then_some(SYNC_AFTER);
-        let next = queue.next((!is_idle).then_some(BATCH_TIMEOUT).or(sync_after));
-        let now = clock();
-        let command = match next {
-            Some(Command::Block(block, true, reply)) => {
-                match ibd.stage(engine, *block, reply, now)? {
-                    Some((block, reply)) => Some(Command::Block(block.into(), true, reply)),
-                    None => continue,
-                }
-            }
-            other => other,
+        let timeout = if !is_idle {
+            Some(BATCH_TIMEOUT)
+        } else if engine.has_unsynced() {
+            Some(SYNC_AFTER)
+        } else {
+            None
         };
-        // A command that is not staged must see the current chain.
-        ibd.commit_all(engine, now)?;
+        let command = queue.next(timeout);
+        let now = clock();
+
+        // A timeout ends the series of staged blocks, and other commands must see the current
+        // chain.
+        if !matches!(command, Some(Command::BatchedBlock(..))) {
+            ibd.commit_all(engine, now)?;
+        }
         let Some(command) = command else {
             if is_idle {
                 engine.sync()?;
@@ -154,8 +154,11 @@ fn process_commands(
             continue;
         };
         match command {
-            Command::Block(block, _, reply) => accept_block(engine, *block, reply, now),
-            Command::Headers(list, reply) => respond(reply, engine.accept_headers(&list, now)),
+            Command::Block(block, reply) => accept_block(engine, *block, reply, now),
+            Command::BatchedBlock(block, reply) => stage_block(engine, ibd, *block, reply, now),
+            Command::Headers(headers, reply) => {
+                respond(reply, engine.accept_headers(&headers, now))
+            }
             Command::Invalidate(hash, reply) => respond(reply, engine.invalidate(&hash)),
             Command::Reconsider(hash, reply) => respond(reply, engine.reconsider(&hash)),
             Command::Prefer(hash, reply) => respond(reply, engine.prefer(&hash)),
@@ -167,7 +170,23 @@ fn process_commands(
     }
 }
 
-/// Accepts a block, and responds before or after the fsync, as the block says.
+/// Stages a block of a series. If it needs the single-block path, commits the staged blocks and
+/// then accepts it.
+fn stage_block(
+    engine: &mut Engine,
+    ibd: &mut IbdPipeline<'_>,
+    block: PreparedBlock,
+    reply: Reply<BlockAccepted>,
+    now: u64,
+) -> Result<(), StorageError> {
+    let Some((block, reply)) = ibd.stage(engine, block, reply, now)? else {
+        return Ok(());
+    };
+    ibd.commit_all(engine, now)?;
+    accept_block(engine, block, reply, now)
+}
+
+/// Accepts a block, and responds before or after the fsync, according to the block's [`Fsync`].
 fn accept_block(
     engine: &mut Engine,
     block: PreparedBlock,
@@ -175,12 +194,21 @@ fn accept_block(
     now: u64,
 ) -> Result<(), StorageError> {
     let fsync = block.fsync;
-    let accepted = engine.accept_block(block, now);
-    let mut sync = || engine.sync();
+    let result = engine.accept_block(block, now);
     match fsync {
-        Fsync::BeforeResponse => respond(reply, accepted.and_then(|it| Ok(sync().map(|()| it)?))),
-        Fsync::AfterResponse => respond(reply, accepted).and_then(|()| sync()),
-        Fsync::Deferred => respond(reply, accepted),
+        Fsync::BeforeResponse => {
+            if result.is_ok()
+                && let Err(error) = engine.sync()
+            {
+                return respond(reply, Err(error.into()));
+            }
+            respond(reply, result)
+        }
+        Fsync::AfterResponse => {
+            respond(reply, result)?;
+            engine.sync()
+        }
+        Fsync::Deferred => respond(reply, result),
     }
 }
 
@@ -197,27 +225,35 @@ impl Wake for Unpark {
 /// outside a runtime.
 struct Queue {
     receiver: mpsc::Receiver<Command>,
-    /// Received commands, newest first. Receiving one at a time would wake a waiting sender for each.
-    taken: Vec<Command>,
+    /// Received commands, newest first. Receiving one at a time would wake a waiting sender for
+    /// each.
+    received: Vec<Command>,
     waker: Waker,
 }
 
 impl Queue {
+    /// Creates a queue for the current thread.
+    fn new(receiver: mpsc::Receiver<Command>) -> Self {
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        Self { receiver, received: Vec::new(), waker }
+    }
+
     /// Returns `None` after the timeout. The loss of all senders counts as [`Command::Stop`].
     fn next(&mut self, timeout: Option<Duration>) -> Option<Command> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         loop {
-            if let Some(command) = self.taken.pop() {
+            if let Some(command) = self.received.pop() {
                 return Some(command);
             }
             let mut context = Context::from_waker(&self.waker);
-            match self.receiver.poll_recv_many(&mut context, &mut self.taken, QUEUE_CAPACITY) {
+            match self.receiver.poll_recv_many(&mut context, &mut self.received, QUEUE_CAPACITY) {
                 Poll::Ready(0) => return Some(Command::Stop),
-                Poll::Ready(_) => self.taken.reverse(),
-                Poll::Pending => match deadline.map(|at| at.checked_duration_since(Instant::now()))
-                {
-                    Some(Some(left)) => thread::park_timeout(left),
-                    Some(None) => return None,
+                Poll::Ready(_) => self.received.reverse(),
+                Poll::Pending => match deadline {
+                    Some(deadline) => {
+                        let time_left = deadline.checked_duration_since(Instant::now())?;
+                        thread::park_timeout(time_left);
+                    }
                     None => thread::park(),
                 },
             }

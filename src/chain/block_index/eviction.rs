@@ -23,8 +23,11 @@ impl Entry {
 }
 
 impl BlockIndex {
-    /// Builds the index from `archived` blocks in the archive and all other headers, lowest first.
-    /// Call [`BlockIndex::restore_active`] next. Fails with a header that does not fit its parent.
+    /// Builds the index from an archive of `archived` blocks and the `records` of all other
+    /// headers, lowest first. Call [`BlockIndex::restore_active`] next.
+    ///
+    /// # Errors
+    /// The hash of a header that does not connect to its parent, or that cannot be read.
     pub(crate) fn load(
         genesis: BlockHash,
         archive: Archive,
@@ -32,20 +35,26 @@ impl BlockIndex {
         records: Vec<(BlockHash, HeaderRecord)>,
     ) -> Result<Self, BlockHash> {
         let mut index = Self::new(genesis, Vec::new());
-        index.sides = archive.checked(archive.0.archived_sides()).ok_or(genesis)?;
+        let sides = archive.store().archived_sides();
+        index.sides = archive.ok_or_reject_writes(sides).ok_or(genesis)?;
         index.archive = Some(archive.clone());
+
+        // Both chains start at the highest archived block.
         if let Some(height) = archived.checked_sub(1) {
             let hash = archive.hash_at(height).unwrap_or_default();
             let root = index.known_entry(&hash).ok_or(hash)?.into_owned();
-            (index.active, index.best_headers) = (vec![hash], vec![hash]);
-            (index.base, index.len) = (height, archived as usize + index.sides.count);
+            index.active = vec![hash];
+            index.best_headers = vec![hash];
+            index.base = height;
+            index.len = archived as usize + index.sides.count;
             index.add_entry(hash, root);
         }
+
         for (hash, record) in records {
-            let fits = index.get(&record.header.prev_block).is_some_and(|parent| {
+            let connects = index.get(&record.header.prev_block).is_some_and(|parent| {
                 parent.height + 1 == record.height && parent.chainwork < record.chainwork
             });
-            if !fits && hash != genesis {
+            if !connects && hash != genesis {
                 return Err(hash);
             }
             index.add(hash, record);
@@ -53,33 +62,40 @@ impl BlockIndex {
         Ok(index)
     }
 
-    /// Looks up a block in memory, and then in the archive. An entry from there lists no children.
+    /// Looks up a block in memory, and then in the archive. An archived entry lists no children.
     pub(super) fn entry(&self, hash: &BlockHash) -> Option<Cow<'_, Entry>> {
         if let Some(entry) = self.entries.get(hash) {
             return Some(Cow::Borrowed(entry));
         }
-        let archive = self.archive.as_ref().filter(|_| self.base > 0)?;
-        let record = archive.checked(archive.0.header(hash))?;
-        self.archived_entry(hash, record.filter(|record| record.height < self.base)?)
+        if self.base == 0 {
+            return None;
+        }
+        let record = self.archive.as_ref()?.header(hash)?;
+        if record.height >= self.base {
+            return None;
+        }
+        self.archived_entry(hash, record).map(Cow::Owned)
     }
 
-    fn archived_entry(&self, hash: &BlockHash, record: HeaderRecord) -> Option<Cow<'_, Entry>> {
-        let (archive, height) = (self.archive.as_ref()?, record.height);
+    fn archived_entry(&self, hash: &BlockHash, record: HeaderRecord) -> Option<Entry> {
+        let archive = self.archive.as_ref()?;
+        let height = record.height;
         let may_be_side = self.sides.count > 0 && height < self.sides.below;
-        Some(Cow::Owned(if may_be_side && archive.hash_at(height)? != *hash {
-            let side = archive.checked(archive.0.side_summary(hash, height))?;
-            Entry::archived(record, side.block, Some(side.branch))
+        if may_be_side && archive.hash_at(height)? != *hash {
+            let side = archive.side_summary(hash, height)?;
+            Some(Entry::archived(record, side.block, Some(side.branch)))
         } else {
-            Entry::archived(record, archive.checked(archive.0.summary(height))?, None)
-        }))
+            Some(Entry::archived(record, archive.summary(height)?, None))
+        }
     }
 
     /// Like [`Self::entry`], for a block that is known to exist.
     pub(super) fn known_entry(&self, hash: &BlockHash) -> Option<Cow<'_, Entry>> {
-        self.entry(hash).or_else(|| {
-            let archive = self.archive.as_ref()?;
-            self.archived_entry(hash, archive.checked(archive.0.known_header(hash))?)
-        })
+        if let Some(entry) = self.entry(hash) {
+            return Some(entry);
+        }
+        let record = self.archive.as_ref()?.known_header(hash)?;
+        self.archived_entry(hash, record).map(Cow::Owned)
     }
 
     /// Brings a block into memory if it is only in the archive.
@@ -92,15 +108,17 @@ impl BlockIndex {
         }
     }
 
-    /// Brings all headers into memory from the point where the chain of `hash` leaves the active one.
-    /// Returns `false` if the archive cannot be read.
+    /// Brings all headers into memory from the point where the chain of `hash` leaves the active
+    /// one. Returns `false` if the archive cannot be read.
     pub(crate) fn load_fork(&mut self, hash: &BlockHash) -> bool {
-        let (shared, _) = self.path_to(&self.active, hash);
-        let (mut lowest, mut loaded) = (self.active[0], Vec::new());
-        let fork_height = shared.saturating_sub(1).min(self.base);
+        let (shared_len, _) = self.path_to(&self.active, hash);
+        let fork_height = shared_len.saturating_sub(1).min(self.base);
         if !self.load_sides(fork_height) {
             return false;
         }
+
+        let mut lowest = self.active[0];
+        let mut loaded = Vec::new();
         for _ in fork_height..self.base {
             let parent = self.entries[&lowest].record.header.prev_block;
             if !self.entries.contains_key(&parent) {
@@ -113,6 +131,7 @@ impl BlockIndex {
             loaded.push(parent);
             lowest = parent;
         }
+
         for chain in [&mut self.active, &mut self.best_headers] {
             chain.splice(..0, loaded.iter().rev().copied());
         }
@@ -120,22 +139,26 @@ impl BlockIndex {
         true
     }
 
-    /// Drops from memory what it can of the lowest `archived` blocks of the active chain, and of the
-    /// side branches beside them. No tip change may be in progress.
+    /// Drops the lowest `archived` blocks of the active chain from memory, and the side branches at
+    /// those heights, unless the index still needs them. No tip change may be in progress.
     pub(crate) fn evict(&mut self, archived: u32) -> Result<(), StorageError> {
-        let both = self.active.iter().zip(&self.best_headers);
-        let both = both.take(archived.saturating_sub(self.base) as usize);
-        // The highest of them stays, as the start of both chains.
-        let count = both.take_while(|(one, other)| one == other).skip(1).count();
-        for hash in self.active.drain(..count) {
+        let archived_in_both_chains = std::iter::zip(&self.active, &self.best_headers)
+            .take(self.len_in_memory(archived))
+            .take_while(|(active, best)| active == best)
+            .count();
+        // The highest of those blocks stays, as the start of both chains.
+        let evicted = archived_in_both_chains.saturating_sub(1);
+        for hash in self.active.drain(..evicted) {
+            // A fork point stays as long as its side branch is in memory.
             if self.entries[&hash].children.len() == 1 {
                 self.entries.remove(&hash);
             }
         }
-        self.best_headers.drain(..count);
-        self.base += u32::try_from(count).expect("heights are 32-bit");
+        self.best_headers.drain(..evicted);
+        self.base += u32::try_from(evicted).expect("heights are 32-bit");
         self.archive_sides()?;
-        // Return the memory of a download or a deep reorg.
+
+        // Free the spare capacity that a download or a deep reorg has left.
         if self.entries.capacity() > 4 * self.entries.len() {
             self.entries.shrink_to_fit();
             self.active.shrink_to_fit();

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use itertools::Itertools;
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{BlockHash, Work};
 
 use super::BlockIndex;
 use crate::storage::BodyState;
@@ -14,11 +14,15 @@ impl BlockIndex {
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
         self.load_side(hash);
         // If the tip loses work, a branch at any height may win.
-        if let Some(info) = self.describe(hash).filter(|info| info.in_active_chain)
-            && !(self.load_sides(0) && self.load_fork(&info.header.prev_block))
+        if let Some(info) = self.describe(hash)
+            && info.in_active_chain
         {
-            return;
+            let is_loaded = self.load_sides(0) && self.load_fork(&info.header.prev_block);
+            if !is_loaded {
+                return;
+            }
         }
+
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.record.state = BodyState::Invalid;
         }
@@ -37,19 +41,8 @@ impl BlockIndex {
         has_body: &mut dyn FnMut(&BlockHash) -> bool,
     ) -> Vec<BlockHash> {
         self.load_sides(0);
-        let mut subtree = match self.describe(hash) {
-            Some(info) if info.in_active_chain && info.height < self.base => {
-                self.marked_above(hash, info.height)
-            }
-            _ => self.subtree(hash),
-        };
-        let mut at = *hash;
-        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.invalid_ancestor) {
-            at = entry.record.header.prev_block;
-            subtree.push(at);
-        }
         let mut changed = Vec::new();
-        for hash in subtree {
+        for hash in self.reconsidered_with(hash) {
             if let Some(entry) = self.entries.get_mut(&hash)
                 && entry.record.state == BodyState::Invalid
             {
@@ -57,7 +50,8 @@ impl BlockIndex {
                     entry.record.state = BodyState::Stored;
                 } else {
                     entry.record.state = BodyState::HeaderOnly;
-                    (entry.record.received, entry.record.tx_count) = (None, None);
+                    entry.record.received = None;
+                    entry.record.tx_count = None;
                 }
                 changed.push(hash);
             }
@@ -65,6 +59,7 @@ impl BlockIndex {
         for hash in &changed {
             self.refresh_from(hash);
         }
+
         // Missing ancestor bodies may have arrived while the block was marked invalid.
         for hash in changed.clone() {
             for linked in self.link(&hash) {
@@ -77,42 +72,70 @@ impl BlockIndex {
         changed
     }
 
-    /// The descendants of an archived block that are marked invalid, parents first.
-    fn marked_above(&self, hash: &BlockHash, height: u32) -> Vec<BlockHash> {
-        let marked = self.entries.iter().filter(|(marked, entry)| {
-            entry.record.state == BodyState::Invalid && self.ancestor(marked, height) == Some(*hash)
-        });
-        let sorted = marked.map(|(hash, entry)| (entry.record.height, *hash)).sorted();
-        sorted.map(|(_, hash)| hash).collect()
+    /// The blocks whose invalid flags are cleared when `hash` is reconsidered: the block with its
+    /// descendants, and then its invalid ancestors.
+    fn reconsidered_with(&self, hash: &BlockHash) -> Vec<BlockHash> {
+        let mut blocks = match self.describe(hash) {
+            Some(info) if info.in_active_chain && info.height < self.base => {
+                self.invalid_descendants(hash, info.height)
+            }
+            _ => self.subtree(hash),
+        };
+        let mut current = *hash;
+        while let Some(entry) = self.entries.get(&current)
+            && entry.invalid_ancestor
+        {
+            current = entry.record.header.prev_block;
+            blocks.push(current);
+        }
+        blocks
+    }
+
+    /// The descendants of the archived block `root` that are marked invalid, parents first.
+    fn invalid_descendants(&self, root: &BlockHash, root_height: u32) -> Vec<BlockHash> {
+        self.entries
+            .iter()
+            .filter(|(_, entry)| entry.record.state == BodyState::Invalid)
+            .filter(|(hash, _)| self.ancestor(hash, root_height) == Some(*root))
+            .map(|(hash, entry)| (entry.record.height, *hash))
+            .sorted()
+            .map(|(_, hash)| hash)
+            .collect()
     }
 
     /// A block and its descendants, parents first. They must all be in memory.
-    fn subtree(&self, hash: &BlockHash) -> Vec<BlockHash> {
-        let mut found = vec![*hash];
-        let mut done = 0;
-        while let Some(next) = found.get(done) {
-            let children = self.entries.get(next).map(|entry| &*entry.children);
-            found.extend_from_slice(children.unwrap_or_default());
-            done += 1;
+    fn subtree(&self, root: &BlockHash) -> Vec<BlockHash> {
+        let mut subtree = vec![*root];
+        let mut visited = 0;
+        while let Some(hash) = subtree.get(visited) {
+            if let Some(entry) = self.entries.get(hash) {
+                subtree.extend_from_slice(&entry.children);
+            }
+            visited += 1;
         }
-        found
+        subtree
+    }
+
+    fn parent_of(&self, hash: &BlockHash) -> Option<BlockHash> {
+        self.get(hash).map(|record| record.header.prev_block)
     }
 
     /// Propagates a change of a block's validity to its descendants, the tip candidates and the
     /// header tips.
-    fn refresh_from(&mut self, hash: &BlockHash) {
-        let mut subtree = self.subtree(hash);
-        for below in &subtree {
-            let parent = self.get(below).map(|record| record.header.prev_block);
-            let bad = parent.is_some_and(|parent| self.is_invalid(&parent));
-            if let Some(entry) = self.entries.get_mut(below) {
-                entry.invalid_ancestor = bad;
+    fn refresh_from(&mut self, root: &BlockHash) {
+        let mut affected = self.subtree(root);
+        for hash in &affected {
+            let is_parent_invalid =
+                self.parent_of(hash).is_some_and(|parent| self.is_invalid(&parent));
+            if let Some(entry) = self.entries.get_mut(hash) {
+                entry.invalid_ancestor = is_parent_invalid;
             }
         }
-        subtree.extend(self.get(hash).map(|record| record.header.prev_block));
-        for one in &subtree {
-            self.update_candidate(one);
-            self.update_header_tip(one);
+        // The root's parent may have become a header tip, or ceased to be one.
+        affected.extend(self.parent_of(root));
+        for hash in &affected {
+            self.update_candidate(hash);
+            self.update_header_tip(hash);
         }
     }
 
@@ -121,12 +144,11 @@ impl BlockIndex {
         let Some(entry) = self.entries.get(hash) else {
             return;
         };
-        let end = (entry.record.chainwork, *hash);
-        let mut children = entry.children.iter();
-        if !entry.is_invalid() && children.all(|child| self.is_invalid(child)) {
-            self.header_tips.insert(end);
+        let tip = (entry.record.chainwork, *hash);
+        if !entry.is_invalid() && entry.children.iter().all(|child| self.is_invalid(child)) {
+            self.header_tips.insert(tip);
         } else {
-            self.header_tips.remove(&end);
+            self.header_tips.remove(&tip);
         }
     }
 
@@ -134,20 +156,23 @@ impl BlockIndex {
     /// active block being invalidated. Visits only blocks with that much work, however many
     /// branches end lower.
     fn restore_pruned_candidates(&mut self, hash: &BlockHash) {
-        let parent = self.get(hash).map(|record| record.header.prev_block);
-        let parent = parent.and_then(|parent| self.get(&parent));
-        let least = parent.map(|record| record.chainwork);
-        let ends = self.header_tips.iter().rev();
-        let ends = ends.take_while(|(work, _)| Some(*work) >= least);
-        let mut open: Vec<BlockHash> = ends.map(|(_, hash)| *hash).collect();
-        let mut seen = HashSet::new();
-        while let Some(hash) = open.pop() {
-            let record = self.get(&hash);
-            if let Some(record) = record.filter(|record| Some(record.chainwork) >= least)
-                && seen.insert(hash)
+        let parent = self.parent_of(hash).and_then(|parent| self.get(&parent));
+        let min_work = parent.map_or(Work::ZERO, |record| record.chainwork);
+        let mut to_visit: Vec<BlockHash> = self
+            .header_tips
+            .iter()
+            .rev()
+            .take_while(|(work, _)| *work >= min_work)
+            .map(|(_, hash)| *hash)
+            .collect();
+        let mut visited = HashSet::new();
+        while let Some(hash) = to_visit.pop() {
+            if let Some(record) = self.get(&hash)
+                && record.chainwork >= min_work
+                && visited.insert(hash)
             {
                 self.update_candidate(&hash);
-                open.push(record.header.prev_block);
+                to_visit.push(record.header.prev_block);
             }
         }
     }
@@ -160,9 +185,10 @@ mod tests {
 
     use proptest::prelude::*;
     use quarry_core::consensus::ChainSpec;
-    use quarry_core::primitives::{BlockHeader, CompactTarget, Work};
+    use quarry_core::primitives::{BlockHeader, CompactTarget};
 
     use super::*;
+    use crate::block_index::Rank;
     use crate::storage::HeaderRecord;
 
     const UNIT: Work = {
@@ -209,7 +235,11 @@ mod tests {
         for (hash, entry) in valid {
             let work = entry.record.chainwork;
             let received = entry.record.received.filter(|_| entry.has_body());
-            best = best.max(received.map(|received| (work, Reverse(received), *hash)));
+            best = best.max(received.map(|received| Rank {
+                chainwork: work,
+                received: Reverse(received),
+                hash: *hash,
+            }));
             if entry.children.iter().all(|child| block_index.is_invalid(child)) {
                 ends.insert((work, *hash));
             }
@@ -224,8 +254,8 @@ mod tests {
     /// Activates the best chain, as the engine does after each change.
     fn activate_best(block_index: &mut BlockIndex) {
         let best = block_index.best_candidate().expect("the genesis block is a candidate");
-        let (_, connect, fork_height) = block_index.route(&best);
-        block_index.set_active(fork_height, &connect);
+        let path = block_index.path_from_tip(&best);
+        block_index.set_active(path.fork_height, &path.connect);
     }
 
     proptest! {

@@ -2,8 +2,8 @@
 //! reports changes to it. Old headers are read from the [`Archive`], and all others are in memory.
 //!
 //! # Invariants
-//! - The entries are the active blocks from `base`, the other headers from `sides.below`, and the
-//!   parents of the latter. `sides.below` is at most `base`.
+//! - `entries` holds the active blocks from height `base` up, and the side-branch headers from
+//!   height `sides.below` up, with their parents. `sides.below` is at most `base`.
 //! - `active` and `best_headers` start with the same block, at height `base`. In each, a block is
 //!   the parent of the next.
 //! - No block at or below `base` is disconnected, so the archive is constant below that height.
@@ -26,8 +26,26 @@ pub use tips::{ChainTip, TipStatus};
 use super::archive::Archive;
 use crate::storage::{ArchivedSides, BodyState, BranchState, HeaderRecord};
 
-/// Fork choice order: most work, then first received.
-type Rank = (Work, Reverse<u64>, BlockHash);
+/// A block's position in the fork choice order. The best block has the greatest rank: it has the
+/// most work, and was received first. The derived order compares the fields from top to bottom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    chainwork: Work,
+    received: Reverse<u64>,
+    hash: BlockHash,
+}
+
+impl Rank {
+    /// Returns `None` for a block without a sequence number.
+    fn of(hash: BlockHash, record: &HeaderRecord) -> Option<Self> {
+        Some(Self { chainwork: record.chainwork, received: Reverse(record.received?), hash })
+    }
+
+    /// A lower bound for the ranks of all blocks with this much work.
+    const fn lowest_with(chainwork: Work) -> Self {
+        Self { chainwork, received: Reverse(u64::MAX), hash: BlockHash::ZERO }
+    }
+}
 
 #[derive(Clone)]
 struct Entry {
@@ -86,6 +104,25 @@ pub struct HeaderInfo {
     pub tx_count: Option<u32>,
 }
 
+/// The blocks to disconnect and connect in order to move the active tip to another block.
+pub(crate) struct TipPath {
+    pub fork_height: u32,
+    /// Highest first.
+    pub disconnect: Vec<BlockHash>,
+    /// Lowest first.
+    pub connect: Vec<BlockHash>,
+}
+
+/// How the active chain differs from the chain of an earlier tip.
+pub(crate) struct ChainDiff {
+    /// The last block common to both chains.
+    pub fork: BlockHash,
+    /// Lowest first.
+    pub disconnected: Vec<BlockHash>,
+    /// Lowest first.
+    pub connected: Vec<BlockHash>,
+}
+
 /// The tree of all known headers.
 pub struct BlockIndex {
     /// Entries are boxed, because a hash map leaves up to half of its slots empty. Like a txid,
@@ -96,7 +133,7 @@ pub struct BlockIndex {
     sides: ArchivedSides,
     /// The number of known headers, including the archived ones.
     len: usize,
-    /// The height at which the two chains below start.
+    /// The height at which `active` and `best_headers` start.
     base: u32,
     /// The active chain by height.
     active: Vec<BlockHash>,
@@ -111,11 +148,10 @@ pub struct BlockIndex {
     next_arrival: u64,
     /// Number of updates of the active chain.
     tip_change_count: u64,
-    /// Number of those updates that disconnected blocks.
+    /// Number of updates of the active chain that disconnected blocks.
     rollback_count: u64,
 }
 
-#[allow(missing_docs)]
 impl BlockIndex {
     /// Builds an index without an archive from headers that are ordered parents first.
     pub fn new(genesis: BlockHash, records: Vec<(BlockHash, HeaderRecord)>) -> Self {
@@ -154,18 +190,22 @@ impl BlockIndex {
         self.attach(hash, record, self.median_time_of(&record));
     }
 
-    /// Makes a header an entry, and a child of its parent.
+    /// Creates the entry for a header, and adds it to its parent's children.
     fn attach(&mut self, hash: BlockHash, mut record: HeaderRecord, median_time: u32) {
         let parent = record.header.prev_block;
-        let (mut invalid_ancestor, mut transactions) = (false, 0);
+        let mut invalid_ancestor = false;
+        let mut transactions_before = 0;
         self.load_entry(&parent);
-        if let Some(entry) = self.entries.get_mut(&parent) {
-            entry.add_child(hash);
-            self.leaves.remove(&(Reverse(entry.record.height), parent));
-            (invalid_ancestor, transactions) = (entry.is_invalid(), entry.transactions);
+        if let Some(parent_entry) = self.entries.get_mut(&parent) {
+            parent_entry.add_child(hash);
+            self.leaves.remove(&(Reverse(parent_entry.record.height), parent));
+            invalid_ancestor = parent_entry.is_invalid();
+            transactions_before = parent_entry.transactions;
             // An invalid flag is committed immediately, so a crash can leave a block recorded as
             // received although its parent's body was never written.
-            record.received = record.received.filter(|_| entry.record.received.is_some());
+            if parent_entry.record.received.is_none() {
+                record.received = None;
+            }
         }
         let entry = Entry {
             record,
@@ -174,21 +214,21 @@ impl BlockIndex {
             arrival: 0,
             median_time,
             branch: None,
-            transactions: transactions + u64::from(record.tx_count.unwrap_or(0)),
+            transactions: transactions_before + u64::from(record.tx_count.unwrap_or(0)),
         };
         self.add_entry(hash, entry);
     }
 
     fn add_entry(&mut self, hash: BlockHash, entry: Entry) {
-        let (record, parent) = (entry.record, entry.record.header.prev_block);
+        let record = entry.record;
+        let parent = record.header.prev_block;
         if let Some(received) = record.received {
             self.next_received = self.next_received.max(received + 1);
         }
         if !entry.is_invalid() {
             self.header_tips.insert((record.chainwork, hash));
             if let Some(parent_record) = self.get(&parent) {
-                let parent_tip = (parent_record.chainwork, parent);
-                self.header_tips.remove(&parent_tip);
+                self.header_tips.remove(&(parent_record.chainwork, parent));
             }
         }
         self.entries.insert(hash, Box::new(entry));
@@ -199,9 +239,8 @@ impl BlockIndex {
     /// Adds a block to the tip candidates or removes it, according to its current state.
     fn update_candidate(&mut self, hash: &BlockHash) {
         if let Some(entry) = self.entries.get(hash)
-            && let Some(received) = entry.record.received
+            && let Some(rank) = Rank::of(*hash, &entry.record)
         {
-            let rank = (entry.record.chainwork, Reverse(received), *hash);
             if entry.has_body() && !entry.is_invalid() {
                 self.candidates.insert(rank);
             } else {
@@ -214,15 +253,15 @@ impl BlockIndex {
     /// blocks after the fork point up to `hash`, lowest first.
     fn path_to(&self, chain: &[BlockHash], hash: &BlockHash) -> (u32, Vec<BlockHash>) {
         let mut path = Vec::new();
-        let mut at = *hash;
-        while let Some(entry) = self.entry(&at) {
+        let mut current = *hash;
+        while let Some(entry) = self.entry(&current) {
             let height = entry.record.height;
-            if self.hash_in(chain, height) == Some(at) {
+            if self.hash_in(chain, height) == Some(current) {
                 path.reverse();
                 return (height + 1, path);
             }
-            path.push(at);
-            at = entry.record.header.prev_block;
+            path.push(current);
+            current = entry.record.header.prev_block;
         }
         path.reverse();
         (0, path)
@@ -236,16 +275,17 @@ impl BlockIndex {
         }
     }
 
-    /// How many of the lowest `count` blocks of a chain are in its vector.
-    const fn in_memory(&self, count: u32) -> usize {
+    /// How many of the lowest `count` blocks of a chain are in memory, that is, at `base` or above.
+    const fn len_in_memory(&self, count: u32) -> usize {
         count.saturating_sub(self.base) as usize
     }
 
+    /// Looks up the record of a header.
     pub fn get(&self, hash: &BlockHash) -> Option<HeaderRecord> {
         self.entry(hash).map(|entry| entry.record)
     }
 
-    /// Like [`Self::get`], but saves the search of the archive for a new header near the tip.
+    /// Like [`Self::get`], but avoids an archive lookup for a new header near the tip.
     pub(super) fn get_header(
         &self,
         hash: &BlockHash,
@@ -257,10 +297,14 @@ impl BlockIndex {
         }
     }
 
-    /// All that is known of a header, with one lookup.
+    /// Returns all that is known about a header, with one lookup.
     pub fn describe(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let entry = self.entry(hash)?;
         let record = entry.record;
+        let in_active_chain = match &entry {
+            Cow::Owned(archived) => archived.branch.is_none(),
+            Cow::Borrowed(_) => self.active_at(record.height) == Some(*hash),
+        };
         Some(HeaderInfo {
             hash: *hash,
             header: record.header,
@@ -268,10 +312,7 @@ impl BlockIndex {
             chainwork: record.chainwork,
             state: record.state,
             is_invalid: entry.is_invalid(),
-            in_active_chain: match &entry {
-                Cow::Owned(archived) => archived.branch.is_none(),
-                Cow::Borrowed(_) => self.active_at(record.height) == Some(*hash),
-            },
+            in_active_chain,
             median_time_past: entry.median_time,
             tx_count: record.tx_count,
         })
@@ -282,10 +323,14 @@ impl BlockIndex {
         self.base
     }
 
-    /// The number of updates of the active chain since startup, and how many of them disconnected
-    /// blocks.
-    pub(crate) const fn change_counts(&self) -> (u64, u64) {
-        (self.tip_change_count, self.rollback_count)
+    /// The number of updates of the active chain since startup.
+    pub(crate) const fn tip_change_count(&self) -> u64 {
+        self.tip_change_count
+    }
+
+    /// The number of updates of the active chain since startup that disconnected blocks.
+    pub(crate) const fn rollback_count(&self) -> u64 {
+        self.rollback_count
     }
 
     /// The sequence number (Bitcoin Core's `nSequenceId`) for the next block whose body and
@@ -312,16 +357,34 @@ impl BlockIndex {
         self.entry(hash).is_some_and(|entry| entry.is_invalid())
     }
 
+    /// Whether the block's body is stored and the block itself is not marked invalid.
     pub fn has_body(&self, hash: &BlockHash) -> bool {
         self.entry(hash).is_some_and(|entry| entry.has_body())
     }
 
+    /// The tip of the active chain.
     pub fn tip(&self) -> (BlockHash, &HeaderRecord) {
         self.end_of(&self.active)
     }
 
+    pub(crate) fn tip_hash(&self) -> BlockHash {
+        let (hash, _) = self.tip();
+        hash
+    }
+
+    pub(crate) fn tip_record(&self) -> &HeaderRecord {
+        let (_, record) = self.tip();
+        record
+    }
+
+    /// The valid header with the most work.
     pub(crate) fn best_header(&self) -> (BlockHash, &HeaderRecord) {
         self.end_of(&self.best_headers)
+    }
+
+    pub(crate) fn best_header_record(&self) -> &HeaderRecord {
+        let (_, record) = self.best_header();
+        record
     }
 
     fn end_of(&self, chain: &[BlockHash]) -> (BlockHash, &HeaderRecord) {
@@ -339,33 +402,36 @@ impl BlockIndex {
 
     /// The tip candidate with the most work; ties go to the first received.
     pub fn best_candidate(&self) -> Option<BlockHash> {
-        self.candidates.last().map(|(_, _, hash)| *hash)
+        self.candidates.last().map(|rank| rank.hash)
     }
 
-    /// The path from the active tip to `target`: the blocks to disconnect (highest first), the
-    /// blocks to connect (lowest first), and the height of the fork point. Call
-    /// [`BlockIndex::load_fork`] first.
-    pub(crate) fn route(&self, target: &BlockHash) -> (Vec<BlockHash>, Vec<BlockHash>, u32) {
-        let (shared, connect) = self.path_to(&self.active, target);
-        let disconnect = self.active[self.in_memory(shared)..].iter().rev();
-        (disconnect.copied().collect(), connect, shared - 1)
+    /// The path from the active tip to `target`. Call [`BlockIndex::load_fork`] first.
+    pub(crate) fn path_from_tip(&self, target: &BlockHash) -> TipPath {
+        let (shared_len, connect) = self.path_to(&self.active, target);
+        let above_fork = &self.active[self.len_in_memory(shared_len)..];
+        let disconnect = above_fork.iter().rev().copied().collect();
+        TipPath { fork_height: shared_len - 1, disconnect, connect }
     }
 
-    /// Updates the active chain after a route, or its first part, has been committed.
+    /// Updates the active chain after a [`TipPath`], or its first part, has been committed.
     pub(crate) fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
-        let shared = self.in_memory(fork_height + 1);
+        let remaining = self.len_in_memory(fork_height + 1);
         self.tip_change_count += 1;
-        self.rollback_count += u64::from(shared < self.active.len());
-        self.active.truncate(shared);
+        if remaining < self.active.len() {
+            self.rollback_count += 1;
+        }
+
+        self.active.truncate(remaining);
         self.active.extend_from_slice(connected);
         for hash in connected {
             if let Some(entry) = self.entries.get_mut(hash) {
                 entry.record.state = BodyState::Connected;
             }
         }
+
         // Prune only at the end of a tip change: an intermediate tip may be any block, even one
         // marked invalid.
-        if self.best_candidate() == Some(self.tip().0) {
+        if self.best_candidate() == Some(self.tip_hash()) {
             self.prune_candidates();
         }
     }
@@ -373,19 +439,18 @@ impl BlockIndex {
     /// Drops candidates with less work than the tip. They can win only if an active block is
     /// invalidated, which adds them back.
     fn prune_candidates(&mut self) {
-        let work = self.tip().1.chainwork;
-        let least = (work, Reverse(u64::MAX), BlockHash::ZERO);
-        self.candidates = self.candidates.split_off(&least);
+        let lowest = Rank::lowest_with(self.tip_record().chainwork);
+        self.candidates = self.candidates.split_off(&lowest);
     }
 
     /// Restores the active chain from the stored `tip` at startup. Returns `false` if the chain is
     /// disconnected from genesis or lacks a body.
     pub(crate) fn restore_active(&mut self, tip: &BlockHash) -> bool {
-        let (shared, path) = self.path_to(&self.active, tip);
-        if shared <= self.base || !path.iter().all(|hash| self.has_body(hash)) {
+        let (shared_len, path) = self.path_to(&self.active, tip);
+        if shared_len <= self.base || !path.iter().all(|hash| self.has_body(hash)) {
             return false;
         }
-        self.active.truncate(self.in_memory(shared));
+        self.active.truncate(self.len_in_memory(shared_len));
         self.active.extend(path);
         self.prune_candidates();
         // Choose once, after loading. Choosing per header would switch between two long branches of
@@ -420,20 +485,24 @@ impl BlockIndex {
             let Some(entry) = self.entries.get(&hash) else {
                 continue;
             };
-            let parent = self.entries.get(&entry.record.header.prev_block);
-            let parent = parent.filter(|parent| parent.record.received.is_some());
-            let is_next = entry.has_body() && entry.record.received.is_none();
-            let Some(parent) = parent.filter(|_| is_next) else {
+            let Some(parent) = self.entries.get(&entry.record.header.prev_block) else {
                 continue;
             };
+            let awaits_number = entry.has_body() && entry.record.received.is_none();
+            if !awaits_number || parent.record.received.is_none() {
+                continue;
+            }
+
             let transactions = parent.transactions + u64::from(entry.record.tx_count.unwrap_or(0));
             let mut children = entry.children.clone();
             children.sort_by_key(|child| self.entries.get(child).map(|child| child.arrival));
             queue.extend(children);
+
             let received = self.next_received;
             self.next_received += 1;
             if let Some(entry) = self.entries.get_mut(&hash) {
-                (entry.record.received, entry.transactions) = (Some(received), transactions);
+                entry.record.received = Some(received);
+                entry.transactions = transactions;
             }
             self.update_candidate(&hash);
             linked.push(hash);
@@ -447,47 +516,47 @@ impl BlockIndex {
     /// Returns the blocks whose sequence number changed. The list is empty if the block is not a
     /// candidate, has less work than the best one, or is the best already.
     pub(crate) fn prefer(&mut self, hash: &BlockHash) -> Vec<BlockHash> {
-        let rank = self.get(hash).and_then(|record| {
-            let received = record.received?;
-            Some((record.chainwork, Reverse(received), *hash))
-        });
+        let rank = self.get(hash).and_then(|record| Rank::of(*hash, &record));
         let (Some(rank), Some(best)) = (rank, self.candidates.last().copied()) else {
             return Vec::new();
         };
-        if rank == best || rank.0 != best.0 || !self.candidates.contains(&rank) {
+        if rank == best || rank.chainwork != best.chainwork || !self.candidates.contains(&rank) {
             return Vec::new();
         }
+
         // `moved` is sorted worst first, so the rotation gives the best sequence number to the
         // preferred block.
         let moved: Vec<Rank> = self.candidates.split_off(&rank).into_iter().collect();
-        let mut positions: Vec<u64> = moved.iter().map(|(_, position, _)| position.0).collect();
-        positions.rotate_right(1);
-        for ((_, _, hash), received) in moved.iter().zip(positions) {
-            if let Some(entry) = self.entries.get_mut(hash) {
+        let mut sequence_numbers: Vec<_> = moved.iter().map(|rank| rank.received).collect();
+        sequence_numbers.rotate_right(1);
+        for (rank, Reverse(received)) in moved.iter().zip(sequence_numbers) {
+            if let Some(entry) = self.entries.get_mut(&rank.hash) {
                 entry.record.received = Some(received);
             }
-            self.update_candidate(hash);
+            self.update_candidate(&rank.hash);
         }
-        moved.into_iter().map(|(_, _, hash)| hash).collect()
+        moved.into_iter().map(|rank| rank.hash).collect()
     }
 
     /// Updates the best header chain, unless the current one is valid and has the most work.
     fn choose_best_headers(&mut self) {
-        let Some((work, highest)) = self.header_tips.last().copied() else {
+        let Some((most_work, most_work_header)) = self.header_tips.last().copied() else {
             return;
         };
-        let (current, record) = self.best_header();
-        if !self.is_invalid(&current) && record.chainwork >= work {
+        let (current, current_record) = self.best_header();
+        if !self.is_invalid(&current) && current_record.chainwork >= most_work {
             return;
         }
+
         // On equal work, prefer the active chain, so that no blocks are downloaded for a tie.
-        let (tip, active) = self.tip();
-        let best = if active.chainwork >= work && !self.is_invalid(&tip) { tip } else { highest };
-        let (shared, path) = self.path_to(&self.best_headers, &best);
-        if shared <= self.base && !self.load_fork(&best) {
+        let (tip, tip_record) = self.tip();
+        let is_tip_best = tip_record.chainwork >= most_work && !self.is_invalid(&tip);
+        let best = if is_tip_best { tip } else { most_work_header };
+        let (shared_len, path) = self.path_to(&self.best_headers, &best);
+        if shared_len <= self.base && !self.load_fork(&best) {
             return;
         }
-        self.best_headers.truncate(self.in_memory(shared));
+        self.best_headers.truncate(self.len_in_memory(shared_len));
         self.best_headers.extend(path);
     }
 
@@ -498,15 +567,16 @@ impl BlockIndex {
         hash: &BlockHash,
         max: usize,
     ) -> Vec<(u32, BlockHash)> {
-        let (shared, branch) = self.path_to(&self.best_headers, hash);
-        let start = shared.min(self.base);
-        let shared = &self.best_headers[..self.in_memory(shared)];
+        let (shared_len, branch) = self.path_to(&self.best_headers, hash);
+        let shared = &self.best_headers[..self.len_in_memory(shared_len)];
+        let shared_start_height = shared_len.min(self.base);
+
         // Blocks with a complete chain of bodies form a prefix, so binary search finds the first
         // gap.
         let linked = shared
             .partition_point(|hash| self.get(hash).is_some_and(|record| record.received.is_some()));
-        let first = start + u32::try_from(linked).expect("heights are 32-bit");
-        (first..)
+        let gap_height = shared_start_height + u32::try_from(linked).expect("heights are 32-bit");
+        (gap_height..)
             .zip(shared[linked..].iter().chain(&branch))
             .filter(|(_, hash)| !self.has_body(hash))
             .take(max)
@@ -514,23 +584,20 @@ impl BlockIndex {
             .collect()
     }
 
-    /// The path from `old_tip` to the active tip through their common ancestor at height `lowest`.
-    /// Returns that ancestor, the disconnected blocks and the connected blocks, both lowest first.
-    pub(crate) fn path_from(
-        &self,
-        old_tip: &BlockHash,
-        lowest: u32,
-    ) -> (BlockHash, Vec<BlockHash>, Vec<BlockHash>) {
-        let (below, entered) = self.active.split_at(self.in_memory(lowest + 1));
-        let (_, left) = self.path_to(below, old_tip);
-        (below[self.in_memory(lowest)], left, entered.to_vec())
+    /// Compares the active chain with that of `old_tip`, from their common ancestor at
+    /// `fork_height`.
+    pub(crate) fn diff_since(&self, old_tip: &BlockHash, fork_height: u32) -> ChainDiff {
+        let (common, connected) = self.active.split_at(self.len_in_memory(fork_height + 1));
+        let (_, disconnected) = self.path_to(common, old_tip);
+        let fork = common[self.len_in_memory(fork_height)];
+        ChainDiff { fork, disconnected, connected: connected.to_vec() }
     }
 
     /// The ancestor of `hash` at `height`.
     pub(crate) fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
-        let mut at = *hash;
+        let mut current = *hash;
         loop {
-            let Entry { record, branch, .. } = *self.entry(&at)?;
+            let Entry { record, branch, .. } = *self.entry(&current)?;
             if branch.is_some_and(|branch| height < branch.shared_len) {
                 return self.active_at(height);
             }
@@ -538,14 +605,14 @@ impl BlockIndex {
                 return None;
             }
             if record.height == height {
-                return Some(at);
+                return Some(current);
             }
             for chain in [&self.active, &self.best_headers] {
-                if self.hash_in(chain, record.height) == Some(at) {
+                if self.hash_in(chain, record.height) == Some(current) {
                     return self.hash_in(chain, height);
                 }
             }
-            at = record.header.prev_block;
+            current = record.header.prev_block;
         }
     }
 
@@ -565,20 +632,20 @@ impl BlockIndex {
 
     /// Computes the median time past of a header whose ancestors are in the index.
     fn median_time_of(&self, record: &HeaderRecord) -> u32 {
-        median_time(&mut self.times_back_from(record))
+        median_time(&mut self.recent_times(record))
     }
 
     /// The timestamps of a header and its ten predecessors, newest first.
-    fn times_back_from(&self, record: &HeaderRecord) -> Vec<u32> {
+    fn recent_times(&self, record: &HeaderRecord) -> Vec<u32> {
         let mut times = Vec::with_capacity(MEDIAN_TIME_SPAN);
         times.push(record.header.time);
-        let mut at = record.header.prev_block;
+        let mut current = record.header.prev_block;
         while times.len() < MEDIAN_TIME_SPAN.min(record.height as usize + 1) {
-            let Some(entry) = self.known_entry(&at) else {
+            let Some(entry) = self.known_entry(&current) else {
                 break;
             };
             times.push(entry.record.header.time);
-            at = entry.record.header.prev_block;
+            current = entry.record.header.prev_block;
         }
         times
     }
@@ -586,22 +653,21 @@ impl BlockIndex {
     /// The chain of headers that ends in `hash`.
     pub fn header_chain(&self, hash: &BlockHash) -> Option<HeaderChain> {
         let record = self.get(hash)?;
-        let end = self.parent_context(hash)?;
-        let times = self.times_back_from(&record);
-        Some(HeaderChain::new(end, times, record.chainwork))
+        let context = self.parent_context(hash)?;
+        let times = self.recent_times(&record);
+        Some(HeaderChain::new(context, times, record.chainwork))
     }
 
     /// The context for validating a child of `hash`.
     pub(crate) fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
         let record = self.get(hash)?;
+        let parent = self.get(&record.header.prev_block);
         Some(ParentContext {
             hash: *hash,
             height: record.height,
             latest_time: record.latest_time,
             base: record.base,
-            latest_time_before: self
-                .get(&record.header.prev_block)
-                .map(|record| record.latest_time),
+            latest_time_before: parent.map(|parent| parent.latest_time),
             median_time_past: self.median_time_past(hash),
         })
     }

@@ -1,33 +1,33 @@
 //! Moves the old headers of side branches to the archive, and back before anything changes them.
 //!
-//! One height separates the archived headers from the others, so a long branch can have both. A
-//! change lowers that height, and then takes the ordinary path in memory. These summaries are all
-//! that the block index writes itself.
+//! The headers below one height are archived and the others are in memory, so a long branch can
+//! have both kinds. A change to an archived header first lowers that height, and then proceeds in
+//! memory as usual. This module is the only part of the block index that writes to the database.
 
 use std::cmp::Reverse;
 
 use quarry_core::primitives::BlockHash;
 
-use super::{BlockIndex, Entry};
+use super::{BlockIndex, Entry, Rank};
 use crate::storage::{
-    ArchivedSides, BlockSummary, BodyState, BranchState, Durability, SideSummary, StorageError,
-    Store,
+    ArchivedSides, BlockSummary, BodyState, BranchState, Durability, ListedSide, SideSummary,
+    StorageError, Store,
 };
 
 impl BlockIndex {
-    /// Archives the headers of side branches below `base`, as far as fork choice does not need them.
+    /// Archives the headers of side branches below `base`, unless fork choice still needs them.
     pub(super) fn archive_sides(&mut self) -> Result<(), StorageError> {
         let Some(archive) = self.archive.clone() else {
             return Ok(());
         };
-        let (store, mut below) = (&archive.0, self.base);
+        let store = archive.store();
+
+        // Stop below the first height at which a header may still win.
+        let mut below = self.base;
         let mut headers = Vec::new();
         for listed in store.side_and_recent_headers(self.sides.below.min(below)..below)? {
             let (height, hash) = listed?;
-            // Where the difficulty retargets, a much shorter chain can have more work.
-            let has_lost =
-                |it: &Entry| it.is_invalid() || it.record.chainwork < self.tip().1.chainwork;
-            if !self.entries.get(&hash).is_some_and(|it| has_lost(it)) {
+            if !self.has_lost(&hash) {
                 below = height;
                 break;
             }
@@ -37,17 +37,21 @@ impl BlockIndex {
         if headers.is_empty() {
             return Ok(());
         }
+
         let mut batch = store.batch();
         for (height, hash) in &headers {
             batch.put_side_summary(hash, *height, &self.summarize(hash));
         }
-        let count = self.sides.count + headers.len();
-        batch.put_archived_sides(ArchivedSides { below, count });
+        let sides = ArchivedSides { below, count: self.sides.count + headers.len() };
+        batch.put_archived_sides(sides);
         store.commit(batch, Durability::Buffered)?;
-        self.sides = ArchivedSides { below, count };
+        self.sides = sides;
+
+        // A header with children stays in memory until they are archived too.
         for (_, hash) in &headers {
             let entry = &self.entries[hash];
-            let (parent, is_tip) = (entry.record.header.prev_block, entry.children.is_empty());
+            let parent = entry.record.header.prev_block;
+            let is_tip = entry.children.is_empty();
             self.remove_entry(&parent);
             if is_tip {
                 self.remove_entry(hash);
@@ -56,17 +60,25 @@ impl BlockIndex {
         Ok(())
     }
 
+    /// Whether a header in memory is invalid or has less work than the tip. Its height does not
+    /// tell: where the difficulty retargets, a much shorter chain can have more work.
+    fn has_lost(&self, hash: &BlockHash) -> bool {
+        self.entries.get(hash).is_some_and(|entry| {
+            entry.is_invalid() || entry.record.chainwork < self.tip_record().chainwork
+        })
+    }
+
     /// Summarizes an entry whose parent is active or summarized.
     fn summarize(&mut self, hash: &BlockHash) -> SideSummary {
-        let parent = self.entries.get(&self.entries[hash].record.header.prev_block);
-        let before = parent.and_then(|parent| parent.branch);
-        let entry = self.entries.get_mut(hash).expect("it was just read");
+        let parent = self.entries[hash].record.header.prev_block;
+        let parent_branch = self.entries.get(&parent).and_then(|parent| parent.branch);
+        let entry = self.entries.get_mut(hash).expect("the entry was just read");
         let branch = BranchState {
-            shared_len: before.map_or(entry.record.height, |it| it.shared_len),
+            shared_len: parent_branch.map_or(entry.record.height, |branch| branch.shared_len),
             is_invalid: entry.is_invalid(),
             is_linked: entry.record.received.is_some(),
             was_connected: entry.record.state == BodyState::Connected
-                && before.is_none_or(|it| it.was_connected),
+                && parent_branch.is_none_or(|branch| branch.was_connected),
         };
         entry.branch = Some(branch);
         SideSummary {
@@ -84,8 +96,8 @@ impl BlockIndex {
         let record = entry.record;
         self.leaves.remove(&(Reverse(record.height), *hash));
         self.header_tips.remove(&(record.chainwork, *hash));
-        if let Some(received) = record.received {
-            self.candidates.remove(&(record.chainwork, Reverse(received), *hash));
+        if let Some(rank) = Rank::of(*hash, &record) {
+            self.candidates.remove(&rank);
         }
         Some(entry)
     }
@@ -97,29 +109,38 @@ impl BlockIndex {
         }
     }
 
-    /// Brings the headers of all side branches into memory, from height `lowest`. Returns `false`
-    /// if the archive fails.
-    pub(super) fn load_sides(&mut self, lowest: u32) -> bool {
-        let archive = self.archive.as_ref().filter(|_| lowest < self.sides.below).cloned();
-        archive.is_none_or(|it| it.checked(self.unarchive(&it.0, lowest)).is_some())
+    /// Brings the headers of all side branches at `min_height` and above into memory. Returns
+    /// `false` if the archive fails.
+    pub(super) fn load_sides(&mut self, min_height: u32) -> bool {
+        if min_height >= self.sides.below {
+            return true;
+        }
+        let Some(archive) = self.archive.clone() else {
+            return true;
+        };
+        let result = self.unarchive_sides(archive.store(), min_height);
+        archive.ok_or_reject_writes(result).is_some()
     }
 
-    fn unarchive(&mut self, store: &Store, below: u32) -> Result<(), StorageError> {
+    fn unarchive_sides(&mut self, store: &Store, min_height: u32) -> Result<(), StorageError> {
         let mut count = self.sides.count;
-        for listed in store.side_summaries(below..self.sides.below) {
-            let (height, hash, summary) = listed?;
+        for listed in store.side_summaries(min_height..self.sides.below) {
+            let ListedSide { hash, height, summary } = listed?;
             let record = store.known_header(&hash)?;
-            // The highest headers are entries already if they have children.
-            let parent_entry = self.remove_entry(&hash);
+            // The highest archived headers are in memory already if they have children.
+            let old_entry = self.remove_entry(&hash);
             self.attach(hash, record, summary.block.median_time);
-            if let Some((old, new)) = parent_entry.zip(self.entries.get_mut(&hash)) {
-                new.children = old.children;
+            if let Some(old_entry) = old_entry
+                && let Some(entry) = self.entries.get_mut(&hash)
+            {
+                entry.children = old_entry.children;
                 self.leaves.remove(&(Reverse(height), hash));
                 self.update_header_tip(&hash);
             }
             count = count.saturating_sub(1);
         }
-        self.sides = ArchivedSides { below, count };
+
+        self.sides = ArchivedSides { below: min_height, count };
         let mut batch = store.batch();
         batch.put_archived_sides(self.sides);
         store.commit(batch, Durability::Buffered)

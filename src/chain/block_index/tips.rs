@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use quarry_core::primitives::BlockHash;
 
 use super::{BlockIndex, Entry};
-use crate::storage::{BodyState, BranchState};
+use crate::storage::{BodyState, BranchState, ListedSide};
 
 /// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,94 +52,121 @@ impl ChainTip {
 }
 
 impl BlockIndex {
-    /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
-    /// block of those branches once, and does not walk the active or best header chain.
-    pub(crate) fn tips(&self, lowest: u32) -> Vec<ChainTip> {
-        let (active_tip, record) = self.tip();
+    /// The active tip and all other tips at `min_height` or above, highest first. Visits each block
+    /// of those branches once, and does not walk the active or best header chain.
+    pub(crate) fn tips(&self, min_height: u32) -> Vec<ChainTip> {
+        let (hash, record) = self.tip();
         let mut tips = vec![ChainTip {
-            hash: active_tip,
+            hash,
             height: record.height,
             branch_len: 0,
             status: TipStatus::Active,
         }];
-        let (mut shared, mut connected) = (HashMap::new(), HashMap::new());
-        let high = self.leaves.iter().take_while(|(height, _)| height.0 >= lowest);
-        for (height, hash) in high.filter(|(_, leaf)| *leaf != active_tip) {
-            let entry = &self.entries[hash];
-            let branch = BranchState {
-                shared_len: self.shared_len(hash, &mut shared),
-                is_invalid: entry.is_invalid(),
-                is_linked: entry.record.received.is_some(),
-                was_connected: self.was_connected(hash, &mut connected),
-            };
-            tips.push(ChainTip::of_branch(*hash, height.0, branch));
-        }
-        if let Some(archive) = self.archive.as_ref().filter(|_| lowest < self.sides.below) {
-            let summaries = archive.0.side_summaries(lowest..self.sides.below);
-            for (height, hash, side) in summaries.map_while(|it| archive.checked(it)) {
-                if side.is_tip {
-                    tips.push(ChainTip::of_branch(hash, height, side.branch));
-                }
-            }
-        }
+        self.add_loaded_side_tips(min_height, &mut tips);
+        self.add_archived_side_tips(min_height, &mut tips);
         tips.sort_by_key(|tip| (Reverse(tip.height), tip.hash));
         tips
     }
 
-    /// Walks back from `hash` and returns the first `Some` result of `decide`. `known` memoizes the
+    fn add_loaded_side_tips(&self, min_height: u32, tips: &mut Vec<ChainTip>) {
+        let active_tip = self.tip_hash();
+        let mut shared_len_memo = HashMap::new();
+        let mut was_connected_memo = HashMap::new();
+        for &(Reverse(height), hash) in &self.leaves {
+            if height < min_height {
+                break;
+            }
+            if hash == active_tip {
+                continue;
+            }
+            let entry = &self.entries[&hash];
+            let branch = BranchState {
+                shared_len: self.shared_len(&hash, &mut shared_len_memo),
+                is_invalid: entry.is_invalid(),
+                is_linked: entry.record.received.is_some(),
+                was_connected: self.was_connected(&hash, &mut was_connected_memo),
+            };
+            tips.push(ChainTip::of_branch(hash, height, branch));
+        }
+    }
+
+    fn add_archived_side_tips(&self, min_height: u32, tips: &mut Vec<ChainTip>) {
+        let Some(archive) = &self.archive else {
+            return;
+        };
+        if min_height >= self.sides.below {
+            return;
+        }
+        for listed in archive.store().side_summaries(min_height..self.sides.below) {
+            let Some(ListedSide { hash, height, summary }) = archive.ok_or_reject_writes(listed)
+            else {
+                break;
+            };
+            if summary.is_tip {
+                tips.push(ChainTip::of_branch(hash, height, summary.branch));
+            }
+        }
+    }
+
+    /// Walks back from `hash` and returns the first `Some` result of `decide`. `memo` keeps the
     /// result for the visited blocks, so that a branch with many tips is walked once.
     fn find_ancestor<T: Copy>(
         &self,
         hash: &BlockHash,
-        known: &mut HashMap<BlockHash, T>,
+        memo: &mut HashMap<BlockHash, T>,
         mut decide: impl FnMut(&BlockHash, &Entry) -> Option<T>,
     ) -> Option<T> {
         let mut path = Vec::new();
-        let mut at = *hash;
-        let found = loop {
-            let entry = self.entry(&at)?;
-            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, &entry)) {
-                break found;
+        let mut current = *hash;
+        let result = loop {
+            let entry = self.entry(&current)?;
+            if let Some(result) = memo.get(&current).copied().or_else(|| decide(&current, &entry)) {
+                break result;
             }
-            path.push(at);
-            at = entry.record.header.prev_block;
+            path.push(current);
+            current = entry.record.header.prev_block;
         };
         // Skip the tip itself: no other walk passes through it.
-        known.extend(path.into_iter().skip(1).map(|passed| (passed, found)));
-        Some(found)
+        memo.extend(path.into_iter().skip(1).map(|visited| (visited, result)));
+        Some(result)
     }
 
     /// Number of blocks that the chain ending at `hash` shares with the active chain.
-    fn shared_len(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, u32>) -> u32 {
-        let shared = self.find_ancestor(hash, known, |at, Entry { record, branch, .. }| {
-            if let Some(branch) = branch {
+    fn shared_len(&self, hash: &BlockHash, memo: &mut HashMap<BlockHash, u32>) -> u32 {
+        let shared_len = self.find_ancestor(hash, memo, |ancestor, entry| {
+            if let Some(branch) = entry.branch {
                 return Some(branch.shared_len);
             }
-            if self.is_active(at) {
-                return Some(record.height + 1);
+            let chain_len = entry.record.height + 1;
+            if self.is_active(ancestor) {
+                return Some(chain_len);
             }
-            let below = self.best_headers.get(..self.in_memory(record.height + 1));
-            let below = below.filter(|below| below.last() == Some(at))?;
+            let best_headers = self.best_headers.get(..self.len_in_memory(chain_len))?;
+            if best_headers.last() != Some(ancestor) {
+                return None;
+            }
             // During IBD the best header chain is far ahead of the tip, so find the fork point by
             // binary search.
-            let shared = below.partition_point(|hash| self.is_active(hash));
-            Some(self.base + u32::try_from(shared).expect("heights are 32-bit"))
+            let active_count = best_headers.partition_point(|hash| self.is_active(hash));
+            Some(self.base + u32::try_from(active_count).expect("heights are 32-bit"))
         });
-        shared.unwrap_or(0)
+        shared_len.unwrap_or(0)
     }
 
     /// Whether every block between the fork point and `hash` has been connected at some time.
-    fn was_connected(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, bool>) -> bool {
-        let found = self.find_ancestor(hash, known, |at, Entry { record, branch, .. }| {
-            if let Some(branch) = branch {
+    fn was_connected(&self, hash: &BlockHash, memo: &mut HashMap<BlockHash, bool>) -> bool {
+        let was_connected = self.find_ancestor(hash, memo, |ancestor, entry| {
+            if let Some(branch) = entry.branch {
                 Some(branch.was_connected)
-            } else if self.is_active(at) {
+            } else if self.is_active(ancestor) {
                 Some(true)
+            } else if entry.record.state != BodyState::Connected {
+                Some(false)
             } else {
-                (record.state != BodyState::Connected).then_some(false)
+                None
             }
         });
-        found.unwrap_or(false)
+        was_connected.unwrap_or(false)
     }
 }
 

@@ -165,7 +165,7 @@ pub struct BlockSeen {
     pub time: SystemTime,
 }
 
-/// What `/events` says about a connected block.
+/// The fields of a connected block that `/events` reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockSummary {
     /// The block's hash.
@@ -234,27 +234,28 @@ impl EventLog {
         }
     }
 
-    /// Appends an event without waking anybody. Call it only if [`Self::publish`] will follow.
+    /// Appends an event without waking the subscribers. Call it only if [`Self::publish`] will
+    /// follow.
     pub(crate) fn publish_with_next(&self, event: Event) {
         self.ring().push(event);
     }
 
-    /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for other
-    /// events, and keeps no block in memory.
+    /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for
+    /// other events, and keeps no block in memory.
     pub fn tip_changes(&self) -> watch::Receiver<()> {
         self.tip_changes.subscribe()
     }
 
-    /// Announces that each block was stored and connected at its height, and wakes the subscribers once.
+    /// Announces that each block was stored and connected, and wakes the subscribers once.
     pub(crate) fn publish_connected(
         &self,
-        blocks: impl IntoIterator<Item = (BlockSeen, u32, CheckedBlock)>,
+        blocks: impl IntoIterator<Item = (BlockSeen, CheckedBlock)>,
     ) {
         self.append(|ring| {
-            for (seen, height, block) in blocks {
+            for (seen, block) in blocks {
                 ring.push(Event::BlockSeen(seen));
                 let block = Arc::new(block);
-                ring.push(Event::Chain(ChainEvent::Connected { height, block }));
+                ring.push(Event::Chain(ChainEvent::Connected { height: seen.height, block }));
             }
         });
     }
@@ -270,16 +271,16 @@ impl EventLog {
 
     /// Appends any number of events and wakes the subscribers once.
     ///
-    /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
-    /// large batch does not make the publisher lag behind its own events.
-    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
+    /// `reader` is the publisher's subscription. If it is up to date, it skips the new events, so
+    /// that a large batch does not make the publisher lag behind its own events.
+    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, reader: &mut EventReader) {
         self.append(|ring| {
-            let has_read_all = own.position() == ring.next;
+            let has_read_all = reader.position() == ring.next;
             for event in events {
                 ring.push(event);
             }
             if has_read_all {
-                own.next.store(ring.next, Ordering::Relaxed);
+                reader.next.store(ring.next, Ordering::Relaxed);
             }
         });
     }
@@ -307,7 +308,7 @@ impl EventLog {
 /// A subscription: a cursor into the [`EventLog`].
 pub struct EventReader {
     log: EventLog,
-    /// Changes only while the ring is locked.
+    /// The sequence number to read next. It changes only while the ring is locked.
     next: Arc<AtomicU64>,
     wake: watch::Receiver<u64>,
 }
@@ -319,8 +320,8 @@ impl EventReader {
     /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
     pub async fn next(&mut self) -> Result<Published, Lagged> {
         loop {
-            if let Some(found) = self.try_next() {
-                return found;
+            if let Some(result) = self.try_next() {
+                return result;
             }
             self.readable().await;
         }

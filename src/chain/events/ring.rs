@@ -12,14 +12,15 @@ use super::{BlockSummary, ChainEvent, Event, Lagged, MempoolEvent, Published};
 
 /// Maximum number of retained events. A subscriber that lags further misses events.
 pub(super) const MAX_EVENTS: usize = 8_192;
-/// With [small caches](caches), further entries are retained only until every subscriber has read them.
+/// Number of events retained with [small caches](caches). Older events stay only until every
+/// subscriber has read them.
 const SMALL_HISTORY: usize = 512;
 /// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
 /// transaction data, and a full block can cause 20,000 of them.
 const REMOVALS_PER_EVENT: usize = 4;
 /// Maximum serialized size of the blocks and transactions held by retained events.
 const MAX_BYTES: usize = 32 << 20;
-/// Above this size, the connected blocks that every subscriber has read give way to summaries.
+/// Above this size, the connected blocks that every subscriber has read are replaced by summaries.
 /// During initial block download, they would otherwise take more memory than anything else.
 pub(super) const RELEASE_BYTES: usize = 1 << 20;
 
@@ -46,6 +47,7 @@ pub(super) struct Ring {
 }
 
 impl Ring {
+    /// The sequence number of the oldest retained event.
     fn first(&self) -> u64 {
         self.next - self.retained.len() as u64
     }
@@ -60,13 +62,15 @@ impl Ring {
 
     /// Returns the event at `cursor`, and moves the cursor past it.
     pub(super) fn read(&self, cursor: &AtomicU64) -> Option<Result<Published, Lagged>> {
-        let (first, number) = (self.first(), cursor.load(Ordering::Relaxed));
+        let first = self.first();
+        let number = cursor.load(Ordering::Relaxed);
         if number < first {
             cursor.store(first, Ordering::Relaxed);
             let missed = first - number;
             return Some(Err(Lagged { missed }));
         }
-        let retained = self.retained.get(usize::try_from(number - first).ok()?)?;
+        let index = usize::try_from(number - first).ok()?;
+        let retained = self.retained.get(index)?;
         cursor.store(number + 1, Ordering::Relaxed);
         Some(Ok(Published { number, time: retained.time, event: Arc::clone(&retained.event) }))
     }
@@ -80,6 +84,7 @@ impl Ring {
         if bytes > 0 && self.bytes > RELEASE_BYTES {
             self.release_blocks();
         }
+
         self.retained.push_back(Retained {
             event: Arc::new(event),
             time: SystemTime::now(),
@@ -88,13 +93,9 @@ impl Ring {
         });
         self.cost += cost;
         self.next += 1;
+
         // The newest event stays even if it alone is over the limit.
-        while self.retained.len() > 1
-            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT
-                || self.bytes > MAX_BYTES
-                || self.retained.len() > caches::size(usize::MAX, SMALL_HISTORY)
-                    && self.first() < self.unread())
-        {
+        while self.retained.len() > 1 && self.is_over_limit() {
             if let Some(oldest) = self.retained.pop_front() {
                 self.bytes -= oldest.bytes;
                 self.cost -= oldest.cost;
@@ -102,17 +103,31 @@ impl Ring {
         }
     }
 
+    /// Whether the oldest event has to be dropped.
+    fn is_over_limit(&self) -> bool {
+        if self.cost > MAX_EVENTS * REMOVALS_PER_EVENT || self.bytes > MAX_BYTES {
+            return true;
+        }
+        let max_history = caches::size(usize::MAX, SMALL_HISTORY);
+        self.retained.len() > max_history && self.first() < self.first_unread()
+    }
+
     /// The sequence number that the slowest subscriber reads next.
-    fn unread(&self) -> u64 {
-        let cursors = self.cursors.iter().filter_map(Weak::upgrade);
-        cursors.map(|cursor| cursor.load(Ordering::Relaxed)).min().unwrap_or(self.next)
+    fn first_unread(&self) -> u64 {
+        self.cursors
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(|cursor| cursor.load(Ordering::Relaxed))
+            .min()
+            .unwrap_or(self.next)
     }
 
     /// Releases the oldest connected blocks that no subscriber still has to read.
     fn release_blocks(&mut self) {
-        let (first, unread) = (self.first(), self.unread());
+        let first = self.first();
+        let first_unread = self.first_unread();
         self.released = self.released.max(first);
-        while self.bytes > RELEASE_BYTES && self.released < unread {
+        while self.bytes > RELEASE_BYTES && self.released < first_unread {
             let retained = &mut self.retained[(self.released - first) as usize];
             self.released += 1;
             if let Event::Chain(ChainEvent::Connected { height, block }) = &*retained.event {

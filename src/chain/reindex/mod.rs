@@ -36,12 +36,12 @@ const HEADERS_PER_BATCH: usize = 500;
 
 /// Selects the blocks to import from the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Blocks {
+pub(super) enum BlockSelection {
     /// All indexed blocks, including side branches.
-    All,
-    /// Also bodies that no index refers to, found by a full scan. For databases that may have lost
-    /// whole files.
-    Found,
+    Indexed,
+    /// All indexed blocks, and the bodies that no index refers to, which a full scan finds. For
+    /// databases that may have lost whole files.
+    Scanned,
     /// Only the active chain.
     Active,
 }
@@ -120,12 +120,14 @@ pub fn reindex(
     let opened = if repair { Store::open_repaired(source) } else { Store::open_read_only(source) };
     let source = opened.map_err(|error| ReindexError::Source(error.into()))?;
     check_source(&source, spec).map_err(ReindexError::Source)?;
+
     let target_error = |error: StorageError| ReindexError::Target(error.into());
     let target = Store::open(target, &spec.chain_id(), &spec.to_toml()).map_err(target_error)?;
+
     let spec = Arc::new(spec.clone());
-    let blocks = if repair { Blocks::Found } else { Blocks::All };
+    let selection = if repair { BlockSelection::Scanned } else { BlockSelection::Indexed };
     let (outcome, _) =
-        rebuild(&source, target, &spec, blocks, progress).map_err(ReindexError::Target)?;
+        rebuild(&source, target, &spec, selection, progress).map_err(ReindexError::Target)?;
     Ok(outcome)
 }
 
@@ -135,10 +137,12 @@ fn check_source(source: &Store, spec: &ChainSpec) -> Result<(), ChainError> {
     let Ok(identity) = source.identity() else {
         return Ok(());
     };
-    if let Some(found) = identity.schema.filter(|found| *found > SCHEMA_VERSION) {
+    if let Some(version) = identity.schema
+        && version > SCHEMA_VERSION
+    {
         return Err(ChainError::Storage(StorageError::NewerSchema {
             path: source.path().to_owned(),
-            found,
+            found: version,
             known: SCHEMA_VERSION,
         }));
     }
@@ -160,49 +164,52 @@ pub(super) fn rebuild(
     source: &Store,
     target: Store,
     spec: &Arc<ChainSpec>,
-    blocks: Blocks,
+    selection: BlockSelection,
     progress: &mut Progress<'_>,
 ) -> Result<(Outcome, Engine), ChainError> {
-    let known = SourceIndex::read(source, &spec.genesis_block().header, blocks);
+    let index = SourceIndex::read(source, &spec.genesis_block().header, selection);
     // Do not reject previously accepted blocks because the system clock has since gone back.
-    let now = unix_now().max(u64::from(known.latest_time));
-    let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), false)?;
-    for headers in known.parents_first.chunks(HEADERS_PER_BATCH) {
-        let headers: Vec<_> = headers.iter().map(|hash| known.headers[hash].header).collect();
+    let now = unix_now().max(u64::from(index.latest_time));
+    let sync_writes = false;
+    let mut engine = Engine::open(target, Arc::clone(spec), EventLog::default(), sync_writes)?;
+    for hashes in index.parents_first.chunks(HEADERS_PER_BATCH) {
+        let headers: Vec<_> = hashes.iter().map(|hash| index.headers[hash].header).collect();
         import_headers(&mut engine, &headers, now)?;
     }
-    let total = known.bodies.len() as u64;
+
     let shared = Arc::clone(engine.shared());
     let mut importer = Importer {
         source,
-        known: &known,
+        index: &index,
         engine,
         ibd: IbdPipeline::new(&shared),
         results: VecDeque::new(),
         now,
-        done: Reindexed {
+        summary: Reindexed {
             stats: CoinStats::EMPTY,
-            old_height: known.old_height,
+            old_height: index.old_height,
             blocks: 0,
-            damaged: known.lost_headers,
+            damaged: index.lost_headers,
             invalid: 0,
-            above_gap: known.unconnected,
-            unreadable: known.unreadable,
+            above_gap: index.unconnected,
+            unreadable: index.unreadable,
         },
     };
-    let mut should_continue = true;
-    for (hash, count) in known.bodies.iter().zip(1_u64..) {
+    let total = index.bodies.len() as u64;
+    let mut is_cancelled = false;
+    for (hash, done) in index.bodies.iter().zip(1_u64..) {
         importer.import(hash)?;
-        should_continue = progress(count, total);
-        if !should_continue {
+        if !progress(done, total) {
+            is_cancelled = true;
             break;
         }
     }
     importer.commit_all()?;
-    let Importer { engine, mut done, .. } = importer;
+
+    let Importer { engine, mut summary, .. } = importer;
     engine.flush()?;
-    done.stats = engine.stats;
-    let outcome = if should_continue { Outcome::Done(done) } else { Outcome::Stopped };
+    summary.stats = engine.stats;
+    let outcome = if is_cancelled { Outcome::Stopped } else { Outcome::Done(summary) };
     Ok((outcome, engine))
 }
 
@@ -212,89 +219,99 @@ fn import_headers(
     headers: &[BlockHeader],
     now: u64,
 ) -> Result<(), ChainError> {
-    let mut take = |headers: &[BlockHeader]| match engine.accept_headers(headers, now) {
-        Ok(_) => Ok(true),
-        Err(SubmitError::Storage(error)) => Err(error),
-        Err(_) => Ok(false),
-    };
     // A batch stops at its first invalid header, so retry one at a time. Headers that were already
     // accepted pass quickly.
-    if !take(headers)? {
+    if !try_accept_headers(engine, headers, now)? {
         for header in headers {
-            take(std::slice::from_ref(header))?;
+            try_accept_headers(engine, std::slice::from_ref(header), now)?;
         }
     }
     Ok(())
 }
 
+/// Returns whether the engine accepted all `headers`.
+fn try_accept_headers(
+    engine: &mut Engine,
+    headers: &[BlockHeader],
+    now: u64,
+) -> Result<bool, StorageError> {
+    match engine.accept_headers(headers, now) {
+        Ok(_) => Ok(true),
+        Err(SubmitError::Storage(error)) => Err(error),
+        Err(_) => Ok(false),
+    }
+}
+
 /// Imports block bodies into the new database, batched through the IBD pipeline where possible.
 struct Importer<'a> {
     source: &'a Store,
-    known: &'a SourceIndex,
+    index: &'a SourceIndex,
     engine: Engine,
     ibd: IbdPipeline<'a>,
     /// Pending results of the staged blocks.
     results: VecDeque<oneshot::Receiver<Result<BlockAccepted, SubmitError>>>,
     now: u64,
-    done: Reindexed,
+    summary: Reindexed,
 }
 
 impl Importer<'_> {
     /// Imports a block, unless an earlier run already did.
     fn import(&mut self, hash: &BlockHash) -> Result<(), ChainError> {
-        let known = &self.known.headers[hash];
-        let is_next = self.ibd.last() == Some(known.header.prev_block);
-        if !is_next {
+        let source_header = &self.index.headers[hash];
+        let extends_staged = self.ibd.last() == Some(source_header.header.prev_block);
+        if !extends_staged {
             // The block index lookups below reflect only committed blocks.
             self.commit_all()?;
         }
-        let (state, is_linked) = {
-            let block_index = self.engine.shared().block_index();
-            let record = block_index.get(hash);
-            let parent = record.and_then(|record| block_index.get(&record.header.prev_block));
-            let is_linked = parent.is_some_and(|parent| parent.received.is_some());
-            (record.map(|record| record.state), is_next || is_linked)
-        };
-        match state {
+
+        let block_index = self.engine.shared().block_index();
+        let record = block_index.get(hash);
+        let parent = record.and_then(|record| block_index.get(&record.header.prev_block));
+        drop(block_index);
+        match record.map(|record| record.state) {
             Some(BodyState::Stored | BodyState::Connected) => {
-                self.done.blocks += 1;
+                self.summary.blocks += 1;
                 return Ok(());
             }
             Some(BodyState::Invalid) => {
-                self.done.invalid += 1;
+                self.summary.invalid += 1;
                 return Ok(());
             }
             Some(BodyState::HeaderOnly) | None => {}
         }
-        if !is_linked {
+
+        let has_all_ancestors =
+            extends_staged || parent.is_some_and(|parent| parent.received.is_some());
+        if !has_all_ancestors {
             // Skip it: connecting a long chain once the gap is filled would cost as much again.
-            self.done.above_gap += 1;
+            self.summary.above_gap += 1;
             return Ok(());
         }
+
         let spec = &self.engine.shared().spec;
-        let raw = self.source.salvage_body(known.height, hash);
+        let raw = self.source.salvage_body(source_header.height, hash);
         let Some(block) = raw.and_then(|raw| PreparedBlock::decode(spec, raw).ok()) else {
             // Not corruption if the block is marked invalid: a body rejected on arrival is never
             // stored.
-            let was_rejected = known.state == BodyState::Invalid;
-            self.done.damaged += u64::from(!was_rejected);
+            if source_header.state != BodyState::Invalid {
+                self.summary.damaged += 1;
+            }
             return Ok(());
         };
+        self.submit(block)
+    }
+
+    /// Stages a block, or accepts it at once if it needs the single-block path.
+    fn submit(&mut self, block: PreparedBlock) -> Result<(), ChainError> {
         let (reply, response) = oneshot::channel();
-        let staged = self.ibd.stage(&mut self.engine, block, reply, self.now);
-        match staged {
-            Ok(None) => {
-                self.results.push_back(response);
-                self.count_results()?;
-            }
-            Ok(Some((block, _))) => {
-                self.commit_all()?;
-                let outcome = self.engine.accept_block(block, self.now);
-                self.count(outcome)?;
-            }
-            Err(error) => return Err(error.into()),
+        if let Some((block, _)) = self.ibd.stage(&mut self.engine, block, reply, self.now)? {
+            self.commit_all()?;
+            let outcome = self.engine.accept_block(block, self.now);
+            self.count(outcome)
+        } else {
+            self.results.push_back(response);
+            self.count_results()
         }
-        Ok(())
     }
 
     /// Commits the staged blocks and counts their results.
@@ -305,7 +322,9 @@ impl Importer<'_> {
 
     /// Counts the results that have arrived so far.
     fn count_results(&mut self) -> Result<(), ChainError> {
-        while let Some(Ok(outcome)) = self.results.front_mut().map(|response| response.try_recv()) {
+        while let Some(response) = self.results.front_mut()
+            && let Ok(outcome) = response.try_recv()
+        {
             self.results.pop_front();
             self.count(outcome)?;
         }
@@ -313,17 +332,16 @@ impl Importer<'_> {
     }
 
     fn count(&mut self, outcome: Result<BlockAccepted, SubmitError>) -> Result<(), ChainError> {
-        let done = &mut self.done;
         match outcome {
-            Ok(_) => done.blocks += 1,
+            Ok(_) => self.summary.blocks += 1,
             Err(SubmitError::Storage(error)) => return Err(error.into()),
-            Err(SubmitError::Mutated(_)) => done.damaged += 1,
+            Err(SubmitError::Mutated(_)) => self.summary.damaged += 1,
             Err(
                 SubmitError::Invalid(_)
                 | SubmitError::KnownInvalid(_)
                 | SubmitError::InvalidParent(_),
-            ) => done.invalid += 1,
-            Err(_) => done.above_gap += 1,
+            ) => self.summary.invalid += 1,
+            Err(_) => self.summary.above_gap += 1,
         }
         Ok(())
     }

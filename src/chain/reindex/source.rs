@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 
 use quarry_core::primitives::{BlockHash, BlockHeader, Decode, HEADER_LEN};
 
-use super::Blocks;
-use crate::storage::{BodyState, Store};
+use super::BlockSelection;
+use crate::storage::{BodyState, HeaderRecord, Store};
 
 /// A header recovered from the source.
 pub(super) struct SourceHeader {
@@ -15,37 +15,41 @@ pub(super) struct SourceHeader {
     pub state: BodyState,
 }
 
+impl SourceHeader {
+    /// The height and hash of the parent. `None` for the genesis block.
+    fn parent(&self) -> Option<(u32, BlockHash)> {
+        Some((self.height.checked_sub(1)?, self.header.prev_block))
+    }
+}
+
 /// All headers that could be recovered from the source.
 pub(super) struct SourceIndex {
     pub headers: HashMap<BlockHash, SourceHeader>,
     /// All descendants of the genesis block, parents before children.
-    pub(crate) parents_first: Vec<BlockHash>,
+    pub parents_first: Vec<BlockHash>,
     /// The blocks to import, in order.
     pub bodies: Vec<BlockHash>,
+    /// The source's tip height, if it is readable.
     pub old_height: Option<u32>,
+    /// The maximum timestamp of all headers.
     pub latest_time: u32,
     /// Number of blocks whose header could not be recovered.
-    pub(crate) lost_headers: u64,
+    pub lost_headers: u64,
     /// Number of stored blocks that do not connect to the genesis block. They are not imported.
-    pub(crate) unconnected: u64,
+    pub unconnected: u64,
+    /// Number of unreadable key ranges.
     pub unreadable: u64,
 }
 
 impl SourceIndex {
-    pub(crate) fn read(source: &Store, genesis: &BlockHeader, blocks: Blocks) -> Self {
+    pub(super) fn read(source: &Store, genesis: &BlockHeader, selection: BlockSelection) -> Self {
         let mut headers = HashMap::new();
-        let mut damaged = Vec::new();
+        let mut corrupt = Vec::new();
         let header_scan = source.scan_headers(&mut |hash, record| match record {
-            Some(record) => {
-                let known = SourceHeader {
-                    header: record.header,
-                    height: record.height,
-                    received: record.received,
-                    state: record.state,
-                };
-                headers.insert(hash, known);
+            Some(HeaderRecord { header, height, received, state, .. }) => {
+                headers.insert(hash, SourceHeader { header, height, received, state });
             }
-            None => damaged.push(hash),
+            None => corrupt.push(hash),
         });
         let mut active = Vec::new();
         let mut old_height = None;
@@ -53,69 +57,65 @@ impl SourceIndex {
             old_height = old_height.max(Some(height));
             active.push((height, hash));
         });
-        let mut lost = HashSet::new();
+
         // A lost header that the height index or a child refers to can be recovered from its body.
-        let below = |known: &SourceHeader| {
-            let height = known.height.checked_sub(1)?;
-            Some((height, known.header.prev_block))
-        };
-        let mut wanted = active.clone();
-        // The UTXO set statistics also name the tip, from which the bodies link back to genesis.
-        // After a RocksDB repair that record may be arbitrarily old, so it is not used then.
-        if blocks == Blocks::All
-            && let Ok(Some(stats)) = source.coin_stats()
-        {
-            old_height = old_height.max(Some(stats.height));
-            wanted.push((stats.height, stats.tip));
-        }
-        if blocks == Blocks::Found {
-            source.scan_bodies(&mut |height, hash| wanted.push((height, hash)));
-        }
-        wanted.extend(headers.values().filter_map(below));
-        while let Some((height, hash)) = wanted.pop() {
-            if headers.contains_key(&hash) {
-                continue;
+        let mut referenced = active.clone();
+        match selection {
+            // The UTXO set statistics also name the tip, from which the bodies link back to
+            // genesis.
+            BlockSelection::Indexed => {
+                if let Ok(Some(stats)) = source.coin_stats() {
+                    old_height = old_height.max(Some(stats.height));
+                    referenced.push((stats.height, stats.tip));
+                }
             }
-            let raw = source.salvage_body(height, &hash);
-            let header = raw.and_then(|raw| BlockHeader::from_bytes(&raw[..HEADER_LEN]).ok());
-            let Some(header) = header else {
-                lost.insert(hash);
-                continue;
-            };
-            let known = SourceHeader { header, height, received: None, state: BodyState::Stored };
-            wanted.extend(below(&known));
-            headers.insert(hash, known);
+            // After a RocksDB repair the statistics may be arbitrarily old, so they are not used.
+            BlockSelection::Scanned => {
+                source.scan_bodies(&mut |height, hash| referenced.push((height, hash)));
+            }
+            BlockSelection::Active => {}
         }
+        referenced.extend(headers.values().filter_map(SourceHeader::parent));
+        let mut lost = recover_headers(source, referenced, &mut headers);
         // For the remaining corrupt headers, neither the height nor the presence of a body is
         // known.
-        damaged.retain(|hash| !headers.contains_key(hash));
-        lost.extend(damaged);
+        lost.extend(corrupt.into_iter().filter(|hash| !headers.contains_key(hash)));
+
         let active: Vec<BlockHash> = active.into_iter().map(|(_, hash)| hash).collect();
         for hash in &active {
-            if let Some(known) = headers.get_mut(hash) {
-                known.state = BodyState::Connected;
+            if let Some(recovered) = headers.get_mut(hash) {
+                recovered.state = BodyState::Connected;
             }
         }
+
         let genesis_hash = genesis.hash();
         let parents_first = parents_first(&headers, genesis_hash);
-        let (bodies, unconnected) = match blocks {
-            Blocks::All | Blocks::Found => {
+        let (bodies, unconnected) = match selection {
+            BlockSelection::Indexed | BlockSelection::Scanned => {
                 let bodies = body_order(&headers, &active, &parents_first);
-                let stored = headers.iter().filter(|(hash, known)| {
-                    **hash != genesis_hash && known.state != BodyState::HeaderOnly
-                });
-                let unconnected = stored.count() - bodies.len();
+                let stored = headers
+                    .iter()
+                    .filter(|(hash, header)| {
+                        **hash != genesis_hash && header.state != BodyState::HeaderOnly
+                    })
+                    .count();
+                let unconnected = stored - bodies.len();
                 (bodies, unconnected)
             }
-            // The height index may name a block that could not be recovered.
-            Blocks::Active => {
-                let known = |hash: &BlockHash| *hash != genesis_hash && headers.contains_key(hash);
-                (active.into_iter().filter(known).collect(), 0)
+            BlockSelection::Active => {
+                // The height index may name a block that could not be recovered.
+                let mut bodies = active;
+                bodies.retain(|hash| *hash != genesis_hash && headers.contains_key(hash));
+                (bodies, 0)
             }
         };
-        let latest = headers.values().map(|known| known.header.time).max();
+
         Self {
-            latest_time: latest.unwrap_or_default(),
+            latest_time: headers
+                .values()
+                .map(|recovered| recovered.header.time)
+                .max()
+                .unwrap_or_default(),
             parents_first,
             bodies,
             headers,
@@ -127,25 +127,51 @@ impl SourceIndex {
     }
 }
 
+/// Adds the missing headers of the `referenced` blocks and of their ancestors to `headers`, reading
+/// them from their bodies. Returns the blocks whose body is lost too.
+fn recover_headers(
+    source: &Store,
+    mut referenced: Vec<(u32, BlockHash)>,
+    headers: &mut HashMap<BlockHash, SourceHeader>,
+) -> HashSet<BlockHash> {
+    let mut lost = HashSet::new();
+    while let Some((height, hash)) = referenced.pop() {
+        if headers.contains_key(&hash) {
+            continue;
+        }
+        let raw = source.salvage_body(height, &hash);
+        let Some(header) = raw.and_then(|raw| BlockHeader::from_bytes(&raw[..HEADER_LEN]).ok())
+        else {
+            lost.insert(hash);
+            continue;
+        };
+        let recovered = SourceHeader { header, height, received: None, state: BodyState::Stored };
+        referenced.extend(recovered.parent());
+        headers.insert(hash, recovered);
+    }
+    lost
+}
+
 /// All descendants of the genesis block, parents before children.
 fn parents_first(
     headers: &HashMap<BlockHash, SourceHeader>,
     genesis_hash: BlockHash,
 ) -> Vec<BlockHash> {
     let mut children: HashMap<BlockHash, Vec<BlockHash>> = HashMap::new();
-    for (hash, known) in headers {
-        let siblings = children.entry(known.header.prev_block).or_default();
-        siblings.push(*hash);
+    for (hash, recovered) in headers {
+        children.entry(recovered.header.prev_block).or_default().push(*hash);
     }
+
     let mut order = vec![genesis_hash];
-    let mut at = 0;
-    while let Some(hash) = order.get(at) {
-        let mut next = children.remove(hash).unwrap_or_default();
+    let mut visited = 0;
+    while let Some(hash) = order.get(visited) {
+        let mut siblings = children.remove(hash).unwrap_or_default();
         // Sort, so that the result does not depend on hash map iteration order.
-        next.sort_unstable();
-        order.extend(next);
-        at += 1;
+        siblings.sort_unstable();
+        order.extend(siblings);
+        visited += 1;
     }
+    // The genesis block is not its own descendant.
     order.remove(0);
     order
 }
@@ -158,18 +184,22 @@ fn body_order(
     active: &[BlockHash],
     parents_first: &[BlockHash],
 ) -> Vec<BlockHash> {
-    let rank: HashMap<_, _> = active.iter().zip(0_usize..).collect();
+    let active_indexes: HashMap<_, _> = active.iter().zip(0_usize..).collect();
+    // A position is the index in the active chain, followed by the sequence number.
     let mut positions: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
     // Walk back from the leaves, giving each parent a position no later than its children's.
     for hash in parents_first.iter().rev() {
-        let known = &headers[hash];
-        let rank = rank.get(hash).copied().unwrap_or(usize::MAX);
-        let own = (rank, known.received.unwrap_or(u64::MAX));
-        let position = positions.get(hash).map_or(own, |above| own.min(*above));
+        let recovered = &headers[hash];
+        let active_index = active_indexes.get(hash).copied().unwrap_or(usize::MAX);
+        let mut position = (active_index, recovered.received.unwrap_or(u64::MAX));
+        if let Some(earliest_child) = positions.get(hash) {
+            position = position.min(*earliest_child);
+        }
         positions.insert(*hash, position);
-        let parent = positions.entry(known.header.prev_block).or_insert(position);
-        *parent = position.min(*parent);
+        let parent_position = positions.entry(recovered.header.prev_block).or_insert(position);
+        *parent_position = position.min(*parent_position);
     }
+
     let mut bodies: Vec<_> = parents_first
         .iter()
         .filter(|hash| headers[*hash].state != BodyState::HeaderOnly)

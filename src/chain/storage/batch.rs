@@ -10,7 +10,7 @@ use rocksdb::{ColumnFamily, DB, WriteBatch};
 
 use super::checksum;
 use super::codec;
-use super::keys::{self, ADDRESS_HISTORY_LEN, column, meta};
+use super::keys::{self, ADDRESS_HISTORY_LEN, HASH_LEN, column, meta};
 use super::records::{
     ArchivedSides, BlockSummary, HeaderRecord, SideSummary, StoredHeader, TransactionRecord,
     encode_coin, encode_stats, encode_undo,
@@ -22,7 +22,7 @@ type Changes<const KEY_LEN: usize, V> = Vec<([u8; KEY_LEN], Option<V>)>;
 
 /// Number of changes that are copied into key order at a time. In a loop that does nothing else,
 /// the processor overlaps their cache misses.
-const GATHERED: usize = 128;
+const GATHER_CHUNK_LEN: usize = 128;
 
 /// A set of changes that [`Store::commit`](super::Store::commit) writes atomically.
 #[must_use = "a batch does nothing until it is committed"]
@@ -31,7 +31,7 @@ pub struct Batch<'s> {
     inner: WriteBatch,
     /// Index entries, held back so that those of all blocks in the batch are sorted together.
     history: Changes<ADDRESS_HISTORY_LEN, Txid>,
-    transactions: Changes<32, TransactionRecord>,
+    transactions: Changes<HASH_LEN, TransactionRecord>,
     /// The value being written. Reused, to save an allocation per entry.
     value: Vec<u8>,
 }
@@ -48,7 +48,7 @@ impl<'s> Batch<'s> {
             + size_of_val(&self.transactions[..])
     }
 
-    /// Makes room for entries of the address history and of the transaction index.
+    /// Reserves capacity for entries of the address history and of the transaction index.
     pub(crate) fn reserve_indexes(&mut self, history: usize, transactions: usize) {
         self.history.reserve(history);
         self.transactions.reserve(transactions);
@@ -60,7 +60,7 @@ impl<'s> Batch<'s> {
         self.inner
     }
 
-    /// Sorts and encodes the index entries so far, which the commit would otherwise do.
+    /// Sorts and encodes the index entries added so far, so that the commit does not have to.
     pub(crate) fn encode_indexes(&mut self) {
         let history = std::mem::take(&mut self.history);
         self.write_sorted(column::ADDRESS_HISTORY, history, |txid, out| {
@@ -105,20 +105,12 @@ impl<'s> Batch<'s> {
         changes: Changes<KEY_LEN, V>,
         encode: impl Fn(&V, &mut Vec<u8>),
     ) {
-        // Sorting integers is several times faster than comparing and moving whole entries. The
-        // position breaks ties, so equal keys keep their order.
-        let prefix = |key: &[u8]| key.first_chunk().copied().map_or(0, u64::from_be_bytes);
-        let prefixes = changes.iter().map(|(key, _)| prefix(key));
-        let mut order: Vec<(u64, usize)> = prefixes.zip(0..).collect();
-        order.sort_unstable_by_key(|(prefix, _)| *prefix);
-        for same_prefix in order.chunk_by_mut(|a, b| a.0 == b.0) {
-            same_prefix.sort_unstable_by_key(|(_, at)| (&changes[*at].0, *at));
-        }
+        let order = key_order(&changes);
         let handle = column::handle(self.db, column);
-        let mut run = Vec::with_capacity(GATHERED.min(order.len()));
-        for positions in order.chunks(GATHERED) {
-            run.extend(positions.iter().map(|(_, at)| changes[*at]));
-            for (key, value) in run.drain(..) {
+        let mut gathered = Vec::with_capacity(GATHER_CHUNK_LEN.min(order.len()));
+        for chunk in order.chunks(GATHER_CHUNK_LEN) {
+            gathered.extend(chunk.iter().map(|(_, index)| changes[*index]));
+            for (key, value) in gathered.drain(..) {
                 match value {
                     Some(value) => self.put_with(column, handle, &key, |out| encode(&value, out)),
                     None => self.inner.delete_cf(handle, key),
@@ -141,14 +133,14 @@ impl<'s> Batch<'s> {
         self.put(column::META, &key, &value);
     }
 
-    /// Adds a header to the list of side branches at archived heights, or removes it.
-    pub(crate) fn set_side(&mut self, hash: &BlockHash, height: u32, is_side: bool) {
-        let key = keys::listed(meta::SIDE, height, hash);
-        if is_side {
-            self.put(column::META, &key, &[]);
-        } else {
-            self.delete(column::META, &key);
-        }
+    /// Adds a header to the list of side branches at archived heights.
+    pub(crate) fn put_side(&mut self, hash: &BlockHash, height: u32) {
+        self.put(column::META, &keys::listed(meta::SIDE, height, hash), &[]);
+    }
+
+    /// The inverse of [`Batch::put_side`].
+    pub(crate) fn delete_side(&mut self, hash: &BlockHash, height: u32) {
+        self.delete(column::META, &keys::listed(meta::SIDE, height, hash));
     }
 
     pub(crate) fn put_side_summary(
@@ -197,11 +189,9 @@ impl<'s> Batch<'s> {
         txids: &[Txid],
     ) {
         self.put(column::HEIGHTS, &height.to_be_bytes(), hash.as_bytes());
-        let key = keys::block(height, hash);
-        self.put(column::UNDO, &key, &encode_undo(undo));
+        self.put(column::UNDO, &keys::block(height, hash), &encode_undo(undo));
         for (index, txid) in (0_u32..).zip(txids) {
-            let block = *hash;
-            let record = TransactionRecord { block, index };
+            let record = TransactionRecord { block: *hash, index };
             self.transactions.push((txid.to_bytes(), Some(record)));
         }
     }
@@ -239,13 +229,32 @@ impl<'s> Batch<'s> {
     }
 }
 
+/// Returns the key prefix and the index of each change, sorted by key. Changes to the same key keep
+/// their order.
+fn key_order<const KEY_LEN: usize, V>(changes: &Changes<KEY_LEN, V>) -> Vec<(u64, usize)> {
+    // Sorting by an integer prefix is several times faster than comparing and moving whole entries.
+    let prefix_of = |key: &[u8]| key.first_chunk().copied().map_or(0, u64::from_be_bytes);
+    let mut order: Vec<_> =
+        changes.iter().enumerate().map(|(index, (key, _))| (prefix_of(key), index)).collect();
+    order.sort_unstable_by_key(|(prefix, _)| *prefix);
+
+    // The whole key breaks ties, and then the index.
+    for same_prefix in order.chunk_by_mut(|(left, _), (right, _)| left == right) {
+        same_prefix.sort_unstable_by_key(|&(_, index)| {
+            let (key, _) = &changes[index];
+            (key, index)
+        });
+    }
+    order
+}
+
 /// The changes of a diff under the keys that `key` assigns. Deletions come first: an outpoint may
 /// be both spent and created, and then the new coin must remain.
 fn coin_changes<const KEY_LEN: usize>(
     diff: &UtxoDiff,
     key: impl Fn(&OutPoint, &Coin) -> [u8; KEY_LEN],
 ) -> Changes<KEY_LEN, Coin> {
-    let spent = diff.spent().map(|(at, coin)| (key(at, coin), None));
-    let created = diff.created().map(|(at, coin)| (key(at, coin), Some(*coin)));
+    let spent = diff.spent().map(|(outpoint, coin)| (key(outpoint, coin), None));
+    let created = diff.created().map(|(outpoint, coin)| (key(outpoint, coin), Some(*coin)));
     spent.chain(created).collect()
 }

@@ -30,7 +30,7 @@ use serde::Serialize;
 
 use super::derived::{DerivedBatch, DerivedDb};
 use super::error::StorageError;
-use super::keys;
+use super::keys::{self, HASH_LEN, PUBKEY_HASH_LEN};
 use super::options::index_options;
 
 /// An index of another format version is deleted and rebuilt.
@@ -48,7 +48,7 @@ const ADDRESS_TEXT: &[u8] = b"n";
 /// The position of a transaction in a block of any branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TxPosition {
-    /// The block that has the transaction.
+    /// The block that contains the transaction.
     pub block: BlockHash,
     /// The height of that block.
     pub height: u32,
@@ -77,7 +77,7 @@ pub struct AddressTotals {
 pub struct AddressEntry {
     /// The transaction's ID.
     pub txid: Txid,
-    /// Where the chain has the transaction.
+    /// The transaction's block, and its index in that block.
     pub position: TxPosition,
     /// The totals of the branch up to and including this transaction.
     pub totals: AddressTotals,
@@ -103,12 +103,13 @@ pub enum HashPart {
 }
 
 impl HashPart {
-    /// Whether a txid has these bytes, which is much cheaper to find out than its digits.
+    /// Whether a txid has these bytes. This is much cheaper than formatting the txid.
     pub fn is_in(&self, txid: &Txid) -> bool {
-        let stored = txid.as_bytes().iter();
+        // A txid is displayed in reverse byte order.
+        let bytes = txid.as_bytes();
         match self {
-            Self::Head(head) => stored.rev().take(head.len()).eq(head),
-            Self::Tail(tail) => stored.take(tail.len()).rev().eq(tail),
+            Self::Head(head) => bytes.iter().rev().take(head.len()).eq(head),
+            Self::Tail(tail) => bytes.iter().take(tail.len()).rev().eq(tail),
         }
     }
 }
@@ -133,10 +134,10 @@ impl IndexStore {
 
     fn open_as_is(dir: Option<&Path>, id: &ChainId) -> Result<Self, StorageError> {
         let mut options = index_options();
-        // The crate creates the directory on disk even for a database in memory, so name one that
-        // exists.
-        let existing = std::env::temp_dir();
-        let path = dir.unwrap_or(existing.as_path());
+        // The `rocksdb` crate creates the directory on disk even for a database in memory, so pass
+        // a directory that exists.
+        let temp_dir = std::env::temp_dir();
+        let path = dir.unwrap_or(temp_dir.as_path());
         if dir.is_none() {
             options.set_env(&Env::mem_env()?);
         }
@@ -161,7 +162,7 @@ impl IndexStore {
 
     /// Writes a batch atomically. It is not fsynced, because the chain can supply it again.
     pub fn commit(&self, batch: IndexBatch) -> Result<(), StorageError> {
-        self.db.commit(batch.0)
+        self.db.commit(batch.inner)
     }
 
     /// Whether the transactions of a block are indexed.
@@ -192,7 +193,7 @@ impl IndexStore {
     pub fn positions(&self, txid: &Txid) -> Result<Vec<TxPosition>, StorageError> {
         let prefix = [POSITION, &reversed(txid.as_bytes())].concat();
         self.with_prefix(prefix, |key, value| {
-            key.take(32)?;
+            key.take(HASH_LEN)?;
             Ok(TxPosition {
                 block: BlockHash::decode(key)?,
                 height: u32::decode(value)?,
@@ -213,18 +214,19 @@ impl IndexStore {
     }
 
     /// Iterates over an address's transactions on all branches, newest first, from the last one
-    /// before `(height, index in block)`.
+    /// below the position `before`, which is `(height, index in block)`.
     pub fn history(
         &self,
         owner: &PubkeyHash,
-        (height, index): (u32, u32),
+        before: (u32, u32),
     ) -> impl Iterator<Item = Result<AddressEntry, StorageError>> + use<'_> {
         let bound =
             |height, index| [HISTORY, &keys::address_history(owner, height, index)].concat();
+        let (height, index) = before;
         let mut options = ReadOptions::default();
         options.set_iterate_range(bound(0, 0)..bound(height, index));
         self.db.entries(options, IteratorMode::End, |key, value| {
-            key.take(20)?;
+            key.take(PUBKEY_HASH_LEN)?;
             let position = TxPosition {
                 height: u32::from_be_bytes(key.array()?),
                 index: u32::from_be_bytes(key.array()?),
@@ -244,7 +246,7 @@ impl IndexStore {
 
     /// Returns the key hash of the P2PKH script that has the given SHA-256.
     pub fn script_owner(&self, hash: &[u8; 32]) -> Result<Option<PubkeyHash>, StorageError> {
-        self.db.get(&[SCRIPT_HASH, hash].concat(), key_hash)
+        self.db.get(&[SCRIPT_HASH, hash].concat(), decode_key_hash)
     }
 
     /// Iterates over the addresses whose text starts with `prefix`, in order.
@@ -253,7 +255,7 @@ impl IndexStore {
         prefix: &str,
     ) -> impl Iterator<Item = Result<PubkeyHash, StorageError>> + use<'_> {
         let prefix = [ADDRESS_TEXT, prefix.as_bytes()].concat();
-        self.with_prefix(prefix, |_, value| key_hash(value))
+        self.with_prefix(prefix, |_, value| decode_key_hash(value))
     }
 
     /// Returns up to `count` hashes of indexed blocks that are displayed with `head` at the start.
@@ -262,10 +264,11 @@ impl IndexStore {
         head: &[u8],
         count: usize,
     ) -> Result<Vec<BlockHash>, StorageError> {
-        let hashes = self.with_prefix([BLOCK, head].concat(), |key, _| {
+        self.with_prefix([BLOCK, head].concat(), |key, _| {
             Ok(BlockHash::from_bytes(reversed(&key.array()?)))
-        });
-        hashes.take(count).collect()
+        })
+        .take(count)
+        .collect()
     }
 
     /// Returns up to `count` IDs of indexed transactions that are displayed with `part`.
@@ -274,14 +277,15 @@ impl IndexStore {
             HashPart::Head(head) => [POSITION, head].concat(),
             HashPart::Tail(tail) => TRANSACTION.iter().chain(tail.iter().rev()).copied().collect(),
         };
-        let txids = self.with_prefix(prefix, |key, _| {
+        self.with_prefix(prefix, |key, _| {
             let bytes = key.array()?;
             Ok(Txid::from_bytes(match part {
                 HashPart::Head(_) => reversed(&bytes),
                 HashPart::Tail(_) => bytes,
             }))
-        });
-        txids.take(count).collect()
+        })
+        .take(count)
+        .collect()
     }
 
     /// Iterates over the entries under a prefix. `parse` gets the key, without its first byte, and
@@ -309,17 +313,19 @@ impl IndexStore {
 
 /// The entries of one block, which [`IndexStore::commit`] writes atomically.
 #[derive(Default)]
-pub struct IndexBatch(DerivedBatch);
+pub struct IndexBatch {
+    inner: DerivedBatch,
+}
 
 impl IndexBatch {
     /// Records that the transactions of a block are indexed.
     pub fn put_block(&mut self, hash: &BlockHash) {
-        self.0.put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
+        self.inner.put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
     }
 
     /// Records that a block and all its ancestors are fully indexed.
     pub fn put_chain(&mut self, hash: &BlockHash) {
-        self.0.put(&[CONNECTED, hash.as_bytes()].concat(), &[]);
+        self.inner.put(&[CONNECTED, hash.as_bytes()].concat(), &[]);
     }
 
     /// Stores a transaction with the outputs that it spends, and records it as their spender.
@@ -328,29 +334,29 @@ impl IndexBatch {
         for output in spent {
             output.encode(&mut value);
         }
-        self.0.put(&[TRANSACTION, txid.as_bytes()].concat(), &value);
+        self.inner.put(&[TRANSACTION, txid.as_bytes()].concat(), &value);
         if tx.is_coinbase() {
             return;
         }
         for (vin, input) in (0_u32..).zip(&tx.inputs) {
             let outpoint = keys::outpoint(&input.previous_output);
             let key = [SPEND, &outpoint, txid.as_bytes()].concat();
-            self.0.put(&key, &vin.to_le_bytes());
+            self.inner.put(&key, &vin.to_le_bytes());
         }
     }
 
     /// Records that a block contains a transaction.
-    pub fn put_position(&mut self, txid: &Txid, at: &TxPosition) {
-        let key = [POSITION, &reversed(txid.as_bytes()), at.block.as_bytes()].concat();
-        let value = [at.height.to_le_bytes(), at.index.to_le_bytes()];
-        self.0.put(&key, value.as_flattened());
+    pub fn put_position(&mut self, txid: &Txid, position: &TxPosition) {
+        let key = [POSITION, &reversed(txid.as_bytes()), position.block.as_bytes()].concat();
+        let value = [position.height.to_le_bytes(), position.index.to_le_bytes()];
+        self.inner.put(&key, value.as_flattened());
     }
 
     /// Adds a transaction to an address's history.
     pub fn put_history(&mut self, owner: &PubkeyHash, entry: &AddressEntry) {
-        let at = &entry.position;
-        let position = keys::address_history(owner, at.height, at.index);
-        let key = [HISTORY, &position, at.block.as_bytes()].concat();
+        let TxPosition { block, height, index } = entry.position;
+        let history_key = keys::address_history(owner, height, index);
+        let key = [HISTORY, &history_key, block.as_bytes()].concat();
         let totals = &entry.totals;
         let value = [
             &entry.txid.as_bytes()[..],
@@ -360,18 +366,18 @@ impl IndexBatch {
             &totals.spent_txo_sum.to_le_bytes(),
             &totals.tx_count.to_le_bytes(),
         ];
-        self.0.put(&key, &value.concat());
+        self.inner.put(&key, &value.concat());
     }
 
     /// Makes an address findable by its script hash and by the start of its text.
     pub fn put_address(&mut self, owner: &PubkeyHash, text: &str) {
         let script_hash = sha256(Script::p2pkh(owner).as_bytes());
-        self.0.put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
-        self.0.put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
+        self.inner.put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
+        self.inner.put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
     }
 }
 
-fn key_hash(reader: &mut Reader<'_>) -> Result<PubkeyHash, DecodeError> {
+fn decode_key_hash(reader: &mut Reader<'_>) -> Result<PubkeyHash, DecodeError> {
     reader.array().map(PubkeyHash::from_bytes)
 }
 

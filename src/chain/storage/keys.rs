@@ -2,6 +2,20 @@
 
 use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Txid};
 
+/// Length of a block hash or a txid.
+pub(super) const HASH_LEN: usize = 32;
+pub(super) const PUBKEY_HASH_LEN: usize = 20;
+/// Length of a height, an output index or a transaction's index in its block.
+const U32_LEN: usize = size_of::<u32>();
+
+const BLOCK_LEN: usize = U32_LEN + HASH_LEN;
+const HINTS_LEN: usize = BLOCK_LEN + 1;
+const LIST_START_LEN: usize = 1 + U32_LEN;
+const LISTED_LEN: usize = 1 + BLOCK_LEN;
+const OUTPOINT_LEN: usize = HASH_LEN + U32_LEN;
+const ADDRESS_COIN_LEN: usize = PUBKEY_HASH_LEN + OUTPOINT_LEN;
+pub(super) const ADDRESS_HISTORY_LEN: usize = PUBKEY_HASH_LEN + 2 * U32_LEN;
+
 /// The column families.
 pub(super) mod column {
     use rocksdb::{ColumnFamily, DB};
@@ -34,48 +48,48 @@ pub(super) mod meta {
     pub(crate) const ARCHIVED: &[u8] = b"archived";
     pub(crate) const ARCHIVED_SIDES: &[u8] = b"archived-sides";
 
-    /// The first byte of the keys of each list. No name starts with one of them.
+    // The first byte of the keys of each list. None of the keys above starts with such a byte.
     pub(crate) const BY_HEIGHT: u8 = b'H';
     pub(crate) const SIDE: u8 = b'B';
     pub(crate) const SUMMARIES: u8 = b'A';
 }
 
 /// The key of a summary, and the lowest key at `height` in the other lists of `meta`.
-pub(super) fn list_start(list: u8, height: u32) -> [u8; 5] {
-    let mut key = [list; 5];
+pub(super) fn list_start(list: u8, height: u32) -> [u8; LIST_START_LEN] {
+    let mut key = [list; LIST_START_LEN];
     key[1..].copy_from_slice(&height.to_be_bytes());
     key
 }
 
 /// The key of a header in a list of `meta`.
-pub(super) fn listed(list: u8, height: u32, hash: &BlockHash) -> [u8; 37] {
-    let mut key = [list; 37];
+pub(super) fn listed(list: u8, height: u32, hash: &BlockHash) -> [u8; LISTED_LEN] {
+    let mut key = [list; LISTED_LEN];
     key[1..].copy_from_slice(&block(height, hash));
     key
 }
 
+/// Extracts the height and the block hash from a key made by [`listed`].
 pub(super) fn parse_listed(key: &[u8]) -> Option<(u32, BlockHash)> {
-    let key = key.get(1..)?;
-    Some((u32::from_be_bytes(*key.first_chunk()?), parse_block(key)?))
+    let block_key = key.get(1..)?;
+    let height = u32::from_be_bytes(*block_key.first_chunk()?);
+    Some((height, parse_block(block_key)?))
 }
 
 /// The key of a block's body and undo data. Blocks arrive roughly in height order, so the height
 /// prefix lets compaction move SST files without rewriting them. With a hash prefix, every new file
 /// would overlap all others and bodies would be rewritten repeatedly.
-pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; 36] {
-    let mut key = [0; 36];
-    key[..4].copy_from_slice(&height.to_be_bytes());
-    key[4..].copy_from_slice(hash.as_bytes());
+pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; BLOCK_LEN] {
+    let mut key = [0; BLOCK_LEN];
+    key[..U32_LEN].copy_from_slice(&height.to_be_bytes());
+    key[U32_LEN..].copy_from_slice(hash.as_bytes());
     key
 }
-
-const HINTS_LEN: usize = 37;
 
 /// The key of a block's signature hints, which follow its body in the `bodies` column family.
 /// Version 0.1.0 ignores keys of this length, so hints need no new schema version.
 pub(super) fn hints(height: u32, hash: &BlockHash) -> [u8; HINTS_LEN] {
     let mut key = [b'h'; HINTS_LEN];
-    key[..36].copy_from_slice(&block(height, hash));
+    key[..BLOCK_LEN].copy_from_slice(&block(height, hash));
     key
 }
 
@@ -86,35 +100,31 @@ pub(super) const fn is_hints(key: &[u8]) -> bool {
 
 /// Extracts the block hash from a body or undo key. `None` for any other key.
 pub(super) fn parse_block(key: &[u8]) -> Option<BlockHash> {
-    let hash = key.get(4..)?.try_into().ok()?;
+    let hash = key.get(U32_LEN..)?.try_into().ok()?;
     Some(BlockHash::from_bytes(hash))
 }
 
-const OUTPOINT_LEN: usize = 36;
-
 pub(super) fn outpoint(outpoint: &OutPoint) -> [u8; OUTPOINT_LEN] {
     let mut key = [0; OUTPOINT_LEN];
-    key[..32].copy_from_slice(outpoint.txid.as_bytes());
-    key[32..].copy_from_slice(&outpoint.vout.to_be_bytes());
+    key[..HASH_LEN].copy_from_slice(outpoint.txid.as_bytes());
+    key[HASH_LEN..].copy_from_slice(&outpoint.vout.to_be_bytes());
     key
 }
 
 pub(super) fn parse_outpoint(key: &[u8]) -> Option<OutPoint> {
-    let (txid, vout) = key.split_at_checked(32)?;
+    let (txid, vout) = key.split_at_checked(HASH_LEN)?;
     Some(OutPoint {
         txid: Txid::from_bytes(txid.try_into().ok()?),
         vout: u32::from_be_bytes(vout.try_into().ok()?),
     })
 }
 
-pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; 20 + OUTPOINT_LEN] {
-    let mut key = [0; 20 + OUTPOINT_LEN];
-    key[..20].copy_from_slice(hash.as_bytes());
-    key[20..].copy_from_slice(&outpoint(coin));
+pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; ADDRESS_COIN_LEN] {
+    let mut key = [0; ADDRESS_COIN_LEN];
+    key[..PUBKEY_HASH_LEN].copy_from_slice(hash.as_bytes());
+    key[PUBKEY_HASH_LEN..].copy_from_slice(&outpoint(coin));
     key
 }
-
-pub(super) const ADDRESS_HISTORY_LEN: usize = 28;
 
 pub(super) fn address_history(
     hash: &PubkeyHash,
@@ -122,14 +132,24 @@ pub(super) fn address_history(
     index: u32,
 ) -> [u8; ADDRESS_HISTORY_LEN] {
     let mut key = [0; ADDRESS_HISTORY_LEN];
-    key[..20].copy_from_slice(hash.as_bytes());
-    key[20..24].copy_from_slice(&height.to_be_bytes());
-    key[24..].copy_from_slice(&index.to_be_bytes());
+    key[..PUBKEY_HASH_LEN].copy_from_slice(hash.as_bytes());
+    key[PUBKEY_HASH_LEN..][..U32_LEN].copy_from_slice(&height.to_be_bytes());
+    key[PUBKEY_HASH_LEN + U32_LEN..].copy_from_slice(&index.to_be_bytes());
     key
+}
+
+/// Extracts the key hash from a key of the address history or of the address UTXO index.
+pub(super) fn parse_address(key: &[u8]) -> Option<PubkeyHash> {
+    key.first_chunk().copied().map(PubkeyHash::from_bytes)
+}
+
+/// Extracts the outpoint from a key of the address UTXO index.
+pub(super) fn parse_address_coin(key: &[u8]) -> Option<OutPoint> {
+    parse_outpoint(key.get(PUBKEY_HASH_LEN..)?)
 }
 
 /// Extracts the height and the transaction index from an address history key.
 pub(super) fn parse_address_history(key: &[u8]) -> Option<(u32, u32)> {
-    let (height, index) = key.get(20..28)?.split_at(4);
+    let (height, index) = key.get(PUBKEY_HASH_LEN..ADDRESS_HISTORY_LEN)?.split_at(U32_LEN);
     Some((u32::from_be_bytes(height.try_into().ok()?), u32::from_be_bytes(index.try_into().ok()?)))
 }

@@ -16,7 +16,7 @@
 //! |---|---|---|
 //! | `meta` | name | schema version, chain ID, chain spec, UTXO set statistics, number of archived blocks, extent of the archived side branches |
 //! | `meta` | `H`, height (u32), block hash | timestamp and transaction count, for every header |
-//! | `meta` | `B`, height (u32), block hash | a side branch's header at an archived height: nothing, or its summary once it is archived too |
+//! | `meta` | `B`, height (u32), block hash | for a side branch's header at an archived height: empty, or the summary once the header is archived too |
 //! | `meta` | `A`, height (u32) | an archived block's median time past and cumulative transaction count |
 //! | `headers` | block hash | [`HeaderRecord`] |
 //! | `bodies` | height (u32), block hash | serialized block |
@@ -53,7 +53,9 @@ pub use index::{
 };
 pub use location::{network_path, path_by_id};
 pub use options::clear_block_cache;
-pub(crate) use records::{ArchivedSides, BlockSummary, BranchState, ListedHeader, SideSummary};
+pub(crate) use records::{
+    ArchivedSides, BlockSummary, BranchState, ListedHeader, ListedSide, SideSummary,
+};
 pub use records::{BodyState, HeaderRecord};
 pub(crate) use store::{
     Difference, HistoryEntry, SCHEMA_VERSION, Scan, StoredBlock, UPGRADABLE_SCHEMA,

@@ -87,19 +87,28 @@ pub(crate) struct SideSummary {
     pub is_tip: bool,
 }
 
-/// The archived headers of side branches: all `count` of them whose height is less than `below`.
+/// The extent of the archived headers of side branches.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ArchivedSides {
+    /// Exactly the side-branch headers below this height are archived.
     pub below: u32,
+    /// The number of those headers.
     pub count: usize,
 }
 
-/// An entry of the list of headers by height. It has all that a [`BlockSummary`] is made from.
+/// An entry of the list of headers by height. It has the data needed to compute a [`BlockSummary`].
 pub(crate) struct ListedHeader {
     pub hash: BlockHash,
     pub height: u32,
     pub time: u32,
     pub tx_count: Option<u32>,
+}
+
+/// An archived entry of the list of side branches.
+pub(crate) struct ListedSide {
+    pub hash: BlockHash,
+    pub height: u32,
+    pub summary: SideSummary,
 }
 
 /// A transaction index entry: the location of a confirmed transaction.
@@ -157,7 +166,8 @@ pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, St
     })
 }
 
-/// Appends the same bytes as `codec::encode_into`, which writes the key hash one byte at a time.
+/// Appends the same bytes as `codec::encode_into`, but faster: that function would write the key
+/// hash one byte at a time.
 pub(super) fn encode_coin(coin: &Coin, out: &mut Vec<u8>) {
     codec::encode_into(&coin.value, out);
     out.extend_from_slice(coin.pubkey_hash.as_bytes());

@@ -7,7 +7,7 @@
 //! again: `revalidate` does that.
 
 use quarry_core::primitives::{
-    Block, BlockHash, BlockUndo, CoinStats, OutPoint, Transaction, coins_of,
+    Block, BlockHash, BlockUndo, CoinStats, OutPoint, Transaction, Txid, coins_of,
 };
 
 use super::column_digest::{ColumnDigest, address_coin_entry, history_entry};
@@ -75,34 +75,30 @@ impl ChainReader {
         let recorded = self.coin_stats()?;
         let mut replay = Replay::new(self.store(), &recorded);
         for height in 0..=recorded.height {
-            if let Err(error) = replay.block(height) {
+            if let Err(error) = replay.apply_block(height) {
                 // A corrupt block or record. The digests will not match either.
                 replay.report(format!("height {height}: {error}"));
             }
             progress(height);
         }
-        let mut stored = Digests::default();
-        let mut stored_coins = empty_stats_at(&recorded);
-        replay.read_columns(&mut stored, &mut stored_coins);
+
+        let (stored_digests, stored_coins) = replay.read_columns(&recorded);
         if replay.parent != Some(recorded.tip) {
-            let found = replay.parent.unwrap_or_default();
+            let last_block = replay.parent.unwrap_or_default();
             replay.report(format!(
-                "the height index ends at block {found}, but the recorded tip is {}",
+                "the height index ends at block {last_block}, but the recorded tip is {}",
                 recorded.tip
             ));
         }
-        let columns = replay.digests.named().into_iter().zip(stored.named());
+
+        let columns = std::iter::zip(replay.digests.named(), stored_digests.named())
+            .map(|((column, recomputed), (_, stored))| ColumnAudit { column, stored, recomputed })
+            .collect();
         Ok(Audit {
             recorded,
             stored: stored_coins,
             recomputed: replay.coins,
-            columns: columns
-                .map(|((column, recomputed), (_, stored))| ColumnAudit {
-                    column,
-                    stored,
-                    recomputed,
-                })
-                .collect(),
+            columns,
             faults: replay.faults,
             fault_count: replay.fault_count,
         })
@@ -125,6 +121,14 @@ struct Digests {
 }
 
 impl Digests {
+    fn add_height(&mut self, height: u32, hash: &BlockHash) {
+        self.heights.add(&[&height.to_be_bytes(), hash.as_bytes()]);
+    }
+
+    fn add_transaction(&mut self, txid: &Txid, block: &BlockHash, index: u32) {
+        self.transactions.add(&[txid.as_bytes(), block.as_bytes(), &index.to_be_bytes()]);
+    }
+
     fn named(&self) -> [(&'static str, ColumnDigest); 5] {
         [
             ("heights", self.heights),
@@ -139,8 +143,9 @@ impl Digests {
 /// Recomputes the derived state, block by block.
 struct Replay<'s> {
     store: &'s Store,
-    /// Hash and header record of the previous block.
+    /// Hash of the previous block.
     parent: Option<BlockHash>,
+    /// Header record of the previous block, if it could be read.
     parent_record: Option<HeaderRecord>,
     coins: CoinStats,
     digests: Digests,
@@ -169,16 +174,16 @@ impl<'s> Replay<'s> {
     }
 
     /// Applies the active chain's block at `height`.
-    fn block(&mut self, height: u32) -> Result<(), StorageError> {
+    fn apply_block(&mut self, height: u32) -> Result<(), StorageError> {
         let Some(hash) = self.store.hash_at(height)? else {
             self.report(format!("height {height}: no block in the height index"));
             return Ok(());
         };
-        let entry: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
-        self.digests.heights.add(&entry);
+        self.digests.add_height(height, &hash);
         self.digests.undo.add(&[hash.as_bytes()]);
         let parent = self.parent.replace(hash).unwrap_or_default();
-        let before = self.parent_record.take();
+        let parent_record = self.parent_record.take();
+
         // Read the header first: the body's key contains the height from its record.
         let Some(record) = self.store.header(&hash)? else {
             self.report(format!("height {height}: the header of {hash} is missing"));
@@ -189,35 +194,55 @@ impl<'s> Replay<'s> {
             self.report(format!("height {height}: the body of {hash} is missing"));
             return Ok(());
         };
+
         if !body_matches_header(&block, &hash) {
             self.report(format!("height {height}: the body of {hash} does not match its header"));
         }
-        if let Some(what) = mismatched_field(&record, before.as_ref(), &parent, height, &block) {
+        if let Some(field) =
+            mismatched_field(&record, parent_record.as_ref(), &parent, height, &block)
+        {
             self.report(format!(
-                "height {height}: the header record of {hash} has the wrong {what}"
+                "height {height}: the header record of {hash} has the wrong {field}"
             ));
         }
         match self.store.undo(&hash)? {
             None => self.report(format!("height {height}: the undo data of {hash} is missing")),
-            Some(undo) => self.effects(&hash, height, &block, &undo),
+            Some(undo) => self.apply_effects(&hash, height, &block, &undo),
         }
         Ok(())
     }
 
-    fn effects(&mut self, hash: &BlockHash, height: u32, block: &Block, undo: &BlockUndo) {
+    /// Applies a block's changes to the UTXO set and the indexes.
+    fn apply_effects(&mut self, hash: &BlockHash, height: u32, block: &Block, undo: &BlockUndo) {
         let txids: Vec<_> = block.transactions.iter().map(Transaction::txid).collect();
         for (index, (tx, txid)) in (0_u32..).zip(block.transactions.iter().zip(&txids)) {
-            let entry: [&[u8]; 3] = [txid.as_bytes(), hash.as_bytes(), &index.to_be_bytes()];
-            self.digests.transactions.add(&entry);
-            for (outpoint, coin) in coins_of(tx, *txid, height, index == 0) {
+            self.digests.add_transaction(txid, hash, index);
+            let is_coinbase = index == 0;
+            for (outpoint, coin) in coins_of(tx, *txid, height, is_coinbase) {
                 self.coins.add(&outpoint, &coin);
                 let entry = address_coin_entry(&coin.pubkey_hash, &outpoint, &coin);
                 self.digests.address_coins.add(&[&entry]);
             }
         }
-        let spenders = block.transactions.iter().skip(1);
-        let spent: Vec<OutPoint> =
-            spenders.flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output)).collect();
+
+        self.spend_coins(height, block, undo);
+
+        for (owner, index) in touched_addresses(block, undo) {
+            let txid = txids[index as usize];
+            let entry = history_entry(&owner, &(height, index, txid));
+            self.digests.address_history.add(&[&entry]);
+        }
+    }
+
+    /// Removes the coins that a block spends, as its undo data describes them.
+    fn spend_coins(&mut self, height: u32, block: &Block, undo: &BlockUndo) {
+        let spent: Vec<OutPoint> = block
+            .transactions
+            .iter()
+            .skip(1)
+            .flat_map(|tx| &tx.inputs)
+            .map(|input| input.previous_output)
+            .collect();
         if spent.len() != undo.spent.len() {
             self.report(format!(
                 "height {height}: the block spends {} coins, but its undo data has {}",
@@ -234,38 +259,33 @@ impl<'s> Replay<'s> {
             let entry = address_coin_entry(&coin.pubkey_hash, outpoint, coin);
             self.digests.address_coins.remove(&[&entry]);
         }
-        for (owner, index) in touched_addresses(block, undo) {
-            let txid = txids[index as usize];
-            let entry = history_entry(&owner, &(height, index, txid));
-            self.digests.address_history.add(&[&entry]);
-        }
     }
 
-    /// Scans the stored column families into `sums` and `coins`.
-    fn read_columns(&mut self, digests: &mut Digests, coins: &mut CoinStats) {
+    /// Scans the stored column families. Returns their digests, and the statistics of the stored
+    /// UTXO set at the `recorded` tip.
+    fn read_columns(&mut self, recorded: &CoinStats) -> (Digests, CoinStats) {
         let store = self.store;
-        self.read(store.all_heights(), |(height, hash)| {
-            let entry: [&[u8]; 2] = [&height.to_be_bytes(), hash.as_bytes()];
-            digests.heights.add(&entry);
-        });
+        let mut digests = Digests::default();
+        let mut coins = empty_stats_at(recorded);
+        self.read(store.all_heights(), |(height, hash)| digests.add_height(height, &hash));
         self.read(store.all_undo(), |hash| digests.undo.add(&[hash.as_bytes()]));
         self.read(store.all_coins(), |(outpoint, coin)| {
             coins.add(&outpoint, &coin);
         });
-        self.read(store.all_address_coins(), |(owner, outpoint, coin)| {
-            let entry = address_coin_entry(&owner, &outpoint, &coin);
+        self.read(store.all_address_coins(), |stored| {
+            let entry = address_coin_entry(&stored.owner, &stored.outpoint, &stored.coin);
             digests.address_coins.add(&[&entry]);
         });
         self.read(store.all_history(), |(owner, entry)| {
             digests.address_history.add(&[&history_entry(&owner, &entry)]);
         });
         self.read(store.all_transactions(), |(txid, location)| {
-            let index = location.index.to_be_bytes();
-            let entry: [&[u8]; 3] = [txid.as_bytes(), location.block.as_bytes(), &index];
-            digests.transactions.add(&entry);
+            digests.add_transaction(&txid, &location.block, location.index);
         });
+        (digests, coins)
     }
 
+    /// Passes each readable entry to `add`, and reports the others.
     fn read<T>(
         &mut self,
         entries: impl Iterator<Item = Result<T, StorageError>>,
@@ -283,7 +303,7 @@ impl<'s> Replay<'s> {
 /// Names the first field of a header record that disagrees with the block or the parent's record.
 fn mismatched_field(
     record: &HeaderRecord,
-    before: Option<&HeaderRecord>,
+    parent_record: Option<&HeaderRecord>,
     parent: &BlockHash,
     height: u32,
     block: &Block,
@@ -301,13 +321,14 @@ fn mismatched_field(
     if record.tx_count.map(|count| count as usize) != Some(block.transactions.len()) {
         return Some("transaction count");
     }
-    let before = before?;
-    let own_work = header.bits.to_target().ok().map(|target| target.work());
-    let work = own_work.and_then(|own| before.chainwork.checked_add(own));
-    if work != Some(record.chainwork) || record.chainwork <= before.chainwork {
+
+    let parent_record = parent_record?;
+    let block_work = header.bits.to_target().ok().map(|target| target.work());
+    let chainwork = block_work.and_then(|work| parent_record.chainwork.checked_add(work));
+    if chainwork != Some(record.chainwork) || record.chainwork <= parent_record.chainwork {
         return Some("chainwork");
     }
-    if record.latest_time != before.latest_time.max(header.time) {
+    if record.latest_time != parent_record.latest_time.max(header.time) {
         return Some("latest time");
     }
     None

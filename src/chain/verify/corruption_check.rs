@@ -8,7 +8,9 @@
 use std::collections::{HashMap, HashSet};
 
 use quarry_core::consensus::RuleError;
-use quarry_core::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
+use quarry_core::primitives::{
+    Block, BlockHash, Coin, Encode, OutPoint, Transaction, TxIn, coins_of,
+};
 
 use super::startup::body_matches_header;
 use crate::block_index::BlockIndex;
@@ -27,77 +29,88 @@ struct CrossCheck<'s> {
     block_index: &'s BlockIndex,
     /// The blocks disconnected before the failed block was connected.
     disconnected: &'s [BlockHash],
-    bytes: usize,
-    entries: usize,
+    bytes_left: usize,
+    history_entries_left: usize,
     /// The block that created the previous coin, already compared with its header.
     source: Option<(BlockHash, Block)>,
 }
 
-/// Checks whether local corruption explains why block `bad` violated `rule`, after the blocks in
-/// `disconnected` were disconnected. Returns `Ok` if no inconsistency is found.
+/// Checks whether local corruption explains why the block `hash` violated `rule`, after the blocks
+/// in `disconnected` were disconnected. Returns `Ok` if no inconsistency is found.
 ///
 /// # Errors
 /// [`StorageError::Damaged`] if the database contradicts itself, or a read error.
 pub(crate) fn check_local_corruption(
     store: &Store,
     block_index: &BlockIndex,
-    (bad, rule): (&BlockHash, &RuleError),
+    hash: &BlockHash,
+    rule: &RuleError,
     new_block: Option<&Block>,
     disconnected: &[BlockHash],
 ) -> Result<(), StorageError> {
     let stored;
-    let block = match new_block.filter(|block| block.hash() == *bad) {
-        Some(block) => block,
-        None => {
-            stored = matching_header(store.body(bad)?, bad)?;
+    let block = match new_block {
+        Some(block) if block.hash() == *hash => block,
+        _ => {
+            stored = matching_header(store.body(hash)?, hash)?;
             &stored
         }
     };
+    let block_txids: HashSet<_> = block.transactions.iter().map(Transaction::txid).collect();
+    let mut outpoints: Vec<_> = match rule {
+        // No other coin can explain this error.
+        RuleError::MissingCoin { outpoint } => vec![*outpoint],
+        _ => spending_inputs(block).map(|input| input.previous_output).collect(),
+    };
+    group_by_source_block(store, &mut outpoints);
+
     let mut cross_check = CrossCheck {
         store,
         block_index,
         disconnected,
-        bytes: MAX_READ_BYTES,
-        entries: MAX_HISTORY_ENTRIES,
+        bytes_left: MAX_READ_BYTES,
+        history_entries_left: MAX_HISTORY_ENTRIES,
         source: None,
     };
-    let own: HashSet<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
-    let spenders = block.transactions.iter().skip(1);
-    let inputs = spenders.flat_map(|tx| &tx.inputs);
-    let mut outpoints: Vec<_> = match rule {
-        // No other coin can explain this error.
-        RuleError::MissingCoin { outpoint } => vec![*outpoint],
-        _ => inputs.map(|input| input.previous_output).collect(),
-    };
-    // Group the coins by source block, in the order of the inputs, so that each block is read once.
-    // The check reports a failed lookup.
-    let mut groups = HashMap::new();
-    outpoints.sort_by_cached_key(|outpoint| {
-        let (source, next) = (store.transaction(&outpoint.txid), groups.len());
-        let source = source.ok().flatten().map(|location| location.block);
-        *groups.entry(source).or_insert(next)
-    });
     for outpoint in outpoints {
         if cross_check.is_exhausted() {
             break;
         }
-        if !own.contains(&outpoint.txid) {
+        if !block_txids.contains(&outpoint.txid) {
             cross_check.check_coin(&outpoint)?;
         }
     }
     Ok(())
 }
 
+/// The inputs of all transactions except the coinbase, in block order.
+fn spending_inputs(block: &Block) -> impl Iterator<Item = &TxIn> {
+    block.transactions.iter().skip(1).flat_map(|tx| &tx.inputs)
+}
+
+/// Groups coins by the block that created them, so that each block is read once. The groups are in
+/// the order of their first coins.
+fn group_by_source_block(store: &Store, outpoints: &mut [OutPoint]) {
+    let mut group_numbers = HashMap::new();
+    outpoints.sort_by_cached_key(|outpoint| {
+        // A failed lookup is ignored here, because `check_coin` repeats and reports it.
+        let location = store.transaction(&outpoint.txid).ok().flatten();
+        let source_block = location.map(|location| location.block);
+        let next_number = group_numbers.len();
+        *group_numbers.entry(source_block).or_insert(next_number)
+    });
+}
+
 impl CrossCheck<'_> {
     const fn is_exhausted(&self) -> bool {
-        self.bytes == 0 || self.entries == 0
+        self.bytes_left == 0 || self.history_entries_left == 0
     }
 
     /// Reads the body of an active-chain block and charges it to the budget.
     fn body(&mut self, hash: &BlockHash) -> Result<Block, StorageError> {
         let missing = || corrupt("bodies", hash, "the body is missing");
         let body = self.store.body(hash)?.ok_or_else(missing)?;
-        self.bytes = self.bytes.saturating_sub(body.encoded_len());
+        self.bytes_left = self.bytes_left.saturating_sub(body.encoded_len());
         Ok(body)
     }
 
@@ -149,10 +162,13 @@ impl CrossCheck<'_> {
             _ => matching_header(Some(self.body(&location.block)?), &location.block)?,
         };
         let (_, block) = self.source.insert((location.block, block));
-        let created = block.transactions.get(location.index as usize).and_then(|tx| {
-            let mut coins = coins_of(tx, outpoint.txid, height, location.index == 0);
-            coins.find(|(created, _)| created == outpoint)
-        });
+
+        let Some(tx) = block.transactions.get(location.index as usize) else {
+            return Ok(None);
+        };
+        let is_coinbase = location.index == 0;
+        let created = coins_of(tx, outpoint.txid, height, is_coinbase)
+            .find(|(created, _)| created == outpoint);
         Ok(created.map(|(_, coin)| (coin, location.block)))
     }
 
@@ -164,25 +180,27 @@ impl CrossCheck<'_> {
         if self.store.address_coin(&coin.pubkey_hash, outpoint)?.is_some() {
             return Ok(false);
         }
-        let entries = self.store.history_since(&coin.pubkey_hash, coin.height, self.entries)?;
-        self.entries -= entries.len();
+
+        let entries =
+            self.store.history_since(&coin.pubkey_hash, coin.height, self.history_entries_left)?;
+        self.history_entries_left -= entries.len();
         for (height, index, _) in entries {
             let Some(hash) = self.store.hash_at(height)? else {
                 return Err(corrupt("heights", height, "no block at this height"));
             };
             let block = self.body(&hash)?;
-            let spends = block.transactions.get(index as usize).is_some_and(|tx| {
-                let mut inputs = tx.inputs.iter();
-                inputs.any(|input| input.previous_output == *outpoint)
-            });
+            let spends = block
+                .transactions
+                .get(index as usize)
+                .is_some_and(|tx| tx.inputs.iter().any(|input| input.previous_output == *outpoint));
             if spends && self.disconnected.contains(&hash) {
                 self.check_undo_coin(&hash, &block, outpoint, coin)?;
             }
-            if spends || self.bytes == 0 {
+            if spends || self.bytes_left == 0 {
                 return Ok(true);
             }
         }
-        Ok(self.entries == 0)
+        Ok(self.history_entries_left == 0)
     }
 
     /// Checks that a block's undo data holds the coin as it was created, since disconnecting the
@@ -194,11 +212,9 @@ impl CrossCheck<'_> {
         outpoint: &OutPoint,
         coin: &Coin,
     ) -> Result<(), StorageError> {
-        let spenders = block.transactions.iter().skip(1);
-        let mut inputs = spenders.flat_map(|tx| &tx.inputs);
-        let location = inputs.position(|input| input.previous_output == *outpoint);
+        let position = spending_inputs(block).position(|input| input.previous_output == *outpoint);
         let undo = self.store.undo(hash)?.unwrap_or_default();
-        if location.and_then(|location| undo.spent.get(location)) == Some(coin) {
+        if position.and_then(|position| undo.spent.get(position)) == Some(coin) {
             Ok(())
         } else {
             Err(corrupt(
@@ -210,7 +226,7 @@ impl CrossCheck<'_> {
     }
 }
 
-/// Returns a stored body, unless it is missing or is not that of the header `hash`.
+/// Returns a stored body, unless it is missing or does not match the header `hash`.
 fn matching_header(body: Option<Block>, hash: &BlockHash) -> Result<Block, StorageError> {
     let reason = "the body is not the one that its header commits to";
     body.filter(|block| body_matches_header(block, hash))

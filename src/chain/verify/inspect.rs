@@ -64,7 +64,7 @@ pub fn inspect(
     }
     let store = Store::open_read_only(path)?;
     let genesis = spec.genesis_block().hash();
-    let contradiction = match check_identity(&store, path, spec) {
+    let consistency = match check_identity(&store, path, spec) {
         Ok(()) if store.is_blank()? => return Ok(None),
         Ok(()) if read_all => {
             check_links(&store, &genesis).and_then(|()| check_tip(&store, &genesis))
@@ -75,8 +75,9 @@ pub fn inspect(
         ) => Err(error),
         Err(error) => return Err(error),
     };
+
     let columns = if read_all { store.scan_all(progress) } else { Vec::new() };
-    let (stats, contradiction) = match contradiction {
+    let (stats, contradiction) = match consistency {
         Ok(stats) => (Some(stats), None),
         Err(error) => (None, Some(error.to_string())),
     };
@@ -94,19 +95,22 @@ pub fn stored_spec(path: &Path) -> Result<String, ChainError> {
 
 fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), ChainError> {
     let identity = store.identity()?;
-    let (path_buf, known) = (path.to_owned(), SCHEMA_VERSION);
     match identity.schema {
         None if store.is_blank()? => Ok(()),
         None => Err(ChainError::Damaged("the schema version is missing".into())),
-        Some(found) if found > known => {
-            Err(ChainError::Storage(StorageError::NewerSchema { path: path_buf, found, known }))
+        Some(version) if version > SCHEMA_VERSION => {
+            Err(ChainError::Storage(StorageError::NewerSchema {
+                path: path.to_owned(),
+                found: version,
+                known: SCHEMA_VERSION,
+            }))
         }
-        Some(found) if found < UPGRADABLE_SCHEMA => {
-            Err(ChainError::Damaged(format!("no release has written schema version {found}")))
+        Some(version) if version < UPGRADABLE_SCHEMA => {
+            Err(ChainError::Damaged(format!("no release has written schema version {version}")))
         }
         Some(_) if identity.chain_id != Some(spec.chain_id()) => {
             let error = StorageError::OtherNetwork {
-                path: path_buf,
+                path: path.to_owned(),
                 stored_spec: identity.spec.unwrap_or_default(),
             };
             Err(to_chain_error(error, path, spec))

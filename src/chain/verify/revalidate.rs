@@ -8,7 +8,7 @@ use quarry_core::primitives::{BlockHash, CoinStats};
 
 use crate::error::ChainError;
 use crate::reader::ChainReader;
-use crate::reindex::{Blocks, Outcome, Progress, rebuild};
+use crate::reindex::{BlockSelection, Outcome, Progress, rebuild};
 use crate::storage::{Difference, Store};
 
 /// Maximum number of differences reported in detail.
@@ -55,8 +55,9 @@ impl ChainReader {
     ) -> Result<Option<Revalidation>, ChainError> {
         let spec = Arc::clone(self.spec());
         let target = Store::open(scratch, &spec.chain_id(), &spec.to_toml())?;
-        let (outcome, engine) = rebuild(self.store(), target, &spec, Blocks::Active, progress)?;
-        let Outcome::Done(done) = outcome else {
+        let (outcome, engine) =
+            rebuild(self.store(), target, &spec, BlockSelection::Active, progress)?;
+        let Outcome::Done(replayed) = outcome else {
             return Ok(None);
         };
         let expected = &engine.shared().store;
@@ -64,9 +65,9 @@ impl ChainReader {
             self.store().differences(expected, MAX_DIFFERENCES)?;
         Ok(Some(Revalidation {
             tip: self.coin_stats()?.tip,
-            validated: done.stats,
-            invalid: done.invalid,
-            missing: done.damaged + done.above_gap,
+            validated: replayed.stats,
+            invalid: replayed.invalid,
+            missing: replayed.damaged + replayed.above_gap,
             differences,
             difference_count,
         }))

@@ -3,13 +3,12 @@
 //! Every commit updates all column families, so one that is behind or ahead shows at the tip. A few
 //! lookups confirm that each has the tip block's effects and that the height index ends at the tip.
 
-use quarry_core::primitives::{Block, BlockHash, CoinStats, coins_of};
+use itertools::Itertools;
+use quarry_core::primitives::{Block, BlockHash, CoinStats, Transaction, coins_of};
 
 use crate::connect::touched_addresses;
 use crate::error::ChainError;
-use crate::storage::{BodyState, StorageError, Store, UPGRADABLE_SCHEMA};
-
-type Check = Result<(), ChainError>;
+use crate::storage::{BodyState, Store, UPGRADABLE_SCHEMA};
 
 /// Checks that the UTXO set statistics, height index, header, body, undo data and indexes agree on
 /// one tip, and that the chain starts at `genesis`. Returns the UTXO set statistics.
@@ -38,53 +37,65 @@ pub(crate) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
 
 /// Checks that every header except genesis has a known parent, the parent's height plus one, and
 /// more chainwork. It reads all headers, so it is not part of a startup.
-pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
+pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Result<(), ChainError> {
     let mut count = 0;
     for entry in store.headers() {
         let (hash, record) = entry?;
         count += 1;
-        let fits = store.header(&record.header.prev_block)?.is_some_and(|parent| {
+        let connects = store.header(&record.header.prev_block)?.is_some_and(|parent| {
             parent.height.checked_add(1) == Some(record.height)
                 && parent.chainwork < record.chainwork
         });
-        if hash != *genesis && !fits {
+        if hash != *genesis && !connects {
             return Err(corrupt(format!(
                 "header {hash} at height {} does not connect to its parent {}",
                 record.height, record.header.prev_block
             )));
         }
     }
+
+    // The oldest schema has no lists of headers.
     if store.identity()?.schema > Some(UPGRADABLE_SCHEMA) {
-        let archived = store.archived_count()?;
-        (0..archived).try_for_each(|height| store.summary(height).map(drop))?;
-        let mut sides = store.side_summaries(0..store.archived_sides()?.below);
-        let sides = sides.try_fold(0, |count, side| side.map(|_| count + 1))?;
-        let found = archived as usize + sides + store.unarchived_headers()?.len();
-        if found != count {
-            return Err(corrupt(format!("{count} headers are stored, but {found} are listed")));
+        let listed = count_listed_headers(store)?;
+        if listed != count {
+            return Err(corrupt(format!("{count} headers are stored, but {listed} are listed")));
         }
     }
     Ok(())
 }
 
-fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Check {
-    let at = |height: u32| -> Result<Option<BlockHash>, StorageError> { store.hash_at(height) };
-    if at(0)? != Some(*genesis) {
+/// Counts the headers that the block index would know after a startup. Fails if the summary of an
+/// archived header cannot be read.
+fn count_listed_headers(store: &Store) -> Result<usize, ChainError> {
+    let archived = store.archived_count()?;
+    for height in 0..archived {
+        store.summary(height)?;
+    }
+    let side_heights = 0..store.archived_sides()?.below;
+    let archived_sides =
+        store.side_summaries(side_heights).process_results(|sides| sides.count())?;
+    Ok(archived as usize + archived_sides + store.unarchived_headers()?.len())
+}
+
+fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Result<(), ChainError> {
+    if store.hash_at(0)? != Some(*genesis) {
         return Err(corrupt("the height index does not start with the genesis block"));
     }
-    if at(stats.height)? != Some(stats.tip) {
+    if store.hash_at(stats.height)? != Some(stats.tip) {
         return Err(corrupt(format!(
             "the height index and the UTXO set disagree on the block at height {}",
             stats.height
         )));
     }
-    match stats.height.checked_add(1).map(at).transpose()?.flatten() {
-        Some(next) => Err(corrupt(format!(
+    if let Some(next_height) = stats.height.checked_add(1)
+        && let Some(next) = store.hash_at(next_height)?
+    {
+        return Err(corrupt(format!(
             "the UTXO set is at height {}, but the height index continues with block {next}",
             stats.height
-        ))),
-        None => Ok(()),
+        )));
     }
+    Ok(())
 }
 
 fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, ChainError> {
@@ -109,20 +120,22 @@ fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, Chai
 }
 
 /// Checks that every column family reflects the tip block.
-fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
-    let (tip, height) = (stats.tip, stats.height);
+fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Result<(), ChainError> {
+    let CoinStats { tip, height, .. } = *stats;
     let lacks = |what: &str| Err(corrupt(format!("{what} of the tip {tip} is missing or wrong")));
+
     let Some(undo) = store.undo(&tip)? else {
         return lacks("the undo data");
     };
-    let inputs = block.transactions.iter().skip(1).map(|tx| tx.inputs.len());
-    if undo.spent.len() != inputs.sum::<usize>() {
+    let input_count: usize = block.transactions.iter().skip(1).map(|tx| tx.inputs.len()).sum();
+    if undo.spent.len() != input_count {
         return lacks("the undo data");
     }
-    let txids: Vec<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
+
+    let txids: Vec<_> = block.transactions.iter().map(Transaction::txid).collect();
     for (index, txid) in (0_u32..).zip(&txids) {
         match store.transaction(txid)? {
-            Some(found) if found.block == tip && found.index == index => {}
+            Some(location) if location.block == tip && location.index == index => {}
             _ => return lacks("the transaction index"),
         }
     }
@@ -132,11 +145,13 @@ fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
             return lacks("the address history");
         }
     }
+
     // The tip's coinbase outputs cannot have been spent yet.
-    let coinbase = block.transactions.first().zip(txids.first());
-    for (outpoint, coin) in
-        coinbase.iter().flat_map(|(tx, txid)| coins_of(tx, **txid, height, true))
-    {
+    let (Some(coinbase), Some(txid)) = (block.transactions.first(), txids.first()) else {
+        return Ok(());
+    };
+    let is_coinbase = true;
+    for (outpoint, coin) in coins_of(coinbase, *txid, height, is_coinbase) {
         if store.coins(&[outpoint])? != [Some(coin)] {
             return lacks("a coinbase UTXO");
         }

@@ -1,19 +1,24 @@
-//! Reads the active chain in order of height, which is several times faster than a lookup per block.
+//! Reads the active chain in order of height, which is several times faster than a lookup per
+//! block.
 
+use std::iter::Peekable;
 use std::ops::Range;
 
 use quarry_core::primitives::BlockHash;
 use rocksdb::IteratorMode;
 
-use super::Store;
+use super::blocks::parse_hash;
+use super::{Entry, Store};
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
 
 /// A serialized block.
 pub struct StoredBlock {
+    /// The block hash.
     pub hash: BlockHash,
+    /// The consensus serialization.
     pub body: Vec<u8>,
-    /// Its signature hints, which are empty if it has none or if they cannot be read.
+    /// The signature hints. Empty if the block has none or if they cannot be read.
     pub hints: Vec<u8>,
 }
 
@@ -25,35 +30,43 @@ impl Store {
     ) -> impl Iterator<Item = Result<StoredBlock, StorageError>> {
         let range = heights.start.to_be_bytes()..heights.end.to_be_bytes();
         let hashes = self.entries_within(column::HEIGHTS, range.clone(), IteratorMode::Start);
-        // Bodies are never deleted, so the later iterator sees all that the earlier one names.
-        let bodies = self.entries_within(column::BODIES, range, IteratorMode::Start);
-        let mut bodies = bodies.peekable();
+        // Bodies are never deleted, so this later iterator sees every block that `hashes` names.
+        let mut bodies = self.entries_within(column::BODIES, range, IteratorMode::Start).peekable();
         hashes.zip(heights).map(move |(entry, height)| {
-            let (key, hash) = entry?;
-            let malformed = |_| StorageError::corrupt(column::HEIGHTS, &key, "not a hash".into());
-            let hash = BlockHash::from_bytes(hash.try_into().map_err(malformed)?);
-            // An unreadable entry may be another block's, so only the lookup below reports it.
-            let mut find = |wanted: &[u8]| {
-                while let Some(entry) =
-                    bodies.next_if(|it| !matches!(it, Ok((key, _)) if **key > *wanted))
-                {
-                    if let Ok((key, value)) = entry
-                        && *key == *wanted
-                    {
-                        return Some(value);
-                    }
-                }
-                None
-            };
-            let key = keys::block(height, &hash);
-            let missing =
-                || StorageError::corrupt(column::BODIES, &key, "the body is missing".into());
-            let body = match find(&key) {
+            let (height_key, value) = entry?;
+            let hash = parse_hash(column::HEIGHTS, &height_key, &value)?;
+
+            let body_key = keys::block(height, &hash);
+            let body = match advance_to(&mut bodies, &body_key) {
                 Some(body) => body,
-                None => self.get(column::BODIES, &key)?.ok_or_else(missing)?,
+                None => self.get(column::BODIES, &body_key)?.ok_or_else(|| {
+                    StorageError::corrupt(column::BODIES, &body_key, "the body is missing".into())
+                })?,
             };
-            let hints = find(&keys::hints(height, &hash)).unwrap_or_default();
+            let hints = advance_to(&mut bodies, &keys::hints(height, &hash)).unwrap_or_default();
             Ok(StoredBlock { hash, body, hints })
         })
+    }
+}
+
+/// Consumes the ascending `entries` up to the key `wanted`, and returns its value if it is there.
+///
+/// An unreadable entry is skipped, because it may belong to another block. If it is the wanted one,
+/// a lookup of the key reports the error.
+fn advance_to(
+    entries: &mut Peekable<impl Iterator<Item = Result<Entry, StorageError>>>,
+    wanted: &[u8],
+) -> Option<Vec<u8>> {
+    loop {
+        if let Ok((key, _)) = entries.peek()?
+            && **key > *wanted
+        {
+            return None;
+        }
+        if let Ok((key, value)) = entries.next()?
+            && *key == *wanted
+        {
+            return Some(value);
+        }
     }
 }

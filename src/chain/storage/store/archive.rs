@@ -1,7 +1,7 @@
 //! The entries that let a node start without reading its old headers.
 //!
 //! The lowest blocks of the active chain are *archived*: each has a [`BlockSummary`], and the block
-//! index reads it on demand. So are the lowest headers of side branches, each with a
+//! index reads it on demand. The lowest headers of side branches are archived too, each with a
 //! [`SideSummary`]. All other headers are found at startup through two lists.
 //!
 //! # Invariants
@@ -26,30 +26,34 @@ use crate::storage::codec;
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column, meta};
 use crate::storage::records::{
-    ArchivedSides, BlockSummary, HeaderRecord, ListedHeader, SideSummary,
+    ArchivedSides, BlockSummary, HeaderRecord, ListedHeader, ListedSide, SideSummary,
 };
 
+/// An entry of one of the lists of headers in the `meta` column family.
+struct ListEntry {
+    height: u32,
+    hash: BlockHash,
+    value: Vec<u8>,
+}
+
 /// Headers per write batch of the upgrade from schema 3.
-fn upgrade_batch() -> usize {
+fn upgrade_batch_len() -> usize {
     small_in_unit_tests(10_000, 7)
 }
 
 impl Store {
     /// Reads the number of archived blocks, which is also the lowest height that is not archived.
     pub(crate) fn archived_count(&self) -> Result<u32, StorageError> {
-        let bytes = self.get(column::META, meta::ARCHIVED)?;
-        bytes.map_or(Ok(0), |it| codec::decode(column::META, meta::ARCHIVED, &it))
+        Ok(self.meta_record(meta::ARCHIVED)?.unwrap_or(0))
     }
 
     /// Reads the summary of an archived block.
     pub(crate) fn summary(&self, height: u32) -> Result<BlockSummary, StorageError> {
-        self.required(&keys::list_start(meta::SUMMARIES, height))
+        self.required_meta_record(&keys::list_start(meta::SUMMARIES, height))
     }
 
     pub(crate) fn archived_sides(&self) -> Result<ArchivedSides, StorageError> {
-        let bytes = self.get(column::META, meta::ARCHIVED_SIDES)?;
-        let decode = |it: Vec<u8>| codec::decode(column::META, meta::ARCHIVED_SIDES, &it);
-        bytes.map_or(Ok(ArchivedSides::default()), decode)
+        Ok(self.meta_record(meta::ARCHIVED_SIDES)?.unwrap_or_default())
     }
 
     /// Reads the summary of an archived header of a side branch.
@@ -58,13 +62,18 @@ impl Store {
         hash: &BlockHash,
         height: u32,
     ) -> Result<SideSummary, StorageError> {
-        self.required(&keys::listed(meta::SIDE, height, hash))
+        self.required_meta_record(&keys::listed(meta::SIDE, height, hash))
     }
 
-    fn required<T: DeserializeOwned>(&self, key: &[u8]) -> Result<T, StorageError> {
-        let bytes = self.get(column::META, key)?;
-        let missing = || StorageError::corrupt(column::META, key, "the entry is missing".into());
-        codec::decode(column::META, key, &bytes.ok_or_else(missing)?)
+    fn meta_record<T: DeserializeOwned>(&self, key: &[u8]) -> Result<Option<T>, StorageError> {
+        self.get(column::META, key)?
+            .map(|bytes| codec::decode(column::META, key, &bytes))
+            .transpose()
+    }
+
+    fn required_meta_record<T: DeserializeOwned>(&self, key: &[u8]) -> Result<T, StorageError> {
+        self.meta_record(key)?
+            .ok_or_else(|| StorageError::corrupt(column::META, key, "the entry is missing".into()))
     }
 
     /// Iterates over the headers of side branches within `heights`, lowest first. They must all be
@@ -72,10 +81,11 @@ impl Store {
     pub(crate) fn side_summaries(
         &self,
         heights: Range<u32>,
-    ) -> impl Iterator<Item = Result<(u32, BlockHash, SideSummary), StorageError>> {
+    ) -> impl Iterator<Item = Result<ListedSide, StorageError>> {
         self.list(meta::SIDE, heights).map(|entry| {
-            let (height, hash, value) = entry?;
-            Ok((height, hash, codec::decode(column::META, hash.as_bytes(), &value)?))
+            let ListEntry { height, hash, value } = entry?;
+            let summary = codec::decode(column::META, hash.as_bytes(), &value)?;
+            Ok(ListedSide { hash, height, summary })
         })
     }
 
@@ -85,10 +95,10 @@ impl Store {
         &self,
         heights: Range<u32>,
     ) -> Result<impl Iterator<Item = Result<(u32, BlockHash), StorageError>>, StorageError> {
-        let recent = self.archived_count()?.clamp(heights.start, heights.end);
-        let side = self.list(meta::SIDE, heights.start..recent);
-        let listed = side.chain(self.list(meta::BY_HEIGHT, recent..heights.end));
-        Ok(listed.map_ok(|(height, hash, _)| (height, hash)))
+        let first_recent = self.archived_count()?.clamp(heights.start, heights.end);
+        let side = self.list(meta::SIDE, heights.start..first_recent);
+        let recent = self.list(meta::BY_HEIGHT, first_recent..heights.end);
+        Ok(side.chain(recent).map_ok(|entry| (entry.height, entry.hash)))
     }
 
     /// Iterates over the headers of all branches within `heights`, lowest first.
@@ -97,7 +107,7 @@ impl Store {
         heights: Range<u32>,
     ) -> impl Iterator<Item = Result<ListedHeader, StorageError>> {
         self.list(meta::BY_HEIGHT, heights).map(|entry| {
-            let (height, hash, value) = entry?;
+            let ListEntry { height, hash, value } = entry?;
             let (time, tx_count) = codec::decode(column::META, hash.as_bytes(), &value)?;
             Ok(ListedHeader { hash, height, time, tx_count })
         })
@@ -107,12 +117,16 @@ impl Store {
     pub(crate) fn unarchived_headers(
         &self,
     ) -> Result<Vec<(BlockHash, HeaderRecord)>, StorageError> {
-        let listed = self.side_and_recent_headers(self.archived_sides()?.below..u32::MAX)?;
-        let read = |(_, hash)| Ok((hash, self.known_header(&hash)?));
-        listed.map(|entry| entry.and_then(read)).collect()
+        let min_height = self.archived_sides()?.below;
+        let mut headers = Vec::new();
+        for listed in self.side_and_recent_headers(min_height..u32::MAX)? {
+            let (_, hash) = listed?;
+            headers.push((hash, self.known_header(&hash)?));
+        }
+        Ok(headers)
     }
 
-    /// Reads a header whose absence shows corruption.
+    /// Reads a header that must be stored. A missing header is reported as corruption.
     pub(crate) fn known_header(&self, hash: &BlockHash) -> Result<HeaderRecord, StorageError> {
         self.header(hash)?.ok_or_else(|| {
             let reason = "the header is missing".to_owned();
@@ -124,14 +138,13 @@ impl Store {
         &self,
         list: u8,
         heights: Range<u32>,
-    ) -> impl Iterator<Item = Result<(u32, BlockHash, Vec<u8>), StorageError>> {
+    ) -> impl Iterator<Item = Result<ListEntry, StorageError>> {
         let range = keys::list_start(list, heights.start)..keys::list_start(list, heights.end);
-        let entries = self.entries_within(column::META, range, IteratorMode::Start);
-        entries.map(|entry| {
+        self.entries_within(column::META, range, IteratorMode::Start).map(|entry| {
             let (key, value) = entry?;
             let malformed = || StorageError::corrupt(column::META, &key, "malformed key".into());
             let (height, hash) = keys::parse_listed(&key).ok_or_else(malformed)?;
-            Ok((height, hash, value))
+            Ok(ListEntry { height, hash, value })
         })
     }
 
@@ -153,8 +166,9 @@ impl Store {
 
     fn list_all_headers(&self) -> Result<(), StorageError> {
         let total = self.coin_stats()?.map_or(0, |stats| stats.height);
-        let (mut progress, mut done) = (ProgressLog::start(), 0);
-        for headers in &self.headers().chunks(upgrade_batch()) {
+        let mut progress = ProgressLog::start();
+        let mut done = 0;
+        for headers in &self.headers().chunks(upgrade_batch_len()) {
             let mut batch = self.batch();
             for header in headers {
                 let (hash, record) = header?;
@@ -174,7 +188,7 @@ impl Store {
     pub(crate) fn downgrade(&self, schema: u32) {
         let lists = [meta::BY_HEIGHT, meta::SIDE, meta::SUMMARIES];
         let mut batch = self.batch();
-        for (name, key, _) in self.dump().into_iter().filter(|it| it.0 == column::META) {
+        for (name, key, _) in self.dump().into_iter().filter(|(name, _, _)| *name == column::META) {
             if schema == 3 && (lists.contains(&key[0]) || key == meta::ARCHIVED) {
                 batch.delete(name, &key);
             } else if key[0] == meta::SIDE {

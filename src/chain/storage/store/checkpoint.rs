@@ -14,12 +14,13 @@ impl Store {
     /// Writes a consistent copy of the database to `dir`, which must not exist. SST files are
     /// hard-linked where possible.
     pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
-        // RocksDB copies by itself only after `EXDEV` or `ENOTSUP`, but file systems without hard
-        // links, such as exFAT and VirtualBox's shared folders, return `EPERM`.
-        Checkpoint::new(&self.db)?.create_checkpoint(dir).or_else(|error| {
+        // RocksDB falls back to copying only after `EXDEV` or `ENOTSUP`, but file systems without
+        // hard links, such as exFAT and VirtualBox's shared folders, return `EPERM`.
+        if let Err(error) = Checkpoint::new(&self.db)?.create_checkpoint(dir) {
             log::debug!(%error, "cannot link the database's files; copying them");
-            self.copy(dir)
-        })
+            return self.copy(dir);
+        }
+        Ok(())
     }
 
     fn copy(&self, dir: &Path) -> Result<(), StorageError> {
@@ -31,17 +32,19 @@ impl Store {
     }
 }
 
-/// Copies a database that deletes no file meanwhile. Its files only grow, and each kind is copied
-/// after the kind that refers to it, so the copy is a state that a crash could have left.
+/// Copies a database in which file deletions are disabled. Its files only grow, and each kind of
+/// file is copied after the kind that refers to it, so the copy is a state that a crash could have
+/// left.
 fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     let kinds: [fn(&str) -> bool; 3] = [
         |name| name == "CURRENT",
         |name| name.starts_with("MANIFEST-"),
-        |name| [".log", ".sst", ".blob"].iter().any(|end| name.ends_with(end)),
+        |name| [".log", ".sst", ".blob"].iter().any(|extension| name.ends_with(extension)),
     ];
     fs::create_dir(to)?;
     for is_kind in kinds {
-        // Listed first, so that a write-ahead log is complete if the next one is in the list.
+        // List all files before copying any: a write-ahead log is then complete if its successor is
+        // in the list.
         let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
         for entry in entries {
             if entry.file_name().to_str().is_some_and(is_kind) {

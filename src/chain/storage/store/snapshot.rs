@@ -18,11 +18,11 @@ impl Store {
     /// Returns a store that always reads what this one reads now. While it exists, RocksDB
     /// keeps the entries that later commits replace or delete.
     pub(crate) fn snapshot(&self) -> Self {
-        let new = || Arc::new(OwnedSnapshot::new(Arc::clone(&self.db), |db| db.snapshot()));
-        Self {
-            snapshot: Some(self.snapshot.clone().unwrap_or_else(new)),
-            ..Self::from_db(Arc::clone(&self.db), &self.path)
-        }
+        let snapshot = match &self.snapshot {
+            Some(snapshot) => Arc::clone(snapshot),
+            None => Arc::new(OwnedSnapshot::new(Arc::clone(&self.db), |db| db.snapshot())),
+        };
+        Self { snapshot: Some(snapshot), ..Self::from_db(Arc::clone(&self.db), &self.path) }
     }
 
     pub(super) fn read_options(&self) -> ReadOptions {
