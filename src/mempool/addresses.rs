@@ -22,10 +22,6 @@ impl AddressDelta {
     pub(crate) const MAX_TXIDS: usize = 100;
 }
 
-/// Maps each address to the mempool transactions that pay it or spend its coins.
-#[derive(Debug, Default)]
-pub(super) struct AddressIndex(BTreeMap<(PubkeyHash, Txid), Amounts>);
-
 /// What one transaction pays to and spends from one address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Amounts {
@@ -48,58 +44,53 @@ impl Amounts {
     }
 }
 
-/// Returns the key and the amounts of each output and input of an entry.
-fn rows(entry: &Entry) -> impl Iterator<Item = ((PubkeyHash, Txid), Amounts)> {
-    let outputs = entry.tx.outputs.iter().filter_map(|output| {
-        let amounts = Amounts {
-            received: output.value.check().ok()?.units(),
-            outputs: 1,
-            ..Amounts::default()
-        };
-        Some(((output.script_pubkey.as_p2pkh()?, entry.txid), amounts))
-    });
-    outputs.chain(entry.spent.iter().map(|coin| {
-        let amounts = Amounts { spent: coin.value.units(), inputs: 1, ..Amounts::default() };
-        ((coin.pubkey_hash, entry.txid), amounts)
-    }))
-}
+/// The address comes first, so that the transactions of one address are adjacent in the index.
+type IndexKey = (PubkeyHash, Txid);
+
+/// Maps each address to the mempool transactions that pay it or spend its coins.
+#[derive(Debug, Default)]
+pub(super) struct AddressIndex(BTreeMap<IndexKey, Amounts>);
 
 impl AddressIndex {
-    /// Indexes many entries much faster than [`Self::insert`]. The mempool waits meanwhile.
+    /// Indexes many entries much faster than [`Self::insert`]. Speed matters, because the mempool is
+    /// blocked meanwhile.
     pub(super) fn new<'a>(entries: impl Iterator<Item = &'a Entry>) -> Self {
-        let prefix = |bytes: &[u8]| bytes.first_chunk().copied().map(u64::from_be_bytes);
         let mut entries: Vec<&Entry> = entries.collect();
         entries.sort_by_cached_key(|entry| entry.txid);
-        let mut rows: Vec<_> = entries.into_iter().flat_map(rows).collect();
-        // Comparing integers is much faster, and leaves next to nothing for the exact sort.
-        rows.sort_by_cached_key(|((key, _), _)| prefix(key.as_bytes()));
-        rows.sort_by_key(|(key, _)| *key);
-        rows.dedup_by(|next, first| {
-            let is_same = next.0 == first.0;
-            if is_same {
-                first.1.add(&next.1);
+        let mut records: Vec<_> = entries.into_iter().flat_map(index_records).collect();
+
+        // Sorting by an integer prefix is much faster, and leaves little work for the exact sort.
+        records.sort_by_cached_key(|((address, _), _)| sort_prefix(address));
+        records.sort_by_key(|(key, _)| *key);
+
+        // Merge the records of one transaction and one address.
+        records.dedup_by(|(key, amounts), (previous_key, total)| {
+            let is_duplicate = key == previous_key;
+            if is_duplicate {
+                total.add(amounts);
             }
-            is_same
+            is_duplicate
         });
-        Self(rows.into_iter().collect())
+        Self(records.into_iter().collect())
     }
 
     pub(super) fn insert(&mut self, entry: &Entry) {
-        for (key, amounts) in rows(entry) {
+        for (key, amounts) in index_records(entry) {
             self.0.entry(key).or_default().add(&amounts);
         }
     }
 
     pub(super) fn remove(&mut self, entry: &Entry) {
-        for (key, _) in rows(entry) {
+        for (key, _) in index_records(entry) {
             self.0.remove(&key);
         }
     }
 
     /// Returns the satoshis that the mempool's transactions pay to an address and spend from it.
-    pub(super) fn totals(&self, key: &PubkeyHash) -> (u128, u128) {
-        let (mut received, mut spent) = (0_u128, 0_u128);
-        for (_, amounts) in self.of(key) {
+    pub(super) fn totals(&self, address: &PubkeyHash) -> (u128, u128) {
+        let mut received = 0;
+        let mut spent = 0;
+        for (_, amounts) in self.amounts(address) {
             received += u128::from(amounts.received);
             spent += u128::from(amounts.spent);
         }
@@ -107,14 +98,35 @@ impl AddressIndex {
     }
 
     /// Returns the transactions that pay an address or spend its coins, ordered by txid.
-    pub(super) fn txids(&self, key: &PubkeyHash) -> impl Iterator<Item = &Txid> {
-        self.of(key).map(|(txid, _)| txid)
+    pub(super) fn txids(&self, address: &PubkeyHash) -> impl Iterator<Item = &Txid> {
+        self.amounts(address).map(|(txid, _)| txid)
     }
 
-    pub(super) fn of(&self, key: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
-        let all = (*key, Txid::ZERO)..=(*key, Txid::from_bytes([u8::MAX; 32]));
-        self.0.range(all).map(|((_, txid), amounts)| (txid, amounts))
+    /// Returns what each transaction pays to and spends from an address, ordered by txid.
+    pub(super) fn amounts(&self, address: &PubkeyHash) -> impl Iterator<Item = (&Txid, &Amounts)> {
+        let keys = (*address, Txid::ZERO)..=(*address, Txid::from_bytes([u8::MAX; 32]));
+        self.0.range(keys).map(|((_, txid), amounts)| (txid, amounts))
     }
+}
+
+/// Returns the key and the amounts of each output and input of an entry.
+fn index_records(entry: &Entry) -> impl Iterator<Item = (IndexKey, Amounts)> {
+    let outputs = entry.tx.outputs.iter().filter_map(|output| {
+        let received = output.value.check().ok()?.units();
+        let address = output.script_pubkey.as_p2pkh()?;
+        let amounts = Amounts { received, outputs: 1, ..Amounts::default() };
+        Some(((address, entry.txid), amounts))
+    });
+    let inputs = entry.spent.iter().map(|coin| {
+        let amounts = Amounts { spent: coin.value.units(), inputs: 1, ..Amounts::default() };
+        ((coin.pubkey_hash, entry.txid), amounts)
+    });
+    outputs.chain(inputs)
+}
+
+/// Returns the first 8 bytes of an address as an integer that sorts like the address.
+fn sort_prefix(address: &PubkeyHash) -> Option<u64> {
+    address.as_bytes().first_chunk().copied().map(u64::from_be_bytes)
 }
 
 #[cfg(test)]
@@ -132,7 +144,7 @@ mod tests {
             model.submit(&tx).unwrap();
         }
         let graph = model.pool.graph();
-        assert!(graph.addresses().of(&key_of(7)).all(|it| it.1.outputs >= 2));
+        assert!(graph.addresses().amounts(&key_of(7)).all(|it| it.1.outputs >= 2));
         assert_eq!(AddressIndex::new(graph.iter()).0, graph.addresses().0);
     }
 

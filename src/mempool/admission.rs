@@ -1,7 +1,7 @@
 //! Consensus and policy checks for mempool admission (Bitcoin Core's `MemPoolAccept`).
 //!
-//! Checks run cheapest first. Those that need no UTXO lookup come first, so that an attacker cannot
-//! cause database reads for free. Signatures are verified last, by the caller.
+//! Checks run cheapest first. The checks that need no UTXO lookup precede the others, so that an
+//! attacker cannot cause database reads for free. Signatures are verified last, by the caller.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use quarry_core::primitives::{
     Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, UtxoView,
 };
 
-use super::entry::{AdmissionKind, Arrival, Candidate, Package, Replaced};
+use super::entry::{AdmissionKind, Arrival, Candidate, Entry, Package, Replaced};
 use super::error::RejectError;
 use super::eviction::RollingMinFee;
 use super::graph::TxGraph;
 use super::policy::Policy;
 use super::priority::FeeDeltas;
-use super::rate::fee_at;
+use super::rate::{fee_at, saturating_amount};
 use super::rbf;
 
 /// The chain state that transactions are validated against: the tip and prefetched UTXOs.
@@ -52,7 +52,7 @@ struct MempoolCoins<'a> {
 impl MempoolCoins<'_> {
     /// Checks the inputs of `tx` for inclusion in the next block. Returns its fee and the coins it
     /// spends.
-    fn spend(&self, tx: &Transaction) -> Result<(Amount, Vec<Coin>), RuleError> {
+    fn check_inputs(&self, tx: &Transaction) -> Result<(Amount, Vec<Coin>), RuleError> {
         let view = self.view;
         let context = SpendContext {
             height: view.tip_height.saturating_add(1),
@@ -65,32 +65,30 @@ impl MempoolCoins<'_> {
 
 impl UtxoView for MempoolCoins<'_> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        match self.graph.get(&outpoint.txid) {
-            Some(parent) => {
-                let output = parent.tx.outputs.get(usize::try_from(outpoint.vout).ok()?)?;
-                Some(Coin {
-                    value: output.value.check().ok()?,
-                    pubkey_hash: output.script_pubkey.as_p2pkh()?,
-                    // The parent confirms in the next block at the earliest, so BIP68 relative
-                    // locks count from that height.
-                    height: self.view.tip_height + 1,
-                    is_coinbase: false,
-                })
-            }
-            None => {
-                let package_coins =
-                    self.package_coins.and_then(|package_coins| package_coins.coin(outpoint));
-                package_coins.or_else(|| self.view.coins.coin(outpoint))
-            }
-        }
+        let Some(parent) = self.graph.get(&outpoint.txid) else {
+            let package_coin = self.package_coins.and_then(|coins| coins.coin(outpoint));
+            return package_coin.or_else(|| self.view.coins.coin(outpoint));
+        };
+        let output = parent.tx.outputs.get(usize::try_from(outpoint.vout).ok()?)?;
+        Some(Coin {
+            value: output.value.check().ok()?,
+            pubkey_hash: output.script_pubkey.as_p2pkh()?,
+            // The parent confirms in the next block at the earliest, so BIP68 relative locks count
+            // from that height.
+            height: self.view.tip_height + 1,
+            is_coinbase: false,
+        })
     }
 }
 
 /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
 /// own outputs, which reveal whether it is already confirmed.
 pub(super) fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
-    let created = (0..).zip(&tx.outputs).map(move |(vout, _)| OutPoint { txid, vout });
-    tx.inputs.iter().map(|input| input.previous_output).chain(created)
+    tx.inputs.iter().map(|input| input.previous_output).chain(created_outpoints(tx, txid))
+}
+
+fn created_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+    (0..).zip(&tx.outputs).map(move |(vout, _)| OutPoint { txid, vout })
 }
 
 /// A read-only view of the mempool state that admission checks need.
@@ -106,11 +104,10 @@ impl Validator<'_> {
     /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
     /// the ancestor and descendant limits.
     pub(super) fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
-        let in_mempool = parents.iter().filter(|txid| self.graph.contains(txid));
-        let parents: BTreeSet<Txid> = in_mempool.copied().collect();
-        self.check_ancestors(&parents, self.policy.max_ancestors)
-            .and_then(|()| self.check_chain_limits(&parents, size, &Replaced::default()))
-            .is_ok()
+        let parents: BTreeSet<Txid> =
+            parents.iter().filter(|txid| self.graph.contains(txid)).copied().collect();
+        self.check_ancestor_count(&parents, self.policy.max_ancestors).is_ok()
+            && self.check_chain_limits(&parents, size, &Replaced::default()).is_ok()
     }
 
     /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
@@ -143,22 +140,19 @@ impl Validator<'_> {
 
     fn check_standard(&self, tx: &Transaction) -> Result<(), RejectError> {
         let policy = self.policy;
-        let found = tx.encoded_len() as u64;
-        if found > policy.max_tx_size {
-            let limit = policy.max_tx_size;
-            return Err(RejectError::TooLarge { found, limit });
+        let size = tx.encoded_len() as u64;
+        if size > policy.max_tx_size {
+            return Err(RejectError::TooLarge { found: size, limit: policy.max_tx_size });
         }
-        let found = sigops(tx);
-        if found > policy.max_tx_sigops {
-            let limit = policy.max_tx_sigops;
-            return Err(RejectError::TooManySigops { found, limit });
+        let sigops = sigop_count(tx);
+        if sigops > policy.max_tx_sigops {
+            return Err(RejectError::TooManySigops { found: sigops, limit: policy.max_tx_sigops });
         }
         for (index, output) in tx.outputs.iter().enumerate() {
             let value =
                 output.value.check().map_err(|reason| RuleError::OutputValue { index, reason })?;
             if value < policy.dust_limit {
-                let limit = policy.dust_limit;
-                return Err(RejectError::Dust { index, value, limit });
+                return Err(RejectError::Dust { index, value, limit: policy.dust_limit });
             }
         }
         Ok(())
@@ -175,6 +169,7 @@ impl Validator<'_> {
         Ok(())
     }
 
+    /// Runs every check except scripts and `maxfeerate` on a single transaction.
     pub(super) fn check_arrival(
         &self,
         tx: Arc<Transaction>,
@@ -183,7 +178,8 @@ impl Validator<'_> {
         arrival: Arrival,
         now: u64,
     ) -> Result<Candidate, RejectError> {
-        let mut candidate = self.pre_checks(tx, txid, view, None, arrival)?;
+        let package_coins = None;
+        let mut candidate = self.pre_checks(tx, txid, view, package_coins, arrival)?;
         candidate.replaced = self.check_policy(&candidate, arrival.kind, now)?;
         Ok(candidate)
     }
@@ -201,22 +197,22 @@ impl Validator<'_> {
         self.check_without_coins(view.spec, &tx, &txid, view.tip_height, view.median_time_past)?;
         // As in Core's `PreChecks`: if one of its outputs is in the UTXO set, the transaction is
         // already confirmed.
-        if (0..).zip(&tx.outputs).any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
-        {
+        if created_outpoints(&tx, txid).any(|outpoint| view.coins.contains_key(&outpoint)) {
             return Err(RejectError::AlreadyKnown);
         }
-        if !arrival.by_hand && self.dropped.contains_key(&txid) {
+        if !arrival.is_manual && self.dropped.contains_key(&txid) {
             // Users never see this error. Peers and wallets must treat it as local policy.
             return Err(RejectError::Full);
         }
+
         let coins = MempoolCoins { graph: self.graph, view, package_coins };
-        let (fee, spent) = coins.spend(&tx)?;
+        let (fee, spent) = coins.check_inputs(&tx)?;
         Ok(Candidate {
             txid,
             fee,
-            priority: self.fee_deltas.get(&txid),
+            fee_delta: self.fee_deltas.get(&txid),
             size: tx.encoded_len() as u64,
-            sigops: sigops(&tx),
+            sigops: sigop_count(&tx),
             spent,
             parents: self.graph.parents_of(&tx),
             replaced: Replaced::default(),
@@ -236,25 +232,24 @@ impl Validator<'_> {
         kind: AdmissionKind,
         now: u64,
     ) -> Result<Replaced, RejectError> {
-        let (parents, size) = (&candidate.parents, candidate.size);
-        let none = Replaced::default();
+        let parents = &candidate.parents;
         match kind {
             AdmissionKind::Readded => {
                 self.check_conflicts(&candidate.tx)?;
-                self.check_ancestors(parents, self.policy.max_returning_ancestors)?;
-                Ok(none)
+                self.check_ancestor_count(parents, self.policy.max_returning_ancestors)?;
+                Ok(Replaced::default())
             }
             AdmissionKind::InPackage => {
                 self.check_conflicts(&candidate.tx)?;
-                self.check_ancestors(parents, self.policy.max_ancestors)?;
-                self.check_chain_limits(parents, size, &none)?;
-                Ok(none)
+                self.check_ancestor_count(parents, self.policy.max_ancestors)?;
+                self.check_chain_limits(parents, candidate.size, &Replaced::default())?;
+                Ok(Replaced::default())
             }
             AdmissionKind::New => {
                 self.check_own_fee(candidate, now)?;
-                self.check_ancestors(parents, self.policy.max_ancestors)?;
+                self.check_ancestor_count(parents, self.policy.max_ancestors)?;
                 let replaced = rbf::check_replacement(self.graph, self.policy, candidate)?;
-                self.check_chain_limits(parents, size, &replaced)?;
+                self.check_chain_limits(parents, candidate.size, &replaced)?;
                 Ok(replaced)
             }
         }
@@ -262,34 +257,39 @@ impl Validator<'_> {
 
     /// Checks that a transaction meets the minimum fee rates on its own.
     pub(super) fn check_own_fee(&self, candidate: &Candidate, now: u64) -> Result<(), RejectError> {
-        self.check_fee(candidate.fee, &candidate.sums(), now)
+        self.check_fee(candidate.fee, &candidate.totals(), now)
     }
 
     /// Checks that a package meets the minimum fee rates as a whole.
-    pub(super) fn check_package_fee(&self, sums: &Package, now: u64) -> Result<(), RejectError> {
-        self.check_fee(sums.paid(), sums, now)
+    pub(super) fn check_package_fee(&self, totals: &Package, now: u64) -> Result<(), RejectError> {
+        self.check_fee(totals.paid(), totals, now)
     }
 
-    /// Compares the modified fee in `sums` with both minimum rates. `fee` is used only in the
+    /// Compares the modified fee in `totals` with both minimum rates. `fee` is used only in the
     /// error.
-    fn check_fee(&self, fee: Amount, sums: &Package, now: u64) -> Result<(), RejectError> {
-        let required = fee_at(self.policy.min_relay_fee, sums.size);
-        if sums.fee < required.into() {
-            let required = amount(required);
-            return Err(RejectError::FeeTooLow { fee, required });
+    fn check_fee(&self, fee: Amount, totals: &Package, now: u64) -> Result<(), RejectError> {
+        let min_relay_fee = fee_at(self.policy.min_relay_fee, totals.size);
+        if totals.fee < min_relay_fee.into() {
+            return Err(RejectError::FeeTooLow { fee, required: saturating_amount(min_relay_fee) });
         }
-        let required = fee_at(self.min_fee.rate_at(self.graph, self.policy, now), sums.size);
-        if sums.fee < required.into() {
-            let required = amount(required);
-            return Err(RejectError::BelowFloor { fee, required });
+
+        let rolling_rate = self.min_fee.rate_at(self.graph, self.policy, now);
+        let rolling_fee = fee_at(rolling_rate, totals.size);
+        if totals.fee < rolling_fee.into() {
+            return Err(RejectError::BelowFloor { fee, required: saturating_amount(rolling_fee) });
         }
         Ok(())
     }
 
-    fn check_ancestors(&self, parents: &BTreeSet<Txid>, limit: u64) -> Result<(), RejectError> {
-        let found = self.graph.ancestors_of(parents).len() as u64 + 1;
-        if found > limit {
-            return Err(RejectError::TooLongChain { found, limit });
+    /// Checks that a transaction with `parents` has at most `limit` ancestors, including itself.
+    fn check_ancestor_count(
+        &self,
+        parents: &BTreeSet<Txid>,
+        limit: u64,
+    ) -> Result<(), RejectError> {
+        let count = self.graph.ancestors_of(parents).len() as u64 + 1;
+        if count > limit {
+            return Err(RejectError::TooLongChain { found: count, limit });
         }
         Ok(())
     }
@@ -309,16 +309,7 @@ impl Validator<'_> {
                 continue;
             };
             ancestor_size += ancestor.size();
-            let mut descendants = ancestor.descendants();
-            if !replaced.all.is_empty() {
-                for evicted in self.graph.descendants_of(&txid) {
-                    if let Some(evicted) = self.graph.get(&evicted)
-                        && replaced.all.contains(&evicted.txid)
-                    {
-                        descendants.subtract(&evicted.own());
-                    }
-                }
-            }
+            let descendants = self.surviving_descendants(ancestor, replaced);
             if descendants.count + 1 > policy.max_descendants {
                 return Err(RejectError::TooManyDescendants {
                     ancestor: txid,
@@ -331,26 +322,44 @@ impl Validator<'_> {
         check_package_size(ancestor_size, policy.max_package_size)
     }
 
+    /// Returns the totals for `entry` and its descendants, without the `replaced` descendants.
+    fn surviving_descendants(&self, entry: &Entry, replaced: &Replaced) -> Package {
+        let mut totals = entry.descendants();
+        if replaced.all.is_empty() {
+            return totals;
+        }
+        for txid in self.graph.descendants_of(&entry.txid) {
+            if let Some(descendant) = self.graph.get(&txid)
+                && replaced.all.contains(&txid)
+            {
+                totals.subtract(&descendant.totals());
+            }
+        }
+        totals
+    }
+
     /// Checks the ancestor and descendant limits for a parent and child with no other mempool
     /// relatives.
     pub(super) fn check_pair_limits(
         &self,
         parent: &Txid,
-        sums: &Package,
+        totals: &Package,
     ) -> Result<(), RejectError> {
-        let (policy, found) = (self.policy, sums.count);
-        if found > policy.max_ancestors {
-            let limit = policy.max_ancestors;
-            return Err(RejectError::TooLongChain { found, limit });
+        let policy = self.policy;
+        if totals.count > policy.max_ancestors {
+            return Err(RejectError::TooLongChain {
+                found: totals.count,
+                limit: policy.max_ancestors,
+            });
         }
-        if found > policy.max_descendants {
+        if totals.count > policy.max_descendants {
             return Err(RejectError::TooManyDescendants {
                 ancestor: *parent,
-                found,
+                found: totals.count,
                 limit: policy.max_descendants,
             });
         }
-        check_package_size(sums.size, policy.max_package_size)
+        check_package_size(totals.size, policy.max_package_size)
     }
 }
 
@@ -361,15 +370,14 @@ impl Candidate {
         let Some(max_rate) = max_rate else {
             return Ok(());
         };
-        let (fee, size) = (self.fee, self.size);
-        let allowed = u128::from(max_rate) * u128::from(size) / 1000;
-        if u128::from(fee.units()) <= allowed {
+        let max_fee = u128::from(max_rate) * u128::from(self.size) / 1000;
+        if u128::from(self.fee.units()) <= max_fee {
             return Ok(());
         }
         Err(RejectError::FeeAboveLimit {
-            fee,
-            size,
-            allowed: amount(u64::try_from(allowed).unwrap_or(u64::MAX)),
+            fee: self.fee,
+            size: self.size,
+            allowed: saturating_amount(max_fee),
         })
     }
 
@@ -383,18 +391,14 @@ impl Candidate {
     }
 }
 
-fn amount(units: u64) -> Amount {
-    Amount::from_units(units).unwrap_or(Amount::MAX)
-}
-
-const fn check_package_size(found: u64, limit: u64) -> Result<(), RejectError> {
-    if found > limit {
-        return Err(RejectError::PackageTooLarge { found, limit });
+const fn check_package_size(size: u64, limit: u64) -> Result<(), RejectError> {
+    if size > limit {
+        return Err(RejectError::PackageTooLarge { found: size, limit });
     }
     Ok(())
 }
 
 /// Counts signature operations: one per P2PKH output. Input scripts contain only pushes.
-fn sigops(tx: &Transaction) -> u64 {
+fn sigop_count(tx: &Transaction) -> u64 {
     tx.outputs.len() as u64
 }

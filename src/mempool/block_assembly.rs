@@ -1,20 +1,20 @@
 //! Transaction selection for block templates.
 //!
-//! It repeatedly takes the package (a transaction and its unselected ancestors) with the highest fee
-//! rate that still fits, as Bitcoin Core's `addPackageTxs` does.
+//! The selection repeatedly adds the package (a transaction and its unselected ancestors) with the
+//! highest fee rate that still fits, as Bitcoin Core's `addPackageTxs` does.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, BlockHash, Transaction, Txid};
 
-use super::entry::{Entry, Package, mining_rate};
+use super::entry::{Entry, Package};
 use super::graph::TxGraph;
 use super::rate::Rank;
 
 /// Consecutive packages that do not fit, after which a block that is 99 % full counts as full.
 /// Without this limit, every template would scan the whole mempool.
-const MAX_FAILURES: usize = 1_000;
+const MAX_CONSECUTIVE_FAILURES: usize = 1_000;
 
 /// A transaction selected for a block template.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +47,7 @@ pub(super) fn template(
     max_bytes: u64,
     max_sigops: u64,
 ) -> TemplateTransactions {
-    let chosen = select(graph, max_bytes, max_sigops);
-    let transactions = chosen.into_iter().map(|entry| TemplateTx {
+    let transactions = select(graph, max_bytes, max_sigops).into_iter().map(|entry| TemplateTx {
         tx: Arc::clone(&entry.tx),
         txid: entry.txid,
         fee: entry.fee,
@@ -61,15 +60,17 @@ pub(super) fn template(
 /// State of the selection.
 #[derive(Default)]
 struct Selection<'a> {
-    chosen: Vec<&'a Entry>,
+    /// The selected entries, in block order.
+    selected: Vec<&'a Entry>,
     /// Selected transactions that have in-mempool relatives. Others cannot be encountered twice.
-    taken: HashSet<Txid>,
+    in_block: HashSet<Txid>,
     /// Transactions whose package does not fit.
     too_large: HashSet<Txid>,
     /// Updated ancestor totals of transactions that have a selected ancestor (Core's
-    /// `mapModifiedTx`). `order` ranks them.
-    needed: HashMap<Txid, Package>,
-    order: BTreeSet<Rank>,
+    /// `mapModifiedTx`).
+    modified: HashMap<Txid, Package>,
+    /// The ancestor scores of the transactions in `modified`, best last.
+    modified_ranks: BTreeSet<Rank>,
     size: u64,
     sigops: u64,
 }
@@ -78,85 +79,96 @@ struct Selection<'a> {
 fn select(graph: &TxGraph, max_bytes: u64, max_sigops: u64) -> Vec<&Entry> {
     let mut failures = 0;
     let mut selection = Selection::default();
-    let mut untouched = graph.by_ancestor_score().iter().rev().peekable();
-    while failures < MAX_FAILURES {
-        while untouched.next_if(|rank| selection.should_skip(&rank.txid)).is_some() {}
-        let touched = selection.order.last();
-        let Some(&best) = untouched.peek().copied().max(touched) else {
+    let mut unmodified = graph.by_ancestor_score().iter().rev().peekable();
+    while failures < MAX_CONSECUTIVE_FAILURES {
+        // Find the best package of the mempool's index and the modified scores.
+        while unmodified.next_if(|rank| selection.should_skip(&rank.txid)).is_some() {}
+        let best_unmodified = unmodified.peek().copied();
+        let best_modified = selection.modified_ranks.last();
+        let Some(&best) = best_unmodified.max(best_modified) else {
             break;
         };
         if best.rate.is_negative() {
             break;
         }
-        if untouched.peek() == Some(&&best) {
-            untouched.next();
+        if best_unmodified == Some(&best) {
+            unmodified.next();
         }
         let Some(entry) = graph.get(&best.txid) else {
             continue;
         };
-        selection.order.remove(&best);
-        let needed = selection.needed.get(&best.txid);
-        let package = needed.copied().unwrap_or(entry.ancestors());
-        let (bytes, sigops) = (max_bytes - selection.size, max_sigops - selection.sigops);
-        if package.size > bytes || package.sigops > sigops {
+        selection.modified_ranks.remove(&best);
+        let package = selection.modified.get(&best.txid).copied().unwrap_or(entry.ancestors());
+
+        let bytes_left = max_bytes - selection.size;
+        let sigops_left = max_sigops - selection.sigops;
+        if package.size > bytes_left || package.sigops > sigops_left {
             selection.too_large.insert(best.txid);
-            failures += usize::from(bytes <= max_bytes / 100 || sigops <= max_sigops / 100);
+            let is_nearly_full = bytes_left <= max_bytes / 100 || sigops_left <= max_sigops / 100;
+            if is_nearly_full {
+                failures += 1;
+            }
             continue;
         }
+
         failures = 0;
-        selection.take(graph, entry, &package);
+        selection.add_package(graph, entry, &package);
     }
-    selection.chosen
+    selection.selected
 }
 
 impl<'a> Selection<'a> {
     /// Returns whether to skip a transaction in the mempool's own index, because it is selected,
     /// too large or has a modified score.
     fn should_skip(&self, txid: &Txid) -> bool {
-        self.taken.contains(txid) || self.too_large.contains(txid) || self.needed.contains_key(txid)
+        self.in_block.contains(txid)
+            || self.too_large.contains(txid)
+            || self.modified.contains_key(txid)
     }
 
     /// Selects a package, parents first, and updates the scores of its descendants.
-    fn take(&mut self, graph: &'a TxGraph, entry: &'a Entry, package: &Package) {
+    fn add_package(&mut self, graph: &'a TxGraph, entry: &'a Entry, package: &Package) {
         self.size += package.size;
         self.sigops += package.sigops;
         if entry.parents().is_empty() && entry.children().is_empty() {
-            self.chosen.push(entry);
+            self.selected.push(entry);
             return;
         }
-        let ancestors = graph.ancestors_of(entry.parents());
-        let mut group: Vec<&Entry> = ancestors
+
+        let mut members: Vec<&Entry> = graph
+            .ancestors_of(entry.parents())
             .iter()
-            .filter(|txid| !self.taken.contains(*txid))
+            .filter(|txid| !self.in_block.contains(*txid))
             .filter_map(|txid| graph.get(txid))
             .collect();
-        group.push(entry);
-        group.sort_by_key(|entry| (entry.ancestors().count, entry.arrival));
-        for entry in &group {
-            self.taken.insert(entry.txid);
-            if let Some(needed) = self.needed.remove(&entry.txid) {
-                self.order.remove(&entry.rank(mining_rate(&entry.own(), &needed)));
+        members.push(entry);
+        members.sort_by_key(|member| (member.ancestors().count, member.arrival_number));
+
+        for member in &members {
+            self.in_block.insert(member.txid);
+            if let Some(totals) = self.modified.remove(&member.txid) {
+                self.modified_ranks.remove(&member.mining_rank_in(&totals));
             }
         }
-        for entry in &group {
-            self.release_descendants(graph, entry);
+        for member in &members {
+            self.update_descendants(graph, member);
         }
-        self.chosen.extend(group);
+        self.selected.extend(members);
     }
 
     /// Subtracts a selected transaction from its descendants' ancestor totals.
-    fn release_descendants(&mut self, graph: &'a TxGraph, taken: &Entry) {
-        for descendant in graph.descendants_of(&taken.txid) {
-            if self.taken.contains(&descendant) || self.too_large.contains(&descendant) {
+    fn update_descendants(&mut self, graph: &'a TxGraph, selected: &Entry) {
+        for txid in graph.descendants_of(&selected.txid) {
+            if self.in_block.contains(&txid) || self.too_large.contains(&txid) {
                 continue;
             }
-            let Some(entry) = graph.get(&descendant) else {
+            let Some(descendant) = graph.get(&txid) else {
                 continue;
             };
-            let needed = self.needed.entry(descendant).or_insert(entry.ancestors());
-            self.order.remove(&entry.rank(mining_rate(&entry.own(), needed)));
-            needed.subtract(&taken.own());
-            self.order.insert(entry.rank(mining_rate(&entry.own(), needed)));
+            let package = self.modified.entry(txid).or_insert(descendant.ancestors());
+            self.modified_ranks.remove(&descendant.mining_rank_in(package));
+            package.subtract(&selected.totals());
+            self.modified_ranks.insert(descendant.mining_rank_in(package));
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Finds the transactions that another mempool may lack, from digests of both.
 //!
 //! The digest of a set is the sum of its members, so it needs no order and is updated in constant
-//! time. Digests are not salted. Whoever makes two of them collide only delays the repair of a gap
-//! that gossip has left.
+//! time. Digests are not salted: an attacker who makes two of them collide only delays the download
+//! of a transaction that gossip missed.
 
 use std::ops::RangeInclusive;
 
@@ -21,31 +21,31 @@ const BUCKET_SIZE: usize = 32;
 pub struct Summary {
     /// The digest of each bucket, over the transactions that pay `min_fee_rate`. Never empty.
     pub buckets: Vec<u64>,
-    /// In sat/kvB.
+    /// The lowest fee rate that the owner accepts, in sat/kvB.
     pub min_fee_rate: u64,
-    /// In seconds.
+    /// The transaction ages that the owner accepts, in seconds.
     pub ages: RangeInclusive<u64>,
 }
 
-/// What a transaction adds to a digest: the first 8 bytes of its txid.
+/// Returns what a transaction adds to a digest: the first 8 bytes of its txid.
 pub(super) fn digest_term(txid: &Txid) -> u64 {
-    u64::from_be_bytes(std::array::from_fn(|at| txid.as_bytes()[at]))
+    u64::from_be_bytes(std::array::from_fn(|index| txid.as_bytes()[index]))
 }
 
-/// The index of a transaction's bucket: the next 2 bytes of its txid, modulo `count`.
-fn bucket(txid: &Txid, count: usize) -> usize {
+/// Returns the index of a transaction's bucket: the next 2 bytes of its txid, modulo `count`.
+fn bucket_index(txid: &Txid, count: usize) -> usize {
     let bytes = txid.as_bytes();
     usize::from(u16::from_be_bytes([bytes[8], bytes[9]])) % count
 }
 
-fn pays(entry: &Entry, min_fee_rate: u64) -> bool {
-    min_fee_rate == 0 || entry.own().rate().per_kilobyte() >= min_fee_rate
+fn meets_fee_rate(entry: &Entry, min_fee_rate: u64) -> bool {
+    min_fee_rate == 0 || entry.totals().rate().per_kilobyte() >= min_fee_rate
 }
 
 fn digests(graph: &TxGraph, count: usize, min_fee_rate: u64) -> Vec<u64> {
     let mut digests = vec![0_u64; count];
-    for entry in graph.iter().filter(|entry| pays(entry, min_fee_rate)) {
-        let digest = &mut digests[bucket(&entry.txid, count)];
+    for entry in graph.iter().filter(|entry| meets_fee_rate(entry, min_fee_rate)) {
+        let digest = &mut digests[bucket_index(&entry.txid, count)];
         *digest = digest.wrapping_add(digest_term(&entry.txid));
     }
     digests
@@ -68,13 +68,15 @@ pub(super) fn page(
     now: u64,
 ) -> Page {
     let count = other.buckets.len();
-    let ours = digests(graph, count, other.min_fee_rate);
+    let local_digests = digests(graph, count, other.min_fee_rate);
     let is_wanted = |entry: &Entry| {
-        pays(entry, other.min_fee_rate) && other.ages.contains(&now.saturating_sub(entry.time))
+        meets_fee_rate(entry, other.min_fee_rate)
+            && other.ages.contains(&now.saturating_sub(entry.time))
     };
+
     pagination::page(graph, after, max_bytes, min_size, |txid| {
-        let index = bucket(txid, count);
-        ours[index] != other.buckets[index] && graph.get(txid).is_some_and(is_wanted)
+        let index = bucket_index(txid, count);
+        local_digests[index] != other.buckets[index] && graph.get(txid).is_some_and(is_wanted)
     })
 }
 
@@ -123,7 +125,7 @@ mod tests {
     #[test]
     fn evicted_transactions_are_not_listed() {
         let (full, small) = (mempool(0..COUNT), mempool(COUNT / 2..COUNT));
-        let rates = small.pool.graph().iter().map(|entry| entry.own().rate());
+        let rates = small.pool.graph().iter().map(|entry| entry.totals().rate());
         let min_fee_rate = rates.min().unwrap().per_kilobyte();
         assert_eq!(listed(&full, &summary(&small, min_fee_rate), 0), []);
     }

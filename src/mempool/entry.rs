@@ -8,7 +8,7 @@ use quarry_chain::events::MempoolEvent;
 use quarry_core::consensus::{ChainSpec, ScriptChecks, has_relative_lock, is_final};
 use quarry_core::primitives::{Amount, Coin, OutPoint, Transaction, TxIn, Txid};
 
-use super::rate::{FeeRate, Rank};
+use super::rate::{FeeRate, Rank, saturating_amount};
 
 /// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)
 /// and allocator overhead. It allows for relatives and for every index, so that real memory use
@@ -52,7 +52,7 @@ pub struct Package {
 impl Package {
     const EMPTY: Self = Self { count: 0, size: 0, sigops: 0, fee: 0 };
 
-    fn of_one(size: u64, sigops: u64, fee: Amount, fee_delta: i64) -> Self {
+    fn single(size: u64, sigops: u64, fee: Amount, fee_delta: i64) -> Self {
         Self { count: 1, size, sigops, fee: i128::from(fee.units()) + i128::from(fee_delta) }
     }
 
@@ -63,8 +63,7 @@ impl Package {
 
     /// Returns the fees as an amount, or zero if fee deltas make them negative.
     pub(super) fn paid(&self) -> Amount {
-        let units = u64::try_from(self.fee.max(0)).unwrap_or(u64::MAX);
-        Amount::from_units(units).unwrap_or(Amount::MAX)
+        saturating_amount(self.fee.max(0))
     }
 
     pub(super) fn add(&mut self, other: &Self) {
@@ -105,7 +104,7 @@ pub(super) struct Arrival {
     /// Whether it still has to be announced to peers.
     pub(super) relay: bool,
     /// Whether a user submitted it just now, which readmits a transaction that `reorg` dropped.
-    pub(super) by_hand: bool,
+    pub(super) is_manual: bool,
     pub(super) kind: AdmissionKind,
     /// The submitter's `maxfeerate`, in sat/kvB.
     pub(super) max_fee_rate: Option<u64>,
@@ -117,7 +116,7 @@ pub struct Candidate {
     pub(super) tx: Arc<Transaction>,
     pub(super) txid: Txid,
     pub(super) fee: Amount,
-    pub(super) priority: i64,
+    pub(super) fee_delta: i64,
     pub(super) size: u64,
     pub(super) sigops: u64,
     pub(super) spent: Vec<Coin>,
@@ -137,8 +136,8 @@ impl Candidate {
     }
 
     /// Returns the totals for this transaction alone, using its modified fee.
-    pub(super) fn sums(&self) -> Package {
-        Package::of_one(self.size, self.sigops, self.fee, self.priority)
+    pub(super) fn totals(&self) -> Package {
+        Package::single(self.size, self.sigops, self.fee, self.fee_delta)
     }
 }
 
@@ -158,7 +157,7 @@ pub(super) struct Entry {
     pub(super) txid: Txid,
     pub(super) fee: Amount,
     /// Fee delta from `prioritisetransaction`, in satoshis.
-    pub(super) priority: i64,
+    pub(super) fee_delta: i64,
     size: u32,
     sigops: u32,
     /// The coins it spends, in input order.
@@ -171,8 +170,9 @@ pub(super) struct Entry {
     /// Whether it had to be announced to peers on arrival.
     pub(super) relay: bool,
     /// Sequence number in arrival order.
-    pub(super) arrival: i64,
-    /// `None` until the entry has a relative. Most never do, and are a third of the size without it.
+    pub(super) arrival_number: i64,
+    /// `None` until the entry has a relative. Most entries never have one, and an entry without a
+    /// [`Family`] is a third of the size.
     family: Option<Box<Family>>,
 }
 
@@ -195,21 +195,21 @@ static NO_FAMILY: Family = Family {
 };
 
 impl Entry {
-    pub(super) fn new(candidate: Candidate, arrival: i64) -> Self {
-        let narrow = |value| u32::try_from(value).expect("a transaction fits in a block");
+    pub(super) fn new(candidate: Candidate, arrival_number: i64) -> Self {
+        let to_u32 = |value| u32::try_from(value).expect("a transaction fits in a block");
         let mut entry = Self {
             tx: candidate.tx,
             txid: candidate.txid,
             fee: candidate.fee,
-            priority: candidate.priority,
-            size: narrow(candidate.size),
-            sigops: narrow(candidate.sigops),
+            fee_delta: candidate.fee_delta,
+            size: to_u32(candidate.size),
+            sigops: to_u32(candidate.sigops),
             spent: candidate.spent.into(),
             time: candidate.time,
             height: candidate.height,
             local: candidate.local,
             relay: candidate.relay,
-            arrival,
+            arrival_number,
             family: None,
         };
         if !candidate.parents.is_empty() {
@@ -245,21 +245,21 @@ impl Entry {
         self.sigops.into()
     }
 
-    /// Returns the totals for this transaction alone.
-    pub(super) fn own(&self) -> Package {
-        Package::of_one(self.size(), self.sigops(), self.fee, self.priority)
+    /// Returns the totals for this transaction alone, using its modified fee.
+    pub(super) fn totals(&self) -> Package {
+        Package::single(self.size(), self.sigops(), self.fee, self.fee_delta)
     }
 
     /// Returns the totals for this transaction and its in-mempool ancestors.
     pub(super) fn ancestors(&self) -> Package {
-        let mut totals = self.own();
+        let mut totals = self.totals();
         totals.add(&self.family().ancestors);
         totals
     }
 
     /// Returns the totals for this transaction and its in-mempool descendants.
     pub(super) fn descendants(&self) -> Package {
-        let mut totals = self.own();
+        let mut totals = self.totals();
         totals.add(&self.family().descendants);
         totals
     }
@@ -268,31 +268,39 @@ impl Entry {
     /// the entry's own, so that a child gains nothing from a high-fee parent (Bitcoin Core,
     /// `CompareTxMemPoolEntryByAncestorFee`).
     pub(super) fn mining_rank(&self) -> Rank {
-        self.rank(mining_rate(&self.own(), &self.ancestors()))
+        self.mining_rank_in(&self.ancestors())
+    }
+
+    /// Returns the ancestor score, given the totals of this entry and its ancestors that are not yet
+    /// in the block.
+    pub(super) fn mining_rank_in(&self, package: &Package) -> Rank {
+        self.rank(self.totals().rate().min(package.rate()))
     }
 
     /// Returns the sort key for eviction, the descendant score: the higher of the descendant fee
     /// rate and the entry's own (Bitcoin Core, `CompareTxMemPoolEntryByDescendantScore`).
     pub(super) fn eviction_rank(&self) -> Rank {
-        self.rank(self.own().rate().max(self.descendants().rate()))
+        self.rank(self.totals().rate().max(self.descendants().rate()))
     }
 
-    pub(super) const fn rank(&self, rate: FeeRate) -> Rank {
-        Rank { rate, arrival: Reverse(self.arrival), txid: self.txid }
+    const fn rank(&self, rate: FeeRate) -> Rank {
+        Rank { rate, arrival: Reverse(self.arrival_number), txid: self.txid }
     }
 
     /// Returns the totals for this transaction alone, using its base fee.
     pub(super) fn base_totals(&self) -> Package {
-        Package::of_one(self.size(), self.sigops(), self.fee, 0)
+        let fee_delta = 0;
+        Package::single(self.size(), self.sigops(), self.fee, fee_delta)
     }
 
     /// Returns an upper estimate of the entry's memory use, in bytes.
     pub(super) fn usage(&self) -> u64 {
-        let (inputs, outputs) = (self.tx.inputs.len() as u64, self.tx.outputs.len() as u64);
+        let inputs = self.tx.inputs.len() as u64;
+        let outputs = self.tx.outputs.len() as u64;
         ENTRY_OVERHEAD + self.size() + inputs * INPUT_OVERHEAD + outputs * OUTPUT_OVERHEAD
     }
 
-    pub(super) fn outpoints(&self) -> impl Iterator<Item = OutPoint> {
+    pub(super) fn spent_outpoints(&self) -> impl Iterator<Item = OutPoint> {
         self.tx.inputs.iter().map(|input| input.previous_output)
     }
 
@@ -315,7 +323,7 @@ impl Entry {
     }
 
     /// Returns the event that announces this entry's addition.
-    pub(super) fn added(&self) -> MempoolEvent {
+    pub(super) fn added_event(&self) -> MempoolEvent {
         MempoolEvent::Added {
             tx: Arc::clone(&self.tx),
             txid: self.txid,
@@ -329,7 +337,7 @@ impl Entry {
         EntryInfo {
             txid: self.txid,
             fee: self.fee,
-            priority: self.priority,
+            priority: self.fee_delta,
             size: self.size(),
             sigops: self.sigops(),
             time: self.time,
@@ -341,12 +349,6 @@ impl Entry {
             descendants: self.descendants(),
         }
     }
-}
-
-/// Returns the ancestor score, given a transaction's own totals and the totals including its
-/// ancestors that are not yet in the block.
-pub(super) fn mining_rate(own: &Package, needed: &Package) -> FeeRate {
-    own.rate().min(needed.rate())
 }
 
 /// Details of a mempool transaction, as reported by `getmempoolentry`.

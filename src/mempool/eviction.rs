@@ -25,15 +25,13 @@ impl RollingMinFee {
             return 0;
         }
         let halvings = now.saturating_sub(self.since) / ROLLING_FEE_HALF_LIFE;
-        let rate = u32::try_from(halvings)
-            .ok()
-            .and_then(|halvings| self.rate.checked_shr(halvings))
-            .unwrap_or(0);
+        let halvings = u32::try_from(halvings).unwrap_or(u32::MAX);
+        let rate = self.rate.checked_shr(halvings).unwrap_or(0);
         if rate < policy.incremental_fee / 2 { 0 } else { rate }
     }
 
-    /// Evicts the lowest-scoring packages until memory use is within the limit, raising the rate to
-    /// theirs plus the incremental relay fee. Returns the evicted txids.
+    /// Evicts the lowest-scoring packages until memory use is within the limit, and returns the
+    /// evicted txids. Raises the minimum to each package's fee rate plus the incremental relay fee.
     pub(super) fn trim_to_size(
         &mut self,
         graph: &mut TxGraph,
@@ -45,11 +43,11 @@ impl RollingMinFee {
             let Some(worst) = graph.by_descendant_score().first().copied() else {
                 break;
             };
-            let rate =
+            let evicted_rate =
                 graph.get(&worst.txid).map_or(0, |entry| entry.descendants().rate().per_kilobyte());
-            let raised =
-                rate.saturating_add(policy.incremental_fee).max(self.rate_at(graph, policy, now));
-            *self = Self { rate: raised, since: now };
+            let outbidding_rate = evicted_rate.saturating_add(policy.incremental_fee);
+            self.rate = outbidding_rate.max(self.rate_at(graph, policy, now));
+            self.since = now;
             evicted.extend(graph.unlink_with_descendants(&worst.txid));
         }
         evicted

@@ -1,5 +1,6 @@
 //! The mempool's entries, their parent and child links, and the indexes over them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -10,7 +11,8 @@ use super::addresses::AddressIndex;
 use super::entry::{Candidate, Entry, Package};
 use super::rate::Rank;
 
-/// A map whose keys are the txids of validated transactions, which nobody can choose.
+/// A map by txid with a fast hasher, which is safe because an attacker cannot choose the txids of
+/// validated transactions.
 pub(super) type TxidMap<V> = HashMap<Txid, V, CoinHasher>;
 
 /// The transaction graph. It keeps its indexes and cached totals consistent, and applies no policy.
@@ -84,18 +86,19 @@ impl TxGraph {
         self.by_descendant_score.get_or_init(|| self.iter().map(Entry::eviction_rank).collect())
     }
 
-    /// Returns the entries that arrived before the Unix time `limit`, which the caller must remove.
-    /// Reads no entry unless one can be that old.
-    pub(super) fn expired(&mut self, limit: u64) -> Vec<Txid> {
+    /// Returns the entries that arrived before the Unix time `cutoff`, which the caller must remove.
+    /// Scans the entries only if one of them can be that old.
+    pub(super) fn expired(&mut self, cutoff: u64) -> Vec<Txid> {
+        if self.earliest_time >= cutoff {
+            return Vec::new();
+        }
         let mut expired = Vec::new();
-        if self.earliest_time < limit {
-            self.earliest_time = u64::MAX;
-            for entry in self.entries.values() {
-                if entry.time < limit {
-                    expired.push(entry.txid);
-                } else {
-                    self.earliest_time = self.earliest_time.min(entry.time);
-                }
+        self.earliest_time = u64::MAX;
+        for entry in self.entries.values() {
+            if entry.time < cutoff {
+                expired.push(entry.txid);
+            } else {
+                self.earliest_time = self.earliest_time.min(entry.time);
             }
         }
         expired
@@ -123,41 +126,42 @@ impl TxGraph {
         let Some(entry) = self.entries.get(&txid) else {
             return;
         };
-        let ancestors = self.ancestors_of(entry.parents());
-        for ancestor in ancestors {
+        for ancestor in self.ancestors_of(entry.parents()) {
             self.update(&ancestor, |entry| entry.family_mut().descendants.fee += change);
         }
         for descendant in self.descendants_of(&txid) {
             self.update(&descendant, |entry| entry.family_mut().ancestors.fee += change);
         }
-        self.update(&txid, |entry| entry.priority = after);
+        self.update(&txid, |entry| entry.fee_delta = after);
     }
 
     /// Adds a transaction as the latest arrival.
     pub(super) fn link(&mut self, candidate: Candidate) {
-        let number = self.next_arrival();
-        self.link_at(candidate, number);
+        let arrival_number = self.next_arrival_number();
+        self.link_at(candidate, arrival_number);
     }
 
-    pub(super) const fn next_arrival(&mut self) -> i64 {
+    /// Reserves an arrival number that follows all others.
+    const fn next_arrival_number(&mut self) -> i64 {
         self.arrivals.end += 1;
         self.arrivals.end - 1
     }
 
     /// Adds a transaction at a given position in the arrival order.
-    pub(super) fn link_at(&mut self, candidate: Candidate, arrival: i64) {
-        let mut entry = Entry::new(candidate, arrival);
-        let own = entry.own();
-        for ancestor in self.ancestors_of(entry.parents()) {
-            entry.family_mut().ancestors.add(&self.entries[&ancestor].own());
-            self.update(&ancestor, |it| it.family_mut().descendants.add(&own));
+    pub(super) fn link_at(&mut self, candidate: Candidate, arrival_number: i64) {
+        let mut entry = Entry::new(candidate, arrival_number);
+        let totals = entry.totals();
+        for txid in self.ancestors_of(entry.parents()) {
+            entry.family_mut().ancestors.add(&self.entries[&txid].totals());
+            self.update(&txid, |ancestor| ancestor.family_mut().descendants.add(&totals));
         }
         for parent in entry.parents() {
             if let Some(parent) = self.entries.get_mut(parent) {
                 parent.family_mut().children.insert(entry.txid);
             }
         }
-        for outpoint in entry.outpoints() {
+
+        for outpoint in entry.spent_outpoints() {
             self.spends.insert(outpoint, entry.txid);
         }
         self.by_ancestor_score.insert(entry.mining_rank());
@@ -167,6 +171,7 @@ impl TxGraph {
         if let Some(index) = self.addresses.get_mut() {
             index.insert(&entry);
         }
+
         self.earliest_time = self.earliest_time.min(entry.time);
         self.total.add(&entry.base_totals());
         self.usage += entry.usage();
@@ -180,12 +185,12 @@ impl TxGraph {
     /// ancestors first.
     pub(super) fn unlink(&mut self, txid: &Txid) -> Option<Box<Entry>> {
         let entry = self.entries.remove(txid)?;
-        let own = entry.own();
+        let totals = entry.totals();
         for ancestor in self.ancestors_of(entry.parents()) {
-            self.update(&ancestor, |it| it.family_mut().descendants.subtract(&own));
+            self.update(&ancestor, |entry| entry.family_mut().descendants.subtract(&totals));
         }
         for descendant in self.traverse(entry.children(), Entry::children) {
-            self.update(&descendant, |it| it.family_mut().ancestors.subtract(&own));
+            self.update(&descendant, |entry| entry.family_mut().ancestors.subtract(&totals));
         }
         for parent in entry.parents() {
             if let Some(parent) = self.entries.get_mut(parent) {
@@ -197,7 +202,8 @@ impl TxGraph {
                 child.family_mut().parents.remove(txid);
             }
         }
-        for outpoint in entry.outpoints() {
+
+        for outpoint in entry.spent_outpoints() {
             self.spends.remove(&outpoint);
         }
         self.by_ancestor_score.remove(&entry.mining_rank());
@@ -207,6 +213,7 @@ impl TxGraph {
         if let Some(index) = self.addresses.get_mut() {
             index.remove(&entry);
         }
+
         self.total.subtract(&entry.base_totals());
         self.usage -= entry.usage();
         Some(entry)
@@ -214,15 +221,12 @@ impl TxGraph {
 
     /// Removes a transaction and its descendants, and returns their txids.
     pub(super) fn unlink_with_descendants(&mut self, txid: &Txid) -> Vec<Txid> {
-        let mut all = self.descendants_of(txid);
-        all.push(*txid);
+        let mut txids = self.descendants_of(txid);
+        txids.push(*txid);
         // A child has more ancestors than its parent, so this removes children first.
-        all.sort_by_key(|txid| {
-            std::cmp::Reverse(self.entries.get(txid).map(|entry| entry.ancestors().count))
-        });
-        all.retain(|txid| self.unlink(txid).is_some());
-
-        all
+        txids.sort_by_key(|txid| Reverse(self.get(txid).map(|entry| entry.ancestors().count)));
+        txids.retain(|txid| self.unlink(txid).is_some());
+        txids
     }
 
     /// Applies `change` to an entry's totals and repositions the entry in both score indexes.
@@ -230,18 +234,12 @@ impl TxGraph {
         let Some(entry) = self.entries.get_mut(txid) else {
             return;
         };
-        let before = (entry.mining_rank(), entry.eviction_rank());
+        let old_mining_rank = entry.mining_rank();
+        let old_eviction_rank = entry.eviction_rank();
         change(entry);
-        let after = (entry.mining_rank(), entry.eviction_rank());
-        let by_descendant_score = self.by_descendant_score.get_mut();
-        for (index, before, after) in [
-            (Some(&mut self.by_ancestor_score), before.0, after.0),
-            (by_descendant_score, before.1, after.1),
-        ] {
-            if let Some(index) = index.filter(|_| before != after) {
-                index.remove(&before);
-                index.insert(after);
-            }
+        reposition(&mut self.by_ancestor_score, old_mining_rank, entry.mining_rank());
+        if let Some(index) = self.by_descendant_score.get_mut() {
+            reposition(index, old_eviction_rank, entry.eviction_rank());
         }
     }
 
@@ -252,30 +250,36 @@ impl TxGraph {
 
     /// Returns a transaction's in-mempool descendants, excluding itself.
     pub(super) fn descendants_of(&self, txid: &Txid) -> Vec<Txid> {
-        let children = self.get(txid).map(Entry::children);
-        children.map_or_else(Vec::new, |children| self.traverse(children, Entry::children))
+        match self.get(txid) {
+            Some(entry) => self.traverse(entry.children(), Entry::children),
+            None => Vec::new(),
+        }
     }
 
+    /// Returns `start` and every transaction reachable from it through `links`, breadth first.
     fn traverse(
         &self,
         start: &BTreeSet<Txid>,
-        next: impl Fn(&Entry) -> &BTreeSet<Txid>,
+        links: impl Fn(&Entry) -> &BTreeSet<Txid>,
     ) -> Vec<Txid> {
         if start.is_empty() {
             return Vec::new();
         }
-        let mut found: Vec<Txid> = start.iter().copied().collect();
+        let mut reached: Vec<Txid> = start.iter().copied().collect();
         let mut seen: HashSet<Txid, CoinHasher> = start.iter().copied().collect();
-        let mut at = 0;
-        while let Some(txid) = found.get(at) {
-            at += 1;
+        let mut position = 0;
+        while let Some(txid) = reached.get(position) {
+            position += 1;
             let Some(entry) = self.entries.get(txid) else {
                 continue;
             };
-            let new = next(entry).iter().filter(|txid| seen.insert(**txid));
-            found.extend(new.copied().collect::<Vec<_>>());
+            for &relative in links(entry) {
+                if seen.insert(relative) {
+                    reached.push(relative);
+                }
+            }
         }
-        found
+        reached
     }
 
     /// Returns the entries for `txids`, parents before children, with ties in arrival order.
@@ -284,12 +288,12 @@ impl TxGraph {
     }
 
     /// Returns the totals for a set of mempool transactions.
-    pub(super) fn sums(&self, txids: &[Txid]) -> Package {
-        let entries = txids.iter().filter_map(|txid| self.entries.get(txid));
-        entries.fold(Package::default(), |mut sums, entry| {
-            sums.add(&entry.own());
-            sums
-        })
+    pub(super) fn totals_of(&self, txids: &[Txid]) -> Package {
+        let mut totals = Package::default();
+        for entry in txids.iter().filter_map(|txid| self.get(txid)) {
+            totals.add(&entry.totals());
+        }
+        totals
     }
 
     /// Returns all entries, parents before children, with ties in arrival order.
@@ -299,15 +303,21 @@ impl TxGraph {
 
     /// Returns a transaction and its in-mempool ancestors, parents before children.
     pub(super) fn with_ancestors(&self, txid: &Txid) -> Vec<&Entry> {
-        let parents = self.get(txid).map(Entry::parents);
-        let mut package = parents.map_or_else(Vec::new, |parents| self.ancestors_of(parents));
+        let Some(entry) = self.get(txid) else {
+            return Vec::new();
+        };
+        let mut package = self.ancestors_of(entry.parents());
         package.push(*txid);
         self.in_order(package.iter())
     }
 
+    /// Returns the mempool transactions that `tx` spends from.
     pub(super) fn parents_of(&self, tx: &Transaction) -> BTreeSet<Txid> {
-        let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
-        sources.filter(|txid| self.entries.contains_key(txid)).collect()
+        tx.inputs
+            .iter()
+            .map(|input| input.previous_output.txid)
+            .filter(|txid| self.contains(txid))
+            .collect()
     }
 
     /// Empties the ordered indexes, which are most of the cost of a removal. Nothing may read them
@@ -322,7 +332,8 @@ impl TxGraph {
 
     pub(super) fn rebuild_ordered_indexes(&mut self) {
         self.by_ancestor_score = self.iter().map(Entry::mining_rank).collect();
-        // Its next user must not find a large mempool without it.
+        // An address index that is in use is rebuilt now. Left to the next query, it might have to
+        // be built when the mempool is large again.
         if self.addresses.take().is_some() {
             self.addresses();
         }
@@ -340,6 +351,14 @@ impl TxGraph {
 /// Sorts entries topologically, using the fact that a child has more ancestors than its parent.
 pub(super) fn parents_first<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<&'a Entry> {
     let mut entries: Vec<&Entry> = entries.collect();
-    entries.sort_by_cached_key(|entry| (entry.ancestors().count, entry.arrival));
+    entries.sort_by_cached_key(|entry| (entry.ancestors().count, entry.arrival_number));
     entries
+}
+
+/// Moves an entry within a score index, if its rank has changed.
+fn reposition(index: &mut BTreeSet<Rank>, old_rank: Rank, new_rank: Rank) {
+    if old_rank != new_rank {
+        index.remove(&old_rank);
+        index.insert(new_rank);
+    }
 }

@@ -65,15 +65,15 @@ pub use persist::{Saved, read_saved, write_saved};
 pub use policy::Policy;
 pub use pool::{MempoolInfo, Pool};
 pub use priority::Priority;
+pub use quarry_chain::events::RemovalReason;
 pub use rate::FeeRate;
-pub use service::handle::{Accepted, ImportOptions, PackageResult};
-pub use service::handle::{MempoolHandle, TxSource};
+pub use service::command::{Accepted, PackageResult, TxSource};
+pub use service::handle::{ImportOptions, MempoolHandle};
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_read_only, spawn_with_file};
 pub use short_ids::HashedTx;
 
 #[cfg(test)]
 pub(crate) use admission::ChainView;
-pub use quarry_chain::events::RemovalReason;
 
 #[cfg(test)]
 #[ctor::ctor(unsafe)]

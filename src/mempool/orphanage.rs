@@ -43,6 +43,7 @@ struct Orphan {
     bytes: usize,
     /// Sequence number in arrival order.
     number: u64,
+    /// Expiry time in Unix seconds.
     expires: u64,
     /// Whether the orphan is queued for revalidation.
     is_ready: bool,
@@ -87,6 +88,7 @@ impl Orphanage {
         if bytes > MAX_BYTES_PER_PEER || self.orphans.contains_key(&txid) {
             return;
         }
+
         for parent in parents(&tx) {
             self.by_parent.entry(parent).or_default().insert(txid);
         }
@@ -105,19 +107,20 @@ impl Orphanage {
             is_ready: false,
         };
         self.orphans.insert(txid, orphan);
-        self.limit_peer(peer);
-        self.limit_all();
+
+        self.enforce_peer_limits(peer);
+        self.enforce_total_limits();
     }
 
-    fn limit_peer(&mut self, peer: &PeerName) {
+    fn enforce_peer_limits(&mut self, peer: &PeerName) {
         while let Some(account) = self.accounts.get(peer)
             && (account.orphans.len() > MAX_PER_PEER || account.bytes > MAX_BYTES_PER_PEER)
         {
-            self.evict_oldest(&Arc::clone(peer));
+            self.evict_oldest(peer);
         }
     }
 
-    fn limit_all(&mut self) {
+    fn enforce_total_limits(&mut self) {
         while self.orphans.len() > MAX_ORPHANS || self.bytes > MAX_BYTES {
             let largest = self.accounts.iter().max_by_key(|(_, account)| account.bytes);
             let Some((peer, _)) = largest else {
@@ -128,23 +131,25 @@ impl Orphanage {
     }
 
     fn evict_oldest(&mut self, peer: &PeerName) {
-        let account = self.accounts.get(peer);
-        let oldest = account.and_then(|account| account.orphans.values().next().copied());
-        if let Some(oldest) = oldest {
+        if let Some(account) = self.accounts.get(peer)
+            && let Some(&oldest) = account.orphans.values().next()
+        {
             self.remove(&oldest);
         }
     }
 
     /// Returns all orphans, oldest first.
     pub(super) fn list(&self) -> Vec<OrphanInfo> {
-        let mut all: Vec<(&Txid, &Orphan)> = self.orphans.iter().collect();
-        all.sort_unstable_by_key(|(_, orphan)| orphan.number);
-        let info = |(txid, orphan): (&Txid, &Orphan)| OrphanInfo {
-            txid: *txid,
-            tx: Arc::clone(&orphan.tx),
-            peer: Arc::clone(&orphan.peer),
-        };
-        all.into_iter().map(info).collect()
+        let mut orphans: Vec<(&Txid, &Orphan)> = self.orphans.iter().collect();
+        orphans.sort_unstable_by_key(|(_, orphan)| orphan.number);
+        orphans
+            .into_iter()
+            .map(|(txid, orphan)| OrphanInfo {
+                txid: *txid,
+                tx: Arc::clone(&orphan.tx),
+                peer: Arc::clone(&orphan.peer),
+            })
+            .collect()
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) {
@@ -172,8 +177,8 @@ impl Orphanage {
     /// Removes all orphans of a peer, after it disconnects or sends an invalid orphan.
     pub(super) fn remove_peer(&mut self, peer: &str) {
         while let Some(account) = self.accounts.get(peer) {
-            let theirs: Vec<Txid> = account.orphans.values().copied().collect();
-            for txid in theirs {
+            let txids: Vec<Txid> = account.orphans.values().copied().collect();
+            for txid in txids {
                 self.remove(&txid);
             }
         }
@@ -184,28 +189,39 @@ impl Orphanage {
         *self = Self::default();
     }
 
-    /// Records that a transaction is in the mempool or the chain, and removes it from the
-    /// orphanage. Its orphan children are queued for revalidation only if it `is_new`; otherwise an
-    /// attacker could trigger the same work repeatedly by resending it.
-    pub(super) fn on_accepted(&mut self, txid: &Txid, is_new: bool) {
+    /// Records that a transaction has entered the mempool or the chain: removes it from the
+    /// orphanage, and queues its orphan children for revalidation.
+    pub(super) fn on_accepted(&mut self, txid: &Txid) {
         self.remove(txid);
-        if is_new {
-            for child in self.by_parent.get(txid).into_iter().flatten() {
-                // Queue each orphan once, however many of its parents arrive first.
-                if let Some(orphan) = self.orphans.get_mut(child)
-                    && !std::mem::replace(&mut orphan.is_ready, true)
-                {
-                    self.ready.push_back(*child);
-                }
+        let Some(children) = self.by_parent.get(txid) else {
+            return;
+        };
+        for child in children {
+            // Queue each orphan once, however many of its parents arrive first.
+            if let Some(orphan) = self.orphans.get_mut(child)
+                && !orphan.is_ready
+            {
+                orphan.is_ready = true;
+                self.ready.push_back(*child);
             }
         }
     }
 
+    /// Records that a mempool transaction was submitted again. Its orphan children are not queued,
+    /// because an attacker could trigger the same work repeatedly by resending it.
+    pub(super) fn on_resubmitted(&mut self, txid: &Txid) {
+        self.remove(txid);
+    }
+
     /// Removes expired orphans. `now` is in Unix seconds.
     pub(super) fn expire(&mut self, now: u64) {
-        let old = self.orphans.iter().filter(|(_, orphan)| orphan.expires <= now);
-        let old: Vec<Txid> = old.map(|(txid, _)| *txid).collect();
-        for txid in old {
+        let expired: Vec<Txid> = self
+            .orphans
+            .iter()
+            .filter(|(_, orphan)| orphan.expires <= now)
+            .map(|(txid, _)| *txid)
+            .collect();
+        for txid in expired {
             self.remove(&txid);
         }
     }
@@ -217,10 +233,10 @@ impl Orphanage {
 
     /// Dequeues the next batch of orphans to revalidate. They stay in the orphanage until removed.
     pub(super) fn next_batch(&mut self) -> Vec<(Txid, Arc<Transaction>)> {
-        let (mut batch, mut inputs) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut inputs = 0;
         while let Some(txid) = self.ready.front() {
-            let orphan = self.orphans.get_mut(txid);
-            let Some(orphan) = orphan.filter(|orphan| orphan.is_ready) else {
+            let Some(orphan) = self.orphans.get_mut(txid).filter(|orphan| orphan.is_ready) else {
                 self.ready.pop_front();
                 continue;
             };
@@ -241,15 +257,19 @@ impl Orphanage {
         self.orphans.get(txid).map(|orphan| Arc::clone(&orphan.peer))
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(super) fn is_empty(&self) -> bool {
+        self.orphans.is_empty()
+    }
+
+    #[cfg(test)]
+    fn len(&self) -> usize {
         self.orphans.len()
     }
 }
 
 /// Returns the distinct txids that a transaction spends from.
 fn parents(tx: &Transaction) -> BTreeSet<Txid> {
-    let sources = tx.inputs.iter().map(|input| input.previous_output.txid);
-    sources.collect()
+    tx.inputs.iter().map(|input| input.previous_output.txid).collect()
 }
 
 #[cfg(test)]
@@ -353,9 +373,9 @@ mod tests {
         }
         assert_eq!(orphans.len(), 100);
         assert!(!orphans.has_ready());
-        orphans.on_accepted(&parent.txid(), true);
+        orphans.on_accepted(&parent.txid());
         // A repeated notification must not queue the orphans twice.
-        orphans.on_accepted(&parent.txid(), true);
+        orphans.on_accepted(&parent.txid());
         let mut batches = 0;
         while orphans.has_ready() {
             let batch = orphans.next_batch();
@@ -383,11 +403,11 @@ mod tests {
         let child = make_tx(&inputs, &[1]);
         orphans.insert(child.txid(), Arc::new(child), &peer(0), 0);
         for parent in &parents[..49] {
-            orphans.on_accepted(&parent.txid(), true);
+            orphans.on_accepted(&parent.txid());
         }
         assert_eq!(orphans.next_batch().len(), 1);
         assert!(orphans.next_batch().is_empty());
-        orphans.on_accepted(&parents[49].txid(), true);
+        orphans.on_accepted(&parents[49].txid());
         assert_eq!(orphans.next_batch().len(), 1);
     }
 
@@ -400,9 +420,9 @@ mod tests {
         let missing = make_tx(&[initial_coin(1)], &[1]);
         let child = make_tx(&[output(&parent, 0), output(&missing, 0)], &[1]);
         orphans.insert(child.txid(), Arc::new(child), &peer(0), 0);
-        orphans.on_accepted(&parent.txid(), false);
+        orphans.on_resubmitted(&parent.txid());
         assert!(!orphans.has_ready());
-        orphans.on_accepted(&missing.txid(), true);
+        orphans.on_accepted(&missing.txid());
         assert_eq!(orphans.next_batch().len(), 1);
     }
 

@@ -11,7 +11,7 @@ pub(super) struct Pair {
     pub(super) parent: Candidate,
     pub(super) child: Candidate,
     /// Totals for parent and child.
-    pub(super) sums: Package,
+    pub(super) totals: Package,
     pub(super) replaced: Replaced,
 }
 
@@ -33,21 +33,30 @@ pub(super) fn check_pair_replacement(
     child: Candidate,
     now: u64,
 ) -> Result<Pair, PairError> {
-    let (graph, policy) = (validator.graph, validator.policy);
     check_no_mempool_parents(&parent).map_err(PairError::Parent)?;
     check_no_mempool_parents(&child).map_err(PairError::Child)?;
-    let replaced = replaced_by(graph, &[&parent.tx, &child.tx]);
-    let replaced = replaced.map_err(PairError::Parent)?;
-    let mut sums = parent.sums();
-    sums.add(&child.sums());
-    validator
-        .check_pair_limits(&parent.txid, &sums)
-        .and_then(|()| check_replacement_fee(graph, policy, sums.paid(), &sums, &replaced))
-        .and_then(|()| validator.check_package_fee(&sums, now))
-        .and_then(|()| check_child_pays(&parent.sums(), &sums))
-        .and_then(|()| check_descendant_rates(graph, &sums, &replaced))
-        .map_err(PairError::Child)?;
-    Ok(Pair { parent, child, sums, replaced })
+    let replaced =
+        replaced_by(validator.graph, &[&parent.tx, &child.tx]).map_err(PairError::Parent)?;
+
+    let mut totals = parent.totals();
+    totals.add(&child.totals());
+    let pair = Pair { parent, child, totals, replaced };
+    check_limits_and_fees(validator, &pair, now).map_err(PairError::Child)?;
+    Ok(pair)
+}
+
+/// Checks the rules that apply to the totals of a pair.
+fn check_limits_and_fees(
+    validator: &Validator<'_>,
+    pair: &Pair,
+    now: u64,
+) -> Result<(), RejectError> {
+    let Pair { parent, totals, replaced, .. } = pair;
+    validator.check_pair_limits(&parent.txid, totals)?;
+    check_replacement_fee(validator.graph, validator.policy, totals.paid(), totals, replaced)?;
+    validator.check_package_fee(totals, now)?;
+    check_child_pays(&parent.totals(), totals)?;
+    check_descendant_rates(validator.graph, totals, replaced)
 }
 
 /// Checks that a member of a pair has no in-mempool parent, which might pay too little to be mined
@@ -61,10 +70,12 @@ fn check_no_mempool_parents(candidate: &Candidate) -> Result<(), RejectError> {
 
 /// Checks that the child raises the package's fee rate above the parent's, so that it improves the
 /// chance of being mined rather than only funding the replacement.
-fn check_child_pays(parent: &Package, both: &Package) -> Result<(), RejectError> {
-    let (found, parent) = (both.rate(), parent.rate());
-    if found > parent {
+fn check_child_pays(parent: &Package, pair: &Package) -> Result<(), RejectError> {
+    if pair.rate() > parent.rate() {
         return Ok(());
     }
-    Err(RejectError::ChildRate { found: found.per_kilobyte(), parent: parent.per_kilobyte() })
+    Err(RejectError::ChildRate {
+        found: pair.rate().per_kilobyte(),
+        parent: parent.rate().per_kilobyte(),
+    })
 }

@@ -11,6 +11,11 @@ use super::entry::Entry;
 use super::graph::TxGraph;
 use super::rate::{FeeRate, Rank};
 
+/// Offset of the size in a serialized [`Cursor`], which starts with the fee.
+const SIZE_OFFSET: usize = size_of::<i128>();
+/// Offset of the arrival number in a serialized [`Cursor`].
+const ARRIVAL_OFFSET: usize = SIZE_OFFSET + size_of::<u64>();
+
 /// A position in the ancestor score order. It stays valid as the mempool changes, and can be handed
 /// to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,25 +23,27 @@ pub struct Cursor(Rank);
 
 impl Cursor {
     /// Serialized length in bytes.
-    pub(crate) const LEN: usize = 32;
+    pub(crate) const LEN: usize = ARRIVAL_OFFSET + size_of::<i64>();
 
     /// Serializes the cursor. The bytes are meaningful only to this node, until it restarts.
     #[must_use]
     pub fn to_bytes(self) -> [u8; Self::LEN] {
-        let (fee, size) = self.0.rate.parts();
+        let Self(Rank { rate, arrival: Reverse(arrival), .. }) = self;
+        let (fee, size) = rate.parts();
         let mut bytes = [0; Self::LEN];
-        bytes[..16].copy_from_slice(&fee.to_be_bytes());
-        bytes[16..24].copy_from_slice(&size.to_be_bytes());
-        bytes[24..].copy_from_slice(&self.0.arrival.0.to_be_bytes());
+        bytes[..SIZE_OFFSET].copy_from_slice(&fee.to_be_bytes());
+        bytes[SIZE_OFFSET..ARRIVAL_OFFSET].copy_from_slice(&size.to_be_bytes());
+        bytes[ARRIVAL_OFFSET..].copy_from_slice(&arrival.to_be_bytes());
         bytes
     }
 
     /// Deserializes a cursor. Every byte string is a valid position.
     #[must_use]
     pub fn from_bytes(bytes: [u8; Self::LEN]) -> Self {
-        let fee = i128::from_be_bytes(std::array::from_fn(|at| bytes[at]));
-        let size = u64::from_be_bytes(std::array::from_fn(|at| bytes[16 + at]));
-        let arrival = i64::from_be_bytes(std::array::from_fn(|at| bytes[24 + at]));
+        let fee = i128::from_be_bytes(std::array::from_fn(|index| bytes[index]));
+        let size = u64::from_be_bytes(std::array::from_fn(|index| bytes[SIZE_OFFSET + index]));
+        let arrival =
+            i64::from_be_bytes(std::array::from_fn(|index| bytes[ARRIVAL_OFFSET + index]));
         Self(Rank {
             rate: FeeRate::new(fee, size),
             arrival: Reverse(arrival),
@@ -55,44 +62,45 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-/// Implements [`Pool::page`](super::Pool::page), for the transactions that are `selected`. Each
-/// counts as at least `min_size` bytes.
+/// Implements [`Pool::page`](super::Pool::page), for the transactions that satisfy `is_selected`.
+/// Each counts as at least `min_size` bytes.
 pub(super) fn page(
     graph: &TxGraph,
     after: Option<Cursor>,
     max_bytes: u64,
     min_size: u64,
-    selected: impl Fn(&Txid) -> bool,
+    is_selected: impl Fn(&Txid) -> bool,
 ) -> Page {
-    let begin = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
+    let upper_bound = after.map_or(Bound::Unbounded, |Cursor(rank)| Bound::Excluded(rank));
+    let ranks = graph.by_ancestor_score().range((Bound::Unbounded, upper_bound)).rev();
+    let is_on_earlier_page =
+        |entry: &Entry| after.is_some_and(|Cursor(rank)| entry.mining_rank() >= rank);
+
     let mut page = Page::default();
-    let mut sent = HashSet::new();
+    let mut included = HashSet::new();
     let mut bytes = 0;
-    let mut last = after;
-    for rank in graph
-        .by_ancestor_score()
-        .range((Bound::Unbounded, begin))
-        .rev()
-        .filter(|rank| selected(&rank.txid))
-    {
-        let is_new = |entry: &&Entry| {
-            let was_before = after.is_some_and(|Cursor(after)| entry.mining_rank() >= after);
-            !was_before && !sent.contains(&entry.txid) && selected(&entry.txid)
-        };
-        let package = graph.with_ancestors(&rank.txid);
-        let package: Vec<&Entry> = package.into_iter().filter(is_new).collect();
+    let mut cursor = after;
+    for rank in ranks.filter(|rank| is_selected(&rank.txid)) {
+        let mut package = graph.with_ancestors(&rank.txid);
+        package.retain(|entry| {
+            !is_on_earlier_page(entry)
+                && !included.contains(&entry.txid)
+                && is_selected(&entry.txid)
+        });
+
         let size: u64 = package.iter().map(|entry| entry.size().max(min_size)).sum();
         if bytes + size > max_bytes {
-            let is_too_large = page.transactions.is_empty();
-            page.next = if is_too_large { Some(Cursor(*rank)) } else { last };
+            // The next page starts with this package, unless the package exceeds a whole page.
+            let exceeds_page = page.transactions.is_empty();
+            page.next = if exceeds_page { Some(Cursor(*rank)) } else { cursor };
             break;
         }
-        last = Some(Cursor(*rank));
+
+        cursor = Some(Cursor(*rank));
         bytes += size;
         for entry in package {
-            sent.insert(entry.txid);
-            let tx = Arc::clone(&entry.tx);
-            page.transactions.push((entry.txid, tx));
+            included.insert(entry.txid);
+            page.transactions.push((entry.txid, Arc::clone(&entry.tx)));
         }
     }
     page

@@ -31,6 +31,8 @@ const RECORD_HEADER_LEN: usize = 4 + 8 + 8 + 1;
 const CHECKSUM_LEN: usize = 4;
 /// No valid transaction is larger, so a greater length indicates corruption.
 const MAX_TX_BYTES: u32 = 4_000_000;
+/// The fee delta that marks a transaction that `reorg` dropped.
+const DROPPED_MARKER: i64 = i64::MIN;
 
 /// A mempool transaction with the metadata that is persisted with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,12 +48,12 @@ pub struct Saved {
 }
 
 impl Saved {
-    /// The record of a transaction that must stay out of the mempool.
+    /// Returns the record of a transaction that must stay out of the mempool.
     pub(super) const fn dropped(tx: Arc<Transaction>, time: u64) -> Self {
-        Self { tx, time, priority: i64::MIN, local: false }
+        Self { tx, time, priority: DROPPED_MARKER, local: false }
     }
 
-    /// The record of a fee delta whose transaction is not in the mempool.
+    /// Returns the record of a fee delta whose transaction is not in the mempool.
     pub(super) fn fee_delta(txid: Txid, delta: i64) -> Self {
         let placeholder = Transaction {
             version: 0,
@@ -64,6 +66,14 @@ impl Saved {
             lock_time: 0,
         };
         Self { tx: Arc::new(placeholder), time: 0, priority: delta, local: false }
+    }
+
+    /// Returns the txid that this record names, if it is a placeholder from [`Self::fee_delta`].
+    fn placeholder_txid(&self) -> Option<Txid> {
+        match self.tx.inputs.as_slice() {
+            [input] if self.tx.outputs.is_empty() => Some(input.previous_output.txid),
+            _ => None,
+        }
     }
 }
 
@@ -82,10 +92,10 @@ impl From<Vec<Saved>> for Contents {
         let mut contents = Self::default();
         for mut saved in records {
             let delta = std::mem::take(&mut saved.priority);
-            if delta == i64::MIN {
+            if delta == DROPPED_MARKER {
                 contents.dropped.push(saved.tx);
-            } else if let ([input], []) = (&saved.tx.inputs[..], &saved.tx.outputs[..]) {
-                contents.fee_deltas.insert(input.previous_output.txid, delta);
+            } else if let Some(txid) = saved.placeholder_txid() {
+                contents.fee_deltas.insert(txid, delta);
             } else {
                 if delta != 0 {
                     contents.fee_deltas.insert(saved.tx.txid(), delta);
@@ -94,6 +104,17 @@ impl From<Vec<Saved>> for Contents {
             }
         }
         contents
+    }
+}
+
+enum ReadError {
+    Corrupt(&'static str),
+    Io(io::Error),
+}
+
+impl From<io::Error> for ReadError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
     }
 }
 
@@ -151,51 +172,46 @@ pub(super) fn load(path: &Path) -> io::Result<(Vec<Saved>, Option<&'static str>)
 /// # Errors
 /// Returns any error from `input` except an unexpected end of file, which counts as corruption.
 pub fn read_saved(input: &mut impl Read) -> io::Result<(Vec<Saved>, Option<&'static str>)> {
-    let mut saved = Vec::new();
-    let corruption = loop {
-        match read_record(input, saved.is_empty()) {
-            Ok(Some(one)) => saved.push(one),
-            Ok(None) => break None,
-            Err(ReadError::Corrupt(what)) => break Some(what),
-            Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => {
-                break Some("unexpected end of file");
-            }
-            Err(ReadError::Io(error)) => return Err(error),
+    let mut records = Vec::new();
+    let corruption = match read_records(input, &mut records) {
+        Ok(()) => None,
+        Err(ReadError::Corrupt(description)) => Some(description),
+        Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => {
+            Some("unexpected end of file")
         }
+        Err(ReadError::Io(error)) => return Err(error),
     };
-    Ok((saved, corruption))
+    Ok((records, corruption))
 }
 
-enum ReadError {
-    Corrupt(&'static str),
-    Io(io::Error),
-}
-
-impl From<io::Error> for ReadError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
+/// Checks the file header, then appends to `records` until the end of the file or the first error.
+fn read_records(input: &mut impl Read, records: &mut Vec<Saved>) -> Result<(), ReadError> {
+    let mut magic = [0; MAGIC.len()];
+    input.read_exact(&mut magic)?;
+    if magic != *MAGIC {
+        return Err(ReadError::Corrupt("invalid file header"));
     }
+    while let Some(record) = read_record(input)? {
+        records.push(record);
+    }
+    Ok(())
 }
 
 /// Reads the next record, or returns `None` at the end of the file.
-fn read_record(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, ReadError> {
-    if is_first {
-        let mut magic = [0; MAGIC.len()];
-        input.read_exact(&mut magic)?;
-        if magic != *MAGIC {
-            return Err(ReadError::Corrupt("invalid file header"));
-        }
-    }
+fn read_record(input: &mut impl Read) -> Result<Option<Saved>, ReadError> {
+    // The first byte is read alone, to distinguish the end of the file from a truncated record.
     let mut record = vec![0; RECORD_HEADER_LEN];
     if input.read(&mut record[..1])? == 0 {
         return Ok(None);
     }
     input.read_exact(&mut record[1..])?;
+
     let (length, rest) = record.split_first_chunk().expect("the record header has 21 bytes");
-    let length = u32::from_le_bytes(*length);
     let (time, rest) = rest.split_first_chunk().expect("17 bytes are left");
     let (priority, local) = rest.split_first_chunk().expect("8 bytes and 1 are left");
-    let (time, priority) = (u64::from_le_bytes(*time), i64::from_le_bytes(*priority));
+    let length = u32::from_le_bytes(*length);
+    let time = u64::from_le_bytes(*time);
+    let priority = i64::from_le_bytes(*priority);
     let local = match local {
         [0] => false,
         [1] => true,
@@ -204,6 +220,7 @@ fn read_record(input: &mut impl Read, is_first: bool) -> Result<Option<Saved>, R
     if length > MAX_TX_BYTES {
         return Err(ReadError::Corrupt("transaction length out of range"));
     }
+
     let end = RECORD_HEADER_LEN + usize::try_from(length).expect("MAX_TX_BYTES fits in usize");
     record.resize(end + CHECKSUM_LEN, 0);
     input.read_exact(&mut record[RECORD_HEADER_LEN..])?;

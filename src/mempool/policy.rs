@@ -44,15 +44,6 @@ pub struct Policy {
     pub expiry: u64,
 }
 
-impl Policy {
-    /// The greatest age, in seconds, at which a transaction is downloaded from a peer. The margin
-    /// before the expiry keeps a slightly younger copy from replacing an expired one. It also keeps
-    /// a false age from evicting transactions in favour of some that vanish before they are mined.
-    pub(super) const fn max_download_age(&self) -> u64 {
-        self.expiry - self.expiry / 100
-    }
-}
-
 impl Default for Policy {
     /// The default minimum relay fee is zero, which suits a private network.
     fn default() -> Self {
@@ -78,8 +69,17 @@ impl Policy {
     /// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`).
     pub const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
 
-    /// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject
-    /// reason.
+    /// Returns the greatest age, in seconds, at which a transaction is downloaded from a peer.
+    ///
+    /// The margin before the expiry keeps a peer's slightly younger copy from replacing an expired
+    /// transaction. It also keeps a peer that reports false ages from evicting transactions in favour
+    /// of ones that expire before they are mined.
+    pub(super) const fn max_download_age(&self) -> u64 {
+        self.expiry - self.expiry / 100
+    }
+
+    /// Runs the context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject
+    /// reason, or `None` if the package is well formed.
     pub fn package_error(package: &[TxSubmission], txids: &[Txid]) -> Option<&'static str> {
         if package.len() < 2 {
             return None;
@@ -88,18 +88,19 @@ impl Policy {
         if bytes > MAX_PACKAGE_BYTES {
             return Some("package-too-large");
         }
-        if txids.iter().collect::<HashSet<_>>().len() < txids.len() {
+        let mut remaining: HashSet<&Txid> = txids.iter().collect();
+        if remaining.len() < txids.len() {
             return Some("package-contains-duplicates");
         }
-        let mut later: HashSet<&Txid> = txids.iter().collect();
+
         let mut spent: HashSet<OutPoint> = HashSet::new();
         for (submission, txid) in package.iter().zip(txids) {
-            let inputs = submission.tx.inputs.iter().map(|input| input.previous_output);
-            if inputs.clone().any(|outpoint| later.contains(&outpoint.txid)) {
+            let outpoints = submission.tx.inputs.iter().map(|input| input.previous_output);
+            if outpoints.clone().any(|outpoint| remaining.contains(&outpoint.txid)) {
                 return Some("package-not-sorted");
             }
-            later.remove(txid);
-            for outpoint in inputs {
+            remaining.remove(txid);
+            for outpoint in outpoints {
                 if !spent.insert(outpoint) {
                     return Some("conflict-in-package");
                 }
@@ -108,19 +109,21 @@ impl Policy {
         None
     }
 
-    /// Whether the last transaction spends from all the others, and no parent spends from another.
+    /// Returns whether the last transaction spends from all the others, and no parent spends from
+    /// another.
     pub fn is_child_with_parents(package: &[TxSubmission], txids: &[Txid]) -> bool {
-        let Some(((child, parents), (_, parent_ids))) =
-            package.split_last().zip(txids.split_last())
-        else {
+        let ([parents @ .., child], [parent_txids @ .., _]) = (package, txids) else {
             return false;
         };
-        let sources = |submission: &TxSubmission| -> HashSet<Txid> {
-            let inputs = submission.tx.inputs.iter();
-            inputs.map(|input| input.previous_output.txid).collect()
-        };
-        let of_child = sources(child);
-        parent_ids.iter().all(|txid| of_child.contains(txid))
-            && parents.iter().all(|parent| sources(parent).iter().all(|txid| !txids.contains(txid)))
+        let spent_by_child = spent_txids(child);
+        let spends_from_package =
+            |parent: &TxSubmission| spent_txids(parent).iter().any(|txid| txids.contains(txid));
+        parent_txids.iter().all(|txid| spent_by_child.contains(txid))
+            && !parents.iter().any(spends_from_package)
     }
+}
+
+/// Returns the txids of the transactions that a submission spends from.
+fn spent_txids(submission: &TxSubmission) -> HashSet<Txid> {
+    submission.tx.inputs.iter().map(|input| input.previous_output.txid).collect()
 }

@@ -34,7 +34,7 @@ pub struct Priority {
 /// The nonzero fee deltas by txid (Bitcoin Core's `mapDeltas`).
 #[derive(Debug, Default)]
 pub(super) struct FeeDeltas {
-    priorities: BTreeMap<Txid, i64>,
+    deltas: BTreeMap<Txid, i64>,
 }
 
 impl FeeDeltas {
@@ -44,34 +44,36 @@ impl FeeDeltas {
         // In `mempool.dat`, the lowest value marks a dropped transaction.
         let after = before.saturating_add(delta).max(-i64::MAX);
         if after == 0 {
-            self.priorities.remove(&txid);
-        } else if before == 0 && self.priorities.len() >= MAX_PRIORITIES {
+            self.deltas.remove(&txid);
+        } else if before == 0 && self.deltas.len() >= MAX_PRIORITIES {
             return Err(TooManyPriorities);
         } else {
-            self.priorities.insert(txid, after);
+            self.deltas.insert(txid, after);
         }
         Ok((before, after))
     }
 
     /// Returns a transaction's delta, or 0 if it has none.
     pub(super) fn get(&self, txid: &Txid) -> i64 {
-        self.priorities.get(txid).copied().unwrap_or(0)
+        self.deltas.get(txid).copied().unwrap_or(0)
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) {
-        self.priorities.remove(txid);
+        self.deltas.remove(txid);
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.priorities.is_empty()
+        self.deltas.is_empty()
     }
 
     pub(super) fn list(&self, graph: &TxGraph) -> Vec<Priority> {
-        let priority = |(txid, delta): (&Txid, &i64)| Priority {
-            txid: *txid,
-            delta: *delta,
-            fee: graph.get(txid).map(|entry| entry.fee),
-        };
-        self.priorities.iter().map(priority).collect()
+        self.deltas
+            .iter()
+            .map(|(&txid, &delta)| Priority {
+                txid,
+                delta,
+                fee: graph.get(&txid).map(|entry| entry.fee),
+            })
+            .collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use quarry_core::primitives::Txid;
+use quarry_core::primitives::{Amount, Txid};
 
 /// A fee rate stored as a fraction, so that comparisons never round.
 #[derive(Debug, Clone, Copy)]
@@ -37,12 +37,6 @@ impl FeeRate {
     }
 }
 
-/// Returns the fee for `size` bytes at `per_kilobyte` sat/kvB, rounded up.
-pub(super) fn fee_at(per_kilobyte: u64, size: u64) -> u64 {
-    let fee = (u128::from(per_kilobyte) * u128::from(size)).div_ceil(1000);
-    u64::try_from(fee).unwrap_or(u64::MAX)
-}
-
 impl Ord for FeeRate {
     fn cmp(&self, other: &Self) -> Ordering {
         let left = self.fee.saturating_mul(i128::from(other.size));
@@ -72,6 +66,18 @@ pub(super) struct Rank {
     pub(super) rate: FeeRate,
     pub(super) arrival: Reverse<i64>,
     pub(super) txid: Txid,
+}
+
+/// Returns the fee for `size` bytes at `per_kilobyte` sat/kvB, rounded up.
+pub(super) fn fee_at(per_kilobyte: u64, size: u64) -> u64 {
+    let fee = (u128::from(per_kilobyte) * u128::from(size)).div_ceil(1000);
+    u64::try_from(fee).unwrap_or(u64::MAX)
+}
+
+/// Converts satoshis to an amount, or returns [`Amount::MAX`] if they are out of range.
+pub(super) fn saturating_amount(satoshis: impl TryInto<u64>) -> Amount {
+    let satoshis = satoshis.try_into().unwrap_or(u64::MAX);
+    Amount::from_units(satoshis).unwrap_or(Amount::MAX)
 }
 
 #[cfg(test)]

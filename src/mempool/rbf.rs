@@ -13,7 +13,7 @@ use super::entry::{Candidate, Package, Replaced};
 use super::error::RejectError;
 use super::graph::TxGraph;
 use super::policy::Policy;
-use super::rate::fee_at;
+use super::rate::{fee_at, saturating_amount};
 
 /// Maximum transactions that one replacement may evict, including descendants (BIP125 rule 5;
 /// Bitcoin Core, `MAX_REPLACEMENT_CANDIDATES`). Bounds the cost of validating it.
@@ -31,8 +31,8 @@ pub(super) fn check_replacement(
     let replaced = replaced_by(graph, &[&candidate.tx])?;
     if !replaced.direct.is_empty() {
         check_parents(graph, &candidate.parents, &replaced)?;
-        check_replacement_fee(graph, policy, candidate.fee, &candidate.sums(), &replaced)?;
-        check_descendant_rates(graph, &candidate.sums(), &replaced)?;
+        check_replacement_fee(graph, policy, candidate.fee, &candidate.totals(), &replaced)?;
+        check_descendant_rates(graph, &candidate.totals(), &replaced)?;
     }
     Ok(replaced)
 }
@@ -42,10 +42,14 @@ pub(super) fn replaced_by(
     graph: &TxGraph,
     transactions: &[&Transaction],
 ) -> Result<Replaced, RejectError> {
-    let inputs = transactions.iter().flat_map(|tx| &tx.inputs);
-    let spenders = inputs.filter_map(|input| graph.spender(&input.previous_output));
-    let direct: BTreeSet<Txid> = spenders.copied().collect();
+    let direct: BTreeSet<Txid> = transactions
+        .iter()
+        .flat_map(|tx| &tx.inputs)
+        .filter_map(|input| graph.spender(&input.previous_output))
+        .copied()
+        .collect();
     check_replaced_count(graph, &direct)?;
+
     let mut all = direct.clone();
     for txid in &direct {
         all.extend(graph.descendants_of(txid));
@@ -53,14 +57,13 @@ pub(super) fn replaced_by(
     Ok(Replaced { direct, all })
 }
 
-/// Rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
+/// Checks rule 5, using cached descendant counts. As in Bitcoin Core, a shared descendant counts
 /// twice.
 fn check_replaced_count(graph: &TxGraph, direct: &BTreeSet<Txid>) -> Result<(), RejectError> {
     let conflicts = direct.iter().filter_map(|txid| graph.get(txid));
-    let found = conflicts.map(|entry| entry.descendants().count).sum();
-    let limit = MAX_REPLACED;
-    if found > limit {
-        return Err(RejectError::TooManyReplaced { found, limit });
+    let count = conflicts.map(|entry| entry.descendants().count).sum();
+    if count > MAX_REPLACED {
+        return Err(RejectError::TooManyReplaced { found: count, limit: MAX_REPLACED });
     }
     Ok(())
 }
@@ -73,7 +76,7 @@ fn check_parents(
     parents: &BTreeSet<Txid>,
     replaced: &Replaced,
 ) -> Result<(), RejectError> {
-    let allowed: BTreeSet<&Txid> = replaced
+    let original_parents: BTreeSet<&Txid> = replaced
         .direct
         .iter()
         .filter_map(|txid| graph.get(txid))
@@ -83,7 +86,7 @@ fn check_parents(
         if replaced.all.contains(parent) {
             return Err(RejectError::SpendsReplaced { parent: *parent });
         }
-        if !allowed.contains(parent) {
+        if !original_parents.contains(parent) {
             return Err(RejectError::NewUnconfirmed { parent: *parent });
         }
     }
@@ -92,26 +95,25 @@ fn check_parents(
 
 /// Checks that the fee rate exceeds that of each direct conflict, and that the fee covers all
 /// evicted fees (rule 3) plus the replacement's own relay (rule 4). The comparison uses the
-/// modified fee in `sums`; `fee` is used only in the error.
+/// modified fee in `totals`; `fee` is used only in the error.
 pub(super) fn check_replacement_fee(
     graph: &TxGraph,
     policy: &Policy,
     fee: Amount,
-    sums: &Package,
+    totals: &Package,
     replaced: &Replaced,
 ) -> Result<(), RejectError> {
     for txid in &replaced.direct {
         if let Some(entry) = graph.get(txid) {
-            check_rate(sums, txid, &entry.own())?;
+            check_rate(totals, txid, &entry.totals())?;
         }
     }
+
     let evicted = replaced.all.iter().filter_map(|txid| graph.get(txid));
-    let evicted_fees: i128 = evicted.map(|entry| entry.own().fee).sum();
-    let required = evicted_fees + i128::from(fee_at(policy.incremental_fee, sums.size));
-    if sums.fee < required {
-        let required =
-            u64::try_from(required).ok().and_then(|units| Amount::from_units(units).ok());
-        return Err(RejectError::ReplacementFee { fee, required: required.unwrap_or(Amount::MAX) });
+    let evicted_fees: i128 = evicted.map(|entry| entry.totals().fee).sum();
+    let required = evicted_fees + i128::from(fee_at(policy.incremental_fee, totals.size));
+    if totals.fee < required {
+        return Err(RejectError::ReplacementFee { fee, required: saturating_amount(required) });
     }
     Ok(())
 }
@@ -124,39 +126,38 @@ pub(super) fn check_replacement_fee(
 /// fails or at best ties that check, but not vice versa.
 pub(super) fn check_descendant_rates(
     graph: &TxGraph,
-    sums: &Package,
+    totals: &Package,
     replaced: &Replaced,
 ) -> Result<(), RejectError> {
-    let rate = sums.rate();
+    let rate = totals.rate();
     for txid in replaced.all.difference(&replaced.direct) {
         let Some(entry) = graph.get(txid) else {
             continue;
         };
-        let mut package = entry.own();
+        let mut package = entry.totals();
         for ancestor in graph.ancestors_of(entry.parents()) {
             // Skip a surviving ancestor that pays at least the replacement's rate: it would be
             // mined first anyway.
             if let Some(ancestor) = graph.get(&ancestor)
-                && (replaced.all.contains(&ancestor.txid) || ancestor.own().rate() < rate)
+                && (replaced.all.contains(&ancestor.txid) || ancestor.totals().rate() < rate)
             {
-                package.add(&ancestor.own());
+                package.add(&ancestor.totals());
             }
         }
-        check_rate(sums, txid, &package)?;
+        check_rate(totals, txid, &package)?;
     }
     Ok(())
 }
 
-/// Checks that the fee rate of `sums` exceeds that of `other`, the package in which `txid` would be
+/// Checks that the fee rate of `totals` exceeds that of `other`, the package in which `txid` would be
 /// mined.
-fn check_rate(sums: &Package, txid: &Txid, other: &Package) -> Result<(), RejectError> {
-    let (found, rate) = (sums.rate(), other.rate());
-    if found > rate {
+fn check_rate(totals: &Package, txid: &Txid, other: &Package) -> Result<(), RejectError> {
+    if totals.rate() > other.rate() {
         return Ok(());
     }
     Err(RejectError::ReplacementRate {
-        found: found.per_kilobyte(),
+        found: totals.rate().per_kilobyte(),
         other: *txid,
-        rate: rate.per_kilobyte(),
+        rate: other.rate().per_kilobyte(),
     })
 }

@@ -16,8 +16,8 @@ pub(super) struct ReadView(Arc<RwLock<Contents>>);
 
 #[derive(Debug, Default)]
 struct Contents {
-    all: TxidMap<Arc<Transaction>>,
-    /// The digest of `all`.
+    transactions: TxidMap<Arc<Transaction>>,
+    /// The digest of `transactions`.
     digest: u64,
     /// Local transactions that have not been sent to any peer.
     unbroadcast: HashSet<Txid>,
@@ -34,7 +34,7 @@ impl ReadView {
     }
 
     pub(super) fn get(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        self.read().all.get(txid).cloned()
+        self.read().transactions.get(txid).cloned()
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -46,7 +46,7 @@ impl ReadView {
     }
 
     pub(super) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
-        // Callers hash transactions to get their IDs, which a node that only relays can skip.
+        // The iterator may hash transactions. A node that only relays skips that work here.
         if self.read().unbroadcast.is_empty() {
             return;
         }
@@ -63,7 +63,7 @@ impl ReadView {
         for event in events {
             match event {
                 MempoolEvent::Added { tx, txid, local, relay, .. } => {
-                    if contents.all.insert(*txid, Arc::clone(tx)).is_none() {
+                    if contents.transactions.insert(*txid, Arc::clone(tx)).is_none() {
                         contents.digest = contents.digest.wrapping_add(digest_term(txid));
                     }
                     if *local && *relay {
@@ -71,7 +71,7 @@ impl ReadView {
                     }
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    if contents.all.remove(txid).is_some() {
+                    if contents.transactions.remove(txid).is_some() {
                         contents.digest = contents.digest.wrapping_sub(digest_term(txid));
                     }
                     contents.unbroadcast.remove(txid);

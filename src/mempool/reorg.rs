@@ -56,7 +56,7 @@ pub(super) struct PendingTx {
     pub(super) txid: Txid,
     pub(super) arrival: Arrival,
     /// Its position in the arrival order; `None` places it last.
-    pub(super) number: Option<i64>,
+    pub(super) arrival_number: Option<i64>,
     /// Its original entry height, if it was in the mempool when the reorg began.
     pub(super) entry_height: Option<u32>,
 }
@@ -89,11 +89,12 @@ impl ReorgQueue {
     /// Returns the outpoints to look up for `Pool::readmit`, or for `Pool::revalidate` after
     /// [`Self::prepare`].
     pub(super) fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
-        let queued = self.queue.iter();
-        queued
-            .chain(&self.deferred.queue)
-            .flat_map(|pending| required_outpoints(&pending.tx, pending.txid))
-            .collect()
+        self.pending().flat_map(|pending| required_outpoints(&pending.tx, pending.txid)).collect()
+    }
+
+    /// Returns the queued transactions, followed by the deferred ones.
+    fn pending(&self) -> impl Iterator<Item = &PendingTx> {
+        self.queue.iter().chain(&self.deferred.queue)
     }
 
     /// Marks the whole mempool for revalidation, after chain events were missed.
@@ -110,23 +111,31 @@ impl ReorgQueue {
         local_confirmed: &VecDeque<Txid>,
         now: u64,
     ) -> Vec<Saved> {
+        let mut records = Vec::new();
+        let mut add_record = |tx: Arc<Transaction>, time, local| {
+            let priority = fee_deltas.get(&tx.txid());
+            records.push(Saved { tx, time, priority, local });
+        };
+
         let local_txids: HashSet<&Txid> = local_confirmed.iter().collect();
-        let blocks = self.blocks.iter();
-        let disconnected = blocks
-            .flat_map(|(block, _)| block.transactions.iter().skip(1))
-            .map(|tx| (Arc::new(tx.clone()), now, local_txids.contains(&tx.txid())));
+        for (block, _) in &self.blocks {
+            // Skip the coinbase.
+            for tx in block.transactions.iter().skip(1) {
+                add_record(Arc::new(tx.clone()), now, local_txids.contains(&tx.txid()));
+            }
+        }
+
         // Arrival order breaks fee rate ties, so the file must preserve it. It is also topological.
         let mut entries: Vec<_> = graph.iter().collect();
-        entries.sort_unstable_by_key(|entry| entry.arrival);
-        let in_mempool = entries.into_iter();
-        let in_mempool = in_mempool.map(|entry| (Arc::clone(&entry.tx), entry.time, entry.local));
-        let pending_txs = self.queue.iter();
-        let pending_txs = pending_txs.chain(&self.deferred.queue);
-        let pending_txs = pending_txs
-            .map(|PendingTx { tx, arrival, .. }| (Arc::clone(tx), arrival.time, arrival.local));
-        let all = disconnected.chain(in_mempool).chain(pending_txs);
-        all.map(|(tx, time, local)| Saved { time, priority: fee_deltas.get(&tx.txid()), local, tx })
-            .collect()
+        entries.sort_unstable_by_key(|entry| entry.arrival_number);
+        for entry in entries {
+            add_record(Arc::clone(&entry.tx), entry.time, entry.local);
+        }
+
+        for PendingTx { tx, arrival, .. } in self.pending() {
+            add_record(Arc::clone(tx), arrival.time, arrival.local);
+        }
+        records
     }
 
     /// Queues the disconnected transactions, then the entries that the reorg may have invalidated,
@@ -141,44 +150,28 @@ impl ReorgQueue {
         now: u64,
     ) {
         let blocks = std::mem::take(&mut self.blocks);
-        let blocks = blocks.iter().flat_map(|(block, _)| &block.transactions);
-        let disconnected: Vec<(Txid, &Transaction)> = blocks.map(|tx| (tx.txid(), tx)).collect();
+        let disconnected: Vec<(Txid, &Transaction)> = blocks
+            .iter()
+            .flat_map(|(block, _)| &block.transactions)
+            .map(|tx| (tx.txid(), tx))
+            .collect();
+
         let affected = if self.revalidate_all {
-            let all = graph.parents_first().map(PendingTx::from_entry).collect();
+            let entries = graph.parents_first().map(PendingTx::from_entry).collect();
             graph.clear();
-            all
+            entries
         } else {
-            let next = tip_height.saturating_add(1);
-            let mut spenders = spenders(graph, &disconnected);
-            let early = graph.iter();
-            let early = early.filter(|entry| entry.may_be_premature(spec, next, median_time_past));
-            spenders.extend(early.map(|entry| entry.txid));
-            remove_for_revalidation(graph, spenders)
+            let next_height = tip_height.saturating_add(1);
+            let premature = graph
+                .iter()
+                .filter(|entry| entry.may_be_premature(spec, next_height, median_time_past))
+                .map(|entry| entry.txid);
+            let mut txids = spenders(graph, &disconnected);
+            txids.extend(premature);
+            remove_for_revalidation(graph, txids)
         };
-        let mut readded = disconnected;
-        readded.retain(|(_, tx)| !tx.is_coinbase());
-        // Previously confirmed transactions precede all current entries in the arrival order.
-        let first = graph.reserve_earliest(readded.len());
-        // Up to 100,000 local txids are remembered and few are re-added, so an ordered lookup is
-        // cheaper than hashing each of them.
-        let ids: BTreeSet<&Txid> = readded.iter().map(|(txid, _)| txid).collect();
-        let local_txids = local_confirmed.iter().filter(|txid| ids.contains(txid));
-        let local_txids: HashSet<Txid> = local_txids.copied().collect();
-        let readded = (first..).zip(readded);
-        let readded = readded.map(|(number, (txid, tx))| PendingTx {
-            tx: Arc::new(tx.clone()),
-            txid,
-            arrival: Arrival {
-                time: now,
-                local: local_txids.contains(&txid),
-                relay: false,
-                by_hand: false,
-                kind: AdmissionKind::Readded,
-                max_fee_rate: None,
-            },
-            number: Some(number),
-            entry_height: None,
-        });
+        let readded = prepare_disconnected(graph, disconnected, local_confirmed, now);
+
         // Transactions left over from an interrupted revalidation go last: they may spend from the
         // newly queued ones, but not the reverse.
         let leftover = std::mem::take(&mut self.queue);
@@ -188,9 +181,9 @@ impl ReorgQueue {
     /// Resets the queue. Returns the queued transactions followed by the deferred ones, and whether
     /// the whole mempool is being revalidated.
     pub(super) fn take_all(&mut self) -> (Vec<PendingTx>, bool) {
-        let mut old = std::mem::take(self);
-        old.queue.append(&mut old.deferred.queue);
-        (old.queue, old.revalidate_all)
+        let Self { mut queue, deferred, revalidate_all, .. } = std::mem::take(self);
+        queue.extend(deferred.queue);
+        (queue, revalidate_all)
     }
 
     pub(super) fn take_deferred(&mut self) -> Vec<PendingTx> {
@@ -206,8 +199,45 @@ impl ReorgQueue {
 /// Returns the entries that spend a coin created or spent by a disconnected transaction. Such a
 /// coin may now be gone, in the mempool or in another block.
 fn spenders(graph: &TxGraph, disconnected: &[(Txid, &Transaction)]) -> HashSet<Txid> {
-    let coins = disconnected.iter().flat_map(|(txid, tx)| required_outpoints(tx, *txid));
-    coins.filter_map(|coin| graph.spender(&coin).copied()).collect()
+    disconnected
+        .iter()
+        .flat_map(|(txid, tx)| required_outpoints(tx, *txid))
+        .filter_map(|outpoint| graph.spender(&outpoint).copied())
+        .collect()
+}
+
+/// Converts the disconnected transactions, except coinbases, for the queue. Reserves their positions
+/// in the arrival order of `graph`.
+fn prepare_disconnected<'a>(
+    graph: &mut TxGraph,
+    mut disconnected: Vec<(Txid, &'a Transaction)>,
+    local_confirmed: &VecDeque<Txid>,
+    now: u64,
+) -> impl Iterator<Item = PendingTx> + use<'a> {
+    disconnected.retain(|(_, tx)| !tx.is_coinbase());
+    // Previously confirmed transactions precede all current entries in the arrival order.
+    let first_number = graph.reserve_earliest(disconnected.len());
+
+    // Up to 100,000 local txids are remembered and few are re-added, so an ordered lookup is
+    // cheaper than hashing each of them.
+    let txids: BTreeSet<&Txid> = disconnected.iter().map(|(txid, _)| txid).collect();
+    let local_txids: HashSet<Txid> =
+        local_confirmed.iter().filter(|txid| txids.contains(txid)).copied().collect();
+
+    (first_number..).zip(disconnected).map(move |(arrival_number, (txid, tx))| PendingTx {
+        tx: Arc::new(tx.clone()),
+        txid,
+        arrival: Arrival {
+            time: now,
+            local: local_txids.contains(&txid),
+            relay: false,
+            is_manual: false,
+            kind: AdmissionKind::Readded,
+            max_fee_rate: None,
+        },
+        arrival_number: Some(arrival_number),
+        entry_height: None,
+    })
 }
 
 /// Removes transactions and their descendants, and returns them parents before children.
@@ -215,11 +245,11 @@ fn remove_for_revalidation(graph: &mut TxGraph, mut txids: HashSet<Txid>) -> Vec
     let roots: Vec<Txid> = txids.iter().copied().collect();
     txids.extend(roots.iter().flat_map(|txid| graph.descendants_of(txid)));
     let entries = graph.in_order(txids.iter());
-    let taken: Vec<PendingTx> = entries.into_iter().map(PendingTx::from_entry).collect();
-    for pending in taken.iter().rev() {
+    let removed: Vec<PendingTx> = entries.into_iter().map(PendingTx::from_entry).collect();
+    for pending in removed.iter().rev() {
         graph.unlink(&pending.txid);
     }
-    taken
+    removed
 }
 
 impl PendingTx {
@@ -231,11 +261,11 @@ impl PendingTx {
                 time: entry.time,
                 local: entry.local,
                 relay: entry.relay,
-                by_hand: false,
+                is_manual: false,
                 kind: AdmissionKind::Readded,
                 max_fee_rate: None,
             },
-            number: Some(entry.arrival),
+            arrival_number: Some(entry.arrival_number),
             entry_height: Some(entry.height),
         }
     }
@@ -245,14 +275,17 @@ impl Deferred {
     /// Defers a rejected transaction if it exceeded the ancestor limit or spends from a deferred
     /// transaction. Otherwise drops it.
     fn defer(&mut self, mut pending: PendingTx, error: &RejectError) {
-        let parent_is_deferred = |outpoint: &OutPoint| self.txids.contains(&outpoint.txid);
-        let should_defer = matches!(error, RejectError::TooLongChain { .. })
-            || matches!(error, RejectError::MissingInputs { outpoint } if parent_is_deferred(outpoint));
+        let should_defer = match error {
+            RejectError::TooLongChain { .. } => true,
+            RejectError::MissingInputs { outpoint } => self.txids.contains(&outpoint.txid),
+            _ => false,
+        };
         let bytes = pending.tx.encoded_len();
         if should_defer && self.bytes + bytes <= MAX_DISCONNECTED_BYTES {
             self.bytes += bytes;
             self.txids.insert(pending.txid);
-            (pending.number, pending.entry_height) = (None, None);
+            pending.arrival_number = None;
+            pending.entry_height = None;
             self.queue.push(pending);
         }
     }

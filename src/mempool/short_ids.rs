@@ -1,7 +1,6 @@
 //! Lookup of mempool transactions by BIP152 short ID, for compact block reconstruction.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry as Slot;
 use std::sync::Arc;
 
 use quarry_core::primitives::{ShortId, ShortIdKey, Transaction, Txid};
@@ -11,38 +10,42 @@ use super::graph::TxGraph;
 /// A transaction with the txid that this node has computed from it.
 pub type HashedTx = (Txid, Arc<Transaction>);
 
+/// The transactions that match a requested short ID.
+enum Matches<T> {
+    Zero,
+    One(T),
+    Several,
+}
+
 /// Returns the transaction for each short ID under `key`, or `None` if no transaction or several
 /// match it. Takes one pass over the mempool, regardless of the number of IDs.
 pub(super) fn lookup(graph: &TxGraph, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<HashedTx>> {
-    let candidates = graph.entries().iter();
-    let candidates = candidates.map(|(txid, entry)| (key.short_id(txid), (txid, &entry.tx)));
-    let matches = unambiguous(ids, candidates).into_iter();
-    matches.map(|found| found.map(|(txid, tx)| (*txid, Arc::clone(tx)))).collect()
+    let candidates =
+        graph.entries().iter().map(|(txid, entry)| (key.short_id(txid), (txid, &entry.tx)));
+    unambiguous(ids, candidates)
+        .into_iter()
+        .map(|candidate| candidate.map(|(txid, tx)| (*txid, Arc::clone(tx))))
+        .collect()
 }
 
+/// Returns, for each of `ids`, the only candidate with that short ID, if there is exactly one.
 fn unambiguous<T: Copy>(
     ids: &[ShortId],
     candidates: impl Iterator<Item = (ShortId, T)>,
 ) -> Vec<Option<T>> {
-    /// The transactions that match a requested short ID.
-    enum Matches<T> {
-        Zero,
-        One(T),
-        Several,
-    }
-    let mut wanted: HashMap<ShortId, Matches<T>> =
+    let mut matches_by_id: HashMap<ShortId, Matches<T>> =
         ids.iter().map(|id| (*id, Matches::Zero)).collect();
     for (id, tx) in candidates {
-        if let Slot::Occupied(mut slot) = wanted.entry(id) {
-            let found = match slot.get() {
+        if let Some(matches) = matches_by_id.get_mut(&id) {
+            *matches = match matches {
                 Matches::Zero => Matches::One(tx),
                 Matches::One(_) | Matches::Several => Matches::Several,
             };
-            slot.insert(found);
         }
     }
+
     ids.iter()
-        .map(|id| match wanted.get(id) {
+        .map(|id| match matches_by_id.get(id) {
             Some(Matches::One(tx)) => Some(*tx),
             Some(Matches::Zero | Matches::Several) | None => None,
         })

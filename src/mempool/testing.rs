@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quarry_chain::testing::TestChain;
 
-use super::service::handle::Command;
+use super::service::command::Command;
 use super::{MempoolHandle, MempoolTask, Policy, spawn};
 
 /// Time allowed for the mempool thread to exit. Only a hang takes this long.
@@ -26,8 +26,9 @@ impl Running {
 
     /// Starts a mempool with the given policy.
     pub fn with_policy(chain: &TestChain, policy: Policy) -> Self {
-        let started = spawn(chain.handle().clone(), policy, chain.as_clock());
-        started.expect("the mempool thread starts").into()
+        spawn(chain.handle().clone(), policy, chain.as_clock())
+            .expect("the mempool thread starts")
+            .into()
     }
 
     pub const fn handle(&self) -> &MempoolHandle {
@@ -47,25 +48,6 @@ impl From<(MempoolHandle, MempoolTask)> for Running {
     }
 }
 
-impl MempoolHandle {
-    /// Blocks the mempool thread until the returned sender is dropped.
-    pub fn hold_blocking(&self) -> Sender<()> {
-        let (release, held) = channel::<()>();
-        let query = Command::Query(Box::new(move |_| {
-            // Both a message and a dropped sender release the thread.
-            let _ = held.recv();
-        }));
-        assert!(self.commands.blocking_send(query).is_ok(), "the mempool is running");
-        release
-    }
-
-    /// Makes the mempool thread panic, to test panic handling.
-    pub async fn panic_on_its_thread(&self) {
-        let query = Command::Query(Box::new(|_| panic!("boo in the mempool")));
-        let _ = self.commands.send(query).await;
-    }
-}
-
 impl Drop for Running {
     fn drop(&mut self) {
         let Some(task) = self.task.take() else {
@@ -78,10 +60,29 @@ impl Drop for Running {
             handle.stop_blocking();
             drop(sender.send(task.join()));
         });
-        let ended = receiver.recv_timeout(SHUTDOWN_TIMEOUT);
+        let result = receiver.recv_timeout(SHUTDOWN_TIMEOUT);
         assert!(
-            matches!(ended, Ok(Ok(()))) || thread::panicking(),
-            "the mempool did not shut down cleanly: {ended:?}"
+            matches!(result, Ok(Ok(()))) || thread::panicking(),
+            "the mempool did not shut down cleanly: {result:?}"
         );
+    }
+}
+
+impl MempoolHandle {
+    /// Blocks the mempool thread until the returned sender is dropped.
+    pub fn hold_blocking(&self) -> Sender<()> {
+        let (release, released) = channel::<()>();
+        let query = Command::Query(Box::new(move |_| {
+            // Both a message and a dropped sender release the thread.
+            let _ = released.recv();
+        }));
+        assert!(self.commands.blocking_send(query).is_ok(), "the mempool is running");
+        release
+    }
+
+    /// Makes the mempool thread panic, to test panic handling.
+    pub async fn panic_on_its_thread(&self) {
+        let query = Command::Query(Box::new(|_| panic!("boo in the mempool")));
+        let _ = self.commands.send(query).await;
     }
 }

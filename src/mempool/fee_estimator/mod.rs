@@ -63,6 +63,19 @@ struct TrackedTx {
     height: u32,
 }
 
+/// The summed statistics of adjacent buckets, for one confirmation target.
+#[derive(Debug, Default)]
+struct BucketGroup {
+    /// Number of transactions confirmed within the target.
+    confirmed: f64,
+    /// Number of transactions that left the mempool, confirmed or not.
+    total: f64,
+    /// Number of mempool transactions that have already missed the target.
+    overdue: f64,
+    /// Sum of the fee rates of the transactions that left the mempool.
+    rate_sum: f64,
+}
+
 /// The fee rates that met a confirmation target.
 #[derive(Debug, Clone, Copy)]
 enum TargetResult {
@@ -78,17 +91,19 @@ enum TargetResult {
 #[derive(Debug)]
 pub(super) struct Estimator {
     buckets: Vec<Bucket>,
-    /// By the start of the txid, which halves the size. A collision only loses a sample.
+    /// The key is the first 8 bytes of the txid, which halves the map's size. A collision only loses
+    /// a sample.
     tracked: HashMap<u64, TrackedTx>,
+    /// Height of the highest block seen.
     height: u32,
-    blocks: u32,
+    blocks_seen: u32,
 }
 
 impl Default for Estimator {
     fn default() -> Self {
         let bucket =
             Bucket { confirmed: vec![0.0; MAX_TARGET as usize], total: 0.0, rate_sum: 0.0 };
-        Self { buckets: vec![bucket; BUCKETS], tracked: HashMap::new(), height: 0, blocks: 0 }
+        Self { buckets: vec![bucket; BUCKETS], tracked: HashMap::new(), height: 0, blocks_seen: 0 }
     }
 }
 
@@ -109,11 +124,9 @@ impl Estimator {
             let target = target.clamp(1, MAX_TARGET);
             let backlog = backlog_rate(u64::from(target) * u64::from(max_block_size));
             let history = self.estimate_from_history(target);
-            let rate = history.map(|found| found.rate).max(backlog)?;
-            Some(FeeEstimate {
-                rate: rate.max(minimum),
-                blocks: history.map_or(target, |found| found.blocks),
-            })
+            let rate = history.map(|estimate| estimate.rate).max(backlog)?;
+            let blocks = history.map_or(target, |estimate| estimate.blocks);
+            Some(FeeEstimate { rate: rate.max(minimum), blocks })
         })
     }
 
@@ -124,7 +137,7 @@ impl Estimator {
     }
 
     /// Starts tracking a new transaction that has no unconfirmed parents. `rate` is in sat/kvB.
-    pub(super) fn arrived(&mut self, txid: Txid, rate: u64, height: u32) {
+    pub(super) fn track(&mut self, txid: Txid, rate: u64, height: u32) {
         let tracked = TrackedTx {
             bucket: u8::try_from(bucket_of(rate)).expect("there are few buckets"),
             rate,
@@ -133,13 +146,14 @@ impl Estimator {
         self.tracked.insert(digest_term(&txid), tracked);
     }
 
-    /// Decays the statistics for a new block; call [`Estimator::confirmed`] for its transactions
+    /// Decays the statistics for a new block; call [`Estimator::on_confirmed`] for its transactions
     /// afterwards. Heights already seen, as in a reorg, are ignored.
-    pub(super) fn block(&mut self, height: u32) {
+    pub(super) fn on_block(&mut self, height: u32) {
         if height <= self.height {
             return;
         }
-        (self.height, self.blocks) = (height, self.blocks.saturating_add(1));
+        self.height = height;
+        self.blocks_seen = self.blocks_seen.saturating_add(1);
         // Most buckets are empty, and during initial block download all are.
         for bucket in self.buckets.iter_mut().filter(|bucket| bucket.total > 0.0) {
             bucket.total *= DECAY;
@@ -151,13 +165,14 @@ impl Estimator {
     }
 
     /// Records that a transaction was confirmed at `height`.
-    pub(super) fn confirmed(&mut self, txid: &Txid, height: u32) {
-        let Some(bucket) = self.record_exit(txid) else {
+    pub(super) fn on_confirmed(&mut self, txid: &Txid, height: u32) {
+        let Some(tracked) = self.record_exit(txid) else {
             return;
         };
-        let blocks = height.saturating_sub(bucket.1).max(1);
-        for (within, count) in (1..).zip(&mut self.buckets[bucket.0].confirmed) {
-            if within >= blocks {
+        let blocks_waited = height.saturating_sub(tracked.height).max(1);
+        let bucket = &mut self.buckets[usize::from(tracked.bucket)];
+        for (target, count) in (1..).zip(&mut bucket.confirmed) {
+            if blocks_waited <= target {
                 *count += 1.0;
             }
         }
@@ -165,7 +180,7 @@ impl Estimator {
 
     /// Records that a transaction left the mempool unconfirmed. It counts as a failure for its fee
     /// rate if it missed at least one block.
-    pub(super) fn dropped(&mut self, txid: &Txid) {
+    pub(super) fn on_dropped(&mut self, txid: &Txid) {
         match self.tracked.get(&digest_term(txid)) {
             Some(tracked) if tracked.height < self.height => {
                 self.record_exit(txid);
@@ -179,58 +194,60 @@ impl Estimator {
         self.tracked.remove(&digest_term(txid));
     }
 
-    /// Counts a transaction as having left the mempool. Returns its bucket and arrival height.
-    fn record_exit(&mut self, txid: &Txid) -> Option<(usize, u32)> {
+    /// Counts a transaction as having left the mempool, and stops tracking it.
+    fn record_exit(&mut self, txid: &Txid) -> Option<TrackedTx> {
         let tracked = self.tracked.remove(&digest_term(txid))?;
         let bucket = &mut self.buckets[usize::from(tracked.bucket)];
         bucket.total += 1.0;
         bucket.rate_sum += tracked.rate as f64; // Exact: fee rates are far below 2^53.
-        Some((tracked.bucket.into(), tracked.height))
+        Some(tracked)
     }
 
     /// Returns the lowest fee rate at and above which transactions confirmed within `target`
     /// blocks, or within the nearest higher target that was met. The rate is 0 if the data rules
     /// out no fee rate. Returns `None` if there is not enough data.
     fn estimate_from_history(&self, target: u32) -> Option<FeeEstimate> {
-        let mut were_late = false;
+        let mut has_missed_target = false;
         for blocks in target..=MAX_TARGET {
             match self.check_target(blocks) {
                 TargetResult::MetFrom(rate) => return Some(FeeEstimate { rate, blocks }),
                 // Fall back to the next higher target.
-                TargetResult::Missed => were_late = true,
+                TargetResult::Missed => has_missed_target = true,
                 TargetResult::Unknown => break,
             }
         }
         // Hardly any transactions were delayed, so blocks are not full.
-        let blocks_not_full = self.blocks >= WARM_UP_BLOCKS && !were_late;
+        let blocks_not_full = self.blocks_seen >= WARM_UP_BLOCKS && !has_missed_target;
         blocks_not_full.then_some(FeeEstimate { rate: 0, blocks: target })
     }
 
     /// Finds the fee rates that confirmed within `target` blocks.
     fn check_target(&self, target: u32) -> TargetResult {
         let overdue = self.overdue(target);
-        let mut found = TargetResult::Unknown;
-        let mut group = (0.0, 0.0, 0.0, 0.0);
-        for (bucket, late) in self.buckets.iter().zip(&overdue).rev() {
-            group.0 += bucket.confirmed[target as usize - 1];
-            group.1 += bucket.total;
-            group.2 += late;
-            group.3 += bucket.rate_sum;
-            let (confirmed, total, late, rate_sum) = group;
-            if total + late < SUFFICIENT_TXS {
+        let mut result = TargetResult::Unknown;
+        // From the highest fee rate down, buckets are grouped until a group has enough data.
+        let mut group = BucketGroup::default();
+        for (bucket, overdue) in self.buckets.iter().zip(&overdue).rev() {
+            group.confirmed += bucket.confirmed[target as usize - 1];
+            group.total += bucket.total;
+            group.overdue += overdue;
+            group.rate_sum += bucket.rate_sum;
+
+            let samples = group.total + group.overdue;
+            if samples < SUFFICIENT_TXS {
                 continue;
             }
-            if confirmed / (total + late) < SUCCESS_THRESHOLD {
-                return match found {
-                    TargetResult::MetFrom(_) => found,
+            if group.confirmed / samples < SUCCESS_THRESHOLD {
+                return match result {
+                    TargetResult::MetFrom(_) => result,
                     TargetResult::Missed | TargetResult::Unknown => TargetResult::Missed,
                 };
             }
             // The group's mean fee rate, excluding overdue transactions.
-            found = TargetResult::MetFrom((rate_sum / total) as u64);
-            group = (0.0, 0.0, 0.0, 0.0);
+            result = TargetResult::MetFrom((group.rate_sum / group.total) as u64);
+            group = BucketGroup::default();
         }
-        found
+        result
     }
 
     /// Counts, per bucket, the mempool transactions that have already missed `target` blocks.
@@ -249,7 +266,8 @@ impl Estimator {
 /// or `None` if the whole mempool fits. Its calls share one pass, so `capacity` must not decrease.
 fn backlog_rates(graph: &TxGraph, policy: &Policy) -> impl FnMut(u64) -> Option<u64> {
     let mut ranks = graph.by_ancestor_score().iter().rev();
-    let (mut size, mut rate) = (0, 0);
+    let mut size = 0;
+    let mut rate = 0;
     move |capacity| {
         if graph.total().size <= capacity {
             return None;
@@ -263,12 +281,13 @@ fn backlog_rates(graph: &TxGraph, policy: &Policy) -> impl FnMut(u64) -> Option<
     }
 }
 
+/// Returns the index of the bucket for `rate` sat/kvB.
 fn bucket_of(rate: u64) -> usize {
     let steps = (rate as f64 / LOWEST_RATE).max(f64::MIN_POSITIVE).ln() / SPACING.ln();
     if steps < 0.0 {
         return 0;
     }
-    usize::try_from(steps as u64).map_or(BUCKETS - 1, |steps| (steps + 1).min(BUCKETS - 1))
+    (steps as usize + 1).min(BUCKETS - 1)
 }
 
 #[cfg(test)]
@@ -292,16 +311,16 @@ mod tests {
         let mut due: Vec<(u32, Txid)> = Vec::new();
         let mut number = 0;
         for height in 1..=blocks {
-            estimator.block(height);
+            estimator.on_block(height);
             due.retain(|(when, txid)| {
                 if *when <= height {
-                    estimator.confirmed(txid, height);
+                    estimator.on_confirmed(txid, height);
                 }
                 *when > height
             });
             for rate in rates {
                 for _ in 0..10 {
-                    estimator.arrived(txid(number), *rate, height);
+                    estimator.track(txid(number), *rate, height);
                     due.push((height + delay(*rate), txid(number)));
                     number += 1;
                 }
@@ -336,7 +355,7 @@ mod tests {
         let mut estimator = Estimator::default();
         assert_eq!(rate(&estimator, 1), None);
         for height in 1..=WARM_UP_BLOCKS {
-            estimator.block(height);
+            estimator.on_block(height);
         }
         assert_eq!(rate(&estimator, 1), Some(0));
         assert_eq!(rate(&run(10, &[3_000], &|_| 1), 2), Some(3_000));
@@ -347,15 +366,15 @@ mod tests {
     fn low_traffic_estimates_the_minimum_until_transactions_are_overdue() {
         let mut estimator = Estimator::default();
         for height in 1..=10_000 {
-            estimator.block(height);
+            estimator.on_block(height);
         }
         for number in 0..9 {
-            estimator.arrived(txid(number), 1_000, 10_000);
+            estimator.track(txid(number), 1_000, 10_000);
             assert_eq!(rate(&estimator, 2), Some(0));
         }
-        estimator.block(10_001);
+        estimator.on_block(10_001);
         assert_eq!(rate(&estimator, 2), Some(0));
-        estimator.block(10_002);
+        estimator.on_block(10_002);
         assert_eq!(rate(&estimator, 2), None);
         assert_eq!(rate(&estimator, 3), Some(0));
     }
@@ -372,7 +391,7 @@ mod tests {
     fn overdue_transactions_do_not_lower_the_estimate() {
         let mut estimator = run(12, &[1_000], &|_| 1);
         for number in 1_000..1_002 {
-            estimator.arrived(txid(number), 9_000, 1);
+            estimator.track(txid(number), 9_000, 1);
         }
         let rate = rate(&estimator, 2).unwrap();
         assert!((999..=1_000).contains(&rate), "{rate}");
@@ -383,10 +402,10 @@ mod tests {
         let mut estimator = run(12, &[1_000], &|_| 1);
         let before = estimator.buckets[bucket_of(1_000)].total;
         for number in 1_000..1_010 {
-            estimator.arrived(txid(number), 1_000, 11);
+            estimator.track(txid(number), 1_000, 11);
             estimator.forget(&txid(number));
-            estimator.confirmed(&txid(number), 12);
-            estimator.dropped(&txid(number));
+            estimator.on_confirmed(&txid(number), 12);
+            estimator.on_dropped(&txid(number));
         }
         assert!((estimator.buckets[bucket_of(1_000)].total - before).abs() < 1e-9);
     }
@@ -395,8 +414,8 @@ mod tests {
     fn repeated_heights_do_not_decay_statistics() {
         let mut estimator = run(12, &[1_000], &|_| 1);
         let before = estimator.buckets[bucket_of(1_000)].total;
-        estimator.block(11);
-        estimator.block(12);
+        estimator.on_block(11);
+        estimator.on_block(12);
         assert!((estimator.buckets[bucket_of(1_000)].total - before).abs() < 1e-9);
     }
 

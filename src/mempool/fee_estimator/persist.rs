@@ -21,9 +21,10 @@ use super::{BUCKETS, Estimator, MAX_TARGET};
 /// File type and format version. Changing the buckets or the decay requires a new version.
 const MAGIC: &[u8; 16] = b"quarry fees    1";
 const CHECKSUM_LEN: usize = 4;
+const HEADER_LEN: usize = MAGIC.len() + 2 * size_of::<u32>();
+const BUCKET_LEN: usize = (2 + MAX_TARGET as usize) * size_of::<f64>();
 /// The exact file size.
-const FILE_LEN: usize =
-    MAGIC.len() + 4 + 4 + BUCKETS * (2 + MAX_TARGET as usize) * 8 + CHECKSUM_LEN;
+const FILE_LEN: usize = HEADER_LEN + BUCKETS * BUCKET_LEN + CHECKSUM_LEN;
 
 impl Estimator {
     /// Writes the statistics to `path` atomically.
@@ -51,7 +52,7 @@ impl Estimator {
         let mut bytes = Vec::with_capacity(FILE_LEN);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&self.height.to_le_bytes());
-        bytes.extend_from_slice(&self.blocks.to_le_bytes());
+        bytes.extend_from_slice(&self.blocks_seen.to_le_bytes());
         for bucket in &self.buckets {
             for number in [bucket.total, bucket.rate_sum].iter().chain(&bucket.confirmed) {
                 bytes.extend_from_slice(&number.to_le_bytes());
@@ -67,19 +68,23 @@ impl Estimator {
         if sha256d(content)[..CHECKSUM_LEN] != *checksum {
             return None;
         }
+
         let content = content.strip_prefix(MAGIC)?;
         let (height, content) = content.split_first_chunk()?;
-        let (blocks, content) = content.split_first_chunk()?;
-        let mut numbers = content.as_chunks().0.iter().map(|number| f64::from_le_bytes(*number));
+        let (blocks_seen, content) = content.split_first_chunk()?;
         let mut estimator = Self {
             height: u32::from_le_bytes(*height),
-            blocks: u32::from_le_bytes(*blocks),
+            blocks_seen: u32::from_le_bytes(*blocks_seen),
             ..Self::default()
         };
+
+        let (numbers, _) = content.as_chunks();
+        let mut numbers = numbers.iter().copied().map(f64::from_le_bytes);
         for bucket in &mut estimator.buckets {
-            let rest = [&mut bucket.total, &mut bucket.rate_sum].into_iter();
-            for number in rest.chain(&mut bucket.confirmed) {
-                *number = numbers.next()?;
+            bucket.total = numbers.next()?;
+            bucket.rate_sum = numbers.next()?;
+            for count in &mut bucket.confirmed {
+                *count = numbers.next()?;
             }
         }
         Some(estimator)

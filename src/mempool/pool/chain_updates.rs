@@ -18,18 +18,28 @@ use crate::error::{RejectClass, RejectError};
 use crate::persist::Saved;
 use crate::reorg::{MAX_LOCAL_CONFIRMED, PendingTx};
 
+/// How a revalidation changed the mempool, compared with its contents before the reorg.
+struct Revalidated {
+    /// The valid transactions that were not in the mempool.
+    added: HashSet<Txid>,
+    /// The former entries that failed revalidation.
+    removed: Vec<(Txid, RemovalReason)>,
+}
+
 impl Pool {
     /// Removes the transactions that a newly connected block confirms or conflicts with. The
     /// coinbase is skipped, because it spends no coins.
     pub(crate) fn remove_for_block(&mut self, height: u32, block: &CheckedBlock) {
         self.tip = block.hash();
-        self.estimator.block(height);
+        self.estimator.on_block(height);
         if self.graph.is_empty() && self.fee_deltas.is_empty() && self.dropped.is_empty() {
             return;
         }
-        // If little stays, it is faster to index that again.
-        let confirmed = block.txids().iter().filter_map(|it| self.graph.get(it));
-        let confirmed_size: u64 = confirmed.map(|entry| entry.size()).sum();
+
+        // If a block confirms more than two thirds of the mempool, rebuilding the indexes for the
+        // rest is faster than updating them for each removal.
+        let confirmed_size: u64 =
+            block.txids().iter().filter_map(|txid| self.graph.get(txid)).map(Entry::size).sum();
         let confirms_most = 3 * confirmed_size > 2 * self.graph.total().size;
         if confirms_most {
             self.graph.clear_ordered_indexes();
@@ -39,8 +49,8 @@ impl Pool {
             self.dropped.remove(txid);
             self.confirm(txid, height);
             for input in &tx.inputs {
-                if let Some(other) = self.graph.spender(&input.previous_output).copied() {
-                    self.remove_with_descendants(&other, RemovalReason::Conflict);
+                if let Some(conflict) = self.graph.spender(&input.previous_output).copied() {
+                    self.remove_with_descendants(&conflict, RemovalReason::Conflict);
                 }
             }
         }
@@ -59,12 +69,14 @@ impl Pool {
         confirmed.sort_by_key(|txid| self.graph.entries()[txid].ancestors().count);
         confirmed.push(*txid);
         for txid in confirmed {
-            self.estimator.confirmed(&txid, height);
-            if self.graph.unlink(&txid).is_some_and(|entry| entry.local) {
+            self.estimator.on_confirmed(&txid, height);
+            let removed = self.graph.unlink(&txid);
+            if removed.is_some_and(|entry| entry.local) {
                 self.local_confirmed.push_back(txid);
             }
             self.events.push(MempoolEvent::Removed { txid, reason: RemovalReason::Confirmed });
         }
+
         let surplus = self.local_confirmed.len().saturating_sub(MAX_LOCAL_CONFIRMED);
         self.local_confirmed.drain(..surplus);
     }
@@ -104,21 +116,52 @@ impl Pool {
             // The mempool was emptied, so no entry was validated against a different tip.
             self.tip = view.tip;
         }
-        let before = queue.iter();
-        let before = before.filter(|pending| pending.entry_height.is_some());
-        let before: HashSet<Txid> = before.map(|pending| pending.txid).collect();
 
-        let mut new_txids = HashSet::new();
+        let Revalidated { added, mut removed } = self.link_valid(queue, view, now);
+        for txid in self.trim_to_size(now) {
+            if !added.contains(&txid) {
+                removed.push((txid, RemovalReason::Evicted));
+            }
+        }
+        // A transaction can be queued twice, as an entry and from a disconnected block. It is not
+        // removed if either copy was accepted.
+        removed.retain(|(txid, _)| !self.graph.contains(txid));
+
+        for (txid, reason) in removed {
+            // The confirming block is unknown, so no confirmation time can be recorded.
+            if reason == RemovalReason::Confirmed {
+                self.estimator.forget(&txid);
+            }
+            self.estimator.on_dropped(&txid);
+            self.events.push(MempoolEvent::Removed { txid, reason });
+        }
+        for entry in self.graph.in_order(added.iter()) {
+            self.events.push(entry.added_event());
+        }
+    }
+
+    /// Links the valid transactions of `queue`, without trimming or events, and defers those that the
+    /// ancestor limit holds back.
+    fn link_valid(&mut self, queue: Vec<PendingTx>, view: &ChainView<'_>, now: u64) -> Revalidated {
+        let former_entries: HashSet<Txid> = queue
+            .iter()
+            .filter(|pending| pending.entry_height.is_some())
+            .map(|pending| pending.txid)
+            .collect();
+
+        let mut added = HashSet::new();
         let mut removed = Vec::new();
         for pending in queue {
             match self.check_pending(&pending, view, now) {
                 Ok(mut candidate) => {
-                    if !before.contains(&pending.txid) {
-                        new_txids.insert(pending.txid);
+                    if !former_entries.contains(&pending.txid) {
+                        added.insert(pending.txid);
                     }
                     candidate.height = pending.entry_height.unwrap_or(candidate.height);
-                    let number = pending.number.unwrap_or_else(|| self.graph.next_arrival());
-                    self.graph.link_at(candidate, number);
+                    match pending.arrival_number {
+                        Some(arrival_number) => self.graph.link_at(candidate, arrival_number),
+                        None => self.graph.link(candidate),
+                    }
                 }
                 Err(error) => {
                     if pending.entry_height.is_some() {
@@ -128,23 +171,7 @@ impl Pool {
                 }
             }
         }
-        let evicted = self.trim_to_size(now).into_iter();
-        let evicted = evicted.filter(|txid| !new_txids.contains(txid));
-        removed.extend(evicted.map(|txid| (txid, RemovalReason::Evicted)));
-        // A transaction can be queued twice, as an entry and from a disconnected block. It is not
-        // removed if either copy was accepted.
-        removed.retain(|(txid, _)| !self.graph.contains(txid));
-        for (txid, reason) in removed {
-            // The confirming block is unknown, so no confirmation time can be recorded.
-            if reason == RemovalReason::Confirmed {
-                self.estimator.forget(&txid);
-            }
-            self.estimator.dropped(&txid);
-            self.events.push(MempoolEvent::Removed { txid, reason });
-        }
-        let added = self.graph.in_order(new_txids.iter()).into_iter();
-        let added: Vec<_> = added.map(Entry::added).collect();
-        self.events.extend(added);
+        Revalidated { added, removed }
     }
 
     /// Records that the tip block was disconnected, leaving `parent` as the tip. The mempool's

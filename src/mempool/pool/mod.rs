@@ -58,7 +58,7 @@ pub struct Pool {
     pub(super) reorg: ReorgQueue,
     /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
     local_confirmed: VecDeque<Txid>,
-    /// Transactions that `reorg` dropped. They stay out until they are submitted by hand.
+    /// Transactions that `reorg` dropped. They stay out until they are submitted manually.
     dropped: HashMap<Txid, Arc<Transaction>>,
     /// Transaction count and bytes of the last block template.
     last_template: Mutex<Option<(usize, u64)>>,
@@ -128,7 +128,7 @@ impl Pool {
     fn trim_to_size(&mut self, now: u64) -> Vec<Txid> {
         let evicted = self.min_fee.trim_to_size(&mut self.graph, &self.policy, now);
         for txid in &evicted {
-            self.estimator.dropped(txid);
+            self.estimator.on_dropped(txid);
         }
         evicted
     }
@@ -172,20 +172,21 @@ impl Pool {
         for entry in added.iter().filter_map(|txid| self.graph.get(txid)) {
             if entry.parents().is_empty() {
                 let rate = entry.base_totals().rate().per_kilobyte();
-                self.estimator.arrived(entry.txid, rate, entry.height);
+                self.estimator.track(entry.txid, rate, entry.height);
             }
             self.dropped.remove(&entry.txid);
-            self.events.push(entry.added());
+            self.events.push(entry.added_event());
         }
-        let others = evicted.into_iter().filter(|evicted| !added.contains(evicted));
-        self.events.extend(
-            others.map(|txid| MempoolEvent::Removed { txid, reason: RemovalReason::Evicted }),
-        );
+        for txid in evicted {
+            if !added.contains(&txid) {
+                self.events.push(MempoolEvent::Removed { txid, reason: RemovalReason::Evicted });
+            }
+        }
     }
 
     fn remove_with_descendants(&mut self, txid: &Txid, reason: RemovalReason) {
         for txid in self.graph.unlink_with_descendants(txid) {
-            self.estimator.dropped(&txid);
+            self.estimator.on_dropped(&txid);
             self.events.push(MempoolEvent::Removed { txid, reason });
         }
     }
@@ -195,7 +196,7 @@ impl Pool {
         self.graph.get(txid).map(|entry| &entry.tx)
     }
 
-    /// Whether the saved mempool has been loaded.
+    /// Returns whether the saved mempool has been loaded.
     pub const fn is_loaded(&self) -> bool {
         self.is_loaded
     }
@@ -218,13 +219,17 @@ impl Pool {
     }
 
     fn infos(&self, txids: &[Txid]) -> Vec<EntryInfo> {
-        let entries = self.graph.in_order(txids.iter());
-        entries.into_iter().map(Entry::info).collect()
+        self.graph.in_order(txids.iter()).into_iter().map(Entry::info).collect()
     }
 
     /// Returns the mempool transaction that spends an outpoint.
     pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.graph.spender(outpoint).copied()
+    }
+
+    /// Returns whether `tx` spends a coin that a mempool transaction also spends.
+    pub(super) fn has_conflict(&self, tx: &Transaction) -> bool {
+        tx.inputs.iter().any(|input| self.graph.spender(&input.previous_output).is_some())
     }
 
     /// Returns the number of transactions.
@@ -249,14 +254,16 @@ impl Pool {
 
     /// Returns all transactions with their arrival times in Unix seconds, parents before children.
     pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
-        let entries = self.graph.parents_first();
-        entries.map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time)).collect()
+        self.graph
+            .parents_first()
+            .map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time))
+            .collect()
     }
 
     /// Returns the locally submitted transactions, parents before children.
     pub(crate) fn local_transactions(&self) -> Vec<Arc<Transaction>> {
-        let own = parents_first(self.graph.iter().filter(|entry| entry.local));
-        own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
+        let local_entries = parents_first(self.graph.iter().filter(|entry| entry.local));
+        local_entries.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
     }
 
     /// Returns mempool statistics. `now` is in Unix seconds.
@@ -294,29 +301,29 @@ impl Pool {
     pub(crate) fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
         let addresses = self.graph.addresses();
         let (received, spent) = addresses.totals(key);
-        let some = addresses.txids(key).take(AddressDelta::MAX_TXIDS);
-        let some = self.graph.in_order(some);
-        AddressDelta { received, spent, txids: some.into_iter().map(|entry| entry.txid).collect() }
+        let entries = self.graph.in_order(addresses.txids(key).take(AddressDelta::MAX_TXIDS));
+        let txids = entries.into_iter().map(|entry| entry.txid).collect();
+        AddressDelta { received, spent, txids }
     }
 
     /// Returns the transactions that pay an address or spend its coins, parents before children.
     pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
-        let all = self.graph.in_order(self.graph.addresses().txids(key));
-        all.into_iter().map(|entry| (entry.txid, Arc::clone(&entry.tx))).collect()
+        let entries = self.graph.in_order(self.graph.addresses().txids(key));
+        entries.into_iter().map(|entry| (entry.txid, Arc::clone(&entry.tx))).collect()
     }
 
-    /// Like [`Self::address_transactions`], but in no order, and without reading their entries.
+    /// Returns what each transaction pays to and spends from an address, in no particular order.
+    /// Unlike [`Self::address_transactions`], this reads only the index and no entries.
     pub fn address_amounts(&self, key: &PubkeyHash) -> Vec<(Txid, Amounts)> {
-        let all = self.graph.addresses().of(key);
-        all.map(|(txid, amounts)| (*txid, *amounts)).collect()
+        self.graph.addresses().amounts(key).map(|(txid, amounts)| (*txid, *amounts)).collect()
     }
 
     /// Removes expired transactions and their descendants. `now` is in Unix seconds.
     pub(crate) fn expire(&mut self, now: u64) {
-        let Some(oldest) = now.checked_sub(self.policy.expiry) else {
+        let Some(cutoff) = now.checked_sub(self.policy.expiry) else {
             return;
         };
-        for txid in self.graph.expired(oldest) {
+        for txid in self.graph.expired(cutoff) {
             self.remove_with_descendants(&txid, RemovalReason::Expired);
         }
     }
@@ -346,7 +353,8 @@ impl Pool {
     /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
     /// mempool's size.
     pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
-        pagination::page(&self.graph, after, max_bytes, 0, |_| true)
+        let min_size = 0;
+        pagination::page(&self.graph, after, max_bytes, min_size, |_| true)
     }
 
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
@@ -363,15 +371,15 @@ impl Pool {
         *lock(&self.last_template)
     }
 
-    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    /// Returns the transactions that stay out of the mempool until they are submitted manually.
     pub(super) fn dropped(&self) -> Vec<Arc<Transaction>> {
         self.dropped.values().cloned().collect()
     }
 
-    /// Keeps transactions that are not in the mempool from entering it, except by hand.
+    /// Bars transactions that are not in the mempool from entering it, unless they are submitted
+    /// manually.
     pub(super) fn add_dropped(&mut self, transactions: Vec<Arc<Transaction>>) {
-        let by_txid = transactions.into_iter().map(|tx| (tx.txid(), tx));
-        self.dropped.extend(by_txid);
+        self.dropped.extend(transactions.into_iter().map(|tx| (tx.txid(), tx)));
     }
 
     /// Undoes [`Self::add_dropped`].
@@ -386,8 +394,7 @@ impl Pool {
         let Pair { parent, mut child, replaced, .. } = pair;
         self.remove_replaced(&replaced);
         // The child was validated while its parent was not yet in the mempool.
-        let mut inputs = child.tx.inputs.iter();
-        if inputs.any(|input| input.previous_output.txid == parent.txid) {
+        if child.tx.inputs.iter().any(|input| input.previous_output.txid == parent.txid) {
             child.parents.insert(parent.txid);
         }
         self.graph.link(parent);
@@ -416,7 +423,7 @@ impl Pool {
             time: now,
             local,
             relay: local,
-            by_hand: local,
+            is_manual: local,
             kind: AdmissionKind::New,
             max_fee_rate: None,
         };

@@ -7,13 +7,16 @@ use quarry_chain::{ChainHandle, Clock};
 use quarry_core::primitives::{Coin, OutPoint, Txid, coins_of};
 
 use super::batch::Batch;
-use super::handle::{Accepted, PackageResult};
-use super::view;
+use super::chain_view;
+use super::command::{Accepted, PackageResult};
 use crate::admission::ChainView;
 use crate::entry::{AdmissionKind, Arrival, Candidate};
 use crate::error::RejectError;
 use crate::package_rbf::{Pair, PairError, check_pair_replacement};
 use crate::pool::Pool;
+
+/// The reject reason of a package, with the index of the batch item that it is reported for.
+type PackageError = (usize, RejectError);
 
 /// Runs the second validation pass on a batch and inserts the valid transactions.
 pub(super) struct Acceptor<'a> {
@@ -23,27 +26,28 @@ pub(super) struct Acceptor<'a> {
 }
 
 impl Acceptor<'_> {
+    /// Validates and accepts each transaction individually.
     pub(super) fn accept_each(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
-        for index in &batch.order {
-            outcome.answers[*index] = self.accept(batch, *index);
+        for &index in &batch.order {
+            outcome.answers[index] = self.accept(batch, index);
         }
         outcome
     }
 
     fn accept(&mut self, batch: &Batch, index: usize) -> Result<Accepted, RejectError> {
         let item = &batch.items[index];
-        if let Some(known) = self.known(&item.txid) {
-            return Ok(known);
+        if let Some(accepted) = self.already_accepted(&item.txid) {
+            return Ok(accepted);
         }
         let candidate = self.validate(batch, index, item.arrival)?;
-        let accepted = Accepted::of(&candidate);
+        let accepted = Accepted::from_candidate(&candidate);
         self.pool.insert(candidate, (self.clock)())?;
         Ok(accepted)
     }
 
     /// Returns a successful result for a transaction that is already in the mempool.
-    fn known(&self, txid: &Txid) -> Option<Accepted> {
+    fn already_accepted(&self, txid: &Txid) -> Option<Accepted> {
         let entry = self.pool.graph().get(txid)?;
         Some(Accepted { txid: *txid, fee: entry.fee, size: entry.size(), newly: false })
     }
@@ -57,15 +61,15 @@ impl Acceptor<'_> {
     ) -> Result<Candidate, RejectError> {
         let item = &batch.items[index];
         let candidate = self.with_view(&batch.coins, |view| {
-            let (tx, now) = (Arc::clone(&item.tx), (self.clock)());
-            self.pool.validator().check_arrival(tx, item.txid, view, arrival, now)
+            let now = (self.clock)();
+            self.pool.validator().check_arrival(Arc::clone(&item.tx), item.txid, view, arrival, now)
         })?;
-        self.verify(batch, index, &candidate)?;
+        self.final_checks(batch, index, &candidate)?;
         Ok(candidate)
     }
 
     /// Runs the final checks: scripts and `maxfeerate`.
-    fn verify(
+    fn final_checks(
         &self,
         batch: &Batch,
         index: usize,
@@ -76,8 +80,9 @@ impl Acceptor<'_> {
             // The first pass rejected this transaction, but the mempool or chain has changed since.
             None => {
                 let checks = vec![(candidate.txid, candidate.script_checks())];
-                let results = self.chain.signature_cache().verify_all(checks);
-                results.into_iter().collect::<Result<(), _>>()?;
+                for result in self.chain.signature_cache().verify_all(checks) {
+                    result?;
+                }
             }
         }
         candidate.check_max_fee_rate(batch.items[index].arrival.max_fee_rate)
@@ -86,120 +91,127 @@ impl Acceptor<'_> {
     /// Validates each transaction with the earlier ones temporarily linked, then unlinks them.
     pub(super) fn test_accept(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
-        let mut tried = Vec::new();
-        for index in &batch.order {
-            let item = &batch.items[*index];
-            let validated = self.validate(batch, *index, item.arrival);
-            let validated = validated.and_then(|candidate| {
-                if batch.items.len() > 1 {
-                    candidate.check_no_replacement()?;
-                }
-                Ok(candidate)
-            });
-            outcome.answers[*index] = validated.map(|candidate| {
-                let accepted = Accepted::of(&candidate);
-                if batch.items.len() > 1 {
-                    tried.push(item.txid);
-                    self.pool.link(candidate);
-                }
-                accepted
-            });
+        let mut linked = Vec::new();
+        for &index in &batch.order {
+            outcome.answers[index] = self.test_item(batch, index, &mut linked);
         }
-        for txid in tried.iter().rev() {
-            self.pool.unlink(txid);
-        }
+        self.unlink_all(&linked);
         outcome
     }
 
-    /// Accepts individually the transactions that pass alone. Those that pay too little are
-    /// accepted with the child if their combined fee is sufficient, and otherwise all rejected
-    /// (Bitcoin Core, `AcceptPackage`).
+    /// Validates one item of a dry run. In a batch of several, a valid item is linked and added to
+    /// `linked`, so that later items can spend from it.
+    fn test_item(
+        &mut self,
+        batch: &Batch,
+        index: usize,
+        linked: &mut Vec<Txid>,
+    ) -> Result<Accepted, RejectError> {
+        let item = &batch.items[index];
+        let candidate = self.validate(batch, index, item.arrival)?;
+        let accepted = Accepted::from_candidate(&candidate);
+        if batch.items.len() > 1 {
+            candidate.check_no_replacement()?;
+            linked.push(item.txid);
+            self.pool.link(candidate);
+        }
+        Ok(accepted)
+    }
+
+    /// Unlinks tentatively linked transactions, children first. `txids` is in the order of linking.
+    fn unlink_all(&mut self, txids: &[Txid]) {
+        for txid in txids.iter().rev() {
+            self.pool.unlink(txid);
+        }
+    }
+
+    /// Accepts individually the transactions that pass alone. The transactions that pay too little
+    /// are accepted with the child if their combined fee is sufficient, and are otherwise all
+    /// rejected (Bitcoin Core, `AcceptPackage`).
     pub(super) fn accept_package(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
         let mut low_fee: Vec<usize> = Vec::new();
         let mut replaced = HashSet::new();
-        for index in &batch.order {
-            let item = &batch.items[*index];
-            let result = match self.known(&item.txid) {
-                Some(known) => Ok(known),
-                None => self.validate(batch, *index, item.arrival).and_then(|candidate| {
-                    let accepted = Accepted::of(&candidate);
-                    let all = candidate.replaced.all.clone();
-                    self.pool.insert(candidate, (self.clock)())?;
-                    replaced.extend(all);
-                    Ok(accepted)
-                }),
-            };
-            let spends_low_fee = |outpoint: &OutPoint| {
-                let mut txids = low_fee.iter().map(|index| batch.items[*index].txid);
-                txids.any(|txid| txid == outpoint.txid)
-            };
-            match &result {
-                Err(RejectError::FeeTooLow { .. } | RejectError::BelowFloor { .. }) => {
-                    low_fee.push(*index);
-                }
-                Err(RejectError::MissingInputs { outpoint }) if spends_low_fee(outpoint) => {
-                    low_fee.push(*index);
-                }
-                Err(RejectError::ReplacementRate { .. } | RejectError::ReplacementFee { .. })
-                    if batch.items.len() == 2 =>
-                {
-                    low_fee.push(*index);
-                }
-                Ok(_) | Err(_) => {}
+        for &index in &batch.order {
+            let result = self.accept_alone(batch, index, &mut replaced);
+            if let Err(error) = &result
+                && may_pass_in_package(error, batch, &low_fee)
+            {
+                low_fee.push(index);
             }
-            outcome.answers[*index] = result;
+            outcome.answers[index] = result;
         }
         outcome.replaced = replaced.into_iter().collect();
-        match low_fee[..] {
-            [parent, child] if [parent, child].iter().any(|at| self.replaces(batch, *at)) => {
-                self.replace_with_pair(batch, [parent, child], &mut outcome);
+
+        let has_conflict = |index: usize| self.pool.has_conflict(&batch.items[index].tx);
+        let result = match low_fee[..] {
+            [] | [_] => Ok(()),
+            [parent, child] if has_conflict(parent) || has_conflict(child) => {
+                self.replace_with_pair(batch, [parent, child], &mut outcome)
             }
-            [_, _, ..] => self.accept_together(batch, &low_fee, &mut outcome),
-            [] | [_] => {}
+            _ => self.accept_together(batch, &low_fee, &mut outcome),
+        };
+        if let Err((index, error)) = result {
+            outcome.answers[index] = Err(error);
         }
         outcome
     }
 
-    fn accept_together(&mut self, batch: &Batch, low_fee: &[usize], outcome: &mut PackageResult) {
+    /// Accepts a member of a package on its own fee, and adds the transactions that it replaces to
+    /// `replaced`.
+    fn accept_alone(
+        &mut self,
+        batch: &Batch,
+        index: usize,
+        replaced: &mut HashSet<Txid>,
+    ) -> Result<Accepted, RejectError> {
+        let item = &batch.items[index];
+        if let Some(accepted) = self.already_accepted(&item.txid) {
+            return Ok(accepted);
+        }
+        let candidate = self.validate(batch, index, item.arrival)?;
+        let accepted = Accepted::from_candidate(&candidate);
+        let evicted = candidate.replaced.all.clone();
+        self.pool.insert(candidate, (self.clock)())?;
+        replaced.extend(evicted);
+        Ok(accepted)
+    }
+
+    /// CPFP: accepts the items at `indexes` on their combined fee, or accepts none of them.
+    fn accept_together(
+        &mut self,
+        batch: &Batch,
+        indexes: &[usize],
+        outcome: &mut PackageResult,
+    ) -> Result<(), PackageError> {
         let now = (self.clock)();
-        let mut members: Vec<Accepted> = Vec::new();
-        let mut failure = None;
-        for index in low_fee {
-            let arrival = Arrival { kind: AdmissionKind::InPackage, ..batch.items[*index].arrival };
-            match self.validate(batch, *index, arrival) {
+        let mut members = Vec::new();
+        let mut txids = Vec::new();
+        for &index in indexes {
+            let arrival = Arrival { kind: AdmissionKind::InPackage, ..batch.items[index].arrival };
+            match self.validate(batch, index, arrival) {
                 Ok(candidate) => {
-                    members.push(Accepted::of(&candidate));
+                    members.push(Accepted::from_candidate(&candidate));
+                    txids.push(candidate.txid);
                     self.pool.link(candidate);
                 }
                 Err(error) => {
-                    failure = Some((*index, error));
-                    break;
+                    self.unlink_all(&txids);
+                    return Err((index, error));
                 }
             }
         }
-        let txids: Vec<Txid> = members.iter().map(|accepted| accepted.txid).collect();
-        let sums = self.pool.graph().sums(&txids);
-        let result = match failure {
-            Some(failure) => Err(failure),
-            None => {
-                let last = low_fee[low_fee.len() - 1];
-                let enough = self.pool.validator().check_package_fee(&sums, now);
-                enough.map_err(|error| (last, error))
-            }
-        };
-        match result {
-            Err((index, error)) => {
-                for txid in txids.iter().rev() {
-                    self.pool.unlink(txid);
-                }
-                outcome.answers[index] = Err(error);
-            }
-            Ok(()) => {
-                outcome.rate = Some(sums.rate());
-                self.finish_package(low_fee, members, outcome);
-            }
+
+        let totals = self.pool.graph().totals_of(&txids);
+        if let Err(error) = self.pool.validator().check_package_fee(&totals, now) {
+            self.unlink_all(&txids);
+            let child_index = indexes[indexes.len() - 1];
+            return Err((child_index, error));
         }
+
+        outcome.rate = Some(totals.rate());
+        self.finish_package(indexes, members, outcome);
+        Ok(())
     }
 
     /// Completes the insertion of a linked package, and records which members survived trimming.
@@ -216,17 +228,11 @@ impl Acceptor<'_> {
             // Core, `m_submitted_in_package`).
             self.pool.estimator.forget(txid);
         }
-        for (index, accepted) in indexes.iter().zip(members) {
-            let kept = self.pool.graph().contains(&accepted.txid);
-            let full = Err(RejectError::Full);
-            outcome.answers[*index] = if kept { Ok(accepted) } else { full };
+        for (&index, accepted) in indexes.iter().zip(members) {
+            let has_survived = self.pool.graph().contains(&accepted.txid);
+            outcome.answers[index] =
+                if has_survived { Ok(accepted) } else { Err(RejectError::Full) };
         }
-    }
-
-    /// Returns whether an item spends a coin that a mempool transaction also spends.
-    fn replaces(&self, batch: &Batch, index: usize) -> bool {
-        let mut inputs = batch.items[index].tx.inputs.iter();
-        inputs.any(|input| self.pool.spender(&input.previous_output).is_some())
     }
 
     /// Package RBF: accepts a parent and child in place of their conflicts, or accepts neither. All
@@ -236,39 +242,40 @@ impl Acceptor<'_> {
         batch: &Batch,
         indexes: [usize; 2],
         outcome: &mut PackageResult,
-    ) {
-        let pair = match self.validate_pair(batch, indexes) {
-            Ok(pair) => pair,
-            Err((index, error)) => {
-                outcome.answers[index] = Err(error);
-                return;
-            }
-        };
-        let members = vec![Accepted::of(&pair.parent), Accepted::of(&pair.child)];
+    ) -> Result<(), PackageError> {
+        let pair = self.validate_pair(batch, indexes)?;
+        let members =
+            vec![Accepted::from_candidate(&pair.parent), Accepted::from_candidate(&pair.child)];
         outcome.replaced.extend(&pair.replaced.all);
-        outcome.rate = Some(pair.sums.rate());
+        outcome.rate = Some(pair.totals.rate());
         self.pool.insert_pair(pair);
         self.finish_package(&indexes, members, outcome);
+        Ok(())
     }
 
-    /// Validates a parent and child for package RBF. An error includes the index of the rejected
-    /// item.
+    /// Validates a parent and child for package RBF.
     fn validate_pair(
         &self,
         batch: &Batch,
-        [first, second]: [usize; 2],
-    ) -> Result<Pair, (usize, RejectError)> {
-        let parent = self.pre_checks(batch, first, &HashMap::new());
-        let parent = parent.map_err(|error| (first, error))?;
-        let height = parent.height.saturating_add(1);
-        let package_coins: HashMap<OutPoint, Coin> =
-            coins_of(&parent.tx, parent.txid, height, false).collect();
-        let child = self.pre_checks(batch, second, &package_coins);
-        let child = child.map_err(|error| (second, error))?;
-        let pair = check_pair_replacement(&self.pool.validator(), parent, child, (self.clock)());
-        pair.map_err(|error| match error {
-            PairError::Parent(error) => (first, error),
-            PairError::Child(error) => (second, error),
+        [parent_index, child_index]: [usize; 2],
+    ) -> Result<Pair, PackageError> {
+        let parent = self
+            .pre_checks(batch, parent_index, &HashMap::new())
+            .map_err(|error| (parent_index, error))?;
+
+        let next_height = parent.height.saturating_add(1);
+        let is_coinbase = false;
+        let parent_coins = coins_of(&parent.tx, parent.txid, next_height, is_coinbase).collect();
+        let child = self
+            .pre_checks(batch, child_index, &parent_coins)
+            .map_err(|error| (child_index, error))?;
+
+        let now = (self.clock)();
+        check_pair_replacement(&self.pool.validator(), parent, child, now).map_err(|error| {
+            match error {
+                PairError::Parent(error) => (parent_index, error),
+                PairError::Child(error) => (child_index, error),
+            }
         })
     }
 
@@ -284,7 +291,7 @@ impl Acceptor<'_> {
             let tx = Arc::clone(&item.tx);
             self.pool.validator().pre_checks(tx, item.txid, view, Some(package_coins), item.arrival)
         })?;
-        self.verify(batch, index, &candidate)?;
+        self.final_checks(batch, index, &candidate)?;
         Ok(candidate)
     }
 
@@ -297,12 +304,22 @@ impl Acceptor<'_> {
         let reader = self.chain.reader();
         let tip = reader.tip();
         let median_time_at = |height| reader.median_time_at(height);
-        f(&view(reader, &tip, coins, &median_time_at))
+        f(&chain_view(reader, &tip, coins, &median_time_at))
     }
 }
 
-impl Accepted {
-    pub(super) fn of(candidate: &Candidate) -> Self {
-        Self { txid: candidate.txid, fee: candidate.fee, size: candidate.size, newly: true }
+/// Returns whether a transaction that was rejected alone may still be accepted on the combined fee
+/// of its package. `low_fee` has the indexes of the earlier items to which that applies.
+fn may_pass_in_package(error: &RejectError, batch: &Batch, low_fee: &[usize]) -> bool {
+    match error {
+        RejectError::FeeTooLow { .. } | RejectError::BelowFloor { .. } => true,
+        RejectError::MissingInputs { outpoint } => {
+            low_fee.iter().any(|&index| batch.items[index].txid == outpoint.txid)
+        }
+        // Package RBF applies only to one parent and one child.
+        RejectError::ReplacementRate { .. } | RejectError::ReplacementFee { .. } => {
+            batch.items.len() == 2
+        }
+        _ => false,
     }
 }

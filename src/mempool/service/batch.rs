@@ -15,12 +15,12 @@ use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coi
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
-use super::{read_coins, view};
-use crate::admission::required_outpoints;
-use crate::entry::Arrival;
-use crate::error::MempoolError;
+use super::command::{Mode, PackageResult, TxSource};
+use super::{chain_view, read_coins};
+use crate::admission::{ChainView, Validator, required_outpoints};
+use crate::entry::{Arrival, Candidate};
+use crate::error::{MempoolError, RejectError};
 use crate::pool::Pool;
-use crate::service::handle::{Mode, PackageResult, TxSource};
 
 /// Maximum signatures that an idle mempool thread verifies itself. Waking another thread and being
 /// woken by it would take about as long.
@@ -50,9 +50,9 @@ pub(super) struct Batch {
     pub(super) origin: Origin,
     /// Indexes into `items`, parents before children.
     pub(super) order: Vec<usize>,
-    /// The UTXOs fetched for the batch. `revision` is the chain event count at which they were
-    /// read.
+    /// The UTXOs fetched for the batch.
     pub(super) coins: HashMap<OutPoint, Coin>,
+    /// The chain event count at which `coins` were read.
     pub(super) revision: u64,
     /// The script verification result for each item, or `None` if it was not verified.
     pub(super) scripts: Vec<Option<Result<(), RuleError>>>,
@@ -60,10 +60,18 @@ pub(super) struct Batch {
 
 /// The data needed to verify one transaction's scripts on another thread.
 pub(super) struct ScriptInput {
+    /// The transaction's index in its batch.
     index: usize,
     txid: Txid,
     tx: Arc<Transaction>,
+    /// The owner of the coin that each input spends.
     key_hashes: Vec<PubkeyHash>,
+}
+
+impl ScriptInput {
+    fn input_count(&self) -> usize {
+        self.key_hashes.len()
+    }
 }
 
 impl Batch {
@@ -76,56 +84,64 @@ impl Batch {
         chain: &ChainHandle,
         now: u64,
     ) -> Vec<ScriptInput> {
-        let (reader, validator) = (chain.reader(), pool.validator());
+        let validator = pool.validator();
+        let reader = chain.reader();
         let tip = reader.tip();
-
         let median_time_at = |height| reader.median_time_at(height);
-        let view = view(reader, &tip, &self.coins, &median_time_at);
-        let needed: HashSet<Txid> = self
-            .items
-            .iter()
-            .flat_map(|item| &item.tx.inputs)
-            .map(|input| input.previous_output.txid)
-            .collect();
-        let mut made: HashMap<OutPoint, Coin> = HashMap::new();
+        let view = chain_view(reader, &tip, &self.coins, &median_time_at);
+        let parent_txids: HashSet<Txid> =
+            spent_outpoints(&self.items).map(|outpoint| outpoint.txid).collect();
+
+        let mut batch_coins = HashMap::new();
         let mut to_verify = Vec::new();
-        for index in &self.order {
-            let BatchItem { txid, tx, arrival } = &self.items[*index];
-            let is_child = tx.inputs.iter().any(|input| made.contains_key(&input.previous_output));
-            let together = is_child || self.mode == Mode::Package;
-            let candidate = if together {
-                let tx = Arc::clone(tx);
-                let examined = validator.pre_checks(tx, *txid, &view, Some(&made), *arrival);
-                // In a package, fees are checked later for the package as a whole.
-                let checks_fee = self.mode != Mode::Package;
-                examined.and_then(|candidate| {
-                    if checks_fee {
-                        validator.check_own_fee(&candidate, now)?;
-                    }
-                    Ok(candidate)
-                })
-            } else {
-                let tx = Arc::clone(tx);
-                validator.check_arrival(tx, *txid, &view, *arrival, now)
-            };
-            let Ok(candidate) = candidate else {
+        for &index in &self.order {
+            let item = &self.items[index];
+            let Ok(candidate) = self.check_item(item, &validator, &view, &batch_coins, now) else {
                 continue;
             };
-            if needed.contains(txid) {
-                made.extend(coins_of(tx, *txid, tip.height.saturating_add(1), false));
+            let BatchItem { txid, tx, .. } = item;
+            if parent_txids.contains(txid) {
+                let is_coinbase = false;
+                batch_coins.extend(coins_of(tx, *txid, tip.height.saturating_add(1), is_coinbase));
             }
             if chain.signature_cache().contains(txid) {
-                self.scripts[*index] = Some(Ok(()));
+                self.scripts[index] = Some(Ok(()));
                 continue;
             }
             to_verify.push(ScriptInput {
-                index: *index,
+                index,
                 txid: *txid,
                 tx: Arc::clone(tx),
                 key_hashes: candidate.spent.iter().map(|coin| coin.pubkey_hash).collect(),
             });
         }
         to_verify
+    }
+
+    /// Runs the first-pass checks on one item. `batch_coins` holds the outputs of the earlier items.
+    fn check_item(
+        &self,
+        item: &BatchItem,
+        validator: &Validator<'_>,
+        view: &ChainView<'_>,
+        batch_coins: &HashMap<OutPoint, Coin>,
+        now: u64,
+    ) -> Result<Candidate, RejectError> {
+        let tx = Arc::clone(&item.tx);
+        let is_package = self.mode == Mode::Package;
+        let is_child =
+            tx.inputs.iter().any(|input| batch_coins.contains_key(&input.previous_output));
+        if !is_child && !is_package {
+            return validator.check_arrival(tx, item.txid, view, item.arrival, now);
+        }
+
+        let candidate =
+            validator.pre_checks(tx, item.txid, view, Some(batch_coins), item.arrival)?;
+        // In a package, fees are checked later for the package as a whole.
+        if !is_package {
+            validator.check_own_fee(&candidate, now)?;
+        }
+        Ok(candidate)
     }
 
     /// Verifies scripts on this thread.
@@ -144,19 +160,22 @@ pub(super) fn fetch_coins(
     items: &[BatchItem],
 ) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
     let in_mempool = |outpoint: &OutPoint| pool.graph().contains(&outpoint.txid);
-    let spent = items.iter().flat_map(|item| &item.tx.inputs);
-    let spent = spent.map(|input| input.previous_output);
-    let mut coins = read_coins(reader, spent.filter(|outpoint| !in_mempool(outpoint)))?;
-    let missing_inputs = items.iter().filter(|item| {
-        let mut spent = item.tx.inputs.iter().map(|input| input.previous_output);
-        spent.any(|outpoint| !coins.contains_key(&outpoint) && !in_mempool(&outpoint))
-    });
-    let made: Vec<OutPoint> = missing_inputs
+    let chain_inputs = spent_outpoints(items).filter(|outpoint| !in_mempool(outpoint));
+    let mut coins = read_coins(reader, chain_inputs)?;
+
+    let is_missing = |outpoint: &OutPoint| !coins.contains_key(outpoint) && !in_mempool(outpoint);
+    let further_outpoints: Vec<OutPoint> = items
+        .iter()
+        .filter(|item| item.tx.inputs.iter().any(|input| is_missing(&input.previous_output)))
         .flat_map(|item| required_outpoints(&item.tx, item.txid))
         .filter(|outpoint| !coins.contains_key(outpoint))
         .collect();
-    coins.extend(read_coins(reader, made)?);
+    coins.extend(read_coins(reader, further_outpoints)?);
     Ok(coins)
+}
+
+fn spent_outpoints(items: &[BatchItem]) -> impl Iterator<Item = OutPoint> {
+    items.iter().flat_map(|item| &item.tx.inputs).map(|input| input.previous_output)
 }
 
 /// Verifies the scripts of batches on the runtime's blocking threads.
@@ -178,34 +197,33 @@ impl ScriptVerifier {
 
     /// Returns whether `scripts` are too few to be worth waking a thread.
     pub(super) fn prefers_inline(&self, scripts: &[ScriptInput]) -> bool {
-        let inputs: usize = scripts.iter().map(|one| one.key_hashes.len()).sum();
+        let inputs: usize = scripts.iter().map(ScriptInput::input_count).sum();
         self.verifying.is_empty() && inputs <= MAX_INLINE_INPUTS
     }
 
     /// Returns whether any of `items` spends from a transaction that is being verified.
     pub(super) fn has_parent_of(&self, items: &[BatchItem]) -> bool {
-        let mut inputs = items.iter().flat_map(|item| &item.tx.inputs);
-        inputs.any(|input| self.in_flight.contains(&input.previous_output.txid))
+        spent_outpoints(items).any(|outpoint| self.in_flight.contains(&outpoint.txid))
     }
 
+    /// Starts verifying `scripts`. [`Self::join_next`] returns the batch with their results.
     pub(super) fn start(
         &mut self,
         mut batch: Batch,
         scripts: Vec<ScriptInput>,
         cache: &Arc<SignatureCache>,
     ) {
-        let jobs: Vec<_> = jobs(scripts, self.threads)
+        let jobs: Vec<_> = split_into_jobs(scripts, self.threads)
             .into_iter()
             .map(|job| {
                 let cache = Arc::clone(cache);
                 spawn_blocking(move || verify_job(&cache, &job))
             })
             .collect();
-        let txids = batch.items.iter().map(|item| item.txid);
-        self.in_flight.extend(txids);
+        self.in_flight.extend(batch.items.iter().map(|item| item.txid));
         self.verifying.spawn(async move {
             for job in jobs {
-                for (index, result) in join(job.await) {
+                for (index, result) in unwrap_joined(job.await) {
                     batch.scripts[index] = Some(result);
                 }
             }
@@ -219,7 +237,7 @@ impl ScriptVerifier {
     }
 
     pub(super) fn complete(&mut self, batch: Result<Batch, JoinError>) -> Batch {
-        let batch = join(batch);
+        let batch = unwrap_joined(batch);
         for item in &batch.items {
             self.in_flight.remove(&item.txid);
         }
@@ -228,20 +246,23 @@ impl ScriptVerifier {
 }
 
 /// Unwraps a verification task's result, resuming its panic if it panicked.
-fn join<T>(result: Result<T, JoinError>) -> T {
+fn unwrap_joined<T>(result: Result<T, JoinError>) -> T {
     result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
 }
 
 /// Divides the transactions among the threads, in jobs whose signatures are verified together.
-fn jobs(scripts: Vec<ScriptInput>, threads: usize) -> Vec<Vec<ScriptInput>> {
-    let total = scripts.iter().map(|one| one.key_hashes.len()).sum();
-    let size = shared_batch_size(total, threads, false);
+fn split_into_jobs(scripts: Vec<ScriptInput>, threads: usize) -> Vec<Vec<ScriptInput>> {
+    let total_inputs = scripts.iter().map(ScriptInput::input_count).sum();
+    let is_hinted = false;
+    let inputs_per_job = shared_batch_size(total_inputs, threads, is_hinted);
+
     let mut jobs = Vec::new();
-    let (mut job, mut inputs) = (Vec::new(), 0);
-    for one in scripts {
-        inputs += one.key_hashes.len();
-        job.push(one);
-        if inputs >= size {
+    let mut job = Vec::new();
+    let mut inputs = 0;
+    for script in scripts {
+        inputs += script.input_count();
+        job.push(script);
+        if inputs >= inputs_per_job {
             jobs.push(std::mem::take(&mut job));
             inputs = 0;
         }
@@ -252,32 +273,46 @@ fn jobs(scripts: Vec<ScriptInput>, threads: usize) -> Vec<Vec<ScriptInput>> {
     jobs
 }
 
+/// Returns the batch index and the verification result of each transaction.
 fn verify_job(cache: &SignatureCache, job: &[ScriptInput]) -> Vec<(usize, Result<(), RuleError>)> {
-    let checks = job.iter().map(|one| {
-        let checks = ScriptChecks { tx: &one.tx, key_hashes: one.key_hashes.clone() };
-        (one.txid, checks)
+    let checks = job.iter().map(|script| {
+        let checks = ScriptChecks { tx: &script.tx, key_hashes: script.key_hashes.clone() };
+        (script.txid, checks)
     });
     let results = cache.verify_all(checks.collect());
-    job.iter().map(|one| one.index).zip(results).collect()
+    job.iter().map(|script| script.index).zip(results).collect()
 }
 
 /// Returns the transactions' indexes, parents before children and otherwise in the given order.
-pub(super) fn parents_first(transactions: &[BatchItem]) -> Vec<usize> {
-    let indexes: HashMap<Txid, usize> =
-        transactions.iter().enumerate().map(|(index, item)| (item.txid, index)).collect();
-    let mut order = Vec::with_capacity(transactions.len());
-    let mut seen = vec![false; transactions.len()];
-    let mut stack: Vec<(usize, bool)> =
-        (0..transactions.len()).rev().map(|index| (index, false)).collect();
-    while let Some((index, parents_done)) = stack.pop() {
-        if parents_done {
-            order.push(index);
-        } else if !std::mem::replace(&mut seen[index], true) {
-            stack.push((index, true));
-            let inputs = &transactions[index].tx.inputs;
-            let parents =
-                inputs.iter().filter_map(|input| indexes.get(&input.previous_output.txid));
-            stack.extend(parents.filter(|parent| !seen[**parent]).map(|parent| (*parent, false)));
+pub(super) fn parents_first(items: &[BatchItem]) -> Vec<usize> {
+    /// A step of the depth-first search.
+    enum Step {
+        /// Schedule the item's parents, and then the item.
+        Visit(usize),
+        /// Append the item, whose parents are already in the order.
+        Append(usize),
+    }
+
+    let index_by_txid: HashMap<Txid, usize> =
+        items.iter().enumerate().map(|(index, item)| (item.txid, index)).collect();
+    let mut order = Vec::with_capacity(items.len());
+    let mut visited = vec![false; items.len()];
+    let mut stack: Vec<Step> = (0..items.len()).rev().map(Step::Visit).collect();
+    while let Some(step) = stack.pop() {
+        match step {
+            Step::Append(index) => order.push(index),
+            Step::Visit(index) if visited[index] => {}
+            Step::Visit(index) => {
+                visited[index] = true;
+                stack.push(Step::Append(index));
+                for input in &items[index].tx.inputs {
+                    if let Some(&parent) = index_by_txid.get(&input.previous_output.txid)
+                        && !visited[parent]
+                    {
+                        stack.push(Step::Visit(parent));
+                    }
+                }
+            }
         }
     }
     order
@@ -309,7 +344,7 @@ mod tests {
                 time: 0,
                 local: true,
                 relay: true,
-                by_hand: true,
+                is_manual: true,
                 kind: AdmissionKind::New,
                 max_fee_rate: None,
             },

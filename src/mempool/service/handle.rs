@@ -1,18 +1,17 @@
-//! [`MempoolHandle`] and the commands it sends to the mempool thread, each with a oneshot reply.
+//! [`MempoolHandle`], through which other threads query the mempool and submit transactions.
 
 use std::collections::{BTreeSet, HashSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
 use quarry_chain::{ChainReader, Clock, system_clock};
-use quarry_core::primitives::{
-    Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
-};
+use quarry_core::primitives::{OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid};
 use quarry_core::util::sync::lock;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::command::{Accepted, BatchRequest, Command, Mode, PackageResult, SaveResult, TxSource};
 use super::shared_pool::SharedPool;
 use crate::addresses::AddressDelta;
 use crate::block_assembly::TemplateTransactions;
@@ -20,64 +19,16 @@ use crate::difference::{self, Summary};
 use crate::entry::{EntryInfo, TxSubmission};
 use crate::error::RejectError;
 use crate::fee_estimator::{FeeEstimate, MAX_TARGET};
-use crate::orphanage::{OrphanInfo, PeerName};
+use crate::orphanage::OrphanInfo;
 use crate::pagination::{Cursor, Page};
-use crate::persist::{self, Contents, Saved};
+use crate::persist::{self, Contents};
 use crate::pool::{MempoolInfo, Pool};
-use crate::priority::{Priority, TooManyPriorities};
-use crate::rate::FeeRate;
+use crate::priority::Priority;
 use crate::read_view::ReadView;
 use crate::short_ids::{self, HashedTx};
 
 /// How long a query with a view waits for the events of a deep reorg, which are read from disk.
 const REORG_WAIT: Duration = Duration::from_secs(10);
-
-/// The origin of a submitted transaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TxSource {
-    /// This node's wallet or RPC server.
-    Local,
-    /// A peer. Transactions with missing inputs are kept as orphans, within the peer's quota.
-    Peer(PeerName),
-}
-
-/// A transaction that was accepted or was already in the mempool.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Accepted {
-    /// The txid.
-    pub txid: Txid,
-    /// The base fee.
-    pub fee: Amount,
-    /// Serialized size in bytes.
-    pub size: u64,
-    /// False if the transaction was already in the mempool.
-    pub newly: bool,
-}
-
-/// The result of submitting a package.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PackageResult {
-    /// The result for each transaction, in submission order.
-    pub answers: Vec<Result<Accepted, RejectError>>,
-    /// The transactions accepted on their combined fee rate, because some paid too little alone.
-    pub together: Vec<Txid>,
-    /// The combined fee rate of `together`.
-    pub rate: Option<FeeRate>,
-    /// The transactions that the package replaced.
-    pub replaced: Vec<Txid>,
-}
-
-impl PackageResult {
-    /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
-    pub(crate) fn stopped(count: usize) -> Self {
-        Self {
-            answers: vec![Err(RejectError::Stopped); count],
-            together: Vec::new(),
-            rate: None,
-            replaced: Vec::new(),
-        }
-    }
-}
 
 /// What to use from an imported mempool file, besides its transactions.
 #[derive(Debug, Clone, Copy)]
@@ -90,60 +41,6 @@ pub struct ImportOptions {
     pub keep_local: bool,
 }
 
-/// The path of the saved mempool file and a warning if `fees.dat` was not saved, or an error
-/// message.
-pub(crate) type SaveResult = Result<(PathBuf, Option<String>), String>;
-
-/// A read-only closure that runs on the mempool thread.
-type Query = Box<dyn FnOnce(&Pool) + Send>;
-type QueryWithView = Box<dyn FnOnce(&Pool, ChainReader) + Send>;
-
-/// How to process a batch of transactions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
-    /// Validate and accept each transaction individually.
-    Each,
-    /// Like `Each`, for a submission that no user asked for.
-    Rebroadcast,
-    /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
-    Package,
-    /// Validate each transaction as if the earlier ones were accepted, but change nothing
-    /// (`testmempoolaccept`).
-    DryRun,
-}
-
-/// A batch of transactions, with their txids, for the mempool thread to process.
-pub(crate) struct BatchRequest {
-    pub(crate) submissions: Vec<(Txid, TxSubmission)>,
-    /// For how many seconds the peer has had each transaction. A missing entry means 0.
-    pub(crate) ages: Vec<u32>,
-    pub(crate) source: TxSource,
-    pub(crate) mode: Mode,
-    pub(crate) reply: oneshot::Sender<PackageResult>,
-}
-
-/// A request to the mempool thread.
-pub(crate) enum Command {
-    /// Validate transactions and accept the valid ones.
-    Submit(BatchRequest),
-    /// Run a read-only query.
-    Query(Query),
-    /// The same, with a view of the chain at the mempool's tip.
-    QueryWithView(QueryWithView),
-    /// Change state that no event reports.
-    Update(Box<dyn FnOnce(&mut Pool) + Send>),
-    /// Add to a transaction's fee delta.
-    Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
-    /// Validate transactions read from a mempool file, and reply when all are processed.
-    Restore(Vec<Saved>, oneshot::Sender<()>),
-    /// List the orphans.
-    Orphans(oneshot::Sender<Vec<OrphanInfo>>),
-    /// Write the mempool file and `fees.dat`.
-    Save(oneshot::Sender<SaveResult>),
-    /// Shut the thread down.
-    Stop,
-}
-
 /// A cloneable handle to the mempool thread.
 ///
 /// Each query runs after all chain events published before it are applied. Once the thread has
@@ -154,7 +51,7 @@ pub(crate) enum Command {
 #[derive(Clone)]
 pub struct MempoolHandle {
     pub(crate) commands: mpsc::Sender<Command>,
-    /// Weak, because it keeps the database open.
+    /// Weak, because a strong reference would keep the database open.
     pub(crate) pool: Weak<SharedPool>,
     pub(crate) changed: watch::Receiver<u64>,
     pub(crate) clock: Clock,
@@ -188,13 +85,16 @@ fn query_command<A: Send + 'static>(
 
 impl MempoolHandle {
     /// Sends a command and waits for its reply. Returns `None` once the thread has stopped.
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
         let (reply, response) = oneshot::channel();
         self.commands.send(command(reply)).await.ok()?;
         response.await.ok()
     }
 
-    fn ask_blocking<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+    fn request_blocking<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> Command,
+    ) -> Option<T> {
         let (reply, response) = oneshot::channel();
         self.commands.blocking_send(command(reply)).ok()?;
         response.blocking_recv().ok()
@@ -204,7 +104,7 @@ impl MempoolHandle {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
-        self.ask(|reply| query_command(query, reply)).await
+        self.request(|reply| query_command(query, reply)).await
     }
 
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
@@ -268,8 +168,9 @@ impl MempoolHandle {
         key: ShortIdKey,
         ids: Vec<ShortId>,
     ) -> Vec<Option<HashedTx>> {
-        let look_up = move |pool: &Pool| short_ids::lookup(pool.graph(), &key, &ids);
-        self.query(look_up).await.unwrap_or_default()
+        self.query(move |pool| short_ids::lookup(pool.graph(), &key, &ids))
+            .await
+            .unwrap_or_default()
     }
 
     /// Returns the digest of all txids, without waiting for the mempool thread.
@@ -281,15 +182,15 @@ impl MempoolHandle {
     /// [`Self::difference_blocking`]. Returns `None` once the mempool has stopped.
     pub async fn summary(&self, max_buckets: usize) -> Option<Summary> {
         let now = (self.clock)();
-        let summarize = move |pool: &Pool| {
+        self.query(move |pool| {
             let min_fee_rate = pool.info(now).min_fee_rate;
             Summary {
                 buckets: difference::buckets(pool.graph(), max_buckets, min_fee_rate),
                 min_fee_rate,
                 ages: 0..=pool.policy().max_download_age(),
             }
-        };
-        self.query(summarize).await
+        })
+        .await
     }
 
     /// Returns a page of the transactions that the mempool of `other` may lack and would accept.
@@ -303,24 +204,28 @@ impl MempoolHandle {
     ) -> Page {
         let now = (self.clock)();
         // Under `setmocktime`, the clock stands still, and no transaction would reach a minimum age.
-        if now.abs_diff(system_clock()()) > 1 {
+        let system_clock = system_clock();
+        let is_mock_time = now.abs_diff(system_clock()) > 1;
+        if is_mock_time {
             other.ages = 0..=*other.ages.end();
         }
-        let page = move |pool: &Pool| {
+        self.query_blocking(move |pool| {
             difference::page(pool.graph(), &other, after, max_bytes, min_size, now)
-        };
-        self.query_blocking(page).unwrap_or_default()
+        })
+        .unwrap_or_default()
     }
 
-    /// Returns those of the transactions that are in the mempool, with their ages in seconds.
+    /// Returns each of `txids` that is in the mempool as a transaction with its age in seconds.
     pub fn aged_blocking(&self, txids: Vec<Txid>) -> Vec<(Arc<Transaction>, u64)> {
         let now = (self.clock)();
-        let look_up = move |pool: &Pool| {
-            let entries = txids.iter().filter_map(|txid| pool.graph().get(txid));
-            let aged = entries.map(|entry| (Arc::clone(&entry.tx), now.saturating_sub(entry.time)));
-            aged.collect()
-        };
-        self.query_blocking(look_up).unwrap_or_default()
+        self.query_blocking(move |pool| {
+            txids
+                .iter()
+                .filter_map(|txid| pool.graph().get(txid))
+                .map(|entry| (Arc::clone(&entry.tx), now.saturating_sub(entry.time)))
+                .collect()
+        })
+        .unwrap_or_default()
     }
 
     query! {
@@ -402,12 +307,12 @@ impl MempoolHandle {
         tx: impl Into<Arc<Transaction>>,
     ) -> Result<Accepted, RejectError> {
         let submissions = vec![TxSubmission::new(tx.into())];
-        let result = self.send_blocking(submissions, TxSource::Local, Mode::Rebroadcast);
+        let result = self.submit_batch_blocking(submissions, TxSource::Local, Mode::Rebroadcast);
         single_result(result.answers)
     }
 
     /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
-    /// they are submitted by hand or confirmed again.
+    /// they are submitted manually or confirmed again.
     pub fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
         self.update_blocking(move |pool| pool.add_dropped(transactions));
     }
@@ -417,7 +322,7 @@ impl MempoolHandle {
         self.update_blocking(move |pool| pool.remove_dropped(&txids));
     }
 
-    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    /// Returns the transactions that stay out of the mempool until they are submitted manually.
     pub fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
         self.update_blocking(|pool| pool.dropped())
     }
@@ -427,11 +332,12 @@ impl MempoolHandle {
         self.update_blocking(|pool| pool.last_template())
     }
 
-    /// Runs `query` on the mempool thread, and also returns a [view](ChainReader::view) of the chain at the
-    /// mempool's tip. No transaction is then on its way between the two.
+    /// Runs `query` on the mempool thread, and also returns a [view](ChainReader::view) of the chain
+    /// at the mempool's tip. The two are consistent: no transaction has left one without having
+    /// reached the other.
     ///
-    /// During a reorg, it waits until the mempool has the transactions of the blocks that the view has
-    /// lost. Other commands proceed meanwhile.
+    /// During a reorg, the call waits until the mempool has re-added the transactions of the
+    /// disconnected blocks. Other commands proceed meanwhile.
     pub async fn query_with_view<T: Send + 'static>(
         &self,
         mut query: impl FnOnce(&Pool) -> T + Send + 'static,
@@ -442,19 +348,21 @@ impl MempoolHandle {
             // The thread waits briefly for the chain's events before each attempt.
             let attempt = move |pool: &Pool, view: ChainReader| {
                 let tip = view.header_info(&pool.tip());
-                let is_done =
-                    tip.is_some_and(|it| it.in_active_chain) && !pool.needs_revalidation();
-                let _ = reply.send(if is_done || start.elapsed() >= REORG_WAIT {
+                let is_consistent =
+                    tip.is_some_and(|tip| tip.in_active_chain) && !pool.needs_revalidation();
+                let result = if is_consistent || start.elapsed() >= REORG_WAIT {
                     Ok((query(pool), view))
                 } else {
+                    // Hand the query back for the next attempt.
                     Err(query)
-                });
+                };
+                let _ = reply.send(result);
             };
             let command = Command::QueryWithView(Box::new(attempt));
             self.commands.send(command).await.ok()?;
             match response.await.ok()? {
-                Ok(answer) => return Some(answer),
-                Err(unused) => query = unused,
+                Ok(result) => return Some(result),
+                Err(returned_query) => query = returned_query,
             }
         }
     }
@@ -464,8 +372,12 @@ impl MempoolHandle {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<(T, ChainReader)> {
-        let tried = self.pool.upgrade()?.try_query(query);
-        tried.map_or_else(|query| block_on(self.query_with_view(query)), Some)
+        // A separate statement, so that the wait does not keep the database open.
+        let attempt = self.pool.upgrade()?.try_query(query);
+        match attempt {
+            Ok(result) => Some(result),
+            Err(query) => block_on(self.query_with_view(query)),
+        }
     }
 
     /// Runs `query`, on this thread if the mempool thread is idle. Returns `None` once that thread has
@@ -475,10 +387,10 @@ impl MempoolHandle {
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Option<T> {
         // A separate statement, so that the wait does not keep the database open.
-        let tried = self.pool.upgrade()?.try_query(query);
-        match tried {
+        let attempt = self.pool.upgrade()?.try_query(query);
+        match attempt {
             Ok((result, _)) => Some(result),
-            Err(query) => self.ask_blocking(|reply| query_command(query, reply)),
+            Err(query) => self.request_blocking(|reply| query_command(query, reply)),
         }
     }
 
@@ -491,7 +403,7 @@ impl MempoolHandle {
             // The caller may have dropped the receiver.
             Command::Update(Box::new(move |pool| drop(reply.send(update(pool)))))
         };
-        self.ask_blocking(command).unwrap_or_default()
+        self.request_blocking(command).unwrap_or_default()
     }
 
     /// Records that transactions were sent to a peer.
@@ -525,8 +437,8 @@ impl MempoolHandle {
         let count = transactions.len();
         let submissions = without_fee_limits(transactions);
         let command = |reply| submit_command(submissions, ages, source, Mode::Each, reply);
-        let stopped = || PackageResult::stopped(count);
-        self.ask(command).await.unwrap_or_else(stopped).answers
+        let result = self.request(command).await.unwrap_or_else(|| PackageResult::stopped(count));
+        result.answers
     }
 
     /// Blocking form of [`Self::submit_many`].
@@ -544,7 +456,7 @@ impl MempoolHandle {
         submissions: Vec<TxSubmission>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submissions, source, Mode::Each).answers
+        self.submit_batch_blocking(submissions, source, Mode::Each).answers
     }
 
     /// Validates each transaction as if the earlier ones were accepted, without changing the
@@ -554,29 +466,29 @@ impl MempoolHandle {
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.send_blocking(submissions, TxSource::Local, Mode::DryRun).answers
+        self.submit_batch_blocking(submissions, TxSource::Local, Mode::DryRun).answers
     }
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
     /// little alone are accepted only if the child pays for them.
     pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
-        self.send_blocking(submissions, TxSource::Local, Mode::Package)
+        self.submit_batch_blocking(submissions, TxSource::Local, Mode::Package)
     }
 
-    fn send_blocking(
+    fn submit_batch_blocking(
         &self,
         submissions: Vec<TxSubmission>,
         source: TxSource,
         mode: Mode,
     ) -> PackageResult {
         let count = submissions.len();
-        self.ask_blocking(|reply| submit_command(submissions, Vec::new(), source, mode, reply))
+        self.request_blocking(|reply| submit_command(submissions, Vec::new(), source, mode, reply))
             .unwrap_or_else(|| PackageResult::stopped(count))
     }
 
     /// Returns the orphan transactions, oldest first.
     pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
-        self.ask_blocking(Command::Orphans).unwrap_or_default()
+        self.request_blocking(Command::Orphans).unwrap_or_default()
     }
 
     /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
@@ -585,8 +497,8 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
-        let result = self.ask_blocking(|reply| Command::Prioritise(txid, delta, reply));
-        result.ok_or_else(stopped)?.map_err(|error| error.to_string())
+        let result = self.request_blocking(|reply| Command::Prioritise(txid, delta, reply));
+        result.ok_or_else(stopped_message)?.map_err(|error| error.to_string())
     }
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
@@ -603,8 +515,8 @@ impl MempoolHandle {
         max_block_size: u32,
     ) -> [Option<FeeEstimate>; N] {
         if let Some(rate) = self.fixed_fee_estimate() {
-            let blocks = targets.map(|target| target.clamp(1, MAX_TARGET));
-            return blocks.map(|blocks| Some(FeeEstimate { rate, blocks }));
+            return targets
+                .map(|target| Some(FeeEstimate { rate, blocks: target.clamp(1, MAX_TARGET) }));
         }
         let now = (self.clock)();
         self.query_blocking(move |pool| pool.estimate_fees(targets, max_block_size, now))
@@ -624,21 +536,14 @@ impl MempoolHandle {
 
     /// Saves the mempool and the fee estimates. A failure to save only the estimates is a warning.
     pub fn save_blocking(&self) -> SaveResult {
-        self.ask_blocking(Command::Save).ok_or_else(stopped)?
+        self.request_blocking(Command::Save).ok_or_else(stopped_message)?
     }
 
     /// Submits the transactions of a saved mempool. Returns the number of the file's
     /// transactions that are not in the mempool afterwards.
     pub fn import_blocking(&self, path: &Path, options: ImportOptions) -> Result<usize, String> {
-        if !path.is_file() {
-            return Err(format!("file not found: {}", path.display()));
-        }
-        let (records, corruption) = persist::load(path)
-            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        if let Some(corruption) = corruption {
-            return Err(format!("{} is corrupt: {corruption}", path.display()));
-        }
-        let mut contents = Contents::from(records);
+        let mut contents = read_for_import(path)?;
+
         // Fee deltas come first, because they can decide whether a transaction is accepted.
         if options.apply_fee_deltas {
             for (txid, delta) in contents.fee_deltas {
@@ -650,6 +555,7 @@ impl MempoolHandle {
                 })?;
             }
         }
+
         let now = (self.clock)();
         let mut txids = HashSet::new();
         for saved in &mut contents.transactions {
@@ -659,12 +565,13 @@ impl MempoolHandle {
             saved.local &= options.keep_local;
             txids.insert(saved.tx.txid());
         }
-        self.ask_blocking(|reply| Command::Restore(contents.transactions, reply))
-            .ok_or_else(stopped)?;
+        self.request_blocking(|reply| Command::Restore(contents.transactions, reply))
+            .ok_or_else(stopped_message)?;
+
         self.query_blocking(move |pool| {
             txids.iter().filter(|txid| pool.get(txid).is_none()).count()
         })
-        .ok_or_else(stopped)
+        .ok_or_else(stopped_message)
     }
 
     /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
@@ -685,13 +592,25 @@ impl MempoolHandle {
     }
 }
 
-fn stopped() -> String {
+/// Reads a mempool file, which must exist and must not be corrupt.
+fn read_for_import(path: &Path) -> Result<Contents, String> {
+    if !path.is_file() {
+        return Err(format!("file not found: {}", path.display()));
+    }
+    let (records, corruption) =
+        persist::load(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    if let Some(corruption) = corruption {
+        return Err(format!("{} is corrupt: {corruption}", path.display()));
+    }
+    Ok(Contents::from(records))
+}
+
+fn stopped_message() -> String {
     RejectError::Stopped.to_string()
 }
 
 fn without_fee_limits(transactions: Vec<impl Into<Arc<Transaction>>>) -> Vec<TxSubmission> {
-    let shared = transactions.into_iter().map(Into::into);
-    shared.map(TxSubmission::new).collect()
+    transactions.into_iter().map(|tx| TxSubmission::new(tx.into())).collect()
 }
 
 fn submit_command(
@@ -702,10 +621,11 @@ fn submit_command(
     reply: oneshot::Sender<PackageResult>,
 ) -> Command {
     // Hash on the caller's thread, to keep this work off the single mempool thread.
-    let submissions = submissions.into_iter().map(|submission| (submission.tx.txid(), submission));
-    Command::Submit(BatchRequest { submissions: submissions.collect(), ages, source, mode, reply })
+    let submissions =
+        submissions.into_iter().map(|submission| (submission.tx.txid(), submission)).collect();
+    Command::Submit(BatchRequest { submissions, ages, source, mode, reply })
 }
 
-fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
-    answers.into_iter().next().unwrap_or(Err(RejectError::Stopped))
+fn single_result(results: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
+    results.into_iter().next().unwrap_or(Err(RejectError::Stopped))
 }

@@ -9,7 +9,7 @@ use quarry_core::util::log;
 use tokio::sync::oneshot;
 
 use super::batch::BatchItem;
-use super::handle::SaveResult;
+use super::command::SaveResult;
 use crate::entry::{AdmissionKind, Arrival};
 use crate::fee_estimator::Estimator;
 use crate::persist::{self, Contents, Saved};
@@ -27,14 +27,17 @@ fn fees_path(path: &Path) -> PathBuf {
 /// Checks the mempool file at `path` and `fees.dat` next to it, without changing them. Returns each
 /// corrupt or unreadable file with a description of the problem.
 pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
-    let mempool = match persist::load(path) {
-        Ok((_, corruption)) => corruption.map(str::to_owned),
-        Err(error) => Some(error.to_string()),
-    };
-    let fees = fees_path(path);
-    let corruption = Estimator::load(&fees).err();
-    let both = [(path.to_owned(), mempool), (fees, corruption)].into_iter();
-    both.filter_map(|(path, corruption)| Some((path, corruption?))).collect()
+    let mut problems = Vec::new();
+    match persist::load(path) {
+        Ok((_, None)) => {}
+        Ok((_, Some(corruption))) => problems.push((path.to_owned(), corruption.to_owned())),
+        Err(error) => problems.push((path.to_owned(), error.to_string())),
+    }
+    let fees_file = fees_path(path);
+    if let Err(error) = Estimator::load(&fees_file) {
+        problems.push((fees_file, error));
+    }
+    problems
 }
 
 /// Owns the mempool file, and the loaded transactions that are not yet validated.
@@ -53,8 +56,13 @@ pub(super) struct Loader {
 }
 
 impl Loader {
-    pub(super) fn new(file: PathBuf, is_read_only: bool) -> Self {
-        Self { file: Some(file), is_read_only, ..Self::default() }
+    pub(super) fn new(file: PathBuf) -> Self {
+        Self { file: Some(file), ..Self::default() }
+    }
+
+    /// Creates a loader that does not save the mempool on shutdown.
+    pub(super) fn read_only(file: PathBuf) -> Self {
+        Self { is_read_only: true, ..Self::new(file) }
     }
 
     /// Returns whether any transactions are queued or any importer awaits a reply.
@@ -71,124 +79,85 @@ impl Loader {
         self.in_flight.is_empty() && (!pool.is_loaded || self.has_more())
     }
 
+    /// Loads the fee estimates and the mempool file, and queues the file's transactions for
+    /// validation. Failures are only logged.
     pub(super) fn load(&mut self, pool: &mut Pool, tip_height: u32) {
         let Some(path) = &self.file else {
             return;
         };
-        let fees = fees_path(path);
-        match Estimator::load(&fees) {
-            Ok(mut estimator) => {
-                estimator.resume_at(tip_height);
-                pool.estimator = estimator;
-            }
-            Err(error) => {
-                let file = fees.display();
-                log::warn!(%file, "cannot load fee estimates, starting without them: {error}");
-            }
-        }
-        match persist::load(path) {
-            Ok((found, corruption)) => {
-                if let Some(corruption) = corruption {
-                    let file = path.display();
-                    log::warn!(%file, kept = found.len(), "mempool file is corrupt: {corruption}");
-                }
-                let contents = Contents::from(found);
-                pool.add_dropped(contents.dropped);
-                let mut deltas = contents.fee_deltas.into_iter();
-                if let Err(error) =
-                    deltas.try_for_each(|(txid, delta)| pool.prioritise(txid, delta))
-                {
-                    log::warn!("cannot load all saved fee deltas: {error}");
-                }
-                self.saved_count = contents.transactions.len();
-                pool.is_loaded = contents.transactions.is_empty();
-                self.queue = contents.transactions.into();
-            }
-            Err(error) => {
-                let file = path.display();
-                log::warn!(%file, "cannot read the mempool file, starting with an empty mempool: {error}");
+        load_fee_estimates(pool, &fees_path(path), tip_height);
+        let Some(contents) = read_mempool_file(path) else {
+            return;
+        };
+
+        pool.add_dropped(contents.dropped);
+        for (txid, delta) in contents.fee_deltas {
+            if let Err(error) = pool.prioritise(txid, delta) {
+                log::warn!("cannot load all saved fee deltas: {error}");
+                break;
             }
         }
+        self.saved_count = contents.transactions.len();
+        pool.is_loaded = contents.transactions.is_empty();
+        self.queue = contents.transactions.into();
     }
 
     /// Queues the transactions of an imported file. `reply` is signalled once the queue is empty.
-    pub(super) fn import(&mut self, found: Vec<Saved>, reply: oneshot::Sender<()>) {
-        self.queue.extend(found);
+    pub(super) fn import(&mut self, transactions: Vec<Saved>, reply: oneshot::Sender<()>) {
+        self.queue.extend(transactions);
         self.waiters.push(reply);
     }
 
     /// Dequeues the next batch to validate, skipping expired transactions. If none are left, marks
     /// loading as finished and returns an empty batch.
     pub(super) fn next_batch(&mut self, pool: &mut Pool, now: u64) -> Vec<BatchItem> {
-        let oldest = now.saturating_sub(pool.policy().expiry);
+        let expiry_cutoff = now.saturating_sub(pool.policy().expiry);
         let mut items = Vec::new();
-        while items.len() < BATCH_SIZE {
-            let Some(saved) = self.queue.pop_front() else {
-                break;
-            };
-            if saved.time <= oldest {
-                continue;
+        while items.len() < BATCH_SIZE
+            && let Some(saved) = self.queue.pop_front()
+        {
+            if saved.time > expiry_cutoff {
+                items.push(batch_item(pool, &saved));
+                self.in_flight.push(saved);
             }
-            // At startup, use the reorg limits, because the saved mempool may hold long chains that
-            // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
-            // so that a replacement can win again.
-            let mut inputs = saved.tx.inputs.iter();
-            let has_conflict = inputs.any(|input| pool.spender(&input.previous_output).is_some());
-            let kind = if pool.is_loaded || has_conflict {
-                AdmissionKind::New
-            } else {
-                AdmissionKind::Readded
-            };
-            items.push(BatchItem {
-                txid: saved.tx.txid(),
-                tx: Arc::clone(&saved.tx),
-                arrival: Arrival {
-                    time: saved.time,
-                    local: saved.local,
-                    relay: saved.local,
-                    by_hand: pool.is_loaded,
-                    kind,
-                    max_fee_rate: None,
-                },
-            });
-            self.in_flight.push(saved);
         }
-        if !items.is_empty() {
-            return items;
+        if items.is_empty() {
+            self.finish_loading(pool);
         }
+        items
+    }
+
+    /// Marks the mempool as loaded, and notifies the importers.
+    fn finish_loading(&mut self, pool: &mut Pool) {
         if !pool.is_loaded {
             pool.is_loaded = true;
-            let (count, saved) = (pool.len(), self.saved_count);
-            log::info!(count, saved, "loaded the saved mempool");
+            log::info!(count = pool.len(), saved = self.saved_count, "loaded the saved mempool");
         }
         for reply in self.waiters.drain(..) {
             // The caller may have dropped the receiver.
             let _ = reply.send(());
         }
-        items
     }
 
     /// Writes the mempool file, including loaded transactions not yet validated, and `fees.dat`. A
     /// failure to write `fees.dat` is only a warning, because the estimates are dispensable.
     pub(super) fn save(&self, pool: &Pool, clock: &Clock) -> SaveResult {
         let path = self.file.as_ref().ok_or("no mempool file is configured")?;
-        let mut entries = pool.to_save(clock());
-        let absent = pool.priorities().into_iter().filter(|it| it.fee.is_none());
-        entries.extend(absent.map(|it| Saved::fee_delta(it.txid, it.delta)));
-        let Self { queue, in_flight, .. } = self;
-        let saved = persist::save(path, entries.iter().chain(in_flight).chain(queue));
-        let fees = fees_path(path);
-        let warning = pool.estimator.save(&fees).err().map(|error| {
-            let file = fees.display();
-            format!(
-                "cannot save fee estimates to {file}; the next start will use the previous \
-                file: {error}"
-            )
-        });
+        let mut records = pool.to_save(clock());
+        for priority in pool.priorities() {
+            let is_in_mempool = priority.fee.is_some();
+            if !is_in_mempool {
+                records.push(Saved::fee_delta(priority.txid, priority.delta));
+            }
+        }
+
+        // The estimates are saved even if the mempool file cannot be written.
+        let result = persist::save(path, records.iter().chain(&self.in_flight).chain(&self.queue));
+        let warning = save_fee_estimates(pool, &fees_path(path)).err();
         if let Some(warning) = &warning {
             log::warn!("{warning}");
         }
-        match saved {
+        match result {
             Ok(()) => Ok((path.clone(), warning)),
             Err(error) => Err(format!("cannot write {}: {error}", path.display())),
         }
@@ -203,5 +172,72 @@ impl Loader {
                 "cannot save the mempool; the next start will use the previous file: {error}"
             );
         }
+    }
+}
+
+fn load_fee_estimates(pool: &mut Pool, path: &Path, tip_height: u32) {
+    match Estimator::load(path) {
+        Ok(mut estimator) => {
+            estimator.resume_at(tip_height);
+            pool.estimator = estimator;
+        }
+        Err(error) => {
+            let file = path.display();
+            log::warn!(%file, "cannot load fee estimates, starting without them: {error}");
+        }
+    }
+}
+
+fn save_fee_estimates(pool: &Pool, path: &Path) -> Result<(), String> {
+    pool.estimator.save(path).map_err(|error| {
+        let file = path.display();
+        format!(
+            "cannot save fee estimates to {file}; the next start will use the previous \
+            file: {error}"
+        )
+    })
+}
+
+/// Returns the records before any corruption, or `None` if the file is unreadable. Logs both
+/// problems.
+fn read_mempool_file(path: &Path) -> Option<Contents> {
+    let file = path.display();
+    match persist::load(path) {
+        Ok((records, corruption)) => {
+            if let Some(corruption) = corruption {
+                log::warn!(%file, kept = records.len(), "mempool file is corrupt: {corruption}");
+            }
+            Some(Contents::from(records))
+        }
+        Err(error) => {
+            log::warn!(%file, "cannot read the mempool file, starting with an empty mempool: {error}");
+            None
+        }
+    }
+}
+
+/// Prepares a loaded transaction for validation.
+fn batch_item(pool: &Pool, saved: &Saved) -> BatchItem {
+    // Once the mempool is loaded, further transactions come from a user's import.
+    let is_import = pool.is_loaded;
+    // At startup, use the reorg limits, because the saved mempool may hold long chains that a reorg
+    // re-added. If a peer has meanwhile relayed a conflict, use the normal rules, so that a
+    // replacement can win again.
+    let kind = if is_import || pool.has_conflict(&saved.tx) {
+        AdmissionKind::New
+    } else {
+        AdmissionKind::Readded
+    };
+    BatchItem {
+        txid: saved.tx.txid(),
+        tx: Arc::clone(&saved.tx),
+        arrival: Arrival {
+            time: saved.time,
+            local: saved.local,
+            relay: saved.local,
+            is_manual: is_import,
+            kind,
+            max_fee_rate: None,
+        },
     }
 }

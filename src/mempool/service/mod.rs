@@ -7,6 +7,7 @@
 
 mod accept;
 mod batch;
+pub(super) mod command;
 pub(super) mod handle;
 mod load;
 mod orphans;
@@ -20,7 +21,8 @@ use std::time::Duration;
 
 use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
-use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource};
+use command::{BatchRequest, Command, Mode, TxSource};
+use handle::MempoolHandle;
 use load::Loader;
 pub use load::corrupt_files;
 use orphans::OrphanProcessor;
@@ -45,13 +47,14 @@ use crate::read_view::ReadView;
 const MAX_BATCHES_IN_FLIGHT: usize = 8;
 /// Capacity of the command channel. Senders wait when it is full, which bounds memory if
 /// transactions arrive faster than they are validated.
-const COMMAND_QUEUE: usize = 64;
-/// Number and length of the waits for chain events when the chain's tip is ahead of the mempool's.
-const CATCH_UP_TRIES: u32 = 100;
-const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
+const COMMAND_QUEUE_CAPACITY: usize = 64;
+/// Maximum number of waits for chain events when the chain's tip is ahead of the mempool's.
+const MAX_EVENT_WAITS: u32 = 100;
+/// Timeout of each of those waits.
+const EVENT_TIMEOUT: Duration = Duration::from_millis(2);
 
 /// [`Pool::revalidate`] or [`Pool::readmit`].
-type Step = fn(&mut Pool, &ChainView<'_>, u64);
+type RevalidationStep = fn(&mut Pool, &ChainView<'_>, u64);
 
 /// The join handle of the mempool thread.
 #[derive(Debug)]
@@ -106,7 +109,7 @@ pub fn spawn_with_file(
     clock: Clock,
     file: PathBuf,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
-    start(chain, policy, clock, Loader::new(file, false))
+    start(chain, policy, clock, Loader::new(file))
 }
 
 /// Like [`spawn_with_file`], but does not save the mempool on shutdown.
@@ -115,7 +118,7 @@ pub fn spawn_read_only(
     clock: Clock,
     file: PathBuf,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
-    start(chain, Policy::default(), clock, Loader::new(file, true))
+    start(chain, Policy::default(), clock, Loader::read_only(file))
 }
 
 fn start(
@@ -124,8 +127,8 @@ fn start(
     clock: Clock,
     loader: Loader,
 ) -> std::io::Result<(MempoolHandle, MempoolTask)> {
-    let (commands, receiver) = mpsc::channel(COMMAND_QUEUE);
-    let (changed, watch) = watch::channel(0);
+    let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
+    let (changed_sender, changed) = watch::channel(0);
     let (alive, ended) = oneshot::channel::<()>();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -134,6 +137,7 @@ fn start(
         .thread_name("mempool-scripts")
         .on_thread_start(|| lower_priority(BACKGROUND_NICENESS))
         .build()?;
+
     // Subscribe before reading the tip, so that a block in between is seen twice rather than
     // missed.
     let events = chain.events().subscribe();
@@ -147,21 +151,23 @@ fn start(
         chain,
         clock: Arc::clone(&clock),
         events,
-        changed,
+        changed: changed_sender,
         loader,
         orphans: OrphanProcessor::default(),
         verifier: ScriptVerifier::new(cores),
         is_busy: false,
         revision: 0,
     };
+
     let thread = thread::Builder::new().name("mempool".into()).spawn(move || {
         let _alive = alive;
-        runtime.block_on(task.run(shared, receiver))
+        runtime.block_on(task.run(shared, command_receiver))
     })?;
+
     let handle = MempoolHandle {
         commands,
         pool,
-        changed: watch,
+        changed,
         clock,
         read_view,
         fixed_fee_estimate: Arc::default(),
@@ -171,9 +177,12 @@ fn start(
 
 /// What the mempool thread has woken up for.
 enum Work {
+    /// Chain or peer events have been published.
     Events,
+    /// The scripts of a batch have been verified.
     Verified(Box<Result<Batch, JoinError>>),
     Command(Command),
+    /// Orphans or loaded transactions are ready for validation.
     Background,
 }
 
@@ -204,8 +213,10 @@ impl Task {
         self.loader.load(&mut state.pool, self.reader.tip().height);
         loop {
             let has_background_work = self.has_background_work(&state.pool);
+            // While this thread is idle, other threads may query the pool directly.
             state.next_event = Some(self.events.position());
             drop(state);
+
             let work = tokio::select! {
                 () = self.events.readable() => Work::Events,
                 Some(batch) = self.verifier.join_next() => Work::Verified(batch.into()),
@@ -214,12 +225,13 @@ impl Task {
                 }
                 () = std::future::ready(()), if has_background_work => Work::Background,
             };
+
             state = shared.write().await;
-            // An error or a panic leaves the pool closed to other threads.
+            // After an error or a panic this stays `None`, so no other thread reads the pool again.
             state.next_event = None;
             let pool = &mut state.pool;
             match work {
-                Work::Events => self.drain(pool)?,
+                Work::Events => self.apply_published_events(pool)?,
                 Work::Verified(batch) => self.on_verified(pool, *batch).await?,
                 Work::Command(Command::Stop) => return self.stop(pool).await,
                 Work::Command(command) => {
@@ -228,7 +240,7 @@ impl Task {
                 }
                 Work::Background => self.run_background_work(pool).await?,
             }
-            self.publish(pool);
+            self.publish_events(pool);
         }
     }
 
@@ -239,8 +251,8 @@ impl Task {
         }
         // Apply the remaining chain events, so that the file includes transactions from a
         // last-moment reorg.
-        self.catch_up(pool).await?;
-        self.publish(pool);
+        self.sync_with_chain(pool).await?;
+        self.publish_events(pool);
         self.loader.save_on_shutdown(pool, &self.clock);
         Ok(())
     }
@@ -254,13 +266,13 @@ impl Task {
         if self.orphans.is_ready() {
             let items = self.orphans.next_batch((self.clock)());
             if !items.is_empty() {
-                self.begin(pool, items, Mode::Each, Origin::Orphans).await?;
+                self.start_batch(pool, items, Mode::Each, Origin::Orphans).await?;
             }
         }
         if self.loader.is_ready(pool) {
             let items = self.loader.next_batch(pool, (self.clock)());
             if !items.is_empty() {
-                self.begin(pool, items, Mode::Each, Origin::Restore).await?;
+                self.start_batch(pool, items, Mode::Each, Origin::Restore).await?;
             }
         }
         Ok(())
@@ -269,33 +281,34 @@ impl Task {
     async fn on_submission(
         &mut self,
         pool: &mut Pool,
-        submission: BatchRequest,
+        request: BatchRequest,
     ) -> Result<(), MempoolError> {
-        let BatchRequest { submissions, ages, source, mode, reply } = submission;
+        let BatchRequest { submissions, ages, source, mode, reply } = request;
         let now = (self.clock)();
         let local = source == TxSource::Local;
         let max_age = pool.policy().max_download_age();
-        let ages = ages.into_iter().chain(std::iter::repeat(0));
-        let times = ages.map(|age| now.saturating_sub(max_age.min(age.into())));
-        let to_item = |((txid, TxSubmission { tx, max_fee_rate }), time)| BatchItem {
-            txid,
-            tx,
-            arrival: Arrival {
-                time,
+
+        let mut items = Vec::with_capacity(submissions.len());
+        for (index, (txid, TxSubmission { tx, max_fee_rate })) in
+            submissions.into_iter().enumerate()
+        {
+            let age = ages.get(index).copied().unwrap_or(0);
+            let arrival = Arrival {
+                time: now.saturating_sub(max_age.min(age.into())),
                 local,
                 relay: local,
-                by_hand: local && mode != Mode::Rebroadcast,
+                is_manual: local && mode != Mode::Rebroadcast,
                 kind: AdmissionKind::New,
                 max_fee_rate,
-            },
-        };
-        let items = submissions.into_iter().zip(times).map(to_item).collect();
-        self.begin(pool, items, mode, Origin::Submitted(source, reply)).await
+            };
+            items.push(BatchItem { txid, tx, arrival });
+        }
+        self.start_batch(pool, items, mode, Origin::Submitted(source, reply)).await
     }
 
     /// Runs the first validation pass on a batch and starts verifying its scripts.
     /// [`Task::on_verified`] continues from there.
-    async fn begin(
+    async fn start_batch(
         &mut self,
         pool: &mut Pool,
         items: Vec<BatchItem>,
@@ -303,21 +316,22 @@ impl Task {
         origin: Origin,
     ) -> Result<(), MempoolError> {
         self.finish_parents(pool, &items).await?;
-        self.catch_up(pool).await?;
+        self.sync_with_chain(pool).await?;
+
         let mut batch = Batch {
             order: parents_first(&items),
             scripts: vec![None; items.len()],
+            coins: fetch_coins(pool, &self.reader, &items)?,
+            revision: self.revision,
             items,
             mode,
             origin,
-            coins: HashMap::new(),
-            revision: self.revision,
         };
-        batch.coins = fetch_coins(pool, &self.reader, &batch.items)?;
         let scripts = batch.first_pass(pool, &self.chain, (self.clock)());
-        if scripts.is_empty() || !self.is_busy && self.verifier.prefers_inline(&scripts) {
+
+        if scripts.is_empty() || (!self.is_busy && self.verifier.prefers_inline(&scripts)) {
             batch.verify_inline(&scripts, self.chain.signature_cache());
-            return self.finish(pool, batch).await;
+            return self.finish_batch(pool, batch).await;
         }
         self.verifier.start(batch, scripts, self.chain.signature_cache());
         Ok(())
@@ -329,7 +343,7 @@ impl Task {
         batch: Result<Batch, JoinError>,
     ) -> Result<(), MempoolError> {
         let batch = self.verifier.complete(batch);
-        self.finish(pool, batch).await
+        self.finish_batch(pool, batch).await
     }
 
     /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
@@ -349,11 +363,16 @@ impl Task {
 
     /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
     /// results.
-    async fn finish(&mut self, pool: &mut Pool, mut batch: Batch) -> Result<(), MempoolError> {
-        self.catch_up(pool).await?;
+    async fn finish_batch(
+        &mut self,
+        pool: &mut Pool,
+        mut batch: Batch,
+    ) -> Result<(), MempoolError> {
+        self.sync_with_chain(pool).await?;
         if self.revision != batch.revision {
             batch.coins = fetch_coins(pool, &self.reader, &batch.items)?;
         }
+
         let mut acceptor = Acceptor { pool, chain: &self.chain, clock: &self.clock };
         let outcome = match batch.mode {
             Mode::Each | Mode::Rebroadcast => acceptor.accept_each(&batch),
@@ -364,8 +383,9 @@ impl Task {
         if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
             pool.expire((self.clock)());
         }
+
         self.orphans.after_batch(&batch, &outcome.answers, &self.clock);
-        self.publish(pool);
+        self.publish_events(pool);
         match batch.origin {
             Origin::Submitted(_, reply) => {
                 // The caller may have dropped the receiver.
@@ -380,36 +400,36 @@ impl Task {
     async fn on_command(&mut self, pool: &mut Pool, command: Command) -> Result<(), MempoolError> {
         // Send errors are ignored, because the caller may have dropped the receiver.
         match command {
-            Command::Submit(submission) => self.on_submission(pool, submission).await?,
+            Command::Submit(request) => self.on_submission(pool, request).await?,
             Command::Query(query) => {
-                self.catch_up(pool).await?;
+                self.sync_with_chain(pool).await?;
                 // Publish first, so that a caller that has the reply also finds every event that
                 // led to it.
-                self.publish(pool);
+                self.publish_events(pool);
                 query(pool);
             }
             Command::QueryWithView(query) => {
-                let view = self.catch_up(pool).await?;
-                self.publish(pool);
+                let view = self.sync_with_chain(pool).await?;
+                self.publish_events(pool);
                 query(pool, view);
             }
             Command::Prioritise(txid, delta, reply) => {
-                self.catch_up(pool).await?;
+                self.sync_with_chain(pool).await?;
                 let result = pool.prioritise(txid, delta);
                 // A fee delta can change the block template.
                 self.notify_changed();
                 let _ = reply.send(result);
             }
             Command::Update(update) => {
-                self.catch_up(pool).await?;
+                self.sync_with_chain(pool).await?;
                 update(pool);
             }
-            Command::Restore(found, reply) => self.loader.import(found, reply),
+            Command::Restore(transactions, reply) => self.loader.import(transactions, reply),
             Command::Orphans(reply) => {
                 let _ = reply.send(self.orphans.orphanage.list());
             }
             Command::Save(reply) => {
-                self.catch_up(pool).await?;
+                self.sync_with_chain(pool).await?;
                 let _ = reply.send(self.loader.save(pool, &self.clock));
             }
             Command::Stop => {}
@@ -420,13 +440,13 @@ impl Task {
     /// Applies all published chain events. If the chain's tip is still ahead, waits briefly for its
     /// events: a transaction validated against one tip but attributed to another could invalidate a
     /// block template. Returns the chain at the tip that the mempool has reached.
-    async fn catch_up(&mut self, pool: &mut Pool) -> Result<ChainReader, MempoolError> {
-        for _ in 0..CATCH_UP_TRIES {
-            self.drain(pool)?;
+    async fn sync_with_chain(&mut self, pool: &mut Pool) -> Result<ChainReader, MempoolError> {
+        for _ in 0..MAX_EVENT_WAITS {
+            self.apply_published_events(pool)?;
             if let Some(view) = view_if_current(pool, &self.reader) {
                 return Ok(view);
             }
-            if let Ok(event) = tokio::time::timeout(CATCH_UP_WAIT, self.events.next()).await {
+            if let Ok(event) = tokio::time::timeout(EVENT_TIMEOUT, self.events.next()).await {
                 self.on_event(pool, event)?;
             }
         }
@@ -436,7 +456,7 @@ impl Task {
         Ok(self.reader.view())
     }
 
-    fn drain(&mut self, pool: &mut Pool) -> Result<(), MempoolError> {
+    fn apply_published_events(&mut self, pool: &mut Pool) -> Result<(), MempoolError> {
         while let Some(event) = self.events.try_next() {
             self.on_event(pool, event)?;
         }
@@ -448,27 +468,32 @@ impl Task {
         pool: &mut Pool,
         event: Result<Published, Lagged>,
     ) -> Result<(), MempoolError> {
-        let event = match event {
-            Ok(published) => published.event,
-            Err(lagged) => {
-                log::debug!(
-                    missed = lagged.missed,
-                    "mempool missed chain events; revalidating all transactions"
-                );
-                self.orphans.orphanage.clear();
-                self.revision += 1;
-                pool.reorg.request_full_revalidation();
-                return self.revalidate(pool, &self.reader.view());
-            }
+        let published = match event {
+            Ok(published) => published,
+            Err(lagged) => return self.on_missed_events(pool, &lagged),
         };
-        let event = match &*event {
-            Event::Chain(event) => event,
+        match &*published.event {
+            Event::Chain(event) => self.on_chain_event(pool, event)?,
             Event::Peer(PeerEvent::Disconnected { peer, .. }) => {
                 self.orphans.orphanage.remove_peer(peer);
-                return Ok(());
             }
-            _ => return Ok(()),
-        };
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_missed_events(&mut self, pool: &mut Pool, lagged: &Lagged) -> Result<(), MempoolError> {
+        log::debug!(
+            missed = lagged.missed,
+            "mempool missed chain events; revalidating all transactions"
+        );
+        self.orphans.orphanage.clear();
+        self.revision += 1;
+        pool.reorg.request_full_revalidation();
+        self.revalidate(pool, &self.reader.view())
+    }
+
+    fn on_chain_event(&mut self, pool: &mut Pool, event: &ChainEvent) -> Result<(), MempoolError> {
         self.revision += 1;
         match event {
             ChainEvent::Connected { height, block } => {
@@ -500,26 +525,26 @@ impl Task {
     }
 
     fn revalidate(&mut self, pool: &mut Pool, view: &ChainReader) -> Result<(), MempoolError> {
-        let (spec, tip) = (view.spec(), view.tip());
-        pool.prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
+        let tip = view.tip();
+        pool.prepare_revalidation(view.spec(), tip.height, tip.median_time_past, (self.clock)());
         self.run_revalidation(pool, view, Pool::revalidate)
     }
 
+    /// Fetches the UTXOs that the reorg queue needs, and runs `step` with them.
     fn run_revalidation(
         &mut self,
         pool: &mut Pool,
         reader: &ChainReader,
-        step: Step,
+        step: RevalidationStep,
     ) -> Result<(), MempoolError> {
-        let wanted = pool.reorg.outpoints_for_revalidation();
-        let coins = read_coins(reader, wanted)?;
+        let coins = read_coins(reader, pool.reorg.outpoints_for_revalidation())?;
         let median_time_at = |height| reader.median_time_at(height);
-        let view = view(reader, &reader.tip(), &coins, &median_time_at);
+        let view = chain_view(reader, &reader.tip(), &coins, &median_time_at);
         step(pool, &view, (self.clock)());
         Ok(())
     }
 
-    fn publish(&mut self, pool: &mut Pool) {
+    fn publish_events(&mut self, pool: &mut Pool) {
         let events = pool.take_events();
         if events.is_empty() {
             return;
@@ -538,18 +563,18 @@ impl Task {
 /// Looks up outpoints in the UTXO set, omitting those that are not in it.
 fn read_coins(
     reader: &ChainReader,
-    wanted: impl IntoIterator<Item = OutPoint>,
+    outpoints: impl IntoIterator<Item = OutPoint>,
 ) -> Result<HashMap<OutPoint, Coin>, MempoolError> {
-    let wanted: Vec<OutPoint> = wanted.into_iter().collect();
-    let coins = reader.coins(&wanted)?;
-    Ok(wanted
+    let outpoints: Vec<OutPoint> = outpoints.into_iter().collect();
+    let coins = reader.coins(&outpoints)?;
+    Ok(outpoints
         .into_iter()
         .zip(coins)
         .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
         .collect())
 }
 
-fn view<'a>(
+fn chain_view<'a>(
     reader: &'a ChainReader,
     tip: &Tip,
     coins: &'a HashMap<OutPoint, Coin>,

@@ -1,14 +1,16 @@
 //! Orphan reprocessing: stores orphans and revalidates them when their parents arrive.
 
+use std::sync::Arc;
+
 use quarry_chain::Clock;
 use quarry_core::primitives::{Block, Txid};
 use quarry_core::util::log;
 
 use super::batch::{Batch, BatchItem, Origin};
-use super::handle::{Accepted, Mode, TxSource};
+use super::command::{Accepted, Mode, TxSource};
 use crate::entry::{AdmissionKind, Arrival};
 use crate::error::RejectError;
-use crate::orphanage::{EXPIRY, Orphanage};
+use crate::orphanage::{EXPIRY, Orphanage, PeerName};
 
 /// Feeds orphans back into validation, one batch at a time.
 #[derive(Default)]
@@ -42,49 +44,66 @@ impl OrphanProcessor {
         let now = clock();
         for (item, result) in batch.items.iter().zip(results) {
             match (result, &batch.origin) {
-                (Ok(accepted), _) => self.orphanage.on_accepted(&item.txid, accepted.newly),
-                (
-                    Err(RejectError::MissingInputs { .. }),
-                    Origin::Submitted(TxSource::Peer(peer), _),
-                ) if now < item.arrival.time.saturating_add(EXPIRY) => {
-                    // An adopted orphan counts as new, so an old download is repeated instead.
-                    let tx = std::sync::Arc::clone(&item.tx);
-                    self.orphanage.insert(item.txid, tx, peer, now);
+                (Ok(accepted), _) if accepted.newly => self.orphanage.on_accepted(&item.txid),
+                (Ok(_), _) => self.orphanage.on_resubmitted(&item.txid),
+                (Err(error), Origin::Submitted(TxSource::Peer(peer), _)) => {
+                    self.store_if_orphan(item, error, peer, now);
                 }
-                // Another parent is still missing, so keep the orphan.
-                (Err(RejectError::MissingInputs { .. }), Origin::Orphans) => {}
-                (Err(error), Origin::Orphans) => {
-                    // An honest peer validates what it relays, so spend no more signature checks on
-                    // this peer's orphans.
-                    let peer = self.orphanage.peer_of(&item.txid);
-                    if let Some(peer) = peer.filter(|_| error.is_misbehavior()) {
-                        log::debug!(%peer, %error, "invalid orphan; dropping all orphans from this peer");
-                        self.orphanage.remove_peer(&peer);
-                    }
-                    self.orphanage.remove(&item.txid);
-                }
-                (Err(_), Origin::Submitted(..) | Origin::Restore) => {}
+                (Err(error), Origin::Orphans) => self.on_orphan_rejected(&item.txid, error),
+                (Err(_), Origin::Submitted(TxSource::Local, _) | Origin::Restore) => {}
             }
         }
     }
 
+    /// Stores a peer's rejected transaction if it only lacks a parent.
+    fn store_if_orphan(
+        &mut self,
+        item: &BatchItem,
+        error: &RejectError,
+        peer: &PeerName,
+        now: u64,
+    ) {
+        // An orphan enters the mempool as a new arrival, which would restart the expiry of an old
+        // transaction. Mempool sync downloads such a transaction again instead.
+        let is_recent = now < item.arrival.time.saturating_add(EXPIRY);
+        if is_recent && matches!(error, RejectError::MissingInputs { .. }) {
+            self.orphanage.insert(item.txid, Arc::clone(&item.tx), peer, now);
+        }
+    }
+
+    /// Removes an orphan that failed revalidation, unless another of its parents is still missing.
+    fn on_orphan_rejected(&mut self, txid: &Txid, error: &RejectError) {
+        if matches!(error, RejectError::MissingInputs { .. }) {
+            return;
+        }
+        // An honest peer validates what it relays, so spend no more signature checks on this peer's
+        // orphans.
+        if error.is_misbehavior()
+            && let Some(peer) = self.orphanage.peer_of(txid)
+        {
+            log::debug!(%peer, %error, "invalid orphan; dropping all orphans from this peer");
+            self.orphanage.remove_peer(&peer);
+        }
+        self.orphanage.remove(txid);
+    }
+
     /// Removes the orphans that a block confirms, and queues those whose parents it confirms.
     pub(super) fn after_block(&mut self, txids: &[Txid]) {
-        if self.orphanage.len() == 0 {
+        if self.orphanage.is_empty() {
             return;
         }
         for txid in txids {
-            self.orphanage.on_accepted(txid, true);
+            self.orphanage.on_accepted(txid);
         }
     }
 
     /// Queues the orphans that may spend the coins which a disconnected block had spent.
     pub(super) fn after_disconnect(&mut self, block: &Block) {
-        if self.orphanage.len() == 0 {
+        if self.orphanage.is_empty() {
             return;
         }
         for input in block.transactions.iter().flat_map(|tx| &tx.inputs) {
-            self.orphanage.on_accepted(&input.previous_output.txid, true);
+            self.orphanage.on_accepted(&input.previous_output.txid);
         }
     }
 
@@ -99,7 +118,7 @@ impl OrphanProcessor {
                 // Gossip did not forward the batch that carried the orphan, because not all of it
                 // was accepted.
                 relay: true,
-                by_hand: false,
+                is_manual: false,
                 kind: AdmissionKind::New,
                 max_fee_rate: None,
             },

@@ -6,7 +6,8 @@ use tokio::sync::{RwLock, RwLockWriteGuard};
 
 use crate::pool::Pool;
 
-/// The mempool thread is the only writer, and publishes its events before it releases the lock.
+/// The pool behind a read-write lock. The mempool thread is the only writer, and publishes its events
+/// before it releases the lock.
 pub(crate) struct SharedPool {
     state: RwLock<State>,
     chain: ChainHandle,
@@ -20,9 +21,7 @@ pub(super) struct State {
 
 impl SharedPool {
     pub(super) fn new(pool: Pool, chain: ChainHandle) -> Self {
-        let next_event = None;
-        let state = RwLock::new(State { pool, next_event });
-        Self { state, chain }
+        Self { state: RwLock::new(State { pool, next_event: None }), chain }
     }
 
     pub(super) async fn write(&self) -> RwLockWriteGuard<'_, State> {
@@ -45,9 +44,10 @@ impl SharedPool {
     }
 }
 
-/// Returns a view of the chain if `pool` is valid at its tip. The tip moves before its events appear.
+/// Returns a view of the chain if `pool` is valid at the chain's tip. The tip can be ahead of a pool
+/// that has applied every event, because the tip moves before its events are published.
 pub(super) fn view_if_current(pool: &Pool, reader: &ChainReader) -> Option<ChainReader> {
     let view = reader.view();
-    let tips = [view.tip().hash, reader.tip().hash];
-    (tips == [pool.tip(); 2] && !pool.needs_revalidation()).then_some(view)
+    let is_at_tip = view.tip().hash == pool.tip() && reader.tip().hash == pool.tip();
+    (is_at_tip && !pool.needs_revalidation()).then_some(view)
 }

@@ -278,7 +278,7 @@ impl Model {
         let entries = self.pool.graph().entries();
         let sum = |ids: &HashSet<Txid>| {
             ids.iter().fold(Package::default(), |mut sum, txid| {
-                sum.add(&entries[txid].own());
+                sum.add(&entries[txid].totals());
                 sum
             })
         };
@@ -290,7 +290,7 @@ impl Model {
             assert_eq!(entry.size(), entry.tx.encoded_len() as u64);
         }
         let mut total = sum(&entries.keys().copied().collect());
-        total.fee -= entries.values().map(|entry| i128::from(entry.priority)).sum::<i128>();
+        total.fee -= entries.values().map(|entry| i128::from(entry.fee_delta)).sum::<i128>();
         assert_eq!(self.pool.graph().total(), total);
         assert_eq!(
             self.pool.graph().usage(),

@@ -13,7 +13,7 @@ use quarry_chain::testing::{TestChain, coinbase_coin, pay};
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 
-use crate::service::handle::Command;
+use crate::service::command::Command;
 use crate::testing::Running;
 use crate::{
     MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn, spawn_with_file,
