@@ -5,9 +5,10 @@ use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
+
 use super::config::ThreadCount;
 use super::duty_cycle::{ChunkSize, NonceCursor};
-use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
 
 /// The clock by which a hash rate is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +30,13 @@ pub struct KernelSpeed {
     pub all_threads: f64,
 }
 
+/// The hash rates measured for one kernel, one per round.
+struct Samples {
+    kernel: Kernel,
+    one_thread: Vec<f64>,
+    all_threads: Vec<f64>,
+}
+
 /// Benchmarks every available kernel with one thread and with `threads` threads, taking `rounds`
 /// samples of length `sample`. Blocks until done.
 ///
@@ -39,20 +47,24 @@ pub fn measure_kernels(
     rounds: NonZeroUsize,
     base: TimeBase,
 ) -> Vec<KernelSpeed> {
-    let kernels = Kernel::available();
-    let mut samples = vec![(Vec::new(), Vec::new()); kernels.len()];
+    let threads = threads.get().get();
+    let mut all_samples: Vec<Samples> = Kernel::available()
+        .into_iter()
+        .map(|kernel| Samples { kernel, one_thread: Vec::new(), all_threads: Vec::new() })
+        .collect();
     for _ in 0..rounds.get() {
-        for (kernel, (one, all)) in kernels.iter().zip(&mut samples) {
-            one.push(rate(*kernel, 1, sample, base));
-            all.push(rate(*kernel, threads.get().get(), sample, base));
+        for samples in &mut all_samples {
+            samples.one_thread.push(total_rate(samples.kernel, 1, sample, base));
+            samples.all_threads.push(total_rate(samples.kernel, threads, sample, base));
         }
     }
-    let medians = kernels.into_iter().zip(samples);
-    medians
-        .map(|(kernel, (one, all))| KernelSpeed {
-            kernel,
-            one_thread: median(one),
-            all_threads: median(all),
+
+    all_samples
+        .into_iter()
+        .map(|samples| KernelSpeed {
+            kernel: samples.kernel,
+            one_thread: median(samples.one_thread),
+            all_threads: median(samples.all_threads),
         })
         .collect()
 }
@@ -64,29 +76,31 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// Returns the total hashes per second of `threads` threads that hash in chunks, as mining threads
 /// do.
-fn rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64 {
+fn total_rate(kernel: Kernel, threads: usize, sample: Duration, base: TimeBase) -> f64 {
     let start = Barrier::new(threads);
     thread::scope(|scope| {
-        let running: Vec<_> = (0..threads)
+        let handles: Vec<_> = (0..threads)
             .map(|_| {
                 scope.spawn(|| {
                     start.wait();
-                    hash_for(kernel, sample, base)
+                    thread_rate(kernel, sample, base)
                 })
             })
             .collect();
-        running
+        handles
             .into_iter()
-            .map(|thread| thread.join().expect("nonce scanning does not panic"))
+            .map(|handle| handle.join().expect("nonce scanning does not panic"))
             .sum()
     })
 }
 
 /// Returns the calling thread's hashes per second against an unreachable target.
-fn hash_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
-    let search = NonceScanner::unsolvable(kernel);
-    let (mut chunk, mut cursor) = (ChunkSize::new(), NonceCursor::new(0, 0));
-    let (begin, begin_processor) = (Instant::now(), thread_cpu_time());
+fn thread_rate(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
+    let scanner = NonceScanner::unsolvable(kernel);
+    let mut chunk = ChunkSize::new();
+    let mut cursor = NonceCursor::unsalted(0);
+    let begin = Instant::now();
+    let cpu_time_at_begin = thread_cpu_time();
     let mut hashes = 0_u64;
     loop {
         let Some(range) = cursor.take(chunk.count()) else {
@@ -94,14 +108,15 @@ fn hash_for(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
             continue;
         };
         let chunk_begin = Instant::now();
-        std::hint::black_box(search.run(range));
+        std::hint::black_box(scanner.run(range));
         chunk.adapt(chunk_begin.elapsed());
         hashes += u64::from(range.count) * HASHES_PER_NONCE;
+
         let elapsed = begin.elapsed();
         if elapsed >= sample {
             let time = match base {
                 TimeBase::Day => elapsed,
-                TimeBase::Processor => thread_cpu_time().saturating_sub(begin_processor),
+                TimeBase::Processor => thread_cpu_time().saturating_sub(cpu_time_at_begin),
             };
             return hashes as f64 / time.as_secs_f64();
         }

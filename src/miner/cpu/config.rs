@@ -6,9 +6,8 @@ use std::str::FromStr;
 use std::thread;
 
 use quarry_core::primitives::PubkeyHash;
-use serde::{Deserialize, Deserializer, de};
-
 use quarry_core::sha256d::Kernel;
+use serde::{Deserialize, Deserializer, de};
 
 use super::guest::GuestMining;
 
@@ -21,6 +20,8 @@ const SHARE_PARTS: u16 = 1000;
 const MAX_NICENESS: u8 = 19;
 /// Highest [`HashRate`], far beyond any CPU.
 const MAX_HASH_RATE: f64 = 1e10;
+/// The SI prefixes of a [`HashRate`], in lower case, and their factors.
+const SI_PREFIXES: [(char, f64); 3] = [('k', 1e3), ('m', 1e6), ('g', 1e9)];
 
 /// Number of mining threads, from 1 to [`MAX_THREADS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,8 +82,8 @@ impl ThreadCount {
 /// All cores but one, so that mining does not slow the node down; at least one thread.
 impl Default for ThreadCount {
     fn default() -> Self {
-        let all = Self::all_cores();
-        Self(NonZeroU16::new(all.0.get() - 1).unwrap_or(all.0))
+        let Self(cores) = Self::all_cores();
+        Self(NonZeroU16::new(cores.get() - 1).unwrap_or(cores))
     }
 }
 
@@ -169,7 +170,7 @@ impl FromStr for HashRate {
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim().to_ascii_lowercase();
         let text = text.strip_suffix("h/s").unwrap_or(&text);
-        let (number, scale) = [('k', 1e3), ('m', 1e6), ('g', 1e9)]
+        let (number, scale) = SI_PREFIXES
             .into_iter()
             .find_map(|(prefix, scale)| Some((text.strip_suffix(prefix)?, scale)))
             .unwrap_or((text, 1.0));

@@ -36,10 +36,12 @@ use crate::template_updater::{Miners, TemplateUpdater};
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The same for a paced miner that needs more than [`RARE_BLOCK`] for a block on average. A large
-/// lab has hundreds of those, and their polling would cost more than their hashing.
+/// Poll interval of a paced miner that finds blocks rarely. A large lab has hundreds of such miners,
+/// and their polling would otherwise cost more than their hashing.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
-const RARE_BLOCK: Duration = Duration::from_secs(100);
+
+/// Expected block time above which a paced miner polls at [`SLOW_POLL_INTERVAL`].
+const RARE_BLOCK_TIME: Duration = Duration::from_secs(100);
 
 /// A fatal miner failure. The node must shut down.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -98,19 +100,22 @@ pub fn spawn(
     mempool: MempoolHandle,
     clock: Clock,
 ) -> std::io::Result<(MinerHandle, MinerTask)> {
-    let threads = config.threads.get().get() + 1;
+    // The paced thread comes in addition to the configured ones.
+    let thread_count = config.threads.get().get() + 1;
     let shared = Arc::new(SharedWork::new(config.enabled));
     let wake = Arc::new(Notify::new());
     let (alive, ended) = oneshot::channel::<()>();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    let stop = StopOnDrop(Arc::clone(&shared));
+
+    let stop_workers = StopOnDrop(Arc::clone(&shared));
     // Capacity for one solved block and one exit report per thread.
-    let (sender, reports) = mpsc::channel(2 * threads);
+    let (sender, reports) = mpsc::channel(2 * thread_count);
     let salt = getrandom::u32().map_err(std::io::Error::other)?;
     let workers = (0..=u16::MAX)
-        .take(threads)
+        .take(thread_count)
         .map(|index| workers::start(index, salt, &config, Arc::clone(&shared), sender.clone()))
         .collect::<std::io::Result<Vec<_>>>()?;
+
     let handle = MinerHandle {
         config,
         shared: Arc::clone(&shared),
@@ -118,35 +123,20 @@ pub fn spawn(
         regtest: Arc::default(),
     };
     let regtest = handle.regtest(&chain, &mempool);
-    let threads = MiningThreads {
-        shared: Arc::clone(&shared),
-        chain: chain.reader().clone(),
-        payout: config.payout,
-        guest: config.guest,
-    };
-    threads.update_share();
-    let controller = Controller {
-        tip_changes: chain.events().tip_changes(),
-        templates: TemplateUpdater::new(threads, chain.reader().clone(), mempool, clock),
-        chain,
-        payout: config.payout,
-        shared,
-        wake,
-        last_mined_parent: None,
-        rate: HashRateAverage::default(),
-        last_sample: (Instant::now(), 0),
-        pace: None,
-    };
+    let controller = Controller::new(&config, chain, mempool, clock, shared, wake);
+
     let thread = thread::Builder::new().name("miner".into()).spawn(move || {
+        // On a panic these drop in reverse order: the workers are stopped, then the exit is reported.
         let _alive = alive;
-        let stop = stop;
+        let stop_workers = stop_workers;
         let result = runtime.block_on(async {
             tokio::select! {
                 result = controller.run(reports) => result,
                 never = regtest.run() => match never {},
             }
         });
-        drop(stop);
+        drop(stop_workers);
+        // `count` joins every thread, whereas `any` would stop at the first panic.
         let panicked = workers.into_iter().map(JoinHandle::join).filter(Result::is_err).count();
         if panicked > 0 { Err(MinerError::WorkerPanicked) } else { result }
     })?;
@@ -155,6 +145,7 @@ pub fn spawn(
     Ok((handle, MinerTask { thread, ended }))
 }
 
+/// The mining threads, as the receivers of templates.
 struct MiningThreads {
     shared: Arc<SharedWork>,
     chain: ChainReader,
@@ -184,7 +175,7 @@ impl Miners for MiningThreads {
     }
 
     fn hash_rate(&self) -> f64 {
-        let measured = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
+        let measured = self.shared.measured_rate();
         self.shared.pace().map_or(measured, HashRate::get)
     }
 
@@ -201,7 +192,7 @@ impl Miners for MiningThreads {
         self.shared.clear();
     }
 
-    /// The paced thread makes up for the wait.
+    /// A paced miner loses nothing by waiting, because it makes the missed attempts afterwards.
     fn can_wait(&self) -> bool {
         self.shared.pace().is_some()
     }
@@ -224,14 +215,43 @@ struct Controller {
 }
 
 impl Controller {
+    fn new(
+        config: &MinerConfig,
+        chain: ChainHandle,
+        mempool: MempoolHandle,
+        clock: Clock,
+        shared: Arc<SharedWork>,
+        wake: Arc<Notify>,
+    ) -> Self {
+        let threads = MiningThreads {
+            shared: Arc::clone(&shared),
+            chain: chain.reader().clone(),
+            payout: config.payout,
+            guest: config.guest,
+        };
+        threads.update_share();
+        Self {
+            tip_changes: chain.events().tip_changes(),
+            templates: TemplateUpdater::new(threads, chain.reader().clone(), mempool, clock),
+            chain,
+            payout: config.payout,
+            shared,
+            wake,
+            last_mined_parent: None,
+            rate: HashRateAverage::default(),
+            last_sample: (Instant::now(), 0),
+            pace: None,
+        }
+    }
+
     async fn run(mut self, mut reports: mpsc::Receiver<Report>) -> Result<(), MinerError> {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // `is_closed` would not do: it is already true while the last reports are still queued.
-        let mut reporting = true;
+        let mut has_workers = true;
         loop {
             tokio::select! {
-                report = reports.recv(), if reporting => match report {
+                report = reports.recv(), if has_workers => match report {
                     Some(Report::Solved { template, extra_nonce, header }) => {
                         self.on_solved(&template, extra_nonce, header).await;
                         self.shared.in_flight.fetch_sub(1, Ordering::SeqCst);
@@ -239,7 +259,7 @@ impl Controller {
                     Some(Report::Ended) if !self.shared.is_stopped() => return Err(MinerError::WorkerPanicked),
                     Some(Report::Ended) => {}
                     // All mining threads have exited.
-                    None => reporting = false,
+                    None => has_workers = false,
                 },
                 _ = self.tip_changes.changed(), if !self.is_idle() => self.templates.follow_tip(),
                 () = self.templates.complete_selection() => {}
@@ -267,16 +287,13 @@ impl Controller {
 
     /// Returns whether there is nothing to poll for: no mining, and no hash rate left to report.
     fn is_idle(&self) -> bool {
-        (self.payout.is_none() || !self.shared.wants_work()) && self.measured_rate() == 0.0
+        let is_mining = self.payout.is_some() && self.shared.wants_work();
+        !is_mining && self.shared.measured_rate() == 0.0
     }
 
     fn finds_blocks_rarely(&self) -> bool {
-        let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
-        (self.pace).is_some_and(|pace| work > pace.get() * RARE_BLOCK.as_secs_f64())
-    }
-
-    fn measured_rate(&self) -> f64 {
-        f64::from_bits(self.shared.rate.load(Ordering::Relaxed))
+        let hashes_per_block = self.shared.hashes_per_block();
+        self.pace.is_some_and(|pace| hashes_per_block > pace.get() * RARE_BLOCK_TIME.as_secs_f64())
     }
 
     /// Submits a solved block to the chain.
@@ -326,22 +343,27 @@ impl Controller {
     /// Adds the hashes computed since the last sample to the moving average.
     fn sample_hash_rate(&mut self) {
         let now = Instant::now();
-        let (hashes, pace) = (self.shared.total_hashes(), self.shared.pace());
-        let (since, before) = std::mem::replace(&mut self.last_sample, (now, hashes));
-        if std::mem::replace(&mut self.pace, pace) != pace {
+        let hashes = self.shared.total_hashes();
+        let pace = self.shared.pace();
+        let (last_time, last_hashes) = self.last_sample;
+        self.last_sample = (now, hashes);
+
+        if self.pace != pace {
+            self.pace = pace;
             // Samples at the old rate would distort the average for many seconds.
             self.rate.reset();
             if self.shared.wants_work() {
                 return;
             }
         }
-        let is_mining = self.templates.has_work() || hashes > before;
+
+        let is_mining = self.templates.has_work() || hashes > last_hashes;
         let rate = if is_mining && self.shared.wants_work() {
-            self.rate.add(hashes.saturating_sub(before), now.duration_since(since))
+            self.rate.add(hashes.saturating_sub(last_hashes), now.duration_since(last_time))
         } else {
             self.rate.reset();
             0.0
         };
-        self.shared.rate.store(rate.to_bits(), Ordering::Relaxed);
+        self.shared.set_measured_rate(rate);
     }
 }

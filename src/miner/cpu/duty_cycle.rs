@@ -1,28 +1,36 @@
 //! Pacing of a mining thread: its chunk size, its duty cycle and its position in the nonce space.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::config::CpuShare;
 use quarry_core::sha256d::NonceRange;
+
+use super::config::CpuShare;
 
 /// Target upper bound on the time between two checks for new work. It bounds the latency of
 /// switching work and of stopping; a check costs tens of nanoseconds.
 const CHUNK_TIME: Duration = Duration::from_micros(250);
 /// Range of chunk sizes, in nonces. Both bounds are multiples of every kernel's batch size.
-const CHUNK_SIZES: std::ops::RangeInclusive<u32> = 1 << 5..=1 << 16;
+const CHUNK_SIZES: RangeInclusive<u32> = (1 << 5)..=(1 << 16);
+/// The first chunk is small, so that even a slow thread responds quickly.
+const INITIAL_CHUNK_SIZE: u32 = 1 << 6;
 /// Shorter sleeps are deferred and accumulated, because timers fire about 50 µs late.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// Cap on a thread's sleep debt, however long the thread was kept from sleeping.
 const MAX_SLEEP_DEBT: Duration = Duration::from_secs(1);
+/// Extra nonce bits used as a per-thread header counter. 2^24 headers of 2^32 nonces last for
+/// years.
+const COUNTER_BITS: u32 = 24;
+/// Extra nonce bits that hold the thread index.
+const WORKER_BITS: u32 = 16;
 
 /// Number of nonces hashed between checks for new work, adapted to stay below [`CHUNK_TIME`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ChunkSize(u32);
 
 impl ChunkSize {
-    /// Starts small, so that even a slow thread responds quickly.
     pub(crate) const fn new() -> Self {
-        Self(1 << 6)
+        Self(INITIAL_CHUNK_SIZE)
     }
 
     /// Returns the number of nonces in the next chunk.
@@ -31,10 +39,10 @@ impl ChunkSize {
     }
 
     /// Adjusts the size according to how long a full chunk took.
-    pub(crate) fn adapt(&mut self, took: Duration) {
-        if took > CHUNK_TIME {
+    pub(crate) fn adapt(&mut self, elapsed: Duration) {
+        if elapsed > CHUNK_TIME {
             self.0 = (self.0 / 2).max(*CHUNK_SIZES.start());
-        } else if took < CHUNK_TIME / 4 {
+        } else if elapsed < CHUNK_TIME / 4 {
             self.0 = (self.0 * 2).min(*CHUNK_SIZES.end());
         }
     }
@@ -68,12 +76,6 @@ impl DutyCycle {
     }
 }
 
-/// Extra nonce bits used as a per-thread header counter. 2^24 headers of 2^32 nonces last for
-/// years.
-const COUNTER_BITS: u32 = 24;
-/// Extra nonce bits that hold the thread index.
-const WORKER_BITS: u32 = 16;
-
 /// A thread's position in its private range of extra nonces and nonces.
 ///
 /// The extra nonce keeps counting across templates, so no header is hashed twice even if two
@@ -92,11 +94,14 @@ impl NonceCursor {
     /// Creates the cursor for thread `worker`. The low 24 bits of `salt` must differ between nodes,
     /// so that two nodes mining to the same address do not hash the same headers.
     pub(crate) const fn new(salt: u32, worker: u16) -> Self {
-        Self {
-            first: (salt as u64) << (COUNTER_BITS + WORKER_BITS) | (worker as u64) << COUNTER_BITS,
-            counter: 0,
-            nonce: None,
-        }
+        let salt_bits = (salt as u64) << (COUNTER_BITS + WORKER_BITS);
+        let worker_bits = (worker as u64) << COUNTER_BITS;
+        Self { first: salt_bits | worker_bits, counter: 0, nonce: None }
+    }
+
+    /// Creates the cursor for thread `worker` of a measurement, whose headers need not be unique.
+    pub(super) const fn unsalted(worker: u16) -> Self {
+        Self::new(0, worker)
     }
 
     /// Advances to the next header and returns its extra nonce. The counter wraps around; by then

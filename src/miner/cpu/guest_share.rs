@@ -8,7 +8,7 @@ use super::config::HashRate;
 /// would raise the difficulty. With a higher one, a guest would hardly ever see a block of its own.
 const SHARE_DIVISOR: f64 = 20.0;
 
-/// Returns a guest's share of the rate that mines a child of `parent` in the target spacing.
+/// Returns a guest's share of the hash rate at which a child of `parent` takes the target spacing.
 ///
 /// A difficulty above that of the genesis block does not raise the share. The guests' own work raises
 /// the difficulty, so twenty guests that followed it would drive each other to full speed.

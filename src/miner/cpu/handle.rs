@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_chain::ChainHandle;
+use quarry_chain::{ChainHandle, ChainReader};
 use quarry_core::primitives::PubkeyHash;
 use quarry_mempool::MempoolHandle;
 use tokio::sync::Notify;
@@ -15,9 +15,9 @@ use super::guest::{GuestDoesNotMine, GuestMining};
 use super::shared_work::SharedWork;
 use super::throttle::Throttle;
 use crate::regtest::{AutoMining, Regtest, RegtestState};
-use crate::template::Template;
+use crate::template::{Template, build_template_blocking};
 
-/// How long a pause waits for the chain to take the miner's last block.
+/// How long a pause waits for the chain to accept the miner's last block.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which a pause checks whether the miner is idle.
 const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -55,20 +55,20 @@ pub struct MinerHandle {
 impl MinerHandle {
     /// Returns the miner's status.
     pub fn status(&self) -> MinerStatus {
-        let hash_rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
-        let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
+        let hash_rate = self.shared.measured_rate();
+        let expected_time = if hash_rate > 0.0 {
+            // A time that overflows a `Duration` is reported as `None` too.
+            Duration::try_from_secs_f64(self.shared.hashes_per_block() / hash_rate).ok()
+        } else {
+            None
+        };
+        let is_paced = self.target_hash_rate().is_some();
         MinerStatus {
-            threads: match self.target_hash_rate() {
-                Some(_) => 1,
-                None => self.config.threads.get().get(),
-            },
+            threads: if is_paced { 1 } else { self.config.threads.get().get() },
             hash_rate,
             blocks_found: self.shared.blocks_found.load(Ordering::Relaxed),
             stale_blocks: self.shared.stale_blocks.load(Ordering::Relaxed),
-            // Too long for a duration is as good as never.
-            expected_time: (hash_rate > 0.0)
-                .then(|| Duration::try_from_secs_f64(work / hash_rate).ok())
-                .flatten(),
+            expected_time,
             running: self.shared.active_threads.load(Ordering::Relaxed) > 0,
             enabled: self.shared.is_enabled(),
             payout: self.config.payout,
@@ -88,7 +88,7 @@ impl MinerHandle {
     }
 
     /// Paces the miner at `rate` on one thread; a rate of 0 pauses it. `None` removes pacing.
-    /// Neither lifts a guest above its share.
+    /// In either case, a guest stays within its share.
     pub fn set_hash_rate(&self, rate: Option<HashRate>) {
         self.shared.request_rate(rate);
         self.wake.notify_one();
@@ -153,12 +153,12 @@ impl MinerHandle {
 
     /// Publishes a template that makes the mining threads panic, to test panic handling.
     #[doc(hidden)]
-    pub fn panic_on_its_threads(&self, chain: &quarry_chain::ChainReader) {
-        let payout = quarry_core::primitives::PubkeyHash::ZERO;
+    pub fn panic_on_its_threads(&self, chain: &ChainReader) {
         let now = chain.parent_context().latest_time.into();
-        let template = crate::build_template_blocking(chain, None, payout, now);
-        let template =
-            Arc::new(template.expect("an empty template can be built on the tip").broken());
+        let mempool = None;
+        let template = build_template_blocking(chain, mempool, PubkeyHash::ZERO, now)
+            .expect("an empty template can be built on the tip");
+        let template = Arc::new(template.broken());
         self.set_enabled(true);
         // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {

@@ -18,8 +18,8 @@ impl HashRateAverage {
         let average = if seconds > 0.0 {
             let sample = count as f64 / seconds;
             let weight = 1.0 - (-seconds / TIME_CONSTANT.as_secs_f64()).exp();
-            let before = self.per_second.unwrap_or(sample);
-            before + weight * (sample - before)
+            let previous = self.per_second.unwrap_or(sample);
+            previous + weight * (sample - previous)
         } else {
             self.per_second.unwrap_or_default()
         };

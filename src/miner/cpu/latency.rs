@@ -9,16 +9,22 @@ use std::time::{Duration, Instant};
 use quarry_core::consensus::{ChainSpec, ParentContext};
 use quarry_core::os::threads::lower_priority;
 use quarry_core::primitives::{BlockHash, CompactTarget, PubkeyHash};
+use quarry_core::sha256d::Kernel;
 
 use super::config::MinerConfig;
 use super::duty_cycle::{DutyCycle, NonceCursor};
-use super::shared_work::SharedWork;
+use super::shared_work::{Pacing, SharedWork};
 use super::workers::Worker;
 use crate::template::{Template, TemplateError};
-use quarry_core::sha256d::Kernel;
 
 /// A target too hard to be met during a measurement.
 const UNREACHABLE: CompactTarget = CompactTarget(0x1000_ffff);
+/// The shortest time for which the threads mine before they are interrupted.
+const MIN_PAUSE: Duration = Duration::from_micros(1500);
+/// The pause grows by this step for [`PAUSE_STEPS`] rounds and then starts again, so that each round
+/// interrupts the threads at a different point of their hash-and-sleep cycle.
+const PAUSE_STEP: Duration = Duration::from_micros(377);
+const PAUSE_STEPS: usize = 10;
 
 /// Summary statistics of latency samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,11 +41,11 @@ impl LatencyStats {
     /// Summarizes `values`. All statistics are zero if there are no values.
     pub fn of(mut values: Vec<Duration>) -> Self {
         values.sort_unstable();
-        let at = |index: usize| values.get(index).copied().unwrap_or_default();
+        let value_at = |index: usize| values.get(index).copied().unwrap_or_default();
         Self {
-            median: at(values.len() / 2),
-            p99: at((values.len() * 99).div_ceil(100).saturating_sub(1)),
-            worst: at(values.len().saturating_sub(1)),
+            median: value_at(values.len() / 2),
+            p99: value_at((values.len() * 99).div_ceil(100).saturating_sub(1)),
+            worst: value_at(values.len().saturating_sub(1)),
         }
     }
 }
@@ -62,8 +68,9 @@ pub fn measure_latency(
     config: &MinerConfig,
     rounds: NonZeroUsize,
 ) -> Result<Latency, TemplateError> {
-    let template = Arc::new(unsolvable()?);
-    let shared = SharedWork::new(true);
+    let template = Arc::new(unsolvable_template()?);
+    let enabled = true;
+    let shared = SharedWork::new(enabled);
     let threads = config.threads.get().get();
     let kernel = config.kernel.unwrap_or_else(Kernel::fastest);
     let (start_tx, start_rx) = channel();
@@ -73,27 +80,36 @@ pub fn measure_latency(
         shared.publish(Arc::clone(&template));
         begin
     };
-    let (mut new_work, mut cancel) = (Vec::new(), Vec::new());
+
+    let mut new_work = Vec::new();
+    let mut cancel = Vec::new();
     thread::scope(|scope| {
         for index in (0..=u16::MAX).take(threads) {
-            let (shared, start_tx, stop_tx) = (&shared, start_tx.clone(), stop_tx.clone());
+            let shared = &shared;
+            let start_tx = start_tx.clone();
+            let stop_tx = stop_tx.clone();
             let worker =
-                Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::new(0, index));
+                Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::unsalted(index));
             scope.spawn(move || {
                 lower_priority(config.niceness.get());
                 run_worker(shared, worker, &start_tx, &stop_tx);
             });
         }
+
         for round in 0..rounds.get() {
-            // Vary the pause, so that each round interrupts the threads at a different point of
-            // their hash-and-sleep cycle.
-            let pause = Duration::from_micros(1500 + 377 * (round as u64 % 10));
+            let pause = MIN_PAUSE + PAUSE_STEP * (round % PAUSE_STEPS) as u32;
+
+            // Wait until every thread is mining.
             shared.set_enabled(true);
             delays_since(publish(), threads, &start_rx);
+
+            // Measure the switch to new work.
             thread::sleep(pause);
             let begin = publish();
             delays_since(begin, threads, &stop_rx);
             new_work.extend(delays_since(begin, threads, &start_rx));
+
+            // Measure the stop.
             thread::sleep(pause);
             let begin = Instant::now();
             shared.set_enabled(false);
@@ -111,9 +127,9 @@ fn run_worker(
     start_tx: &Sender<Instant>,
     stop_tx: &Sender<Instant>,
 ) {
-    let mut seen = None;
-    while let Some(work) = shared.wait(seen, false) {
-        seen = Some(work.generation);
+    let mut last_generation = None;
+    while let Some(work) = shared.wait(last_generation, Pacing::Unpaced) {
+        last_generation = Some(work.generation);
         // The sends cannot fail: both receivers outlive this thread.
         let _ = start_tx.send(Instant::now());
         worker.mine(shared, &work);
@@ -123,11 +139,10 @@ fn run_worker(
 
 /// Receives one timestamp per thread and returns each one's delay after `begin`.
 fn delays_since(begin: Instant, threads: usize, timestamps: &Receiver<Instant>) -> Vec<Duration> {
-    let timestamps = timestamps.iter().take(threads);
-    timestamps.map(|at| at.saturating_duration_since(begin)).collect()
+    timestamps.iter().take(threads).map(|time| time.saturating_duration_since(begin)).collect()
 }
 
-fn unsolvable() -> Result<Template, TemplateError> {
+fn unsolvable_template() -> Result<Template, TemplateError> {
     let spec = ChainSpec { pow_limit: UNREACHABLE, ..ChainSpec::regtest() };
     let parent = ParentContext {
         hash: BlockHash::ZERO,
@@ -148,7 +163,7 @@ mod tests {
     // Checks only the arithmetic of the measurement; the result does not depend on real timing.
     #[test]
     fn latency_stats_use_one_sample_per_thread() {
-        assert_eq!(unsolvable().unwrap().bits(), UNREACHABLE);
+        assert_eq!(unsolvable_template().unwrap().bits(), UNREACHABLE);
         let stats = LatencyStats::of((1..=5).map(Duration::from_secs).collect());
         let (median, worst) = (Duration::from_secs(3), Duration::from_secs(5));
         let p99 = worst;

@@ -31,8 +31,7 @@ mod workers;
 
 pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
 pub use config::{CpuShare, HashRate, MinerConfig, MinerConfigError, Niceness, ThreadCount};
-pub use controller::MinerError;
-pub use controller::{MinerTask, spawn};
+pub use controller::{MinerError, MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};
 pub use guest::{GuestDoesNotMine, GuestMining};
 pub use guest_share::guest_share;

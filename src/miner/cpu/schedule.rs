@@ -13,14 +13,16 @@ const MAX_LAG: Duration = Duration::from_secs(1);
 /// How long the miner counts as behind after it skipped attempts, so that polling notices it.
 const BEHIND_FOR: Duration = Duration::from_secs(3);
 
-/// Counts the attempts that are due and those that were made. Time is an argument.
+/// Counts the attempts that are due and those that were made. The caller passes in the time.
 #[derive(Debug)]
 pub(super) struct Schedule {
     /// Attempts per second.
     rate: f64,
-    /// Time of the last rate change, and the attempts due by then. The fraction is kept, so that
-    /// frequent changes do not lower a slow rate.
-    origin: (Instant, f64),
+    /// Time of the last rate change.
+    changed_at: Instant,
+    /// The attempts due by `changed_at`. The fraction is kept, so that frequent changes do not lower
+    /// a slow rate.
+    due_at_change: f64,
     /// Number of the last attempt that was made or skipped.
     position: u64,
     skipped: u64,
@@ -30,12 +32,20 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Creates a schedule with a rate of 0.
     pub(super) const fn new(now: Instant) -> Self {
-        Self { rate: 0.0, origin: (now, 0.0), position: 0, skipped: 0, last_skip: None }
+        Self {
+            rate: 0.0,
+            changed_at: now,
+            due_at_change: 0.0,
+            position: 0,
+            skipped: 0,
+            last_skip: None,
+        }
     }
 
+    /// Returns the number of attempts that are due by `now`, including a fraction of the next one.
     fn due(&self, now: Instant) -> f64 {
-        let (since, due) = self.origin;
-        due + now.saturating_duration_since(since).as_secs_f64() * self.rate
+        let elapsed = now.saturating_duration_since(self.changed_at);
+        self.due_at_change + elapsed.as_secs_f64() * self.rate
     }
 
     /// Changes the rate from `now` on.
@@ -47,7 +57,8 @@ impl Schedule {
             late = late.fract() + (late.trunc() * rate / self.rate).floor();
             self.last_skip = None;
         }
-        self.origin = (now, self.position as f64 + late);
+        self.changed_at = now;
+        self.due_at_change = self.position as f64 + late;
         self.rate = rate;
     }
 
@@ -57,18 +68,20 @@ impl Schedule {
     }
 
     /// Returns the number of attempts to make now, at least one, to get `ahead` of the schedule.
+    /// Skips the expired attempts first.
     pub(super) fn plan(&mut self, now: Instant, ahead: Duration) -> u64 {
-        let too_late = self.too_late(now);
-        if too_late > 0 {
-            self.position += too_late;
-            self.skipped += too_late;
+        let expired = self.expired_attempts(now);
+        if expired > 0 {
+            self.position += expired;
+            self.skipped += expired;
             self.last_skip = Some(now);
         }
         let end = self.due(now + ahead) as u64;
         end.saturating_sub(self.position).max(1)
     }
 
-    fn too_late(&self, now: Instant) -> u64 {
+    /// Returns the number of outstanding attempts that fell due more than [`MAX_LAG`] ago.
+    fn expired_attempts(&self, now: Instant) -> u64 {
         let overdue = self.due(now) - MAX_LAG.as_secs_f64() * self.rate;
         (overdue as u64).saturating_sub(self.position)
     }
@@ -84,7 +97,7 @@ impl Schedule {
         self.position >= number
     }
 
-    /// Returns the time until attempt `number` is due; zero if it is.
+    /// Returns the time until attempt `number` is due, or zero if it is already due.
     pub(super) fn time_until(&self, number: u64, now: Instant) -> Duration {
         let missing = number as f64 - self.due(now);
         if missing <= 0.0 {
@@ -102,7 +115,7 @@ impl Schedule {
     /// Returns whether every recent attempt was made, or can still be made, in time.
     pub(super) fn keeps_rate(&self, now: Instant) -> bool {
         let is_recent = |skip| now.saturating_duration_since(skip) < BEHIND_FOR;
-        self.too_late(now) == 0 && !self.last_skip.is_some_and(is_recent)
+        self.expired_attempts(now) == 0 && !self.last_skip.is_some_and(is_recent)
     }
 }
 

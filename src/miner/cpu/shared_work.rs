@@ -11,6 +11,15 @@ use super::config::HashRate;
 use super::schedule::Schedule;
 use crate::template::Template;
 
+/// The kind of a mining thread. Only the threads of one kind mine at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pacing {
+    /// The thread follows the schedule, and mines only while the miner has a pace.
+    Paced,
+    /// The thread hashes as fast as it may, and mines only while the miner has no pace.
+    Unpaced,
+}
+
 /// The current instruction to all mining threads.
 #[derive(Debug)]
 enum Assignment {
@@ -34,19 +43,28 @@ struct State {
 }
 
 impl State {
-    /// If there is a pace, only the paced thread mines. Otherwise only the other threads do.
+    /// Returns the limit on the hash rate, if any: the lower of the requested rate and a guest's
+    /// share, or zero while blocks are generated on demand.
     fn pace(&self) -> Option<HashRate> {
+        if self.generators > 0 {
+            return Some(HashRate::ZERO);
+        }
         match (self.requested, self.share) {
-            _ if self.generators > 0 => Some(HashRate::ZERO),
             (Some(requested), Some(share)) if requested > share => Some(share),
             (requested, share) => requested.or(share),
         }
     }
 
-    /// Hashes per second that the paced thread must make.
+    /// Returns the hashes per second that the paced thread must compute.
     fn paced_rate(&self) -> f64 {
-        let pace = self.pace().filter(|_| self.enabled);
-        pace.map_or(0.0, HashRate::get)
+        match self.pace() {
+            Some(pace) if self.enabled => pace.get(),
+            _ => 0.0,
+        }
+    }
+
+    const fn is_stopped(&self) -> bool {
+        matches!(self.assignment, Assignment::Stop)
     }
 
     fn update_schedule(&mut self) {
@@ -68,13 +86,13 @@ pub(super) struct SharedWork {
     pub(super) blocks_found: AtomicU64,
     /// Mined blocks whose parent was no longer the tip.
     pub(super) stale_blocks: AtomicU64,
-    /// Hashes per second, stored as `f64` bits.
-    pub(super) rate: AtomicU64,
+    /// Moving average of the hashes per second, stored as `f64` bits.
+    measured_rate: AtomicU64,
     /// Expected hashes per block at the latest template's target, stored as `f64` bits.
-    pub(super) work: AtomicU64,
+    hashes_per_block: AtomicU64,
     /// Number of threads that are currently mining.
     pub(super) active_threads: AtomicUsize,
-    /// Number of searches that are running, or whose block the controller has yet to submit.
+    /// Number of nonce scans that are running, or whose block the controller has yet to submit.
     pub(super) in_flight: AtomicUsize,
 }
 
@@ -101,8 +119,8 @@ impl SharedWork {
             hashes: AtomicU64::new(0),
             blocks_found: AtomicU64::new(0),
             stale_blocks: AtomicU64::new(0),
-            rate: AtomicU64::new(0),
-            work: AtomicU64::new(0),
+            measured_rate: AtomicU64::new(0),
+            hashes_per_block: AtomicU64::new(0),
             active_threads: AtomicUsize::new(0),
             in_flight: AtomicUsize::new(0),
         }
@@ -118,7 +136,7 @@ impl SharedWork {
     fn advance_generation(&self, mut state: MutexGuard<'_, State>) {
         state.schedule.rewind(Instant::now());
         self.generation.fetch_add(1, Ordering::Release);
-        if state.pace().is_none() || matches!(state.assignment, Assignment::Stop) {
+        if state.pace().is_none() || state.is_stopped() {
             self.pacing_ended.notify_all();
         }
         drop(state);
@@ -128,9 +146,9 @@ impl SharedWork {
     /// Publishes a template to all threads. Does nothing if mining is disabled or stopped.
     pub(super) fn publish(&self, template: Arc<Template>) {
         let mut state = self.state();
-        if state.enabled && !matches!(state.assignment, Assignment::Stop) {
+        if state.enabled && !state.is_stopped() {
             let work = template.target().work().to_f64();
-            self.work.store(work.to_bits(), Ordering::Relaxed);
+            self.hashes_per_block.store(work.to_bits(), Ordering::Relaxed);
             state.assignment = Assignment::Mine(template);
             self.advance_generation(state);
         }
@@ -202,6 +220,20 @@ impl SharedWork {
         self.state().schedule.keeps_rate(Instant::now())
     }
 
+    /// Returns the moving average of the hashes per second.
+    pub(super) fn measured_rate(&self) -> f64 {
+        f64::from_bits(self.measured_rate.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn set_measured_rate(&self, rate: f64) {
+        self.measured_rate.store(rate.to_bits(), Ordering::Relaxed);
+    }
+
+    /// Returns the expected number of hashes per block at the latest template's target.
+    pub(super) fn hashes_per_block(&self) -> f64 {
+        f64::from_bits(self.hashes_per_block.load(Ordering::Relaxed))
+    }
+
     /// Returns the number of hashes since startup, without those made ahead of the schedule.
     pub(super) fn total_hashes(&self) -> u64 {
         let paced = self.state().schedule.completed(Instant::now());
@@ -223,12 +255,12 @@ impl SharedWork {
     pub(super) fn sleep_until_due(&self, generation: u64, number: u64) -> bool {
         let mut state = self.state();
         while self.is_current(generation) {
-            let left = state.schedule.time_until(number, Instant::now());
-            if left.is_zero() {
+            let remaining = state.schedule.time_until(number, Instant::now());
+            if remaining.is_zero() {
                 break;
             }
-            let waited = self.changed.wait_timeout(state, left);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            (state, _) =
+                self.changed.wait_timeout(state, remaining).unwrap_or_else(PoisonError::into_inner);
         }
         state.schedule.has_made(number)
     }
@@ -239,7 +271,7 @@ impl SharedWork {
     }
 
     fn withdraw(&self, mut state: MutexGuard<'_, State>) {
-        if !matches!(state.assignment, Assignment::Stop) {
+        if !state.is_stopped() {
             state.assignment = Assignment::Idle;
             self.advance_generation(state);
         }
@@ -265,7 +297,7 @@ impl SharedWork {
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        matches!(self.state().assignment, Assignment::Stop)
+        self.state().is_stopped()
     }
 
     /// Returns whether work published in `generation` should still be mined.
@@ -284,22 +316,23 @@ impl SharedWork {
         drop(waited);
     }
 
-    /// Blocks until there is paced or unpaced work newer than generation `seen`. Returns `None` on
-    /// shutdown.
-    pub(super) fn wait(&self, seen: Option<u64>, is_paced: bool) -> Option<Work> {
+    /// Blocks until there is work newer than `last_generation` for a thread of the given kind.
+    /// Returns `None` on shutdown.
+    pub(super) fn wait(&self, last_generation: Option<u64>, pacing: Pacing) -> Option<Work> {
         let mut state = self.state();
         loop {
             // The generation is incremented under this lock, so the value read here matches the
             // assignment.
             let generation = self.generation.load(Ordering::Acquire);
-            let (is_wanted, wakeup) = match (is_paced, state.pace()) {
-                (true, _) => (state.paced_rate() > 0.0, &self.changed),
-                (false, None) => (true, &self.changed),
-                (false, Some(_)) => (false, &self.pacing_ended),
+            let is_new = last_generation != Some(generation);
+            let (may_mine, wakeup) = match pacing {
+                Pacing::Paced => (state.paced_rate() > 0.0, &self.changed),
+                Pacing::Unpaced if state.pace().is_none() => (true, &self.changed),
+                Pacing::Unpaced => (false, &self.pacing_ended),
             };
             match &state.assignment {
                 Assignment::Stop => return None,
-                Assignment::Mine(template) if seen != Some(generation) && is_wanted => {
+                Assignment::Mine(template) if is_new && may_mine => {
                     return Some(Work { template: Arc::clone(template), generation });
                 }
                 Assignment::Mine(_) | Assignment::Idle => {}

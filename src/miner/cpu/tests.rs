@@ -9,6 +9,7 @@ use quarry_core::consensus::{ChainSpec, ParentContext, Retarget};
 use quarry_core::os::threads::BACKGROUND_NICENESS;
 use quarry_core::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
+use super::shared_work::Pacing;
 use crate::template::Template;
 use crate::testing::{
     Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
@@ -43,11 +44,11 @@ fn template_follows_clock_and_status_reports_expected_time() {
     let node = unminable();
     let config = MinerConfig { share: CpuShare::new(0.5).unwrap(), ..paid(2) };
     let (miner, task) = mine(&node, config);
-    let first = miner.shared.wait(None, false).unwrap();
+    let first = miner.shared.wait(None, Pacing::Unpaced).unwrap();
     let now = (node.clock)();
     assert_eq!(u64::from(first.template.time()), now);
     node.chain.clock.store(now + 7, Ordering::Relaxed);
-    let latest = || miner.shared.wait(None, false).unwrap().template;
+    let latest = || miner.shared.wait(None, Pacing::Unpaced).unwrap().template;
     wait_until("the new time", || u64::from(latest().time()) == now + 7);
     assert_eq!(latest().parent(), first.template.parent());
 
@@ -129,7 +130,7 @@ fn stale_block_does_not_republish_current_template() {
     let now = (node.clock)();
     let easy = Template::assemble(&spec, parent, Vec::new(), PubkeyHash::ZERO, now).unwrap();
     let easy = Arc::new(easy);
-    let generation = || miner.shared.wait(None, false).unwrap().generation;
+    let generation = || miner.shared.wait(None, Pacing::Unpaced).unwrap().generation;
     miner.shared.publish(Arc::clone(&easy));
     let first = generation();
     wait_until("a stale block", || miner.status().stale_blocks == 1);

@@ -16,7 +16,8 @@ use super::guest::GuestMining;
 use super::guest_share::guest_share;
 use super::shared_work::SharedWork;
 
-/// The pause in which hashes fall due. It also delays the reaction to a new tip or a cancellation.
+/// How long a scan sleeps when too few hashes are due. The sleep also delays the reaction to a new
+/// tip or a cancellation.
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long a hash stays due. If this is too short, ordinary delays lower the rate. If it is too long,
 /// a stall is followed by a burst of blocks.
@@ -31,19 +32,19 @@ pub struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
-    /// Takes over the rate of the CPU miner, whose controller `wake` notifies.
+    /// Pauses the CPU miner and takes over its rate. `wake` notifies the miner's controller.
     pub(super) fn new(limit: GuestMining, shared: &'a SharedWork, wake: &'a Notify) -> Self {
         shared.add_generator();
         wake.notify_one();
         Self { limit, shared, wake, allowance: Allowance::new(Instant::now()) }
     }
 
-    /// Hashes per second for this call.
+    /// Returns the hashes per second for this call.
     fn rate(&self, chain: &ChainReader) -> f64 {
         let share = guest_share(chain.spec(), &chain.parent_context()).get();
         let total = if self.limit == GuestMining::Rate {
             let requested = self.shared.requested_rate().unwrap_or(HashRate::MAX);
-            // A paused miner must not make the call wait for ever.
+            // A paused miner must not make the call wait forever.
             requested.get().max(share)
         } else {
             share
@@ -59,24 +60,25 @@ impl<'a> Throttle<'a> {
         range: NonceRange,
         chain: &ChainReader,
     ) -> (u32, Option<BlockHeader>) {
-        let wanted = u64::from(range.count) * HASHES_PER_NONCE;
-        if self.allowance.due() < wanted {
+        let hashes_in_range = u64::from(range.count) * HASHES_PER_NONCE;
+        if self.allowance.due() < hashes_in_range {
             sleep(PAUSE);
         }
         self.allowance.accrue(self.rate(chain), Instant::now());
-        let due = self.allowance.due().min(wanted);
+        let due = self.allowance.due().min(hashes_in_range);
         if due == 0 {
             return (0, None);
         }
+
         let count = u32::try_from(due.div_ceil(HASHES_PER_NONCE)).unwrap_or(range.count);
         let range = NonceRange { count, ..range };
         // Only a part of the last nonce's hashes may be due.
-        match scanner.first(range).filter(|(hashes, _)| *hashes <= due) {
-            Some((hashes, header)) => {
+        match scanner.first(range) {
+            Some((hashes, header)) if hashes <= due => {
                 self.allowance.spend(hashes);
                 (range.tried(Some(&header)), Some(header))
             }
-            None => {
+            _ => {
                 self.allowance.spend(due);
                 (count, None)
             }
@@ -106,8 +108,8 @@ impl Allowance {
     fn accrue(&mut self, rate: f64, now: Instant) {
         let elapsed = now.saturating_duration_since(self.updated);
         // A rate below one hash per second must also reach a whole hash.
-        let most = 1.0 + rate * MAX_LAG.as_secs_f64();
-        self.hashes = (self.hashes + rate * elapsed.as_secs_f64()).min(most);
+        let max_hashes = 1.0 + rate * MAX_LAG.as_secs_f64();
+        self.hashes = (self.hashes + rate * elapsed.as_secs_f64()).min(max_hashes);
         self.updated = now;
     }
 

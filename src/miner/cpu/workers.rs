@@ -14,20 +14,20 @@ use std::time::{Duration, Instant};
 
 use quarry_core::os::threads::lower_priority;
 use quarry_core::primitives::{BlockHash, BlockHeader};
+use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
 use tokio::sync::mpsc;
 
 use super::config::MinerConfig;
 use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
-use super::shared_work::{SharedWork, Work};
+use super::shared_work::{Pacing, SharedWork, Work};
 use crate::template::Template;
-use quarry_core::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
 
 /// Bounds on how far the paced thread hashes ahead of its schedule. Short slices wake it often, and
 /// long ones waste more hashes when the tip changes, so the slice grows with the age of the tip.
 const MIN_SLICE: Duration = Duration::from_millis(20);
 const MAX_SLICE: Duration = Duration::from_millis(250);
-/// The fewest attempts in a slice. They cost less than waking the thread does, and last a small
-/// miner of a large lab until its next template.
+/// Minimum number of attempts in a slice. This many cost less than waking the thread does, and are
+/// enough for a slow miner in a large lab until its next template.
 const MIN_SLICE_ATTEMPTS: u64 = 256;
 
 /// A message from a mining thread to the controller.
@@ -40,12 +40,14 @@ pub(super) enum Report {
 }
 
 /// Sends [`Report::Ended`] when dropped, including during a panic.
-struct ExitGuard(mpsc::Sender<Report>);
+struct ExitGuard {
+    reports: mpsc::Sender<Report>,
+}
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
         // A send error means that the controller has already exited.
-        let _ = self.0.blocking_send(Report::Ended);
+        let _ = self.reports.blocking_send(Report::Ended);
     }
 }
 
@@ -57,38 +59,46 @@ pub(super) fn start(
     shared: Arc<SharedWork>,
     reports: mpsc::Sender<Report>,
 ) -> std::io::Result<JoinHandle<()>> {
-    let (kernel, niceness) = (config.kernel, config.niceness);
-    let duty_cycle = DutyCycle::new(config.share);
-    let is_paced = usize::from(index) == config.threads.get().get();
-    let name = if is_paced { "miner-paced".to_owned() } else { format!("miner-{index}") };
+    let config = *config;
+    let (pacing, name) = if usize::from(index) == config.threads.get().get() {
+        (Pacing::Paced, "miner-paced".to_owned())
+    } else {
+        (Pacing::Unpaced, format!("miner-{index}"))
+    };
     thread::Builder::new().name(name).spawn(move || {
-        let end = ExitGuard(reports);
-        if !is_paced {
-            lower_priority(niceness.get());
+        let exit_guard = ExitGuard { reports };
+        if pacing == Pacing::Unpaced {
+            lower_priority(config.niceness.get());
         }
-        let kernel = kernel.unwrap_or_else(Kernel::fastest);
-        let worker = Worker::new(kernel, duty_cycle, NonceCursor::new(salt, index));
-        run(&shared, worker, is_paced, &end.0);
+        let kernel = config.kernel.unwrap_or_else(Kernel::fastest);
+        let worker =
+            Worker::new(kernel, DutyCycle::new(config.share), NonceCursor::new(salt, index));
+        run(&shared, worker, pacing, &exit_guard.reports);
     })
 }
 
-fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::Sender<Report>) {
-    let mut seen = None;
-    let mut tip = (BlockHash::ZERO, Instant::now());
-    while let Some(work) = shared.wait(seen, is_paced) {
-        seen = Some(work.generation);
-        if tip.0 != work.template.parent() {
-            tip = (work.template.parent(), Instant::now());
+/// Mines each published template and reports the solutions, until shutdown.
+fn run(shared: &SharedWork, mut worker: Worker, pacing: Pacing, reports: &mpsc::Sender<Report>) {
+    let mut last_generation = None;
+    let mut tip = BlockHash::ZERO;
+    let mut tip_since = Instant::now();
+    while let Some(work) = shared.wait(last_generation, pacing) {
+        last_generation = Some(work.generation);
+        if tip != work.template.parent() {
+            tip = work.template.parent();
+            tip_since = Instant::now();
         }
+
         shared.in_flight.fetch_add(1, Ordering::SeqCst);
         shared.active_threads.fetch_add(1, Ordering::Relaxed);
-        let found = if is_paced {
-            worker.mine_paced(shared, &work, tip.1)
-        } else {
-            worker.mine(shared, &work)
+        let solution = match pacing {
+            Pacing::Paced => worker.mine_paced(shared, &work, tip_since),
+            Pacing::Unpaced => worker.mine(shared, &work),
         };
         shared.active_threads.fetch_sub(1, Ordering::Relaxed);
-        if let Some((extra_nonce, header)) = found {
+
+        // A solution stays in flight until the controller has submitted it.
+        if let Some((extra_nonce, header)) = solution {
             let report = Report::Solved { template: work.template, extra_nonce, header };
             if reports.blocking_send(report).is_err() {
                 return;
@@ -125,14 +135,14 @@ impl Worker {
                     return None;
                 }
                 let begin = Instant::now();
-                let found = scanner.run(range);
-                let took = begin.elapsed();
-                let hashes = u64::from(range.tried(found.as_ref())) * HASHES_PER_NONCE;
+                let solution = scanner.run(range);
+                let elapsed = begin.elapsed();
+                let hashes = u64::from(range.tried(solution.as_ref())) * HASHES_PER_NONCE;
                 shared.hashes.fetch_add(hashes, Ordering::Relaxed);
-                if let Some(header) = found {
+                if let Some(header) = solution {
                     return Some((extra_nonce, header));
                 }
-                self.finish_chunk(shared, work, range, took);
+                self.finish_chunk(shared, work, range, elapsed);
             }
         }
     }
@@ -144,38 +154,45 @@ impl Worker {
         work: &Work,
         tip_since: Instant,
     ) -> Option<(u64, BlockHeader)> {
-        let (template, generation) = (&work.template, work.generation);
+        let template = &work.template;
+        let generation = work.generation;
         // Attempts that remain in the current slice.
-        let mut left = 0;
+        let mut remaining = 0;
         loop {
             let extra_nonce = self.cursor.next_header();
             let header = template.header(extra_nonce);
             let scanner = NonceScanner::with_kernel(&header, template.target(), self.kernel);
             loop {
-                if left == 0 {
+                if remaining == 0 {
                     let slice = tip_since.elapsed().clamp(MIN_SLICE, MAX_SLICE);
-                    left = shared.with_schedule(generation, |schedule| {
+                    remaining = shared.with_schedule(generation, |schedule| {
                         schedule.plan(Instant::now(), slice).max(MIN_SLICE_ATTEMPTS)
                     })?;
                 }
-                let nonces = u32::try_from(left.div_ceil(HASHES_PER_NONCE)).unwrap_or(u32::MAX);
+                let nonces =
+                    u32::try_from(remaining.div_ceil(HASHES_PER_NONCE)).unwrap_or(u32::MAX);
                 let Some(range) = self.cursor.take(nonces.min(self.chunk.count())) else {
                     break;
                 };
+
                 let begin = Instant::now();
-                let found = scanner.first(range);
-                let took = begin.elapsed();
-                let all = u64::from(range.count) * HASHES_PER_NONCE;
-                let attempts = found.map_or(all, |(attempts, _)| attempts);
-                let last =
+                let solution = scanner.first(range);
+                let elapsed = begin.elapsed();
+
+                let attempts = match solution {
+                    Some((attempts, _)) => attempts,
+                    None => u64::from(range.count) * HASHES_PER_NONCE,
+                };
+                let last_attempt =
                     shared.with_schedule(generation, |schedule| schedule.record(attempts))?;
-                left = left.saturating_sub(attempts);
-                self.finish_chunk(shared, work, range, took);
-                if left == 0 || found.is_some() {
+                remaining = remaining.saturating_sub(attempts);
+                self.finish_chunk(shared, work, range, elapsed);
+
+                if remaining == 0 || solution.is_some() {
                     let begin = Instant::now();
-                    let is_due = shared.sleep_until_due(generation, last);
+                    let is_due = shared.sleep_until_due(generation, last_attempt);
                     self.duty_cycle.record_sleep(begin.elapsed());
-                    if let Some((_, header)) = found {
+                    if let Some((_, header)) = solution {
                         return is_due.then_some((extra_nonce, header));
                     }
                 }
@@ -189,12 +206,12 @@ impl Worker {
         shared: &SharedWork,
         work: &Work,
         range: NonceRange,
-        took: Duration,
+        elapsed: Duration,
     ) {
         if range.count == self.chunk.count() {
-            self.chunk.adapt(took);
+            self.chunk.adapt(elapsed);
         }
-        if let Some(duration) = self.duty_cycle.record_work(took) {
+        if let Some(duration) = self.duty_cycle.record_work(elapsed) {
             let begin = Instant::now();
             shared.sleep(work.generation, duration);
             self.duty_cycle.record_sleep(begin.elapsed());
