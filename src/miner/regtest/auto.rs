@@ -1,7 +1,7 @@
 //! Automatic blocks: one on each tick of a timer, and one for each mempool transaction.
 //!
 //! Both kinds leave out the transactions that a reorg returned to the mempool, so that a test can
-//! observe them unconfirmed. A later transaction that spends from one takes it along.
+//! observe them unconfirmed. Such a transaction is mined only as the parent of a later one.
 
 use std::collections::HashSet;
 use std::convert::Infallible;
@@ -40,13 +40,19 @@ impl AutoMining {
     pub const BLOCK_TIMES: RangeInclusive<Duration> =
         Duration::from_millis(10)..=Duration::from_secs(365 * 24 * 3600);
 
-    /// Says when blocks are mined. Returns `None` if never.
+    /// Describes when blocks are mined, or returns `None` if no block is mined automatically.
     pub fn describe(self) -> Option<String> {
-        let timed = self.block_time.map(format_duration);
-        let timed = timed.map(|time| format!("every {time}"));
-        let on_demand = self.automine.then(|| "for each transaction".to_owned());
-        let times: Vec<_> = timed.into_iter().chain(on_demand).collect();
-        (!times.is_empty()).then(|| format!("a block {}", times.join(" and ")))
+        let mut triggers = Vec::new();
+        if let Some(block_time) = self.block_time {
+            triggers.push(format!("every {}", format_duration(block_time)));
+        }
+        if self.automine {
+            triggers.push("for each transaction".to_owned());
+        }
+        if triggers.is_empty() {
+            return None;
+        }
+        Some(format!("a block {}", triggers.join(" and ")))
     }
 }
 
@@ -62,12 +68,9 @@ impl Regtest {
         loop {
             let current = *settings.borrow_and_update();
             if timer.as_ref().map(Interval::period) != current.block_time {
-                timer = current.block_time.map(|period| {
-                    let mut timer = interval_at(Instant::now() + period, period);
-                    timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
-                    timer
-                });
+                timer = current.block_time.map(start_timer);
             }
+
             let mine = tokio::select! {
                 _ = settings.changed() => Self::mine_each_transaction,
                 Ok(()) = mempool_changed.changed(), if current.automine => Self::mine_each_transaction,
@@ -78,9 +81,10 @@ impl Regtest {
             match spawn_blocking(move || mine(&tools)).await {
                 Ok(Ok(())) => has_failed = false,
                 Ok(Err(error)) => {
-                    if !std::mem::replace(&mut has_failed, true) && !is_shutdown(&error) {
+                    if !has_failed && !is_shutdown(&error) {
                         log::warn!(%error, "cannot mine an automatic block; trying again");
                     }
+                    has_failed = true;
                 }
                 Err(error) => resume_unwind(error.into_panic()),
             }
@@ -105,16 +109,20 @@ impl Regtest {
         Ok(info.ok_or(TemplateError::MempoolStopped)?.count)
     }
 
-    /// Returns a template on the tip, and those of its transactions that are due, parents first.
+    /// Returns a template on the tip, and the transactions of it that are due, parents first. A
+    /// transaction is due unless it is held and no due transaction spends from it.
     fn select(&self) -> Result<(Template, Vec<TemplateTx>), RegtestError> {
-        let (reader, mempool) = (self.chain.reader(), Some(&self.mempool));
-        let template = build_template_blocking(reader, mempool, self.payout(), self.chain.now())?;
+        let template = build_template_blocking(
+            self.chain.reader(),
+            Some(&self.mempool),
+            self.payout(),
+            self.chain.now(),
+        )?;
         let mut parents = HashSet::new();
         let mut due = Vec::new();
         for entry in template.transactions().iter().rev() {
             if !self.is_held(&entry.txid) || parents.contains(&entry.txid) {
-                let inputs = entry.tx.inputs.iter();
-                parents.extend(inputs.map(|input| input.previous_output.txid));
+                parents.extend(entry.tx.inputs.iter().map(|input| input.previous_output.txid));
                 due.push(entry.clone());
             }
         }
@@ -123,16 +131,15 @@ impl Regtest {
     }
 
     fn mine_timed_block(&self) -> Result<(), RegtestError> {
-        let _turn = self.take_turn();
+        let _operation = self.lock_operation();
         if self.state.settings.borrow().block_time.is_none() {
             return Ok(());
         }
         self.refresh_held()?;
         for _ in 0..MAX_RACES {
             let (template, due) = self.select()?;
-            let (_, is_active) =
-                self.mine_on(template.parent(), due, self.payout(), self.chain.now())?;
-            if is_active {
+            let block = self.mine_on(template.parent(), due, self.payout(), self.chain.now())?;
+            if block.is_tip {
                 return Ok(self.chain.sync_blocking()?);
             }
         }
@@ -141,29 +148,35 @@ impl Regtest {
 
     /// Mines a block for each mempool transaction, if automine is on.
     pub fn mine_each_transaction(&self) -> Result<(), RegtestError> {
-        let _turn = self.take_turn();
+        let _operation = self.lock_operation();
         if !self.state.settings.borrow().automine {
             return Ok(());
         }
-        let (reader, payout) = (self.chain.reader(), self.payout());
+
+        let reader = self.chain.reader();
+        let payout = self.payout();
         'select: for _ in 0..MAX_RACES {
             let unconfirmed = self.refresh_held()?;
             if unconfirmed == 0 {
                 return Ok(self.chain.sync_blocking()?);
             }
             let (template, due) = self.select()?;
-            // A template holds no more than one block does, and nothing if the tip kept changing.
+            // A template may lack transactions: it is limited to one block, and is empty if the tip
+            // kept changing.
             let selected = template.transactions().len();
-            let is_last = selected >= unconfirmed || (selected > 0 && due.is_empty());
+            let has_whole_mempool = selected >= unconfirmed;
+            let has_only_held = selected > 0 && due.is_empty();
+            let is_last_round = has_whole_mempool || has_only_held;
+
             let mut parent = template.parent();
             for tx in due {
                 if reader.tip().hash != parent {
                     continue 'select;
                 }
-                let (block, _) = self.mine_on(parent, vec![tx], payout, self.chain.now())?;
-                parent = block.hash;
+                let block = self.mine_on(parent, vec![tx], payout, self.chain.now())?;
+                parent = block.id.hash;
             }
-            if is_last && reader.tip().hash == parent {
+            if is_last_round && reader.tip().hash == parent {
                 return Ok(self.chain.sync_blocking()?);
             }
         }
@@ -179,22 +192,32 @@ impl Regtest {
         if !self.state.settings.borrow().automine {
             return Ok(());
         }
-        self.mine_each_transaction().or_else(|cause| {
-            let is_unconfirmed = |txid: &&Txid| {
-                self.mempool.get_cached(txid).is_some() && !self.is_confirmed(txid).unwrap_or(false)
-            };
-            sent.iter().find(is_unconfirmed).map_or(Ok(()), |txid| {
-                Err(RegtestError::NotMined { txid: *txid, cause: Box::new(cause) })
-            })
-        })
+        let Err(cause) = self.mine_each_transaction() else {
+            return Ok(());
+        };
+        for &txid in sent {
+            let is_in_mempool = self.mempool.get_cached(&txid).is_some();
+            if is_in_mempool && !self.is_confirmed(&txid).unwrap_or(false) {
+                return Err(RegtestError::NotMined { txid, cause: Box::new(cause) });
+            }
+        }
+        Ok(())
     }
 
     /// Waits for the block that a tool is mining, if any.
     pub fn wait_for_turn(&self) {
-        drop(self.take_turn());
+        drop(self.lock_operation());
     }
 }
 
+/// Starts a timer whose first tick is one `period` from now.
+fn start_timer(period: Duration) -> Interval {
+    let mut timer = interval_at(Instant::now() + period, period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    timer
+}
+
+/// Waits for the timer's next tick, or forever if there is no timer.
 async fn tick(timer: &mut Option<Interval>) {
     match timer {
         Some(timer) => {

@@ -10,22 +10,30 @@ use std::sync::{Arc, LazyLock};
 use itertools::Itertools;
 use quarry_chain::Clock;
 use quarry_core::keys::SecretKey;
-use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Txid, sha256d};
+use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, Txid, sha256d};
 
-use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, output, signed};
+use super::{
+    BlockId, MAX_RACES, Regtest, RegtestError, database_error, p2pkh_output, signed_transaction,
+};
 use crate::generate::{Dating, GenerateOptions, generate_blocking, zero_fee_entry};
 
-/// The faucet's key and its hash. The key is public knowledge, which is harmless on regtest.
-pub(super) static FAUCET: LazyLock<(SecretKey, PubkeyHash)> = LazyLock::new(|| {
-    let key = SecretKey::from_bytes(&sha256d(b"Quarry regtest faucet"));
-    let key = key.expect("this hash is below the group order");
-    let hash = key.public_key().pubkey_hash();
-    (key, hash)
+/// The faucet's secret key, and the hash of its public key.
+pub(super) struct FaucetKey {
+    pub(super) key: SecretKey,
+    pub(super) payout: PubkeyHash,
+}
+
+/// The key is public knowledge, which is harmless on regtest.
+pub(super) static FAUCET: LazyLock<FaucetKey> = LazyLock::new(|| {
+    let key = SecretKey::from_bytes(&sha256d(b"Quarry regtest faucet"))
+        .expect("this hash is below the group order");
+    let payout = key.public_key().pubkey_hash();
+    FaucetKey { key, payout }
 });
 
 /// Returns the public key hash that funds the faucet.
 pub fn faucet_payout() -> PubkeyHash {
-    FAUCET.1
+    FAUCET.payout
 }
 
 /// An unspent output of the faucet.
@@ -47,8 +55,7 @@ impl Regtest {
         amount: Amount,
         dating: Dating,
     ) -> Result<(Txid, BlockId), RegtestError> {
-        let _turn = self.take_turn();
-        let (key, payout) = &*FAUCET;
+        let _operation = self.lock_operation();
         let total = Amount::checked_sum(recipients.iter().map(|_| amount)).unwrap_or(Amount::MAX);
         for _ in 0..MAX_RACES {
             let tip = self.chain.reader().tip();
@@ -56,21 +63,22 @@ impl Regtest {
             if self.chain.reader().tip().hash != tip.hash {
                 continue;
             }
-            let missing = self.blocks_until_funded(&coins, total, tip.height + 1)?;
-            if missing > 0 {
-                self.refill(missing, dating)?;
+
+            let next_height = tip.height + 1;
+            let missing_blocks = self.blocks_until_funded(&coins, total, next_height)?;
+            if missing_blocks > 0 {
+                self.refill(missing_blocks, dating)?;
                 continue;
             }
-            coins.retain(|coin| coin.mature_at <= tip.height + 1);
-            let (coins, change) = select(coins, total);
-            let inputs: Vec<_> = coins.iter().map(|coin| (coin.outpoint, key.clone())).collect();
-            let mut outputs: Vec<_> = recipients.iter().map(|to| output(to, amount)).collect();
-            outputs.extend((change > Amount::ZERO).then(|| output(payout, change)));
-            let entry = zero_fee_entry(Arc::new(signed(&inputs, outputs, 0)));
+
+            coins.retain(|coin| coin.mature_at <= next_height);
+            let (coins, change) = select_coins(coins, total);
+            let entry = zero_fee_entry(Arc::new(payment(&coins, recipients, amount, change)));
             let txid = entry.txid;
-            if let (block, true) = self.mine_on(tip.hash, vec![entry], *payout, self.chain.now())? {
+            let block = self.mine_on(tip.hash, vec![entry], faucet_payout(), self.chain.now())?;
+            if block.is_tip {
                 self.chain.sync_blocking()?;
-                return Ok((txid, block));
+                return Ok((txid, block.id));
             }
         }
         Err(RegtestError::Outpaced)
@@ -81,19 +89,22 @@ impl Regtest {
     fn faucet_coins(&self) -> Result<Vec<FaucetCoin>, RegtestError> {
         let reader = self.chain.reader();
         // Once the subsidy has ended, every automatic block adds a coin without value.
-        let all: Vec<_> = reader
+        let confirmed: Vec<_> = reader
             .each_address_coin(&faucet_payout())
             .filter_ok(|(_, coin)| coin.value > Amount::ZERO)
             .try_collect()
-            .map_err(database)?;
+            .map_err(database_error)?;
+
         let mut pending = self.mempool.dropped_blocking();
         let unconfirmed = self.mempool.address_transactions_blocking(faucet_payout());
         pending.extend(unconfirmed.into_iter().map(|(_, tx)| tx));
-        let inputs = pending.iter().flat_map(|tx| &tx.inputs);
-        let spent: HashSet<OutPoint> = inputs.map(|input| input.previous_output).collect();
+        let spent: HashSet<OutPoint> =
+            pending.iter().flat_map(|tx| &tx.inputs).map(|input| input.previous_output).collect();
+
         let maturity = reader.spec().coinbase_maturity;
-        let unspent = all.into_iter().filter(|(outpoint, _)| !spent.contains(outpoint));
-        let mut coins: Vec<_> = unspent
+        let mut coins: Vec<_> = confirmed
+            .into_iter()
+            .filter(|(outpoint, _)| !spent.contains(outpoint))
             .map(|(outpoint, coin)| FaucetCoin {
                 outpoint,
                 value: coin.value,
@@ -105,34 +116,38 @@ impl Regtest {
         Ok(coins)
     }
 
-    /// Returns how many blocks the faucet must mine, from height `next`, to pay `wanted`.
+    /// Returns how many blocks the faucet must mine, from `next_height` on, to pay `wanted`.
     fn blocks_until_funded(
         &self,
         coins: &[FaucetCoin],
         wanted: Amount,
-        next: u32,
+        next_height: u32,
     ) -> Result<u32, RegtestError> {
         let spec = self.chain.reader().spec();
         let owned = coins.iter().map(|coin| (coin.value, coin.mature_at));
-        let future =
-            (next..).map(|height| (spec.subsidy_at(height), height + spec.coinbase_maturity));
+        let future_rewards = (next_height..)
+            .map(|height| (spec.subsidy_at(height), height + spec.coinbase_maturity))
+            .take_while(|(subsidy, _)| *subsidy > Amount::ZERO);
+
         let mut available = Amount::ZERO;
-        for (value, mature_at) in owned.chain(future.take_while(|(value, _)| *value > Amount::ZERO))
-        {
+        for (value, mature_at) in owned.chain(future_rewards) {
             available = available.checked_add(value).unwrap_or(Amount::MAX);
             if available >= wanted {
-                return Ok(mature_at.saturating_sub(next));
+                return Ok(mature_at.saturating_sub(next_height));
             }
         }
         Err(RegtestError::FaucetEmpty { wanted, available })
     }
 
+    /// Mines `count` empty blocks that pay the faucet. The block with the payment follows them.
     fn refill(&self, count: u32, dating: Dating) -> Result<(), RegtestError> {
         let options =
             GenerateOptions { more: 1, dating, ..GenerateOptions::new(faucet_payout(), count) };
         let chain = self.chain.clone();
         let clock: Clock = Arc::new(move || chain.now());
-        generate_blocking(&self.chain, None, &options, &clock, &AtomicBool::new(false))?;
+        let mempool = None;
+        let cancel = AtomicBool::new(false);
+        generate_blocking(&self.chain, mempool, &options, &clock, &cancel)?;
         Ok(())
     }
 }
@@ -141,17 +156,36 @@ impl Regtest {
 ///
 /// The oldest sufficient coin is preferred to the change of a recent payment, so that dropping one
 /// payment in a reorg does not drop the later ones.
-fn select(mut coins: Vec<FaucetCoin>, wanted: Amount) -> (Vec<FaucetCoin>, Amount) {
+fn select_coins(mut coins: Vec<FaucetCoin>, wanted: Amount) -> (Vec<FaucetCoin>, Amount) {
     coins.sort_by_key(|coin| (Reverse(coin.value.min(wanted)), coin.height));
+    let mut selected = Vec::new();
     let mut missing = wanted;
     let mut change = Amount::ZERO;
-    coins.retain(|coin| {
-        let is_needed = missing > Amount::ZERO;
-        if is_needed {
-            change = coin.value.checked_sub(missing).unwrap_or_default();
-            missing = missing.checked_sub(coin.value).unwrap_or_default();
+    for coin in coins {
+        if missing == Amount::ZERO {
+            break;
         }
-        is_needed
-    });
-    (coins, change)
+        change = coin.value.checked_sub(missing).unwrap_or_default();
+        missing = missing.checked_sub(coin.value).unwrap_or_default();
+        selected.push(coin);
+    }
+    (selected, change)
+}
+
+/// Builds the transaction that spends `coins`, pays `amount` to each recipient and returns `change`
+/// to the faucet.
+fn payment(
+    coins: &[FaucetCoin],
+    recipients: &[PubkeyHash],
+    amount: Amount,
+    change: Amount,
+) -> Transaction {
+    let inputs: Vec<_> = coins.iter().map(|coin| (coin.outpoint, FAUCET.key.clone())).collect();
+    let mut outputs: Vec<_> =
+        recipients.iter().map(|recipient| p2pkh_output(recipient, amount)).collect();
+    if change > Amount::ZERO {
+        outputs.push(p2pkh_output(&FAUCET.payout, change));
+    }
+    let lock_time = 0;
+    signed_transaction(&inputs, outputs, lock_time)
 }

@@ -15,8 +15,6 @@ mod reorg;
 use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-pub use auto::AutoMining;
-pub use faucet::faucet_payout;
 use quarry_chain::{BlockAccepted, ChainHandle, SubmitError};
 use quarry_core::keys::{SecretKey, SighashCache, signed_script};
 use quarry_core::primitives::{
@@ -25,13 +23,16 @@ use quarry_core::primitives::{
 use quarry_core::sha256d::{NonceRange, NonceScanner};
 use quarry_core::util::sync::lock;
 use quarry_mempool::{MempoolHandle, TemplateTx};
-pub use reorg::ReorgChanges;
 use tokio::sync::watch;
 
 use super::generate::GenerateError;
 use super::template::{Template, TemplateError};
 
-/// How often an operation continues after other miners' blocks got in its way.
+pub use auto::AutoMining;
+pub use faucet::faucet_payout;
+pub use reorg::ReorgChanges;
+
+/// Maximum attempts of an operation whose blocks other miners keep making stale.
 const MAX_RACES: usize = 100;
 
 /// A failure of a regtest tool.
@@ -90,17 +91,18 @@ pub enum RegtestError {
     Submit(#[from] SubmitError),
 }
 
-fn database(error: impl ToString) -> RegtestError {
+fn database_error(error: impl ToString) -> RegtestError {
     RegtestError::Database(error.to_string())
 }
 
 /// State that all users of the tools share.
+///
 /// Its locks ignore poisoning, because no update has steps that depend on each other.
 #[derive(Debug, Default)]
 pub(super) struct RegtestState {
     pub(super) settings: watch::Sender<AutoMining>,
     /// Held for a whole operation, so that the tools do not race each other.
-    turn: Mutex<()>,
+    operation: Mutex<()>,
     /// The mempool transactions that a reorg returned, which automatic blocks leave out.
     held: Mutex<HashSet<Txid>>,
     /// The latest transactions that reorgs dropped, newest first.
@@ -108,7 +110,7 @@ pub(super) struct RegtestState {
 }
 
 impl RegtestState {
-    /// Applies `settings`, which then cover the transactions that a reorg returned, too.
+    /// Applies `settings`, and releases the held transactions so that automatic blocks include them.
     pub(super) fn set_auto_mining(&self, settings: AutoMining) {
         lock(&self.held).clear();
         self.settings.send_replace(settings);
@@ -130,17 +132,24 @@ pub struct BlockId {
     pub height: u32,
 }
 
+/// The result of [`Regtest::mine_on`].
+struct MinedBlock {
+    id: BlockId,
+    /// Whether the block became the tip.
+    is_tip: bool,
+}
+
 impl Regtest {
-    fn take_turn(&self) -> MutexGuard<'_, ()> {
-        lock(&self.state.turn)
+    fn lock_operation(&self) -> MutexGuard<'_, ()> {
+        lock(&self.state.operation)
     }
 
     fn is_confirmed(&self, txid: &Txid) -> Result<bool, RegtestError> {
-        let found = self.chain.reader().transaction(txid);
-        Ok(found.map_err(database)?.is_some())
+        let confirmed = self.chain.reader().transaction(txid).map_err(database_error)?;
+        Ok(confirmed.is_some())
     }
 
-    /// Mines a block on any known `parent`, and returns it and whether it is on the active chain.
+    /// Mines a block on any known `parent`, and submits it.
     /// The caller must finish with [`ChainHandle::sync_blocking`].
     fn mine_on(
         &self,
@@ -148,40 +157,47 @@ impl Regtest {
         transactions: Vec<TemplateTx>,
         payout: PubkeyHash,
         time: u64,
-    ) -> Result<(BlockId, bool), RegtestError> {
-        let context = self.chain.parent_context(&parent);
-        let context = context.ok_or(SubmitError::UnknownParent(parent))?;
+    ) -> Result<MinedBlock, RegtestError> {
+        let context =
+            self.chain.parent_context(&parent).ok_or(SubmitError::UnknownParent(parent))?;
         let template =
             Template::assemble(self.chain.reader().spec(), context, transactions, payout, time)?;
+
         // The random extra nonce makes the block differ from one that it replaces.
         let extra_nonce =
             getrandom::u64().map_err(|error| GenerateError::Random(error.to_string()))?;
         let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
-        let header = scanner.run(NonceRange { first: 0, count: u32::MAX });
-        let header = header.expect("every second hash meets the regtest target");
+        let header = scanner
+            .run(NonceRange { first: 0, count: u32::MAX })
+            .expect("every second hash meets the regtest target");
+
         let block = template.solved(extra_nonce, header);
         let id = BlockId { hash: block.hash(), height: template.height() };
         let accepted = self.chain.submit_prepared_blocking(block.defer_sync())?;
-        Ok((id, matches!(accepted, BlockAccepted::NewTip { .. })))
+        Ok(MinedBlock { id, is_tip: matches!(accepted, BlockAccepted::NewTip { .. }) })
     }
 }
 
-fn output(to: &PubkeyHash, value: Amount) -> TxOut {
-    TxOut { value: value.into(), script_pubkey: Script::p2pkh(to) }
+fn p2pkh_output(recipient: &PubkeyHash, value: Amount) -> TxOut {
+    TxOut { value: value.into(), script_pubkey: Script::p2pkh(recipient) }
 }
 
 /// Builds a signed transaction. Its inputs are final, so `lock_time` only changes the txid.
-fn signed(inputs: &[(OutPoint, SecretKey)], outputs: Vec<TxOut>, lock_time: u32) -> Transaction {
-    let input = |(coin, _): &(OutPoint, SecretKey)| TxIn {
-        previous_output: *coin,
+fn signed_transaction(
+    inputs: &[(OutPoint, SecretKey)],
+    outputs: Vec<TxOut>,
+    lock_time: u32,
+) -> Transaction {
+    let unsigned_inputs = inputs.iter().map(|(outpoint, _)| TxIn {
+        previous_output: *outpoint,
         script_sig: Script::default(),
         sequence: SEQUENCE_FINAL,
-    };
-    let mut tx =
-        Transaction { version: 2, inputs: inputs.iter().map(input).collect(), outputs, lock_time };
-    let digests = SighashCache::new(&tx);
+    });
+    let mut tx = Transaction { version: 2, inputs: unsigned_inputs.collect(), outputs, lock_time };
+
+    let sighashes = SighashCache::new(&tx);
     for (index, (_, key)) in inputs.iter().enumerate() {
-        tx.inputs[index].script_sig = signed_script(&digests, index, key);
+        tx.inputs[index].script_sig = signed_script(&sighashes, index, key);
     }
     tx
 }

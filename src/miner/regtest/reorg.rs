@@ -11,7 +11,7 @@ use quarry_core::primitives::{Block, BlockHash, Encode, Transaction, Txid};
 use quarry_mempool::TemplateTx;
 
 use super::double_spend::{DoubleSpend, KeySource, Planner};
-use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, faucet_payout, lock};
+use super::{BlockId, MAX_RACES, Regtest, RegtestError, database_error, faucet_payout, lock};
 use crate::generate::zero_fee_entry;
 
 /// Number of dropped transactions that are remembered for the explorer.
@@ -20,11 +20,11 @@ const MAX_REMEMBERED: usize = 1000;
 /// The transactions that [`Regtest::reorg`] does not mine again.
 #[derive(Debug)]
 pub struct ReorgChanges {
-    /// These stay out of the mempool until they are submitted by hand.
+    /// Transactions that stay out of the mempool until they are submitted manually.
     pub drop: Vec<Txid>,
-    /// A conflicting transaction confirms in place of each of these.
+    /// Transactions that are each replaced by a confirmed, conflicting transaction.
     pub double_spend: Vec<Txid>,
-    /// These return to the mempool.
+    /// Transactions that return to the mempool.
     pub unconfirm: Vec<Txid>,
 }
 
@@ -33,9 +33,9 @@ pub struct ReorgChanges {
 pub struct Reorg {
     /// The last block common to both branches.
     fork: BlockId,
-    /// Highest first.
+    /// The blocks of the old branch, highest first.
     disconnected: Vec<BlockId>,
-    /// Lowest first.
+    /// The blocks of the new branch, lowest first.
     connected: Vec<BlockId>,
     /// Transactions that left the chain without a replacement: the requested ones, and those that
     /// spend from a transaction that left.
@@ -47,69 +47,87 @@ pub struct Reorg {
     unconfirmed: Vec<Txid>,
 }
 
+/// A validated plan for a reorg.
+struct Plan {
+    /// The transactions of [`ReorgChanges::drop`].
+    to_drop: Vec<Arc<Transaction>>,
+    double_spends: Vec<DoubleSpend>,
+    branch: Branch,
+}
+
+/// A block of the new branch that is yet to be mined.
+struct PlannedBlock {
+    /// The timestamp, in Unix seconds.
+    time: u64,
+    transactions: Vec<TemplateTx>,
+}
+
 /// The contents of the new branch.
 #[derive(Default)]
 struct Branch {
-    /// Timestamp and transactions of each block, lowest first.
-    blocks: Vec<(u64, Vec<TemplateTx>)>,
+    /// The blocks, lowest first.
+    blocks: Vec<PlannedBlock>,
     /// Transactions of the old branch that are neither in the new one nor in the mempool.
     removed: HashSet<Txid>,
+    /// Transactions that leave the chain without a replacement.
     dropped: Vec<Arc<Transaction>>,
     /// Transactions that return to the mempool, parents first.
     returned: Vec<Arc<Transaction>>,
 }
 
 impl Branch {
-    /// Replaces `old` block by block. The replacements of unconfirmed transactions go into a
+    /// Replaces `old_blocks` block by block. The replacements of unconfirmed transactions go into a
     /// further block with the timestamp `now`.
     fn new(
-        old: Vec<Block>,
+        old_blocks: Vec<Block>,
         changes: &ReorgChanges,
         mut replacements: HashMap<Txid, Arc<Transaction>>,
         now: u64,
     ) -> Self {
-        let drops: HashSet<&Txid> = changes.drop.iter().collect();
-        let mut returned: HashSet<Txid> = changes.unconfirm.iter().copied().collect();
+        let to_drop: HashSet<&Txid> = changes.drop.iter().collect();
+        let mut to_return: HashSet<Txid> = changes.unconfirm.iter().copied().collect();
         let mut branch = Self::default();
-        for block in old {
-            let mut kept = Vec::new();
-            for tx in block.transactions {
-                let (txid, is_coinbase) = (tx.txid(), tx.is_coinbase());
+        for block in old_blocks {
+            let mut transactions = Vec::new();
+            for original in block.transactions {
+                let txid = original.txid();
+                let is_coinbase = original.is_coinbase();
                 let replacement = replacements.remove(&txid);
                 let is_replaced = replacement.is_some();
-                let tx = replacement.unwrap_or_else(|| Arc::new(tx));
-                let is_dropped = drops.contains(&txid) || spends(&tx, &branch.removed);
+                let tx = replacement.unwrap_or_else(|| Arc::new(original));
+
+                let is_dropped = to_drop.contains(&txid) || spends_from(&tx, &branch.removed);
                 if is_coinbase || is_replaced || is_dropped {
                     branch.removed.insert(txid);
                 }
                 if is_dropped {
                     branch.dropped.push(tx);
-                } else if returned.contains(&txid) || spends(&tx, &returned) {
-                    returned.insert(txid);
+                } else if to_return.contains(&txid) || spends_from(&tx, &to_return) {
+                    to_return.insert(txid);
                     branch.returned.push(tx);
                 } else if !is_coinbase {
-                    kept.push(zero_fee_entry(tx));
+                    transactions.push(zero_fee_entry(tx));
                 }
             }
-            branch.blocks.push((block.header.time.into(), kept));
+            branch.blocks.push(PlannedBlock { time: block.header.time.into(), transactions });
         }
-        let rest = replacements
+
+        let transactions = replacements
             .into_values()
-            .filter(|tx| !spends(tx, &branch.removed) && !spends(tx, &returned));
-        let last = (now, rest.map(zero_fee_entry).collect());
-        branch.blocks.push(last);
+            .filter(|tx| !spends_from(tx, &branch.removed) && !spends_from(tx, &to_return))
+            .map(zero_fee_entry)
+            .collect();
+        branch.blocks.push(PlannedBlock { time: now, transactions });
         branch
     }
 
     fn contains(&self, txid: &Txid) -> bool {
-        let mut all = self.blocks.iter().flat_map(|(_, transactions)| transactions);
-        all.any(|tx| tx.txid == *txid)
+        self.blocks.iter().flat_map(|block| &block.transactions).any(|tx| tx.txid == *txid)
     }
 }
 
-fn spends(tx: &Transaction, parents: &HashSet<Txid>) -> bool {
-    let mut inputs = tx.inputs.iter();
-    inputs.any(|input| parents.contains(&input.previous_output.txid))
+fn spends_from(tx: &Transaction, parents: &HashSet<Txid>) -> bool {
+    tx.inputs.iter().any(|input| parents.contains(&input.previous_output.txid))
 }
 
 impl Regtest {
@@ -121,68 +139,94 @@ impl Regtest {
         changes: &ReorgChanges,
         keys: KeySource<'_>,
     ) -> Result<Reorg, RegtestError> {
-        let _turn = self.take_turn();
+        let _operation = self.lock_operation();
         let tip = self.chain.reader().tip();
-        let height = tip.height;
-        if !(1..=height).contains(&depth) {
-            return Err(RegtestError::Depth { depth, height });
+        if !(1..=tip.height).contains(&depth) {
+            return Err(RegtestError::Depth { depth, height: tip.height });
         }
-        let (fork_hash, old) = self.blocks_below(tip.hash, depth)?;
-        let fork = BlockId { hash: fork_hash, height: height - depth };
-        let old_ids = old.iter().zip(fork.height + 1..height + 1);
-        let old_ids = old_ids.map(|(block, height)| BlockId { hash: block.hash(), height });
-        let mut disconnected: Vec<_> = old_ids.rev().collect();
 
-        let mut planner = Planner::new(self, keys, fork.height, height);
-        let to_drop = changes.drop.iter().map(|txid| planner.droppable(txid));
-        let to_drop = to_drop.collect::<Result<Vec<_>, _>>()?;
-        for txid in &changes.unconfirm {
-            planner.droppable(txid)?;
-        }
-        let double_spends = changes.double_spend.iter();
-        let double_spends = double_spends.map(|txid| planner.double_spend(*txid));
-        let double_spends = double_spends.collect::<Result<Vec<_>, _>>()?;
-        let branch = Branch::new(old, changes, planner.into_replacements(), self.chain.now());
-        let mut to_return = changes.unconfirm.iter();
-        if let Some(lost) = to_return.find(|txid| branch.removed.contains(txid)) {
-            return Err(RegtestError::CannotReturn(*lost));
-        }
-        if let Some(lost) = double_spends.iter().find(|one| !branch.contains(&one.replacement)) {
-            return Err(RegtestError::AlsoDropped(lost.txid));
-        }
+        let (fork_hash, old_blocks) = self.blocks_below(tip.hash, depth)?;
+        let fork = BlockId { hash: fork_hash, height: tip.height - depth };
+        let mut disconnected: Vec<BlockId> = (fork.height + 1..)
+            .zip(&old_blocks)
+            .map(|(height, block)| BlockId { hash: block.hash(), height })
+            .collect();
+        disconnected.reverse();
+        let planner = Planner::new(self, keys, fork.height, tip.height);
+        let Plan { to_drop, double_spends, branch } = self.plan(planner, old_blocks, changes)?;
 
         self.refresh_held()?;
         let mut dropped = branch.dropped;
-        // A page that the reorg's events refresh must find these already.
+        // The reorg's events refresh explorer pages, which must already find the dropped transactions.
         self.remember_dropped(&dropped);
         self.mempool.add_dropped_blocking(to_drop);
-        let connected = self.mine_branch(fork.hash, branch.blocks, &mut disconnected);
-        if connected.is_err() {
-            self.mempool.remove_dropped_blocking(changes.drop.clone());
-        }
-        let connected = connected?;
+        let connected = match self.mine_branch(fork.hash, branch.blocks, &mut disconnected) {
+            Ok(connected) => connected,
+            Err(error) => {
+                self.mempool.remove_dropped_blocking(changes.drop.clone());
+                return Err(error);
+            }
+        };
+
         let (unconfirmed, rejected) = self.hold(branch.returned)?;
         self.remember_dropped(&rejected);
         dropped.extend(rejected);
-        let hex = dropped.iter().map(|tx| hex::encode(tx.to_bytes()));
         Ok(Reorg {
             fork,
             disconnected,
             connected,
             dropped: dropped.iter().map(|tx| tx.txid()).collect(),
-            dropped_hex: hex.collect(),
+            dropped_hex: dropped.iter().map(|tx| hex::encode(tx.to_bytes())).collect(),
             double_spends,
             unconfirmed,
         })
     }
 
+    /// Checks that `changes` are possible and compatible, and plans the branch that replaces
+    /// `old_blocks`. Changes neither the chain nor the mempool.
+    fn plan(
+        &self,
+        mut planner: Planner<'_>,
+        old_blocks: Vec<Block>,
+        changes: &ReorgChanges,
+    ) -> Result<Plan, RegtestError> {
+        let to_drop = changes
+            .drop
+            .iter()
+            .map(|txid| planner.droppable(txid))
+            .collect::<Result<Vec<_>, _>>()?;
+        for txid in &changes.unconfirm {
+            planner.droppable(txid)?;
+        }
+        let double_spends = changes
+            .double_spend
+            .iter()
+            .map(|txid| planner.double_spend(*txid))
+            .collect::<Result<Vec<_>, _>>()?;
+
+        let branch =
+            Branch::new(old_blocks, changes, planner.into_replacements(), self.chain.now());
+        for txid in &changes.unconfirm {
+            if branch.removed.contains(txid) {
+                return Err(RegtestError::CannotReturn(*txid));
+            }
+        }
+        for double_spend in &double_spends {
+            if !branch.contains(&double_spend.replacement) {
+                return Err(RegtestError::AlsoDropped(double_spend.txid));
+            }
+        }
+        Ok(Plan { to_drop, double_spends, branch })
+    }
+
     /// Keeps the `returned` transactions and their descendants out of automatic blocks. Returns the
-    /// IDs of those that are in the mempool, and those that its policy rejected.
+    /// txids that are in the mempool, and the transactions that its policy rejected.
     fn hold(
         &self,
         returned: Vec<Arc<Transaction>>,
     ) -> Result<(Vec<Txid>, Vec<Arc<Transaction>>), RegtestError> {
-        let (mut unconfirmed, mut rejected) = (Vec::new(), Vec::new());
+        let mut unconfirmed = Vec::new();
+        let mut rejected = Vec::new();
         for tx in returned {
             let txid = tx.txid();
             // The mempool re-adds disconnected transactions itself, unless the reorg is very deep.
@@ -212,24 +256,25 @@ impl Regtest {
     /// Returns up to `count` transactions that a reorg dropped and that have not come back, those of
     /// the latest reorg first.
     pub fn dropped(&self, count: usize) -> Result<Vec<Txid>, RegtestError> {
-        let mut found = Vec::new();
+        let mut txids = Vec::new();
         for txid in self.ever_dropped() {
-            if found.len() == count {
+            if txids.len() == count {
                 break;
             }
-            let is_absent = !found.contains(&txid) && !self.mempool.contains_blocking(txid);
+            let is_absent = !txids.contains(&txid) && !self.mempool.contains_blocking(txid);
             if is_absent && !self.is_confirmed(&txid)? {
-                found.push(txid);
+                txids.push(txid);
             }
         }
-        Ok(found)
+        Ok(txids)
     }
 
     /// Returns the transactions that reorgs are known to have dropped, even if they have come back.
     pub fn ever_dropped(&self) -> Vec<Txid> {
-        // The mempool knows only those that were named, but it keeps them across a restart.
-        let named = self.mempool.dropped_blocking();
-        let mut named: Vec<Txid> = named.iter().map(|tx| tx.txid()).collect();
+        // The mempool knows only the transactions that the user named, but it keeps them across a
+        // restart.
+        let mut named: Vec<Txid> =
+            self.mempool.dropped_blocking().iter().map(|tx| tx.txid()).collect();
         named.sort_unstable();
         let latest = lock(&self.state.dropped);
         latest.iter().copied().chain(named).collect()
@@ -243,8 +288,12 @@ impl Regtest {
     ) -> Result<(BlockHash, Vec<Block>), RegtestError> {
         let mut blocks = Vec::new();
         for _ in 0..count {
-            let block = self.chain.reader().block(&hash).map_err(database)?;
-            let block = block.ok_or(SubmitError::UnknownBlock(hash))?;
+            let block = self
+                .chain
+                .reader()
+                .block(&hash)
+                .map_err(database_error)?
+                .ok_or(SubmitError::UnknownBlock(hash))?;
             hash = block.header.prev_block;
             blocks.push(block);
         }
@@ -257,27 +306,34 @@ impl Regtest {
     fn mine_branch(
         &self,
         mut parent: BlockHash,
-        blocks: Vec<(u64, Vec<TemplateTx>)>,
+        blocks: Vec<PlannedBlock>,
         disconnected: &mut Vec<BlockId>,
     ) -> Result<Vec<BlockId>, RegtestError> {
         let reader = self.chain.reader();
-        let planned = blocks.len();
-        let empty = std::iter::repeat_with(|| (self.chain.now(), Vec::new()));
+        let planned_count = blocks.len();
+        let empty_blocks = std::iter::repeat_with(|| PlannedBlock {
+            time: self.chain.now(),
+            transactions: Vec::new(),
+        });
         let mut connected = Vec::new();
-        for (time, transactions) in blocks.into_iter().chain(empty.take(MAX_RACES)) {
+        for PlannedBlock { time, transactions } in
+            blocks.into_iter().chain(empty_blocks.take(MAX_RACES))
+        {
             while let Some(height) = disconnected.first().map(|block| block.height + 1)
                 && let Some(hash) = reader.hash_at(height)
             {
                 disconnected.insert(0, BlockId { hash, height });
             }
+
             // A test may have set the clock back since the replaced block was mined.
             let now = self.chain.now();
             let is_too_late = time > now.saturating_add(reader.spec().max_future_drift.into());
             let time = if is_too_late { now } else { time };
-            let (block, is_active) = self.mine_on(parent, transactions, faucet_payout(), time)?;
-            parent = block.hash;
-            connected.push(block);
-            if is_active && connected.len() >= planned {
+
+            let block = self.mine_on(parent, transactions, faucet_payout(), time)?;
+            parent = block.id.hash;
+            connected.push(block.id);
+            if block.is_tip && connected.len() >= planned_count {
                 self.chain.sync_blocking()?;
                 return Ok(connected);
             }
