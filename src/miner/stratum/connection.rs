@@ -8,6 +8,7 @@ use std::time::Duration;
 use quarry_core::util::{TokenBucket, log};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
@@ -36,28 +37,48 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     /// Returns stream errors, and [`io::ErrorKind::InvalidData`] if a line is too long.
     pub(super) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
-            let read = self.stream.fill_buf().await?;
-            if read.is_empty() {
+            let buffer = self.stream.fill_buf().await?;
+            if buffer.is_empty() {
                 return Ok(None);
             }
-            let end = read.iter().position(|byte| *byte == b'\n');
-            let piece = &read[..end.unwrap_or(read.len())];
+            let newline = buffer.iter().position(|byte| *byte == b'\n');
+            let piece = &buffer[..newline.unwrap_or(buffer.len())];
             if self.line.len() + piece.len() > MAX_LINE {
                 return Err(io::ErrorKind::InvalidData.into());
             }
             self.line.extend_from_slice(piece);
-            let used = piece.len() + usize::from(end.is_some());
-            self.stream.consume(used);
-            if end.is_some() {
+            let consumed = piece.len() + usize::from(newline.is_some());
+            self.stream.consume(consumed);
+            if newline.is_some() {
                 return Ok(Some(std::mem::take(&mut self.line)));
             }
         }
     }
 }
 
+/// A session that is counted in the statistics until it is dropped, including by a panic.
+struct CountedSession {
+    stats: Arc<Stats>,
+    session: Session,
+}
+
+impl CountedSession {
+    fn new(stats: Arc<Stats>, session: Session) -> Self {
+        stats.connected();
+        Self { stats, session }
+    }
+}
+
+impl Drop for CountedSession {
+    fn drop(&mut self) {
+        self.stats.disconnected(self.session.names());
+    }
+}
+
 /// Serves one connection until it closes. Passes each block that the miner finds to `submit`.
 pub(super) async fn run<F: Future<Output = ()>>(
-    (stream, from): (TcpStream, IpAddr),
+    stream: TcpStream,
+    from: IpAddr,
     context: Arc<ServerContext>,
     mut work: watch::Receiver<Option<Arc<Work>>>,
     slot: Arc<Slot>,
@@ -66,36 +87,18 @@ pub(super) async fn run<F: Future<Output = ()>>(
     // Failing to set `TCP_NODELAY` only delays responses.
     let _ = stream.set_nodelay(true);
     let latest = work.borrow_and_update().clone();
-    let mut counted = Counted::new(Arc::clone(&context.stats), context.session(latest));
+    let mut counted = CountedSession::new(Arc::clone(&context.stats), context.session(latest));
     let reason = tokio::select! {
         () = slot.close.cancelled() => "evicted, or the node is shutting down",
-        reason = event_loop((stream, from), &context, &mut counted.session, &mut work, &slot, submit) => reason,
+        reason = event_loop(stream, from, &context, &mut counted.session, &mut work, &slot, submit) => reason,
     };
     log::debug!(reason, "Stratum connection closed");
 }
 
-/// A session that is counted in the statistics until it is dropped, including by a panic.
-struct Counted {
-    stats: Arc<Stats>,
-    session: Session,
-}
-
-impl Counted {
-    fn new(stats: Arc<Stats>, session: Session) -> Self {
-        stats.connected();
-        Self { stats, session }
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        self.stats.disconnected(self.session.names());
-    }
-}
-
 /// Runs the connection's event loop and returns the reason for closing.
 async fn event_loop<F: Future<Output = ()>>(
-    (stream, from): (TcpStream, IpAddr),
+    stream: TcpStream,
+    from: IpAddr,
     context: &ServerContext,
     session: &mut Session,
     work: &mut watch::Receiver<Option<Arc<Work>>>,
@@ -106,7 +109,7 @@ async fn event_loop<F: Future<Output = ()>>(
     let mut lines = Lines::new(reader);
     let mut throttle =
         TokenBucket::new(LINE_BURST, Duration::from_secs(LINE_BURST / LINES_PER_SECOND));
-    let mut next_line = Instant::now();
+    let mut next_line_at = Instant::now();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -122,12 +125,12 @@ async fn event_loop<F: Future<Output = ()>>(
                 }
             }
             _ = ticks.tick() => session.on_tick(context.now()),
-            line = line_after(next_line, &mut lines) => match line {
+            line = line_after(next_line_at, &mut lines) => match line {
                 Ok(Some(line)) => {
                     let now = context.now();
                     let output = session.on_line(&line, now);
                     if !output.is_exempt_from_throttle() {
-                        next_line = Instant::now() + throttle.reserve(now.uptime);
+                        next_line_at = Instant::now() + throttle.reserve(now.uptime);
                     }
                     output
                 }
@@ -139,6 +142,7 @@ async fn event_loop<F: Future<Output = ()>>(
                 Err(_) => return "I/O error",
             },
         };
+
         if output.took_share() {
             slot.record_share(context.now().uptime);
         }
@@ -149,20 +153,28 @@ async fn event_loop<F: Future<Output = ()>>(
         if let Some((name, event)) = event {
             context.stats.record(&name, event, context.now());
         }
-        if let Some(found) = block {
-            submit(found).await;
+        if let Some(block) = block {
+            submit(block).await;
         }
-        if !responses.is_empty() {
-            let text = responses.join("\n") + "\n";
-            match timeout(WRITE_TIMEOUT, writer.write_all(text.as_bytes())).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => return "I/O error",
-                Err(_) => return "write timeout",
-            }
+        if let Err(reason) = write_lines(&mut writer, &responses).await {
+            return reason;
         }
         if let Some(reason) = close {
             return reason;
         }
+    }
+}
+
+/// Sends `lines` to the miner. On failure, returns the reason for closing the connection.
+async fn write_lines(writer: &mut OwnedWriteHalf, lines: &[String]) -> Result<(), &'static str> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let text = lines.join("\n") + "\n";
+    match timeout(WRITE_TIMEOUT, writer.write_all(text.as_bytes())).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(_)) => Err("I/O error"),
+        Err(_) => Err("write timeout"),
     }
 }
 
@@ -201,7 +213,7 @@ mod tests {
         let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let spec = Arc::new(ChainSpec::regtest());
             let session = Session::new(spec, payouts, [0; 4], None, now);
-            let mut counted = Counted::new(held, session);
+            let mut counted = CountedSession::new(held, session);
             let line = br#"{"id":1,"method":"mining.authorize","params":["rig","x"]}"#;
             let (name, joined) =
                 counted.session.on_line(line, now).event.expect("the worker is authorized");

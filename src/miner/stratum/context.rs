@@ -14,6 +14,25 @@ use super::payout::Payouts;
 use super::session::{Now, Session};
 use super::stats::Stats;
 
+/// Maximum number of rejections logged per hour.
+const LOGGED_REJECTIONS_PER_HOUR: u32 = 60;
+
+/// Limits the log lines about rejected miners.
+pub(super) struct RejectionLog {
+    limiter: LogLimiter,
+    /// The last logged address and reason. A miner that retries repeats its rejection.
+    last_message: String,
+}
+
+impl Default for RejectionLog {
+    fn default() -> Self {
+        Self {
+            limiter: LogLimiter::new("rejected miners", LOGGED_REJECTIONS_PER_HOUR),
+            last_message: String::new(),
+        }
+    }
+}
+
 /// State shared by all connections: the clock, extra nonce allocation and statistics.
 pub(super) struct ServerContext {
     pub(super) spec: Arc<ChainSpec>,
@@ -22,8 +41,7 @@ pub(super) struct ServerContext {
     pub(super) payouts: Payouts,
     pub(super) next_extra_nonce: AtomicU32,
     pub(super) stats: Arc<Stats>,
-    /// With the latest logged rejection, which a miner in a retry loop repeats.
-    pub(super) rejections: Mutex<(LogLimiter, String)>,
+    pub(super) rejections: Mutex<RejectionLog>,
 }
 
 impl ServerContext {
@@ -33,9 +51,12 @@ impl ServerContext {
 
     /// Logs why a miner is rejected, because common miners do not show that.
     pub(super) fn log_rejection(&self, from: IpAddr, reason: &str) {
-        let ((limiter, latest), text) = (&mut *lock(&self.rejections), format!("{from} {reason}"));
-        if *latest != text && limiter.allows(millis(self.started.elapsed())) {
-            *latest = text;
+        let message = format!("{from} {reason}");
+        let mut rejections = lock(&self.rejections);
+        if rejections.last_message != message
+            && rejections.limiter.allows(millis(self.started.elapsed()))
+        {
+            rejections.last_message = message;
             log::warn!(%from, reason, "rejected a Stratum miner or its request");
         }
     }
@@ -52,8 +73,8 @@ impl ServerContext {
 /// counters never reach, so external miners and CPU threads paying the same address hash different
 /// headers.
 const fn extra_nonce1(number: u32) -> [u8; EXTRA_NONCE1_LEN] {
-    let [_, a, b, c] = number.to_be_bytes();
-    [a, b, 0xff, c]
+    let [_, high, middle, low] = number.to_be_bytes();
+    [high, middle, 0xff, low]
 }
 
 #[cfg(test)]

@@ -7,19 +7,19 @@
 use quarry_core::primitives::{BlockHash, Target};
 
 /// The target of difficulty 1.
-const TARGET_ONE: [u8; 32] = {
+const TARGET_AT_DIFFICULTY_ONE: [u8; 32] = {
     let mut bytes = [0; 32];
     bytes[4] = 0xff;
     bytes[5] = 0xff;
     bytes
 };
 /// Expected number of hashes per share at difficulty 1.
-const HASHES_OF_ONE: f64 = 4_294_967_296.0;
+const HASHES_AT_DIFFICULTY_ONE: f64 = 4_294_967_296.0;
 /// Number of mantissa bits in an `f64`.
 const FRACTION_BITS: i32 = 52;
 /// Factor that keeps a share difficulty slightly below the block difficulty. Miners compute the
 /// target with less precision and could otherwise miss a block.
-const BELOW_BLOCK: f64 = 1.0 - 1.0 / 1_048_576.0;
+const BELOW_BLOCK_FACTOR: f64 = 1.0 - 1.0 / 1_048_576.0;
 
 /// A share's difficulty.
 ///
@@ -30,7 +30,7 @@ pub(super) struct Difficulty(f64);
 
 impl Difficulty {
     /// The lowest difficulty, at which nearly every hash is a share.
-    pub(super) const MIN: Self = Self(1.0 / HASHES_OF_ONE);
+    pub(super) const MIN: Self = Self(1.0 / HASHES_AT_DIFFICULTY_ONE);
     /// The highest difficulty, about 2^92 hashes per share and more than any miner needs.
     pub(super) const MAX: Self = Self(1e18);
     /// Initial difficulty if the miner requests none. A share takes one CPU thread about two
@@ -41,14 +41,18 @@ impl Difficulty {
     /// Until a miner's rate is known, easy blocks do not pull its difficulty below this.
     pub(super) const SLOW_CPU: Self = Self(1.0 / 16_384.0);
 
+    fn clamped(value: f64) -> Self {
+        Self(value.clamp(Self::MIN.0, Self::MAX.0))
+    }
+
     /// Clamps `value` to the valid range. Returns `None` unless it is finite and positive.
     pub(super) fn new(value: f64) -> Option<Self> {
-        (value.is_finite() && value > 0.0).then(|| Self(value.clamp(Self::MIN.0, Self::MAX.0)))
+        (value.is_finite() && value > 0.0).then(|| Self::clamped(value))
     }
 
     /// Returns the difficulty of `target`.
     pub(super) fn of(target: &Target) -> Self {
-        Self(target.difficulty().clamp(Self::MIN.0, Self::MAX.0))
+        Self::clamped(target.difficulty())
     }
 
     /// Returns the highest difficulty that `hash` satisfies.
@@ -60,7 +64,7 @@ impl Difficulty {
 
     /// Returns a difficulty at which every hash that meets the block `target` is also a share.
     pub(super) fn not_above_block(target: &Target) -> Self {
-        Self((target.difficulty() * BELOW_BLOCK).clamp(Self::MIN.0, Self::MAX.0)).round_down()
+        Self::clamped(target.difficulty() * BELOW_BLOCK_FACTOR).round_down()
     }
 
     /// Rounds down to an integer, leaving values below 1 unchanged.
@@ -92,13 +96,13 @@ impl Difficulty {
 
     /// Returns the expected number of hashes per share.
     pub(super) fn hashes(self) -> f64 {
-        self.0 * HASHES_OF_ONE
+        self.0 * HASHES_AT_DIFFICULTY_ONE
     }
 
     /// Returns the difficulty whose shares take `hashes` hashes on average, clamped to the valid
     /// range.
     pub(super) fn of_hashes(hashes: f64) -> Option<Self> {
-        Self::new(hashes / HASHES_OF_ONE)
+        Self::new(hashes / HASHES_AT_DIFFICULTY_ONE)
     }
 
     /// Returns the share target for this difficulty.
@@ -111,7 +115,7 @@ impl Difficulty {
         let factor = (inverse * 2_f64.powi(shift)) as u64;
         let shift = u32::try_from(shift).unwrap_or(0);
         let limit = Target::from_be_bytes([0xff; 32]);
-        Target::from_be_bytes(TARGET_ONE).scale(factor, shift, limit)
+        Target::from_be_bytes(TARGET_AT_DIFFICULTY_ONE).scale(factor, shift, limit)
     }
 }
 

@@ -6,10 +6,13 @@ use std::time::Duration;
 use quarry_core::consensus::{ChainSpec, ParentContext};
 use quarry_core::primitives::{Block, BlockHash, CompactTarget, PubkeyHash};
 
-use super::jobs::Work;
+use super::jobs::{EXTRA_NONCE1_LEN, Work};
 use super::payout::Payouts;
 use super::session::{Now, Session, SessionOutput};
 use crate::template::Template;
+
+/// An arbitrary `extranonce1` for the session.
+const EXTRA_NONCE1: [u8; EXTRA_NONCE1_LEN] = [1, 2, 3, 4];
 
 /// A Stratum session driven directly by a fuzz target.
 #[derive(Debug)]
@@ -47,8 +50,9 @@ impl SessionHarness {
             median_time_past: spec.genesis.time,
         };
         let spec = Arc::new(spec);
+        let work = None;
         Self {
-            session: Session::new(Arc::clone(&spec), payouts, [1, 2, 3, 4], None, now),
+            session: Session::new(Arc::clone(&spec), payouts, EXTRA_NONCE1, work, now),
             spec,
             parent,
             now,
@@ -76,8 +80,8 @@ impl SessionHarness {
     pub fn work(&mut self, tip: u8, urgent: bool) -> SessionReply {
         let mut parent = self.parent;
         parent.hash = BlockHash::from_bytes([tip; 32]);
-        let nobody = PubkeyHash::ZERO;
-        let template = Template::assemble(&self.spec, parent, Vec::new(), nobody, self.now.unix);
+        let payout = PubkeyHash::ZERO;
+        let template = Template::assemble(&self.spec, parent, Vec::new(), payout, self.now.unix);
         // After 2106 no template can be built, so the session gets no work.
         let work = template.ok().map(|template| Arc::new(Work { template, urgent }));
         self.session.on_work(work, self.now).into()
@@ -94,7 +98,7 @@ impl From<SessionOutput> for SessionReply {
         let took_share = output.took_share();
         Self {
             lines: output.lines,
-            block: output.block.map(|found| Block::clone(found.block.block())),
+            block: output.block.map(|solved| Block::clone(solved.block.block())),
             took_share,
             closed: output.close,
         }

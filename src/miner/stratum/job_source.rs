@@ -70,19 +70,21 @@ impl Miners for JobSource {
 
 impl JobSource {
     pub(super) fn into_updater(self) -> TemplateUpdater<Self> {
-        let (chain, mempool) = (self.chain.reader().clone(), self.mempool.clone());
+        let chain = self.chain.reader().clone();
+        let mempool = self.mempool.clone();
         let clock = Arc::clone(&self.clock);
         TemplateUpdater::new(self, chain, mempool, clock)
     }
 
-    /// `rejected` has the tips on which a block with mempool transactions was rejected.
+    /// Publishes work until cancelled. `rejected` receives the parent of each mined block that the
+    /// chain rejected as invalid.
     pub(super) async fn run(
         self,
         mut rejected: mpsc::Receiver<BlockHash>,
         cancel: CancellationToken,
     ) {
-        let (mut tip_changes, mut enabled) =
-            (self.chain.events().tip_changes(), self.enabled.clone());
+        let mut tip_changes = self.chain.events().tip_changes();
+        let mut enabled = self.enabled.clone();
         let mut templates = self.into_updater();
         // The ticks restart after each step that can publish a job. On a fixed schedule, a job would
         // be just short of the fee interval at its tick, and transactions would wait for the next.

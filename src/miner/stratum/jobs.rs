@@ -66,7 +66,7 @@ struct Job {
 pub(super) struct Jobs {
     current: TipJobs,
     previous: TipJobs,
-    next: u32,
+    next_number: u32,
 }
 
 /// A connection's recent jobs on one parent block.
@@ -84,8 +84,7 @@ impl Jobs {
     /// the limit is reached, and all jobs from before the previous tip. `now` is Unix time in
     /// seconds.
     ///
-    /// Each job gets a later timestamp than the previous one where possible, so that the miner does
-    /// not repeat headers. Resending the same work never sets `clean_jobs`.
+    /// Resending the same work never sets `clean_jobs`.
     pub(super) fn add(
         &mut self,
         spec: &ChainSpec,
@@ -103,30 +102,20 @@ impl Jobs {
         if jobs.len() == MAX_JOBS {
             jobs.pop_front();
         }
+
         let latest = jobs.back();
-        let is_again = latest.is_some_and(|job| Arc::ptr_eq(&job.work, work));
-        let clean = !is_again && (work.urgent || jobs.is_empty());
-        let before = latest.map(|job| job.time);
-        // Cap the timestamp at the last one valid for this target; new work is published after
-        // that.
-        let last = *template.times(spec).end();
-        let drift = now.saturating_add(spec.max_future_drift.into());
-        let most = u32::try_from(drift).unwrap_or(last).min(last);
-        let now = u32::try_from(now).unwrap_or(last);
-        // Ignore the previous job's timestamp if it is out of range because the clock was set back.
-        let later = before.filter(|time| *time <= most);
-        let later = later.map_or(0, |time| time.saturating_add(1));
-        let time = now.max(later).min(most).max(template.time());
+        let is_resent = latest.is_some_and(|job| Arc::ptr_eq(&job.work, work));
+        let clean_jobs = !is_resent && (work.urgent || jobs.is_empty());
         let job = Job {
-            number: self.next,
-            time,
+            number: self.next_number,
+            time: job_time(spec, template, latest.map(|job| job.time), now),
             work: Arc::clone(work),
             coinbase: Coinbase::new(template.height(), template.reward(), payout),
             difficulty,
             target: difficulty.target().max(*template.target()),
         };
-        self.next = self.next.wrapping_add(1);
-        let params = job.notify(clean);
+        self.next_number = self.next_number.wrapping_add(1);
+        let params = job.notify_params(clean_jobs);
         jobs.push_back(job);
         params
     }
@@ -142,11 +131,14 @@ impl Jobs {
             let (hash, share) = job.validate(rules, submission, now)?;
             return self.current.record(hash, share);
         }
-        let job = self.previous.job(submission);
-        match job.map(|job| job.validate(rules, submission, now)) {
-            Some(Ok((hash, share))) if share.block.is_some() => self.previous.record(hash, share),
-            _ => Err(Rejection::new(Code::Stale, "Job not found (stale)")),
+        // A share for the previous tip counts only if it solves a block.
+        if let Some(job) = self.previous.job(submission)
+            && let Ok((hash, share)) = job.validate(rules, submission, now)
+            && share.block.is_some()
+        {
+            return self.previous.record(hash, share);
         }
+        Err(Rejection::new(Code::Stale, "Job not found (stale)"))
     }
 }
 
@@ -175,7 +167,7 @@ impl TipJobs {
 
 impl Job {
     /// Returns the parameters of `mining.notify`.
-    fn notify(&self, clean: bool) -> Value {
+    fn notify_params(&self, clean_jobs: bool) -> Value {
         let template = &self.work.template;
         // Stratum sends the previous block hash with the bytes of each 32-bit word reversed.
         let mut previous = template.parent().to_bytes();
@@ -190,7 +182,7 @@ impl Job {
             format!("{:08x}", template.version()),
             template.bits().to_string(),
             format!("{:08x}", self.time),
-            clean,
+            clean_jobs,
         ])
     }
 
@@ -203,28 +195,13 @@ impl Job {
         now: u64,
     ) -> Result<(BlockHash, Share), Rejection> {
         let template = &self.work.template;
-        let bits = submission.version_bits.unwrap_or(0);
-        if bits & !rules.version_mask != 0 {
-            let message = format!(
-                "version bits {bits:08x} are outside the negotiated mask {:08x}",
-                rules.version_mask
-            );
-            return Err(Rejection::new(Code::Other, message));
-        }
-        let times = template.times(&rules.spec);
-        let drift = now.saturating_add(rules.spec.max_future_drift.into());
-        if !times.contains(&submission.time) || u64::from(submission.time) > drift {
-            let last = drift.min(u64::from(*times.end()));
-            let message = format!(
-                "ntime {:08x} is out of range: {:08x} to {last:08x}",
-                submission.time,
-                times.start()
-            );
-            return Err(Rejection::new(Code::Other, message));
-        }
+        let version_bits = submission.version_bits.unwrap_or(0);
+        check_version_bits(version_bits, rules.version_mask)?;
+        check_time(&rules.spec, template, submission.time, now)?;
+
         let extra_nonce = extra_nonce(rules.extra_nonce1, submission.extra_nonce2);
         let header = BlockHeader {
-            version: roll(template.version(), bits, rules.version_mask),
+            version: roll_version(template.version(), version_bits, rules.version_mask),
             time: submission.time,
             nonce: submission.nonce,
             ..template.header_over(&self.coinbase.encode(extra_nonce))
@@ -239,6 +216,7 @@ impl Job {
             );
             return Err(Rejection::new(Code::LowDifficulty, message));
         }
+
         let is_block = template.target().is_met_by(&hash);
         // A block that misses the share target is credited at the lower block difficulty.
         let difficulty = if self.difficulty.target().is_met_by(&hash) {
@@ -248,22 +226,64 @@ impl Job {
         };
         let block =
             is_block.then(|| template.solved_with(header, self.coinbase.transaction(extra_nonce)));
-        let share = Share { difficulty, reached, block };
-        Ok((hash, share))
+        Ok((hash, Share { difficulty, reached, block }))
     }
 }
 
+/// Returns the `ntime` of a new job. Where possible, it is later than `previous_time`, that of the
+/// previous job, so that the miner does not repeat headers. `now` is Unix time in seconds.
+fn job_time(spec: &ChainSpec, template: &Template, previous_time: Option<u32>, now: u64) -> u32 {
+    // Cap the timestamp at the last one valid for this target; new work is published after that.
+    let last_for_target = *template.times(spec).end();
+    let future_limit = now.saturating_add(spec.max_future_drift.into());
+    let max_time = u32::try_from(future_limit).unwrap_or(u32::MAX).min(last_for_target);
+
+    let mut time = u32::try_from(now).unwrap_or(last_for_target);
+    // Ignore the previous job's timestamp if it is out of range because the clock was set back.
+    if let Some(previous_time) = previous_time
+        && previous_time <= max_time
+    {
+        time = time.max(previous_time.saturating_add(1));
+    }
+    time.min(max_time).max(template.time())
+}
+
+/// Checks that a miner rolled only the version bits within `mask`.
+fn check_version_bits(bits: u32, mask: u32) -> Result<(), Rejection> {
+    if bits & !mask != 0 {
+        let message = format!("version bits {bits:08x} are outside the negotiated mask {mask:08x}");
+        return Err(Rejection::new(Code::Other, message));
+    }
+    Ok(())
+}
+
+/// Checks that a share's `ntime` is valid for the template's target and within the future time limit.
+fn check_time(spec: &ChainSpec, template: &Template, time: u32, now: u64) -> Result<(), Rejection> {
+    let times = template.times(spec);
+    let future_limit = now.saturating_add(spec.max_future_drift.into());
+    if !times.contains(&time) || u64::from(time) > future_limit {
+        let first = times.start();
+        let last = future_limit.min(u64::from(*times.end()));
+        let message = format!("ntime {time:08x} is out of range: {first:08x} to {last:08x}");
+        return Err(Rejection::new(Code::Other, message));
+    }
+    Ok(())
+}
+
 /// Concatenates `extranonce1` and `extranonce2`.
-fn extra_nonce(one: [u8; EXTRA_NONCE1_LEN], two: [u8; EXTRA_NONCE2_LEN]) -> [u8; EXTRA_NONCE_LEN] {
-    let mut whole = [0; EXTRA_NONCE_LEN];
-    whole[..EXTRA_NONCE1_LEN].copy_from_slice(&one);
-    whole[EXTRA_NONCE1_LEN..].copy_from_slice(&two);
-    whole
+fn extra_nonce(
+    extra_nonce1: [u8; EXTRA_NONCE1_LEN],
+    extra_nonce2: [u8; EXTRA_NONCE2_LEN],
+) -> [u8; EXTRA_NONCE_LEN] {
+    let mut bytes = [0; EXTRA_NONCE_LEN];
+    bytes[..EXTRA_NONCE1_LEN].copy_from_slice(&extra_nonce1);
+    bytes[EXTRA_NONCE1_LEN..].copy_from_slice(&extra_nonce2);
+    bytes
 }
 
 /// Replaces the bits of `version` within `mask` by the miner's `bits` (BIP310).
-const fn roll(version: i32, bits: u32, mask: u32) -> i32 {
-    let rolled = version.cast_unsigned() & !mask | bits & mask;
+const fn roll_version(version: i32, bits: u32, mask: u32) -> i32 {
+    let rolled = (version.cast_unsigned() & !mask) | (bits & mask);
     rolled.cast_signed()
 }
 

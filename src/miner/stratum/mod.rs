@@ -1,9 +1,9 @@
 //! Stratum v1 server for external miners, from single small devices to mining farm proxies.
 //!
 //! [`serve`] spawns one task, which builds templates and owns the per-connection tasks. The
-//! cancellation token stops them all, and the caller joins the task. Only `server`, `connection`
-//! and `job_source` perform I/O. A [`session::Session`] is a pure state machine that turns lines,
-//! work and time into a [`session::SessionOutput`].
+//! cancellation token stops them all, and the caller joins the task. Only `server`, `connection`,
+//! `submitter` and `job_source` perform I/O. A [`session::Session`] is a pure state machine that turns
+//! lines, work and time into a [`session::SessionOutput`].
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -18,7 +18,9 @@
 //! | `job_source` | the template shared by all connections |
 //! | `context` | the clock and extra nonce allocation shared by all connections |
 //! | `connection` | socket I/O for one connection |
-//! | `server` | accept loop, eviction and block submission |
+//! | `server` | startup and the accept loop |
+//! | `connection_set` | the open connections, their per-host limits and their eviction |
+//! | `submitter` | submission of solved blocks to the chain |
 //! | `slot` | a connection's share activity, which decides eviction |
 //! | `fuzzing` | fuzz harness for a session |
 //!
@@ -27,6 +29,7 @@
 //! (chosen by the miner).
 
 mod connection;
+mod connection_set;
 mod context;
 mod difficulty;
 mod fuzzing;
@@ -39,6 +42,7 @@ mod server;
 mod session;
 mod slot;
 mod stats;
+mod submitter;
 #[cfg(test)]
 mod tests;
 mod vardiff;

@@ -9,7 +9,7 @@ use super::limits::MAX_NAME;
 
 /// Length from which an alphanumeric run is assumed to be meant as an address. It is the length of
 /// the shortest address, which labels rarely reach.
-const LIKE_AN_ADDRESS: usize = 26;
+const MIN_ADDRESS_LEN: usize = 26;
 /// Characters of a rejected name that its error quotes. Fewer would not identify the miner. More
 /// would give the log too much of a private key, which has too many forms to be recognized.
 const QUOTED_CHARS: usize = 6;
@@ -43,7 +43,7 @@ pub(super) enum NameError {
 }
 
 impl NameError {
-    /// Wraps `error`, of whose text only the start is kept.
+    /// Wraps `error`, and truncates the name that it quotes to [`QUOTED_CHARS`].
     fn address(mut error: AddressError) -> Self {
         let (AddressError::Character { text, .. }
         | AddressError::Bech32 { text }
@@ -61,41 +61,47 @@ impl Payouts {
     ///
     /// A name that looks like an address but is invalid (truncated, mistyped, or of another network
     /// or type) is rejected, so that its rewards never silently go to the node.
-    pub(super) fn of(&self, name: &str) -> Result<PubkeyHash, NameError> {
-        let is_plain = name.bytes().all(|byte| byte.is_ascii_graphic());
-        if name.is_empty() || name.len() > MAX_NAME || !is_plain {
+    pub(super) fn for_worker(&self, name: &str) -> Result<PubkeyHash, NameError> {
+        let is_printable = name.bytes().all(|byte| byte.is_ascii_graphic());
+        if name.is_empty() || name.len() > MAX_NAME || !is_printable {
             return Err(NameError::Form);
         }
-        let start = name.split('.').next().unwrap_or(name);
-        if !matches!(SecretKey::from_wif(start, 0), Err(WifError::Malformed)) {
+
+        let (address, _label) = name.split_once('.').unwrap_or((name, ""));
+        if is_private_key(address) {
             return Err(NameError::PrivateKey);
         }
-        match Address::parse(start, self.address_version) {
-            Ok(address) => Ok(address.pubkey_hash()),
-            Err(
-                error @ (AddressError::WrongNetwork { .. }
-                | AddressError::Script { .. }
-                | AddressError::Checksum { .. }),
-            ) => Err(NameError::address(error)),
-            Err(
-                error @ (AddressError::Character { .. }
-                | AddressError::Length { .. }
-                | AddressError::Bech32 { .. }),
-            ) => {
-                if looks_like_an_address(start) {
-                    Err(NameError::address(error))
-                } else {
-                    self.node.ok_or(NameError::NoMiningAddress)
-                }
-            }
+        let error = match Address::parse(address, self.address_version) {
+            Ok(address) => return Ok(address.pubkey_hash()),
+            Err(error) => error,
+        };
+
+        let is_meant_as_address = match error {
+            AddressError::WrongNetwork { .. }
+            | AddressError::Script { .. }
+            | AddressError::Checksum { .. } => true,
+            AddressError::Character { .. }
+            | AddressError::Length { .. }
+            | AddressError::Bech32 { .. } => looks_like_an_address(address),
+        };
+        if is_meant_as_address {
+            return Err(NameError::address(error));
         }
+        self.node.ok_or(NameError::NoMiningAddress)
     }
+}
+
+/// Returns whether `text` is a WIF private key of any network.
+fn is_private_key(text: &str) -> bool {
+    // The key of another network fails with a different error, so the version does not matter.
+    let version = 0;
+    !matches!(SecretKey::from_wif(text, version), Err(WifError::Malformed))
 }
 
 /// Returns whether `name` contains an alphanumeric run as long as an address.
 fn looks_like_an_address(name: &str) -> bool {
     name.split(|character: char| !character.is_ascii_alphanumeric())
-        .any(|row| row.len() >= LIKE_AN_ADDRESS)
+        .any(|run| run.len() >= MIN_ADDRESS_LEN)
 }
 
 #[cfg(test)]
@@ -107,7 +113,7 @@ mod tests {
     fn malformed_address_is_rejected() {
         let payouts = Payouts { address_version: 0, node: Some(PubkeyHash::ZERO) };
         let address = Address::new(PubkeyHash::from_bytes([5; 20]), 0).to_string();
-        let truncated = (LIKE_AN_ADDRESS..address.len()).map(|end| address[..end].to_owned());
+        let truncated = (MIN_ADDRESS_LEN..address.len()).map(|end| address[..end].to_owned());
         let mistyped = ['0', 'O', 'I', 'l'].map(|other| {
             let mut name = address.clone();
             name.replace_range(9..10, &other.to_string());
@@ -121,7 +127,7 @@ mod tests {
         ];
         for name in truncated.chain(mistyped).chain(others) {
             for name in [format!("{name}.rig"), name] {
-                let rejected = payouts.of(&name).unwrap_err();
+                let rejected = payouts.for_worker(&name).unwrap_err();
                 assert!(matches!(rejected, NameError::Address(_)), "{name}");
                 let message = rejected.to_string();
                 let is_bech32 = name.starts_with("bc1");
@@ -135,7 +141,7 @@ mod tests {
     fn private_key_is_not_repeated() {
         let payouts = Payouts { address_version: 0, node: None };
         let key = SecretKey::from_bytes(&[1; 32]).unwrap().to_wif(0xef);
-        assert_eq!(payouts.of(&key), Err(NameError::PrivateKey));
+        assert_eq!(payouts.for_worker(&key), Err(NameError::PrivateKey));
         for name in [
             "1f".repeat(32),
             format!("0x{}", "1f".repeat(32)),
@@ -144,7 +150,7 @@ mod tests {
             key[..key.len() - 1].to_owned(),
             format!("xprv{}", "9s".repeat(53)),
         ] {
-            let message = payouts.of(&name).unwrap_err().to_string();
+            let message = payouts.for_worker(&name).unwrap_err().to_string();
             let quote = format!("'{}…' is not an address", &name[..QUOTED_CHARS]);
             assert!(message.starts_with(&quote), "{message}");
         }
@@ -155,27 +161,27 @@ mod tests {
         let (miner, node) = (PubkeyHash::from_bytes([5; 20]), PubkeyHash::ZERO);
         let payouts = Payouts { address_version: 0, node: Some(node) };
         let address = Address::new(miner, 0).to_string();
-        assert_eq!(payouts.of(&address), Ok(miner));
-        assert_eq!(payouts.of(&format!("{address}.shed.2")), Ok(miner));
+        assert_eq!(payouts.for_worker(&address), Ok(miner));
+        assert_eq!(payouts.for_worker(&format!("{address}.shed.2")), Ok(miner));
         let labelled = format!("bitaxe.{}", "x".repeat(40));
         for name in
             ["bitaxe", "bitaxe.1", "0OIl", "worker-7", "a-long-name-of-many-short-words", &labelled]
         {
-            assert_eq!(payouts.of(name), Ok(node), "{name}");
+            assert_eq!(payouts.for_worker(name), Ok(node), "{name}");
         }
         let other = Address::new(miner, 0x6f).to_string();
-        let message = payouts.of(&other).unwrap_err().to_string();
+        let message = payouts.for_worker(&other).unwrap_err().to_string();
         assert!(message.contains("another network"), "{message}");
         let mut mistyped = address.clone();
         let last = if address.ends_with('2') { "3" } else { "2" };
         mistyped.replace_range(address.len() - 1.., last);
-        let message = payouts.of(&mistyped).unwrap_err().to_string();
+        let message = payouts.for_worker(&mistyped).unwrap_err().to_string();
         assert!(message.contains("checksum"), "{message}");
         for bad in ["", "a b", "ä", &"x".repeat(MAX_NAME + 1)] {
-            assert_eq!(payouts.of(bad), Err(NameError::Form));
+            assert_eq!(payouts.for_worker(bad), Err(NameError::Form));
         }
         let nobody = Payouts { node: None, ..payouts };
-        assert_eq!(nobody.of("bitaxe"), Err(NameError::NoMiningAddress));
-        assert_eq!(nobody.of(&address), Ok(miner));
+        assert_eq!(nobody.for_worker("bitaxe"), Err(NameError::NoMiningAddress));
+        assert_eq!(nobody.for_worker(&address), Ok(miner));
     }
 }

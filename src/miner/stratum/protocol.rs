@@ -4,7 +4,7 @@
 //! code that handles a [`Call`] never inspects JSON.
 
 use quarry_core::primitives::Target;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::difficulty::Difficulty;
 use super::limits::MAX_AGENT;
@@ -121,6 +121,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
     let Value::Object(mut fields) = value else {
         return Err(without_id("invalid request: expected a JSON object"));
     };
+
     let id = match fields.remove("id").unwrap_or_default() {
         id @ (Value::Null | Value::Number(_) | Value::String(_)) => id,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
@@ -140,8 +141,9 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         // Some miners omit an empty parameter list.
         _ => Vec::new(),
     };
-    let id = Some(id).filter(|id| !id.is_null());
-    match call(&method, &params) {
+
+    let id = if id.is_null() { None } else { Some(id) };
+    match parse_call(&method, &params) {
         Ok(call) => Ok(Some(Request { id, call })),
         Err(rejection) => Err(Malformed { id, rejection }),
     }
@@ -152,101 +154,108 @@ pub fn check_line(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Some(_)))
 }
 
-fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
-    Ok(match method {
+fn parse_call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
+    let expected =
+        |form: &str| Rejection::other(format!("invalid parameters for {method}: expected {form}"));
+    match method {
         "mining.subscribe" => {
-            Call::Subscribe { agent: text(params, 0).map(sanitize).unwrap_or_default() }
+            let agent = string_param(params, 0).map(sanitize).unwrap_or_default();
+            Ok(Call::Subscribe { agent })
         }
-        "mining.authorize" => Call::Authorize {
-            name: text(params, 0).ok_or_else(|| expects(method, "[name, password]"))?.to_owned(),
-            password: text(params, 1).unwrap_or_default().to_owned(),
-        },
-        "mining.submit" => Call::Submit(submission(params).ok_or_else(|| {
+        "mining.authorize" => {
+            let name = string_param(params, 0).ok_or_else(|| expected("[name, password]"))?;
+            let password = string_param(params, 1).unwrap_or_default();
+            Ok(Call::Authorize { name: name.to_owned(), password: password.to_owned() })
+        }
+        "mining.submit" => {
             let form = "[worker, job, extranonce2, ntime, nonce, optional version bits], the \
                 last four as 8 hex digits";
-            expects(method, form)
-        })?),
-        "mining.configure" => Call::Configure(extensions(params).ok_or_else(|| {
-            expects(method, "[[extension, ...], {\"extension.parameter\": value, ...}]")
-        })?),
+            let submission = parse_submission(params).ok_or_else(|| expected(form))?;
+            Ok(Call::Submit(submission))
+        }
+        "mining.configure" => {
+            let form = "[[extension, ...], {\"extension.parameter\": value, ...}]";
+            let extensions = parse_extensions(params).ok_or_else(|| expected(form))?;
+            Ok(Call::Configure(extensions))
+        }
         "mining.suggest_difficulty" => {
-            let given = params.first().and_then(Value::as_f64);
-            let difficulty = given.and_then(Difficulty::new);
-            Call::Suggest(difficulty.ok_or_else(|| expects(method, "[a number above 0]"))?)
+            let difficulty = params
+                .first()
+                .and_then(Value::as_f64)
+                .and_then(Difficulty::new)
+                .ok_or_else(|| expected("[a number above 0]"))?;
+            Ok(Call::Suggest(difficulty))
         }
         "mining.suggest_target" => {
-            let target = text(params, 0).and_then(target);
-            Call::Suggest(Difficulty::of(
-                &target.ok_or_else(|| expects(method, "[64 hex digits]"))?,
-            ))
+            let target = string_param(params, 0)
+                .and_then(hex_target)
+                .ok_or_else(|| expected("[64 hex digits]"))?;
+            Ok(Call::Suggest(Difficulty::of(&target)))
         }
-        "mining.extranonce.subscribe" => Call::SubscribeExtraNonce,
-        "mining.ping" => Call::Ping,
-        "mining.get_version" => Call::GetVersion,
-        other => {
-            let message = format!("unknown method '{}'", sanitize(other));
-            return Err(Rejection::other(message));
-        }
-    })
+        "mining.extranonce.subscribe" => Ok(Call::SubscribeExtraNonce),
+        "mining.ping" => Ok(Call::Ping),
+        "mining.get_version" => Ok(Call::GetVersion),
+        _ => Err(Rejection::other(format!("unknown method '{}'", sanitize(method)))),
+    }
 }
 
-fn expects(method: &str, form: &str) -> Rejection {
-    Rejection::other(format!("invalid parameters for {method}: expected {form}"))
-}
-
-fn text(params: &[Value], index: usize) -> Option<&str> {
+fn string_param(params: &[Value], index: usize) -> Option<&str> {
     params.get(index)?.as_str()
 }
 
 /// Filters untrusted text to printable ASCII and truncates it, so that it is safe to display and
 /// log.
 fn sanitize(text: &str) -> String {
-    let shown = text.chars().filter(|c| c.is_ascii_graphic() || *c == ' ');
-    shown.take(MAX_AGENT).collect()
+    text.chars().filter(|c| c.is_ascii_graphic() || *c == ' ').take(MAX_AGENT).collect()
 }
 
-fn submission(params: &[Value]) -> Option<Submission> {
-    let version_bits = match params.get(5) {
+fn parse_submission(params: &[Value]) -> Option<Submission> {
+    let [worker, job, extra_nonce2, time, nonce, optional @ ..] = params else {
+        return None;
+    };
+    let version_bits = match optional.first() {
         None | Some(Value::Null) => None,
-        Some(_) => Some(hex_number(text(params, 5)?)?),
+        Some(bits) => Some(hex_number(bits.as_str()?)?),
     };
     Some(Submission {
-        worker: text(params, 0)?.to_owned(),
-        job: text(params, 1)?.to_owned(),
-        extra_nonce2: bytes(text(params, 2)?)?,
-        time: hex_number(text(params, 3)?)?,
-        nonce: hex_number(text(params, 4)?)?,
+        worker: worker.as_str()?.to_owned(),
+        job: job.as_str()?.to_owned(),
+        extra_nonce2: hex_bytes(extra_nonce2.as_str()?)?,
+        time: hex_number(time.as_str()?)?,
+        nonce: hex_number(nonce.as_str()?)?,
         version_bits,
     })
 }
 
-fn extensions(params: &[Value]) -> Option<Vec<Extension>> {
+fn parse_extensions(params: &[Value]) -> Option<Vec<Extension>> {
     let names = params.first()?.as_array()?;
     let options = params.get(1).and_then(Value::as_object);
-    let option = |name: &str| options?.get(name);
-    let extension = |name: &Value| {
-        Some(match name.as_str()? {
-            "version-rolling" => Extension::VersionRolling {
-                mask: match option("version-rolling.mask") {
-                    None => u32::MAX,
-                    Some(mask) => hex_number(mask.as_str()?)?,
-                },
-            },
-            "minimum-difficulty" => {
-                let value = option("minimum-difficulty.value")?.as_f64()?;
-                // BIP310: 0 removes the minimum.
-                let none = (value == 0.0).then_some(Difficulty::MIN);
-                Extension::MinimumDifficulty(none.or(Difficulty::new(value))?)
-            }
-            "subscribe-extranonce" => Extension::SubscribeExtraNonce,
-            other => Extension::Unknown(sanitize(other)),
-        })
-    };
-    names.iter().map(extension).collect()
+    names.iter().map(|name| parse_extension(name.as_str()?, options)).collect()
+}
+
+fn parse_extension(name: &str, options: Option<&Map<String, Value>>) -> Option<Extension> {
+    let option = |key: &str| options?.get(key);
+    match name {
+        "version-rolling" => {
+            let mask = match option("version-rolling.mask") {
+                Some(mask) => hex_number(mask.as_str()?)?,
+                None => u32::MAX,
+            };
+            Some(Extension::VersionRolling { mask })
+        }
+        "minimum-difficulty" => {
+            let value = option("minimum-difficulty.value")?.as_f64()?;
+            // BIP310: 0 removes the minimum.
+            let minimum = if value == 0.0 { Difficulty::MIN } else { Difficulty::new(value)? };
+            Some(Extension::MinimumDifficulty(minimum))
+        }
+        "subscribe-extranonce" => Some(Extension::SubscribeExtraNonce),
+        _ => Some(Extension::Unknown(sanitize(name))),
+    }
 }
 
 /// Decodes exactly `N` bytes of hex.
-fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
+fn hex_bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     hex::decode_to_slice(text, &mut bytes).ok()?;
     Some(bytes)
@@ -256,14 +265,15 @@ fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// nonce.
 fn hex_number(text: &str) -> Option<u32> {
     // `from_str_radix` alone would accept a leading sign.
-    let has_digits_only = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let number = u32::from_str_radix(text, 16).ok();
-    number.filter(|_| has_digits_only)
+    if !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    u32::from_str_radix(text, 16).ok()
 }
 
 /// Parses a non-zero 256-bit target from hex.
-fn target(text: &str) -> Option<Target> {
-    let bytes: [u8; 32] = bytes(text.trim_start_matches("0x"))?;
+fn hex_target(text: &str) -> Option<Target> {
+    let bytes: [u8; 32] = hex_bytes(text.trim_start_matches("0x"))?;
     (bytes != [0; 32]).then(|| Target::from_be_bytes(bytes))
 }
 

@@ -23,7 +23,7 @@ use super::protocol::{
 use super::vardiff::Vardiff;
 
 /// Version bits that miners may roll (BIP320).
-const ROLLABLE: u32 = 0x1fff_e000;
+const ROLLABLE_VERSION_BITS: u32 = 0x1fff_e000;
 
 /// The current wall-clock and monotonic time.
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +40,31 @@ struct Account {
     payout: PubkeyHash,
     /// The workers' names; never empty.
     names: Vec<Arc<str>>,
+}
+
+impl Account {
+    fn new(payout: PubkeyHash, name: &Arc<str>) -> Self {
+        Self { payout, names: vec![Arc::clone(name)] }
+    }
+
+    /// Adds a worker that is not yet authorized. Fails if the payout differs or the name limit is
+    /// reached.
+    fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
+        if payout != self.payout {
+            return Err(
+                "this connection already mines to another address; open a separate connection \
+                 for each address"
+                    .to_owned(),
+            );
+        }
+        if self.names.len() >= MAX_NAMES {
+            return Err(format!(
+                "too many workers on this connection (limit {MAX_NAMES}); open another connection"
+            ));
+        }
+        self.names.push(Arc::clone(name));
+        Ok(())
+    }
 }
 
 /// Progress of the subscribe and authorize handshake.
@@ -82,8 +107,8 @@ pub(super) struct SessionOutput {
     pub(super) lines: Vec<String>,
     /// If set, the reason to close the connection after sending the lines.
     pub(super) close: Option<&'static str>,
-    /// Why the miner is not authorized, or its line is no request. Other errors are routine, because
-    /// miners probe for extensions.
+    /// The error to log, if the miner is not authorized or its line is not a request. Other errors
+    /// are routine, because miners probe for extensions.
     pub(super) login_error: Option<String>,
 }
 
@@ -100,7 +125,10 @@ impl SessionOutput {
     /// Throttling them would delay its blocks by minutes and make vardiff underestimate its hash
     /// rate.
     pub(super) fn is_exempt_from_throttle(&self) -> bool {
-        matches!(&self.event, Some((_, Event::Accepted { difficulty, .. })) if *difficulty >= Difficulty::SLOW_CPU)
+        match &self.event {
+            Some((_, Event::Accepted { difficulty, .. })) => *difficulty >= Difficulty::SLOW_CPU,
+            _ => false,
+        }
     }
 }
 
@@ -113,10 +141,10 @@ pub(super) struct Session {
     agent: String,
     vardiff: Vardiff,
     /// The difficulty most recently sent in `mining.set_difficulty`.
-    sent: Option<Difficulty>,
+    sent_difficulty: Option<Difficulty>,
     jobs: Jobs,
     work: Option<Arc<Work>>,
-    began: Duration,
+    connected_at: Duration,
     last_input: Duration,
     /// Number of consecutive rejected requests.
     rejections: u32,
@@ -138,10 +166,10 @@ impl Session {
             stage: Stage::New,
             agent: String::new(),
             vardiff: Vardiff::new(now.uptime),
-            sent: None,
+            sent_difficulty: None,
             jobs: Jobs::default(),
             work,
-            began: now.uptime,
+            connected_at: now.uptime,
             last_input: now.uptime,
             rejections: 0,
         }
@@ -153,6 +181,11 @@ impl Session {
             Stage::New | Stage::Subscribed => &[],
             Stage::Authorized(account) | Stage::Mining(account) => &account.names,
         }
+    }
+
+    /// Returns the shared name of a worker, if the worker is authorized on this connection.
+    fn authorized_worker(&self, name: &str) -> Option<&Arc<str>> {
+        self.names().iter().find(|worker| worker.as_ref() == name)
     }
 
     /// Handles one line from the miner.
@@ -167,17 +200,25 @@ impl Session {
             }
             Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
-        let (error, is_no_request) = (result.as_ref().err(), id == Some(Value::Null));
-        let error = error.filter(|it| it.code == Code::Unauthorized || is_no_request);
-        output.login_error = error.map(|it| it.message.clone());
+
         match &result {
             Ok(_) => self.rejections = 0,
-            // Stale shares are not the miner's error, so they do not count towards disconnection.
-            Err(rejection) => self.rejections += u32::from(rejection.code != Code::Stale),
+            Err(rejection) => {
+                // Only a line that is not a request is answered with a null ID.
+                let is_request = id != Some(Value::Null);
+                if rejection.code == Code::Unauthorized || !is_request {
+                    output.login_error = Some(rejection.message.clone());
+                }
+                // Stale shares are not the miner's error, so they do not count towards disconnection.
+                if rejection.code != Code::Stale {
+                    self.rejections += 1;
+                }
+            }
         }
         if self.rejections >= MAX_REJECTIONS {
             output.close = Some("too many consecutive rejected requests");
         }
+
         if let Some(id) = id {
             let response = match result {
                 Ok(result) => protocol::response(&id, &result),
@@ -210,9 +251,9 @@ impl Session {
             Stage::Mining(_) if since(self.last_input) > IDLE_TIMEOUT => {
                 output.close = Some("idle timeout");
             }
-            Stage::Mining(_) => self.adjust(&mut output, now),
+            Stage::Mining(_) => self.adjust_difficulty(&mut output, now),
             Stage::New | Stage::Subscribed | Stage::Authorized(_) => {
-                if since(self.began) > HANDSHAKE_TIMEOUT {
+                if since(self.connected_at) > HANDSHAKE_TIMEOUT {
                     output.close = Some("subscribe and authorize timeout");
                 }
             }
@@ -257,7 +298,7 @@ impl Session {
         };
         self.send_job(output, now);
         let id = hex::encode(self.rules.extra_nonce1);
-        json!([[["mining.set_difficulty", id], ["mining.notify", id]], id, EXTRA_NONCE2_LEN,])
+        json!([[["mining.set_difficulty", id], ["mining.notify", id]], id, EXTRA_NONCE2_LEN])
     }
 
     fn authorize(
@@ -268,26 +309,26 @@ impl Session {
         now: Now,
     ) -> Result<(), Rejection> {
         let unauthorized = |message: String| Rejection::new(Code::Unauthorized, message);
-        let payout = self.payouts.of(name).map_err(|error| unauthorized(error.to_string()))?;
-        let is_known = self.names().iter().any(|known| &**known == name);
-        if is_known {
+        let payout =
+            self.payouts.for_worker(name).map_err(|error| unauthorized(error.to_string()))?;
+        if self.authorized_worker(name).is_some() {
             return Ok(());
         }
-        let new: Arc<str> = name.into();
-        self.stage = match mem::replace(&mut self.stage, Stage::New) {
-            Stage::New => Stage::Authorized(Account::new(payout, &new)),
-            Stage::Subscribed => Stage::Mining(Account::new(payout, &new)),
-            Stage::Authorized(account) => Stage::Authorized(account),
-            Stage::Mining(account) => Stage::Mining(account),
-        };
-        if let Stage::Authorized(account) | Stage::Mining(account) = &mut self.stage {
-            account.add(&new, payout).map_err(unauthorized)?;
+
+        let name: Arc<str> = name.into();
+        match &mut self.stage {
+            Stage::New => self.stage = Stage::Authorized(Account::new(payout, &name)),
+            Stage::Subscribed => self.stage = Stage::Mining(Account::new(payout, &name)),
+            Stage::Authorized(account) | Stage::Mining(account) => {
+                account.add(&name, payout).map_err(unauthorized)?;
+            }
         }
+
         if let Some(difficulty) = password_difficulty(password) {
             self.vardiff.set_fixed(difficulty, now.uptime);
         }
         let agent = self.agent.clone();
-        output.event = Some((new, Event::Joined { payout, agent }));
+        output.event = Some((name, Event::Joined { payout, agent }));
         self.resend_job(output, now);
         Ok(())
     }
@@ -302,13 +343,13 @@ impl Session {
         for extension in extensions {
             match extension {
                 Extension::VersionRolling { mask } => {
-                    self.rules.version_mask = mask & ROLLABLE;
+                    self.rules.version_mask = mask & ROLLABLE_VERSION_BITS;
                     let mask = format!("{:08x}", self.rules.version_mask);
                     result.insert("version-rolling".into(), json!(true));
                     result.insert("version-rolling.mask".into(), json!(mask));
                 }
-                Extension::MinimumDifficulty(floor) => {
-                    self.vardiff.set_minimum(floor);
+                Extension::MinimumDifficulty(minimum) => {
+                    self.vardiff.set_minimum(minimum);
                     result.insert("minimum-difficulty".into(), json!(true));
                 }
                 Extension::SubscribeExtraNonce => {
@@ -329,31 +370,28 @@ impl Session {
         output: &mut SessionOutput,
         now: Now,
     ) -> Result<(), Rejection> {
-        let account = match &self.stage {
-            Stage::New | Stage::Authorized(_) => {
-                return Err(Rejection::new(Code::NotSubscribed, "Not subscribed"));
-            }
-            Stage::Subscribed => {
-                return Err(Rejection::new(Code::Unauthorized, "Unauthorized worker"));
-            }
-            Stage::Mining(account) => account,
+        if matches!(self.stage, Stage::New | Stage::Authorized(_)) {
+            return Err(Rejection::new(Code::NotSubscribed, "Not subscribed"));
+        }
+        let Some(worker) = self.authorized_worker(&submission.worker).cloned() else {
+            return Err(Rejection::new(Code::Unauthorized, "Unauthorized worker"));
         };
-        let known = account.names.iter().find(|known| ***known == *submission.worker);
-        let worker = Arc::clone(
-            known.ok_or_else(|| Rejection::new(Code::Unauthorized, "Unauthorized worker"))?,
-        );
+
         let result = self.jobs.validate(&self.rules, submission, now.unix);
-        output.event = Some((Arc::clone(&worker), event(&result)));
+        output.event = Some((Arc::clone(&worker), share_event(&result)));
         let share = result?;
         output.block = share.block.map(|block| FoundBlock { block, worker });
-        self.vardiff.count(share.difficulty);
-        self.adjust(output, now);
+        self.vardiff.record_share(share.difficulty);
+        self.adjust_difficulty(output, now);
         Ok(())
     }
 
-    fn adjust(&mut self, output: &mut SessionOutput, now: Now) {
-        if let (Some(sent), Some(_)) = (self.sent, &self.work) {
-            self.vardiff.adjust(sent, now.uptime);
+    /// Runs vardiff, unless the miner has no work.
+    fn adjust_difficulty(&mut self, output: &mut SessionOutput, now: Now) {
+        if self.work.is_some()
+            && let Some(difficulty) = self.sent_difficulty
+        {
+            self.vardiff.adjust(difficulty, now.uptime);
             self.resend_job(output, now);
         }
     }
@@ -361,66 +399,40 @@ impl Session {
     /// Sends a job if none was sent yet or the difficulty has changed. A new difficulty takes
     /// effect only with the next job.
     fn resend_job(&mut self, output: &mut SessionOutput, now: Now) {
-        if self.sent.is_none() || self.sent != self.difficulty() {
+        if self.sent_difficulty.is_none() || self.sent_difficulty != self.difficulty() {
             self.send_job(output, now);
         }
     }
 
     /// Returns the share difficulty for this miner and the current work, or `None` without work.
     fn difficulty(&self) -> Option<Difficulty> {
-        let work = self.work.as_ref()?;
-        let block = Difficulty::not_above_block(work.template.target());
-        Some(self.vardiff.for_block(block))
+        self.work.as_deref().map(|work| self.difficulty_for(work))
     }
 
+    fn difficulty_for(&self, work: &Work) -> Difficulty {
+        self.vardiff.for_block(Difficulty::not_above_block(work.template.target()))
+    }
+
+    /// Sends a job for the current work, preceded by its difficulty if that has changed. Does nothing
+    /// before the handshake is complete, or without work.
     fn send_job(&mut self, output: &mut SessionOutput, now: Now) {
-        let (Stage::Mining(account), Some(work), Some(difficulty)) =
-            (&self.stage, &self.work, self.difficulty())
-        else {
+        let (Stage::Mining(account), Some(work)) = (&self.stage, &self.work) else {
             return;
         };
-        if self.sent != Some(difficulty) {
-            self.sent = Some(difficulty);
-            let params = json!([number(difficulty)]);
-            let line = protocol::notify("mining.set_difficulty", &params);
-            output.lines.push(line);
+        let difficulty = self.difficulty_for(work);
+        if self.sent_difficulty != Some(difficulty) {
+            self.sent_difficulty = Some(difficulty);
+            let params = json!([difficulty_json(difficulty)]);
+            output.lines.push(protocol::notify("mining.set_difficulty", &params));
         }
         let params = self.jobs.add(&self.rules.spec, work, account.payout, difficulty, now.unix);
         output.lines.push(protocol::notify("mining.notify", &params));
     }
 }
 
-impl Account {
-    fn new(payout: PubkeyHash, name: &Arc<str>) -> Self {
-        Self { payout, names: vec![Arc::clone(name)] }
-    }
-
-    /// Adds a worker name unless it is already present. Fails if the payout differs or the name
-    /// limit is reached.
-    fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
-        if payout != self.payout {
-            return Err(
-                "this connection already mines to another address; open a separate connection \
-                 for each address"
-                    .to_owned(),
-            );
-        }
-        if self.names.contains(name) {
-            return Ok(());
-        }
-        if self.names.len() >= MAX_NAMES {
-            return Err(format!(
-                "too many workers on this connection (limit {MAX_NAMES}); open another connection"
-            ));
-        }
-        self.names.push(Arc::clone(name));
-        Ok(())
-    }
-}
-
 /// Encodes a difficulty as JSON, using an integer from 1 upwards because some hardware parses only
 /// integers.
-fn number(difficulty: Difficulty) -> Value {
+fn difficulty_json(difficulty: Difficulty) -> Value {
     let value = difficulty.value();
     if value < 1.0 {
         json!(value)
@@ -430,7 +442,7 @@ fn number(difficulty: Difficulty) -> Value {
     }
 }
 
-fn event(result: &Result<Share, Rejection>) -> Event {
+fn share_event(result: &Result<Share, Rejection>) -> Event {
     match result {
         Ok(share) => Event::Accepted { difficulty: share.difficulty, reached: share.reached },
         Err(rejection) if rejection.code == Code::Stale => Event::Stale,
@@ -441,7 +453,6 @@ fn event(result: &Result<Share, Rejection>) -> Event {
 /// Extracts the difficulty from a `d=N` option in a comma-separated password, such as `d=0.01` or
 /// `x,d=0.01`.
 fn password_difficulty(password: &str) -> Option<Difficulty> {
-    let mut parts = password.split(',').map(str::trim);
-    let number = parts.find_map(|part| part.strip_prefix("d="))?;
+    let number = password.split(',').find_map(|option| option.trim().strip_prefix("d="))?;
     Difficulty::new(number.parse().ok()?)
 }

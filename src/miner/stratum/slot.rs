@@ -13,10 +13,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::limits::{FIRST_SHARE_TIMEOUT, SHARE_TIMEOUT};
 
+/// How long a connection has gone without a share. The fields are compared in order, and the highest
+/// value is evicted first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Idleness {
+    /// Whether the connection has never submitted a share.
+    is_new: bool,
+    /// Time since the last share, or else since the connection was opened.
+    duration: Duration,
+}
+
 /// One connection's slot, which tracks its share activity.
 #[derive(Debug)]
 pub(super) struct Slot {
-    began: Duration,
+    connected_at: Duration,
     /// Ignoring poison is safe, because each update is a single assignment.
     last_share: Mutex<Option<Duration>>,
     /// Cancelled to close the connection.
@@ -25,7 +35,7 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) const fn new(now: Duration, close: CancellationToken) -> Self {
-        Self { began: now, last_share: Mutex::new(None), close }
+        Self { connected_at: now, last_share: Mutex::new(None), close }
     }
 
     /// Records an accepted share.
@@ -35,15 +45,16 @@ impl Slot {
 
     /// Returns whether the connection has gone without a share long enough to be evictable.
     pub(super) fn is_idle(&self, now: Duration) -> bool {
-        let (is_new, since) = self.idleness(now);
-        since > if is_new { FIRST_SHARE_TIMEOUT } else { SHARE_TIMEOUT }
+        let Idleness { is_new, duration } = self.idleness(now);
+        let timeout = if is_new { FIRST_SHARE_TIMEOUT } else { SHARE_TIMEOUT };
+        duration > timeout
     }
 
-    /// Returns the eviction rank, highest evicted first: whether the connection has never submitted
-    /// a share, then the time since its last share (or since it connected).
-    pub(super) fn idleness(&self, now: Duration) -> (bool, Duration) {
-        let last = *lock(&self.last_share);
-        let since = now.saturating_sub(last.unwrap_or(self.began));
-        (last.is_none(), since)
+    pub(super) fn idleness(&self, now: Duration) -> Idleness {
+        let last_share = *lock(&self.last_share);
+        Idleness {
+            is_new: last_share.is_none(),
+            duration: now.saturating_sub(last_share.unwrap_or(self.connected_at)),
+        }
     }
 }

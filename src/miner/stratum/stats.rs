@@ -14,6 +14,9 @@ use super::session::{Event, Now};
 /// Time constant of the hash rate average: after this long it reflects 63% of a change. Shares are
 /// infrequent, so a shorter one would be noisy.
 const TIME_CONSTANT: Duration = Duration::from_secs(120);
+/// Shortest period over which a hash rate is estimated, so that an immediate share gives a finite
+/// rate.
+const MIN_OBSERVED_PERIOD: Duration = Duration::from_secs(1);
 
 /// Statistics of one Stratum worker.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -74,31 +77,33 @@ pub struct StratumInfo {
 struct ShareRate {
     /// Exponentially decayed sum of the shares' expected hashes.
     hashes: f64,
-    began: Duration,
-    at: Duration,
+    started_at: Duration,
+    updated_at: Duration,
 }
 
 impl ShareRate {
     const fn new(now: Duration) -> Self {
-        Self { hashes: 0.0, began: now, at: now }
+        Self { hashes: 0.0, started_at: now, updated_at: now }
     }
 
     /// Returns the fraction that remains after decaying for `time`.
-    fn fade(time: Duration) -> f64 {
+    fn decay(time: Duration) -> f64 {
         (-time.as_secs_f64() / TIME_CONSTANT.as_secs_f64()).exp()
     }
 
     fn add(&mut self, difficulty: Difficulty, now: Duration) {
-        self.hashes = self.hashes * Self::fade(now.saturating_sub(self.at)) + difficulty.hashes();
-        self.at = now;
+        self.hashes =
+            self.hashes * Self::decay(now.saturating_sub(self.updated_at)) + difficulty.hashes();
+        self.updated_at = now;
     }
 
     fn per_second(&self, now: Duration) -> f64 {
-        let left = self.hashes * Self::fade(now.saturating_sub(self.at));
+        let hashes = self.hashes * Self::decay(now.saturating_sub(self.updated_at));
         // Correct the startup bias while the observed period is short relative to the time
         // constant.
-        let seen = 1.0 - Self::fade(now.saturating_sub(self.began).max(Duration::from_secs(1)));
-        left / (TIME_CONSTANT.as_secs_f64() * seen)
+        let observed = now.saturating_sub(self.started_at).max(MIN_OBSERVED_PERIOD);
+        let observed_weight = 1.0 - Self::decay(observed);
+        hashes / (TIME_CONSTANT.as_secs_f64() * observed_weight)
     }
 }
 
@@ -107,7 +112,26 @@ struct Worker {
     info: WorkerInfo,
     rate: ShareRate,
     /// When the worker last authorized or had a share accepted.
-    seen: Duration,
+    last_seen: Duration,
+}
+
+impl Worker {
+    fn new(name: &str, payout: PubkeyHash, now: Duration) -> Self {
+        Self {
+            info: WorkerInfo { name: name.to_owned(), payout, ..WorkerInfo::default() },
+            rate: ShareRate::new(now),
+            last_seen: now,
+        }
+    }
+
+    fn record_accepted(&mut self, difficulty: Difficulty, reached: Difficulty, now: Now) {
+        self.info.accepted += 1;
+        self.info.difficulty = difficulty.value();
+        self.info.best_share = self.info.best_share.max(reached.value());
+        self.info.last_share = Some(now.unix);
+        self.rate.add(difficulty, now.uptime);
+        self.last_seen = now.uptime;
+    }
 }
 
 #[derive(Debug, Default)]
@@ -156,30 +180,26 @@ impl Stats {
     /// Records an event for the worker called `name`.
     pub(super) fn record(&self, name: &Arc<str>, event: Event, now: Now) {
         let mut table = self.table();
-        if let Event::Joined { payout, agent } = event {
-            return table.join(name, payout, agent, now);
-        }
         match event {
-            Event::Joined { .. } => {}
-            Event::Accepted { .. } => table.totals.accepted += 1,
-            Event::Stale => table.totals.stale += 1,
-            Event::Rejected => table.totals.rejected += 1,
-        }
-        let Some(worker) = table.workers.get_mut(name) else {
-            return;
-        };
-        match event {
-            Event::Joined { .. } => {}
+            Event::Joined { payout, agent } => table.join(name, payout, agent, now),
             Event::Accepted { difficulty, reached } => {
-                worker.info.accepted += 1;
-                worker.info.difficulty = difficulty.value();
-                worker.info.best_share = worker.info.best_share.max(reached.value());
-                worker.info.last_share = Some(now.unix);
-                worker.rate.add(difficulty, now.uptime);
-                worker.seen = now.uptime;
+                table.totals.accepted += 1;
+                if let Some(worker) = table.workers.get_mut(name) {
+                    worker.record_accepted(difficulty, reached, now);
+                }
             }
-            Event::Stale => worker.info.stale += 1,
-            Event::Rejected => worker.info.rejected += 1,
+            Event::Stale => {
+                table.totals.stale += 1;
+                if let Some(worker) = table.workers.get_mut(name) {
+                    worker.info.stale += 1;
+                }
+            }
+            Event::Rejected => {
+                table.totals.rejected += 1;
+                if let Some(worker) = table.workers.get_mut(name) {
+                    worker.info.rejected += 1;
+                }
+            }
         }
     }
 
@@ -208,12 +228,14 @@ impl Stats {
 
     /// Returns the statistics of all workers, sorted by name.
     pub(super) fn list(&self, now: Duration) -> Vec<WorkerInfo> {
-        let table = self.table();
-        let shown = |worker: &Worker| WorkerInfo {
-            hash_rate: worker.rate.per_second(now),
-            ..worker.info.clone()
-        };
-        table.workers.values().map(shown).collect()
+        self.table()
+            .workers
+            .values()
+            .map(|worker| WorkerInfo {
+                hash_rate: worker.rate.per_second(now),
+                ..worker.info.clone()
+            })
+            .collect()
     }
 
     /// Returns the server-wide statistics.
@@ -236,21 +258,18 @@ impl Stats {
 
 impl StatsTable {
     fn hash_rate(&self, now: Duration) -> f64 {
-        let workers = self.workers.values();
         // `sum` would return -0.0 for an empty iterator.
-        workers.fold(0.0, |sum, worker| sum + worker.rate.per_second(now))
+        self.workers.values().fold(0.0, |sum, worker| sum + worker.rate.per_second(now))
     }
 
     fn join(&mut self, name: &Arc<str>, payout: PubkeyHash, agent: String, now: Now) {
-        let new = || Worker {
-            info: WorkerInfo { name: name.to_string(), payout, ..WorkerInfo::default() },
-            rate: ShareRate::new(now.uptime),
-            seen: now.uptime,
-        };
-        let worker = self.workers.entry(Arc::clone(name)).or_insert_with(new);
+        let worker = self
+            .workers
+            .entry(Arc::clone(name))
+            .or_insert_with(|| Worker::new(name, payout, now.uptime));
         worker.info.connections += 1;
         worker.info.agent = agent;
-        worker.seen = now.uptime;
+        worker.last_seen = now.uptime;
         self.prune();
     }
 
@@ -261,11 +280,14 @@ impl StatsTable {
         if surplus == 0 {
             return;
         }
-        let gone = self.workers.iter();
-        let gone = gone.filter(|(_, worker)| worker.info.connections == 0);
-        let mut gone: Vec<_> = gone.map(|(name, worker)| (worker.seen, Arc::clone(name))).collect();
-        gone.sort_unstable();
-        for (_, name) in gone.into_iter().take(surplus) {
+        let mut disconnected: Vec<_> = self
+            .workers
+            .iter()
+            .filter(|(_, worker)| worker.info.connections == 0)
+            .map(|(name, worker)| (worker.last_seen, Arc::clone(name)))
+            .collect();
+        disconnected.sort_unstable();
+        for (_, name) in disconnected.into_iter().take(surplus) {
             self.workers.remove(&name);
         }
     }

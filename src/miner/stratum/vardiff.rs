@@ -26,11 +26,15 @@ const MAX_INCREASE: f64 = 1_000_000.0;
 /// Share rate above which useful shares would be delayed by the flood. The difficulty is raised to
 /// stay below it, even if the miner requested a fixed difficulty or blocks are easier.
 const MAX_SHARES_PER_SECOND: f64 = 5.0;
+/// Shortest assumed length of a sampling window in seconds, so that simultaneous shares do not give
+/// an infinite rate.
+const MIN_WINDOW_SECONDS: f64 = 0.001;
 
 /// The vardiff state of one connection.
 #[derive(Debug)]
 pub(super) struct Vardiff {
-    wanted: Difficulty,
+    /// The difficulty that suits the miner, before the limits of [`Self::for_block`].
+    preferred: Difficulty,
     /// The minimum difficulty that the miner supports.
     minimum: Option<Difficulty>,
     /// The fixed difficulty requested in the password.
@@ -38,26 +42,26 @@ pub(super) struct Vardiff {
     /// Whether any share was accepted. From then on, suggested difficulties are ignored.
     has_shares: bool,
     /// Start of the current sampling window.
-    since: Duration,
+    window_start: Duration,
     shares: u32,
     /// Expected number of hashes behind the shares in the current window.
     hashes: f64,
     /// Estimated difficulty below which this miner would flood the server.
-    flood: Difficulty,
+    flood_threshold: Difficulty,
 }
 
 impl Vardiff {
     /// Starts at [`Difficulty::START`].
     pub(super) const fn new(now: Duration) -> Self {
         Self {
-            wanted: Difficulty::START,
+            preferred: Difficulty::START,
             minimum: None,
             fixed: None,
             has_shares: false,
-            since: now,
+            window_start: now,
             shares: 0,
             hashes: 0.0,
-            flood: Difficulty::SLOW_CPU,
+            flood_threshold: Difficulty::SLOW_CPU,
         }
     }
 
@@ -65,14 +69,14 @@ impl Vardiff {
     /// so a miner repeating it could flood the server indefinitely.
     pub(super) fn suggest(&mut self, difficulty: Difficulty, now: Duration) {
         if self.fixed.is_none() && !self.has_shares {
-            self.begin(difficulty, now);
+            self.restart_at(difficulty, now);
         }
     }
 
     /// Fixes the difficulty. It is raised only while shares flood the server.
     pub(super) fn set_fixed(&mut self, difficulty: Difficulty, now: Duration) {
         self.fixed = Some(difficulty);
-        self.begin(difficulty, now);
+        self.restart_at(difficulty, now);
     }
 
     /// Sets the miner's minimum difficulty, which applies even if blocks are easier.
@@ -85,12 +89,12 @@ impl Vardiff {
     /// so that no blocks are missed, unless blocks alone would flood the server or the miner's
     /// minimum is higher.
     pub(super) fn for_block(&self, block: Difficulty) -> Difficulty {
-        let difficulty = self.wanted.min(block.max(self.flood)).round_down();
+        let difficulty = self.preferred.min(block.max(self.flood_threshold)).round_down();
         self.minimum.map_or(difficulty, |minimum| difficulty.max(minimum))
     }
 
     /// Records an accepted share.
-    pub(super) fn count(&mut self, difficulty: Difficulty) {
+    pub(super) fn record_share(&mut self, difficulty: Difficulty) {
         self.has_shares = true;
         self.shares = self.shares.saturating_add(1);
         self.hashes += difficulty.hashes();
@@ -99,36 +103,43 @@ impl Vardiff {
     /// Adjusts the difficulty if the sampling window is complete. `difficulty` is the one currently
     /// in effect.
     pub(super) fn adjust(&mut self, difficulty: Difficulty, now: Duration) {
-        let elapsed = now.saturating_sub(self.since);
+        let elapsed = now.saturating_sub(self.window_start);
         if self.shares < WINDOW_SHARES && elapsed < WINDOW_TIME {
             return;
         }
-        // Use at least 1 ms, so that simultaneous shares do not give an infinite rate.
-        let rate = self.hashes / elapsed.as_secs_f64().max(0.001);
-        let one = Difficulty::of_hashes(rate / MAX_SHARES_PER_SECOND);
-        self.flood = one.unwrap_or(Difficulty::MIN);
+
+        let hash_rate = self.hashes / elapsed.as_secs_f64().max(MIN_WINDOW_SECONDS);
+        self.flood_threshold =
+            Difficulty::of_hashes(hash_rate / MAX_SHARES_PER_SECOND).unwrap_or(Difficulty::MIN);
         self.restart(now);
-        let ratio = rate * TARGET_SHARE_SECONDS / difficulty.hashes();
-        match self.fixed {
-            // This also restores a fixed difficulty after an apparent flood, because a burst of
-            // twelve shares can be random.
-            Some(asked) if asked >= self.flood => self.wanted = asked,
-            _ if !(1.0 / TOLERANCE..=TOLERANCE).contains(&ratio) => {
-                let change = ratio.clamp(1.0 / MAX_DECREASE, MAX_INCREASE);
-                self.wanted = difficulty.times(change).round_down();
-            }
-            _ => {}
+
+        // This also restores a fixed difficulty after an apparent flood, because a burst of twelve
+        // shares can be random.
+        if let Some(fixed) = self.fixed
+            && fixed >= self.flood_threshold
+        {
+            self.preferred = fixed;
+            return;
+        }
+
+        let ideal_factor = hash_rate * TARGET_SHARE_SECONDS / difficulty.hashes();
+        if !(1.0 / TOLERANCE..=TOLERANCE).contains(&ideal_factor) {
+            let factor = ideal_factor.clamp(1.0 / MAX_DECREASE, MAX_INCREASE);
+            self.preferred = difficulty.times(factor).round_down();
         }
     }
 
-    fn begin(&mut self, difficulty: Difficulty, now: Duration) {
-        self.wanted = difficulty;
+    /// Starts a new sampling window at `difficulty`.
+    fn restart_at(&mut self, difficulty: Difficulty, now: Duration) {
+        self.preferred = difficulty;
         self.restart(now);
     }
 
     /// Starts a new sampling window.
     pub(super) const fn restart(&mut self, now: Duration) {
-        (self.since, self.shares, self.hashes) = (now, 0, 0.0);
+        self.window_start = now;
+        self.shares = 0;
+        self.hashes = 0.0;
     }
 }
 
@@ -149,7 +160,7 @@ mod tests {
             due += wait * rate / difficulty.hashes();
             if due >= 0.999 {
                 due -= 1.0;
-                vardiff.count(difficulty);
+                vardiff.record_share(difficulty);
                 last_minute += u32::from(now > Duration::from_secs(540));
             }
             vardiff.adjust(difficulty, now);
@@ -206,12 +217,12 @@ mod tests {
         let mut vardiff = Vardiff::new(Duration::ZERO);
         vardiff.set_fixed(asked, Duration::ZERO);
         for _ in 0..WINDOW_SHARES {
-            vardiff.count(asked);
+            vardiff.record_share(asked);
         }
         vardiff.adjust(asked, Duration::from_secs(2));
         let raised = vardiff.for_block(Difficulty::MAX);
         assert!(raised > asked);
-        vardiff.count(raised);
+        vardiff.record_share(raised);
         vardiff.adjust(raised, Duration::from_secs(70));
         assert_eq!(vardiff.for_block(Difficulty::MAX), asked);
     }
@@ -222,7 +233,7 @@ mod tests {
         vardiff.suggest(Difficulty::MIN, Duration::ZERO);
         assert_eq!(vardiff.for_block(Difficulty::MAX), Difficulty::MIN);
         for _ in 0..2 * WINDOW_SHARES {
-            vardiff.count(Difficulty::MIN);
+            vardiff.record_share(Difficulty::MIN);
             vardiff.suggest(Difficulty::MIN, Duration::ZERO);
         }
         vardiff.adjust(Difficulty::MIN, Duration::from_millis(1));
