@@ -7,7 +7,7 @@ use quarry_core::primitives::{Amount, Encode, PubkeyHash, Script, Transaction};
 pub(super) const EXTRA_NONCE_LEN: usize = 8;
 /// Offset of the scriptSig in the serialized coinbase: after the version, the input count, the null
 /// outpoint and the script length (one byte, because the script is short).
-const SCRIPT_AT: usize = 4 + 1 + 36 + 1;
+const SCRIPT_OFFSET: usize = 4 + 1 + 36 + 1;
 
 /// A coinbase whose scriptSig is the BIP34 height followed by one push, the extra nonce.
 ///
@@ -18,25 +18,25 @@ pub(super) struct Coinbase {
     tx: Transaction,
     /// The serialized transaction, with an all-zero extra nonce.
     bytes: Vec<u8>,
-    extra_nonce_at: usize,
+    extra_nonce_offset: usize,
 }
 
 impl Coinbase {
     /// Creates a coinbase that pays `reward` to `payout` in the block at `height`.
     pub(super) fn new(height: u32, reward: Amount, payout: PubkeyHash) -> Self {
         let tx = coinbase(height, 0, reward, &payout);
-        let extra_nonce_at = SCRIPT_AT + tx.inputs[0].script_sig.len() - EXTRA_NONCE_LEN;
-        Self { bytes: tx.to_bytes(), tx, extra_nonce_at }
+        let extra_nonce_offset = SCRIPT_OFFSET + tx.inputs[0].script_sig.len() - EXTRA_NONCE_LEN;
+        Self { bytes: tx.to_bytes(), tx, extra_nonce_offset }
     }
 
     /// Returns the serialized bytes before the extra nonce (Stratum's `coinb1`).
     pub(super) fn head(&self) -> &[u8] {
-        &self.bytes[..self.extra_nonce_at]
+        &self.bytes[..self.extra_nonce_offset]
     }
 
     /// Returns the serialized bytes after the extra nonce (Stratum's `coinb2`).
     pub(super) fn tail(&self) -> &[u8] {
-        &self.bytes[self.extra_nonce_at + EXTRA_NONCE_LEN..]
+        &self.bytes[self.extra_nonce_offset + EXTRA_NONCE_LEN..]
     }
 
     /// Serializes the coinbase with the given extra nonce.

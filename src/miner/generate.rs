@@ -40,7 +40,7 @@ pub struct GenerateOptions {
 }
 
 impl GenerateOptions {
-    /// One whole batch that ends at the current time, with no limit on the nonces.
+    /// Returns the options for a single batch that ends at the current time, with no nonce limit.
     pub const fn new(payout: PubkeyHash, count: u32) -> Self {
         Self { payout, count, more: 0, tries: u64::MAX, dating: Dating::EndNow }
     }
@@ -102,7 +102,8 @@ pub fn generate_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
-    generate_throttled(chain, mempool, options, clock, cancel, None)
+    let throttle = None;
+    generate_throttled(chain, mempool, options, clock, cancel, throttle)
 }
 
 /// Like [`generate_blocking`], at the hash rate that `throttle` allows.
@@ -114,36 +115,39 @@ pub fn generate_throttled(
     cancel: &AtomicBool,
     throttle: Option<Throttle<'_>>,
 ) -> Result<Vec<BlockHash>, GenerateError> {
-    let mut found = Vec::new();
+    let mut hashes = Vec::new();
     let solver = Solver::new(clock, cancel, throttle)?;
-    let ended = add_blocks(chain, mempool, options, solver, &mut found);
-    if found.is_empty() || found.len() == options.count as usize {
-        return ended.map(|()| found);
+    let result = add_blocks(chain, mempool, options, solver, &mut hashes);
+    if hashes.is_empty() || hashes.len() == options.count as usize {
+        result?;
+        return Ok(hashes);
     }
-    if let Err(reason) = ended {
-        log::info!(%reason, found = found.len(), wanted = options.count, "block generation stopped early");
+
+    if let Err(reason) = result {
+        log::info!(%reason, found = hashes.len(), wanted = options.count, "block generation stopped early");
     }
     // Only the batch's final block is fsynced on submission, and generation may have stopped before
     // it.
     chain.sync_blocking()?;
-    Ok(found)
+    Ok(hashes)
 }
 
-/// Mines blocks and appends their hashes to `found`, until the count or the nonce limit is reached.
+/// Mines blocks and appends them to `hashes`, until the count or the nonce limit is reached.
 fn add_blocks(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
     options: &GenerateOptions,
     mut solver: Solver<'_>,
-    found: &mut Vec<BlockHash>,
+    hashes: &mut Vec<BlockHash>,
 ) -> Result<(), GenerateError> {
     let reader = chain.reader();
     let count = options.count as usize;
     solver.tries = options.tries;
-    while found.len() < count {
-        let is_last = found.len() + 1 == count;
+    while hashes.len() < count {
+        let blocks_after = count - hashes.len() - 1;
+        let is_last = blocks_after == 0;
         if options.dating == Dating::EndNow {
-            solver.remaining_blocks = (count - found.len() - 1) as u64 + u64::from(options.more);
+            solver.remaining_blocks = blocks_after as u64 + u64::from(options.more);
         }
         let now = solver.timestamp(reader);
         let template = build_template_blocking(reader, mempool, options.payout, now)?;
@@ -153,10 +157,11 @@ fn add_blocks(
             Outcome::TriesExhausted => break,
             Outcome::Cancelled => return Err(GenerateError::Cancelled),
         };
+
         let hash = block.hash();
         let block = if is_last { block } else { block.defer_sync() };
         match chain.submit_prepared_blocking(block)? {
-            BlockAccepted::NewTip { .. } => found.push(hash),
+            BlockAccepted::NewTip { .. } => hashes.push(hash),
             // A competing block became the tip first.
             BlockAccepted::SideBranch { .. } | BlockAccepted::AlreadyKnown => {}
         }
@@ -183,7 +188,8 @@ pub fn generate_block_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Block, GenerateError> {
-    generate_block_throttled(chain, transactions, payout, clock, cancel, None)
+    let throttle = None;
+    generate_block_throttled(chain, transactions, payout, clock, cancel, throttle)
 }
 
 /// Like [`generate_block_blocking`], at the hash rate that `throttle` allows.
@@ -205,7 +211,9 @@ pub fn generate_block_throttled(
         let transactions = transactions.clone();
         let template = Template::assemble(reader.spec(), parent, transactions, payout, clock())?;
         // Validate everything except the proof of work before mining.
-        match reader.check_proposal(template.block(0, template.header(0)), clock()) {
+        let extra_nonce = 0;
+        let proposal = template.block(extra_nonce, template.header(extra_nonce));
+        match reader.check_proposal(proposal, clock()) {
             Ok(()) => {}
             Err(ProposalError::NotOnTip) => continue,
             Err(error) => {
@@ -236,6 +244,7 @@ pub(super) fn zero_fee_entry(tx: Arc<Transaction>) -> TemplateTx {
     }
 }
 
+/// How an attempt to solve a template ended.
 enum Outcome {
     Found(Box<PreparedBlock>),
     TipChanged,
@@ -286,12 +295,12 @@ impl<'a> Solver<'a> {
             return now;
         }
         let earliest = u64::from(reader.parent_context().median_time_past) + 1;
-        let early = now.saturating_sub(self.remaining_blocks / BLOCKS_PER_SECOND);
-        early.max(earliest).min(now)
+        let backdated = now.saturating_sub(self.remaining_blocks / BLOCKS_PER_SECOND);
+        backdated.max(earliest).min(now)
     }
 
     /// Returns the size of the next chunk of nonces.
-    fn next_count(&self) -> u32 {
+    fn next_chunk_size(&self) -> u32 {
         let allowed = u32::try_from(self.tries).unwrap_or(u32::MAX);
         self.chunk.count().min(allowed.max(1))
     }
@@ -306,10 +315,11 @@ impl<'a> Solver<'a> {
         if let Some(throttle) = &mut self.throttle {
             return throttle.scan(scanner, range, reader);
         }
-        let found = scanner.run(range);
-        (range.tried(found.as_ref()), found)
+        let solution = scanner.run(range);
+        (range.tried(solution.as_ref()), solution)
     }
 
+    /// Scans nonces until `template` is solved, keeping its timestamp up to date meanwhile.
     fn solve(
         &mut self,
         reader: &ChainReader,
@@ -318,21 +328,23 @@ impl<'a> Solver<'a> {
         loop {
             let extra_nonce = self.cursor.next_header();
             let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
-            while let Some(range) = self.cursor.take(self.next_count()) {
+            while let Some(range) = self.cursor.take(self.next_chunk_size()) {
                 if self.cancel.load(Ordering::Relaxed) {
                     return Ok(Outcome::Cancelled);
                 }
                 if self.tries == 0 {
                     return Ok(Outcome::TriesExhausted);
                 }
+
                 let begin = Instant::now();
-                let (tried, found) = self.scan(&scanner, range, reader);
+                let (tried, solution) = self.scan(&scanner, range, reader);
                 self.tries = self.tries.saturating_sub(tried.into());
-                if let Some(header) = found {
+                if let Some(header) = solution {
                     let block = template.solved(extra_nonce, header);
                     return Ok(Outcome::Found(Box::new(block)));
                 }
                 self.chunk.adapt(begin.elapsed());
+
                 if reader.tip().hash != template.parent() {
                     return Ok(Outcome::TipChanged);
                 }

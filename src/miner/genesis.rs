@@ -1,7 +1,6 @@
 //! Mines the genesis block of a new network.
 
 use quarry_core::consensus::ChainSpec;
-
 use quarry_core::sha256d::{NonceRange, NonceScanner};
 
 /// Returns `spec`, whose parameters must be valid, with a nonce that solves its genesis block. The

@@ -1,4 +1,4 @@
-//! Owns the making of blocks: templates, CPU mining, blocks on demand and the Stratum server.
+//! Produces blocks: templates, CPU mining, blocks on demand and the Stratum server.
 //!
 //! [`spawn`] starts the CPU miner and [`serve_stratum`] starts the server for external miners.
 //! [`generate_blocking`] and [`generate_block_blocking`] mine on the caller's thread.

@@ -59,6 +59,13 @@ pub enum TemplateError {
     MempoolStopped,
 }
 
+/// A block's timestamp, and the target required at that timestamp.
+struct TimedTarget {
+    time: u32,
+    bits: CompactTarget,
+    target: Target,
+}
+
 /// A block that lacks only its proof of work.
 #[derive(Debug, Clone)]
 pub struct Template {
@@ -93,7 +100,7 @@ impl Template {
         let reward = fees
             .and_then(|fees| fees.checked_add(spec.subsidy_at(height)))
             .ok_or(TemplateError::Reward)?;
-        let (time, bits, target) = time_and_target(spec, &parent, now)?;
+        let TimedTarget { time, bits, target } = time_and_target(spec, &parent, now)?;
         Ok(Self {
             parent,
             height,
@@ -125,7 +132,7 @@ impl Template {
     /// # Errors
     /// See [`TemplateError`].
     pub(crate) fn at_time(&self, spec: &ChainSpec, now: u64) -> Result<Self, TemplateError> {
-        let (time, bits, target) = time_and_target(spec, &self.parent, now)?;
+        let TimedTarget { time, bits, target } = time_and_target(spec, &self.parent, now)?;
         Ok(Self { time, bits, target, ..self.clone() })
     }
 
@@ -137,7 +144,7 @@ impl Template {
     /// Returns the header that commits to the serialized `coinbase`, with nonce 0.
     pub(super) fn header_over(&self, coinbase: &[u8]) -> BlockHeader {
         let root =
-            self.branch.iter().fold(sha256d(coinbase), |left, right| hash_pair(&left, right));
+            self.branch.iter().fold(sha256d(coinbase), |node, sibling| hash_pair(&node, sibling));
         BlockHeader {
             version: self.version,
             prev_block: self.parent.hash,
@@ -153,12 +160,13 @@ impl Template {
         self.block_with(header, self.coinbase.transaction(extra_nonce.to_le_bytes()))
     }
 
-    /// Like [`Self::block`], for a solved header, and ready for the chain.
+    /// Assembles the block for a solved header, prepared for submission to the chain.
     pub(super) fn solved(&self, extra_nonce: u64, header: BlockHeader) -> PreparedBlock {
         self.solved_with(header, self.coinbase.transaction(extra_nonce.to_le_bytes()))
     }
 
-    /// Like [`Self::solved`], with any coinbase. Only that transaction is hashed.
+    /// Like [`Self::solved`], with any coinbase. The other txids are known, so only the coinbase is
+    /// hashed.
     pub(super) fn solved_with(&self, header: BlockHeader, coinbase: Transaction) -> PreparedBlock {
         let others = self.transactions.iter().map(|tx| tx.txid);
         let txids = std::iter::once(coinbase.txid()).chain(others).collect();
@@ -179,16 +187,20 @@ impl Template {
     /// Returns the range of timestamps for which this template's target is valid. The range ignores
     /// the future time limit, which the caller must apply separately.
     pub fn times(&self, spec: &ChainSpec) -> RangeInclusive<u32> {
-        let step = |time| times_with_equal_bits(spec, &self.parent, time);
-        let has_bits = |time: &u32| required_bits(spec, &self.parent, *time).bits == self.bits;
-        let own = step(self.time);
-        if !has_bits(&own.end().saturating_add(1)) {
-            return own;
+        // The emergency difficulty adjustment raises the target in steps, each a range of timestamps.
+        let step_at = |time| times_with_equal_bits(spec, &self.parent, time);
+        let has_same_bits = |time| required_bits(spec, &self.parent, time).bits == self.bits;
+        let current_step = step_at(self.time);
+        if !has_same_bits(current_step.end().saturating_add(1)) {
+            return current_step;
         }
+
         // The target has reached the limit, so all later steps share it, and earlier ones may.
         let earliest = self.parent.median_time_past.saturating_add(1);
-        let mut starts = successors(Some(earliest), |time| step(*time).end().checked_add(1));
-        starts.find(has_bits).unwrap_or(*own.start())..=u32::MAX
+        let mut step_starts =
+            successors(Some(earliest), |time| step_at(*time).end().checked_add(1));
+        let start = step_starts.find(|time| has_same_bits(*time)).unwrap_or(*current_step.start());
+        start..=u32::MAX
     }
 
     /// Returns the hash of the previous block.
@@ -243,17 +255,18 @@ fn time_and_target(
     spec: &ChainSpec,
     parent: &ParentContext,
     now: u64,
-) -> Result<(u32, CompactTarget, Target), TemplateError> {
+) -> Result<TimedTarget, TemplateError> {
     let earliest = u64::from(parent.median_time_past) + 1;
-    let (ahead, allowed) = (earliest.saturating_sub(now), spec.max_future_drift);
-    if ahead > u64::from(allowed) {
-        return Err(TemplateError::Early { ahead, allowed });
+    let ahead = earliest.saturating_sub(now);
+    if ahead > u64::from(spec.max_future_drift) {
+        return Err(TemplateError::Early { ahead, allowed: spec.max_future_drift });
     }
+
     let time = now.max(earliest);
     let time = u32::try_from(time).map_err(|_| TemplateError::Time(time))?;
     let bits = required_bits(spec, parent, time).bits;
     let target = bits.to_target().map_err(|_| TemplateError::Target(bits))?;
-    Ok((time, bits, target))
+    Ok(TimedTarget { time, bits, target })
 }
 
 /// Computes the merkle branch of the first leaf, given all the other leaves.
@@ -263,10 +276,8 @@ fn merkle_branch(others: impl Iterator<Item = Txid>) -> Vec<[u8; 32]> {
     let mut level: Vec<[u8; 32]> = others.map(Txid::to_bytes).collect();
     while let Some((sibling, rest)) = level.split_first() {
         branch.push(*sibling);
-        level = rest
-            .chunks(2)
-            .map(|pair| hash_pair(&pair[0], pair.last().unwrap_or(&pair[0])))
-            .collect();
+        // A last node without a sibling is paired with itself.
+        level = rest.chunks(2).map(|pair| hash_pair(&pair[0], &pair[pair.len() - 1])).collect();
     }
     branch
 }
@@ -293,15 +304,16 @@ impl CoinbaseReserve {
 
     /// Returns [`Self::EXTERNAL`], or a fifth of the block if that would leave less than half of it.
     pub fn external(spec: &ChainSpec) -> Self {
-        match u64::from(spec.max_block_size) {
-            size if size < 2 * Self::EXTERNAL.bytes => Self { bytes: size / 5, ..Self::EXTERNAL },
-            _ => Self::EXTERNAL,
+        let block_size = u64::from(spec.max_block_size);
+        if block_size < 2 * Self::EXTERNAL.bytes {
+            return Self { bytes: block_size / 5, ..Self::EXTERNAL };
         }
+        Self::EXTERNAL
     }
 
     /// Reserve for Quarry's own coinbase at `height`: one P2PKH output, and a push-only scriptSig
     /// without sigops.
-    fn own(height: u32) -> Self {
+    fn internal(height: u32) -> Self {
         let coinbase = Coinbase::new(height, Amount::ZERO, PubkeyHash::ZERO);
         Self { bytes: coinbase.encoded_len() as u64, sigops: 1 }
     }
@@ -313,8 +325,8 @@ impl CoinbaseReserve {
 
     /// Returns the bytes and sigops that remain in a block for other transactions.
     fn remaining(self, spec: &ChainSpec) -> (u64, u64) {
-        let frame = HEADER_LEN as u64 + MAX_COUNT_LEN + self.bytes;
-        let bytes = u64::from(spec.max_block_size).saturating_sub(frame);
+        let overhead = HEADER_LEN as u64 + MAX_COUNT_LEN + self.bytes;
+        let bytes = u64::from(spec.max_block_size).saturating_sub(overhead);
         let sigops = u64::from(spec.max_block_sigops).saturating_sub(self.sigops);
         (bytes, sigops)
     }
@@ -333,10 +345,10 @@ pub(crate) async fn build_template(
     let mut parent = chain.parent_context();
     let mut transactions = Vec::new();
     for _ in 0..MAX_SELECTION_ATTEMPTS {
-        let (bytes, sigops) = CoinbaseReserve::own(parent.height + 1).remaining(chain.spec());
+        let (bytes, sigops) = CoinbaseReserve::internal(parent.height + 1).remaining(chain.spec());
         let selection = mempool.template(bytes, sigops).await;
-        if let Some(found) = transactions_for_parent(selection, &parent)? {
-            transactions = found;
+        if let Some(selected) = transactions_for_parent(selection, &parent)? {
+            transactions = selected;
             break;
         }
         parent = chain.parent_context();
@@ -356,7 +368,7 @@ pub(crate) fn build_template_blocking(
 ) -> Result<Template, TemplateError> {
     // If the tip advances meanwhile, the height push may grow by one byte. The reserve for the
     // transaction count has spare bytes to cover that.
-    let reserve = CoinbaseReserve::own(chain.tip().height + 1);
+    let reserve = CoinbaseReserve::internal(chain.tip().height + 1);
     build_template_with_reserve_blocking(chain, mempool, payout, now, reserve)
 }
 
@@ -377,8 +389,8 @@ pub fn build_template_with_reserve_blocking(
         let (bytes, sigops) = reserve.remaining(chain.spec());
         for _ in 0..MAX_SELECTION_ATTEMPTS {
             let selection = mempool.template_blocking(bytes, sigops);
-            if let Some(found) = transactions_for_parent(selection, &parent)? {
-                transactions = found;
+            if let Some(selected) = transactions_for_parent(selection, &parent)? {
+                transactions = selected;
                 break;
             }
             parent = chain.parent_context();

@@ -23,7 +23,7 @@ use super::template::{Template, TemplateError, build_template};
 
 /// Expected block time above which miners get an empty template first. With faster blocks they wait
 /// for the mempool, because many blocks would otherwise be empty.
-const SLOW_BLOCK: Duration = Duration::from_secs(1);
+const SLOW_BLOCK_TIME: Duration = Duration::from_secs(1);
 /// Hashes per second assumed until a rate has been measured; roughly a few CPU cores.
 const ASSUMED_RATE: f64 = 1e8;
 
@@ -41,36 +41,56 @@ pub(super) trait Miners {
     /// Names the miners in the log.
     const NAME: &'static str;
 
-    /// Minimum template age before a mempool change causes a new template.
+    /// Returns the minimum template age before a mempool change causes a new template.
     fn fee_interval(spec: &ChainSpec) -> Duration;
-    /// The coinbase's recipient, or `None` while the miners want no work.
+
+    /// Returns the coinbase's recipient, or `None` while the miners want no work.
     fn payout(&self) -> Option<PubkeyHash>;
-    /// Hashes per second, or 0 if that is unknown.
+
+    /// Returns the miners' hashes per second, or 0 if the rate is unknown.
     fn hash_rate(&self) -> f64;
-    /// Whether a template of this `age` is published again only for the sake of its timestamp.
+
+    /// Returns whether a template of this `age` is published again only to update its timestamp.
     fn wants_new_time(age: Duration, has_time_changed: bool) -> bool;
-    /// If `is_urgent`, the miners should abandon their previous template at once.
+
+    /// Hands a template to the miners. If `is_urgent`, they should abandon their previous template at
+    /// once.
     fn publish(&self, template: Arc<Template>, is_urgent: bool);
+
+    /// Withdraws the published template.
     fn withdraw(&self);
-    /// Whether the miners should stop mining on the old tip while they wait for the mempool.
+
+    /// Returns whether the miners should stop mining on the old tip while they wait for the mempool.
     fn can_wait(&self) -> bool {
         false
     }
 }
 
-/// The published template and the next one. It never blocks on the mempool.
+/// The template that the miners are working on.
+#[derive(Clone)]
+struct Published {
+    template: Arc<Template>,
+    published_at: Instant,
+}
+
+/// A template for which the mempool is selecting transactions.
+struct PendingSelection {
+    tip: BlockHash,
+    template: BoxFuture<'static, Result<Template, TemplateError>>,
+}
+
+/// Holds the published template and builds the next one, without ever blocking on the mempool.
 pub(super) struct TemplateUpdater<M> {
     miners: M,
     chain: ChainReader,
     mempool: MempoolHandle,
     mempool_changed: watch::Receiver<u64>,
     clock: Clock,
-    /// The published template, and when it was published.
-    current: Option<(Arc<Template>, Instant)>,
-    /// Whether that template is empty only because the mempool's selection is still pending.
+    current: Option<Published>,
+    /// Whether the current template is empty only because the mempool's selection is still pending.
     is_provisional: bool,
-    /// The tip for which the mempool is selecting transactions, and the resulting template.
-    pending: Option<(BlockHash, BoxFuture<'static, Result<Template, TemplateError>>)>,
+    pending: Option<PendingSelection>,
+    /// The last tip on which a mined block was invalid. Templates on this tip stay empty.
     rejected_tip: Option<BlockHash>,
     error_log: ErrorLog,
 }
@@ -91,19 +111,20 @@ impl<M: Miners> TemplateUpdater<M> {
         }
     }
 
-    /// Whether a template is published or pending.
+    /// Returns whether a template is published or pending.
     pub(super) const fn has_work(&self) -> bool {
         self.current.is_some() || self.pending.is_some()
     }
 
-    fn current_on(&self, tip: BlockHash) -> Option<(Arc<Template>, Instant)> {
-        self.current.clone().filter(|(it, _)| it.parent() == tip)
+    /// Returns the published template if it builds on `tip`.
+    fn current_on(&self, tip: BlockHash) -> Option<Published> {
+        self.current.clone().filter(|current| current.template.parent() == tip)
     }
 
     /// Starts a template for the tip, unless one is already published or pending.
     pub(super) fn follow_tip(&mut self) {
         let tip = self.chain.tip().hash;
-        let is_pending = self.pending.as_ref().is_some_and(|(on, _)| *on == tip);
+        let is_pending = self.pending.as_ref().is_some_and(|pending| pending.tip == tip);
         if !is_pending && self.current_on(tip).is_none() {
             self.request();
         }
@@ -117,20 +138,22 @@ impl<M: Miners> TemplateUpdater<M> {
             return self.withdraw();
         };
         self.mempool_changed.mark_unchanged();
-        let (tip, now) = (self.chain.tip().hash, (self.clock)());
+        let tip = self.chain.tip().hash;
+        let now = (self.clock)();
+
         if self.rejected_tip != Some(tip) {
-            let (chain, mempool) = (self.chain.clone(), self.mempool.clone());
-            let full = async move { build_template(&chain, &mempool, payout, now).await };
-            self.pending = Some((tip, Box::pin(full)));
+            self.start_selection(tip, payout, now);
             if self.current_on(tip).is_some() {
                 return;
             }
         }
+
         self.is_provisional = self.pending.is_some();
         let parent = self.chain.parent_context();
         match Template::assemble(self.chain.spec(), parent, Vec::new(), payout, now) {
             Ok(empty) if !self.is_provisional || is_slow_block(&empty, self.miners.hash_rate()) => {
-                self.publish(empty, true)
+                let is_urgent = true;
+                self.publish(empty, is_urgent);
             }
             Ok(_) if self.miners.can_wait() => {
                 self.current = None;
@@ -141,22 +164,31 @@ impl<M: Miners> TemplateUpdater<M> {
         }
     }
 
+    /// Prepares the mempool's selection, which [`Self::complete_selection`] drives.
+    fn start_selection(&mut self, tip: BlockHash, payout: PubkeyHash, now: u64) {
+        let chain = self.chain.clone();
+        let mempool = self.mempool.clone();
+        let template = Box::pin(async move { build_template(&chain, &mempool, payout, now).await });
+        self.pending = Some(PendingSelection { tip, template });
+    }
+
     /// Awaits the mempool's selection and publishes it. Never resolves if none is pending. Cancel-safe.
     pub(super) async fn complete_selection(&mut self) {
-        let Some((_, selection)) = &mut self.pending else {
+        let Some(selection) = &mut self.pending else {
             return pending().await;
         };
-        let result = selection.await;
+        let result = selection.template.as_mut().await;
         self.pending = None;
         let full = match result {
             Ok(full) if full.parent() != self.chain.tip().hash => return self.follow_tip(),
             Ok(full) => full,
             Err(error) => return self.fail(&error),
         };
+
         let was_provisional = std::mem::take(&mut self.is_provisional);
-        let old = self.current_on(full.parent()).map(|(old, _)| old);
+        let old = self.current_on(full.parent()).map(|current| current.template);
         let is_empty = |template: &Template| template.transactions().is_empty();
-        // Only the timestamp would change.
+        // Replacing one empty template with another would change only the timestamp.
         if is_empty(&full) && old.as_deref().is_some_and(is_empty) {
             return;
         }
@@ -167,10 +199,15 @@ impl<M: Miners> TemplateUpdater<M> {
     /// Refreshes the template if the tip, the time or the mempool has changed. Call it on a timer.
     pub(super) fn refresh(&mut self) {
         self.follow_tip();
-        let Some((current, published_at)) = self.current_on(self.chain.tip().hash) else {
+        let Some(Published { template: current, published_at }) =
+            self.current_on(self.chain.tip().hash)
+        else {
             return;
         };
-        let (spec, now, age) = (self.chain.spec(), (self.clock)(), published_at.elapsed());
+        let spec = self.chain.spec();
+        let now = (self.clock)();
+        let age = published_at.elapsed();
+
         let is_easier = now > u64::from(*current.times(spec).end());
         let is_urgent = is_easier || current.is_ahead(spec, now);
         if is_urgent || M::wants_new_time(age, current.needs_time_update(spec, now)) {
@@ -179,6 +216,7 @@ impl<M: Miners> TemplateUpdater<M> {
                 Err(error) => return self.fail(&error),
             }
         }
+
         if self.pending.is_none()
             && self.rejected_tip != Some(current.parent())
             && age >= M::fee_interval(self.chain.spec())
@@ -204,7 +242,8 @@ impl<M: Miners> TemplateUpdater<M> {
 
     fn publish(&mut self, template: Template, is_urgent: bool) {
         let template = Arc::new(template);
-        self.current = Some((Arc::clone(&template), Instant::now()));
+        self.current =
+            Some(Published { template: Arc::clone(&template), published_at: Instant::now() });
         self.miners.publish(template, is_urgent);
     }
 
@@ -250,7 +289,7 @@ fn is_urgent(new: &Template, old: Option<&Template>) -> bool {
 /// enough to start miners on an empty template.
 fn is_slow_block(template: &Template, rate: f64) -> bool {
     let rate = if rate > 0.0 { rate } else { ASSUMED_RATE };
-    template.target().work().to_f64() / rate > SLOW_BLOCK.as_secs_f64()
+    template.target().work().to_f64() / rate > SLOW_BLOCK_TIME.as_secs_f64()
 }
 
 #[cfg(test)]

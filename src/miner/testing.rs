@@ -41,6 +41,7 @@ pub fn paid(threads: usize) -> MinerConfig {
     MinerConfig { payout: Some(key_hash(9)), ..config(threads) }
 }
 
+/// A chain with a running mempool.
 pub struct Node {
     mempool: Running,
     pub clock: Clock,
@@ -69,9 +70,10 @@ impl Node {
     /// Replaces the node's clock with one that counts its reads, and returns the counter.
     pub fn count_clock_reads(&mut self) -> Arc<AtomicU64> {
         let reads = Arc::new(AtomicU64::new(0));
-        let (counted, clock) = (Arc::clone(&reads), Arc::clone(&self.clock));
+        let counter = Arc::clone(&reads);
+        let clock = Arc::clone(&self.clock);
         self.clock = Arc::new(move || {
-            counted.fetch_add(1, Ordering::Relaxed);
+            counter.fetch_add(1, Ordering::Relaxed);
             clock()
         });
         reads
@@ -107,9 +109,10 @@ impl Node {
         let template =
             build_template_blocking(self.chain.reader(), Some(self.mempool()), key_hash(4), now)
                 .unwrap();
-        let search = NonceScanner::new(&template.header(7), template.target());
-        let header = search.run(NonceRange { first: 0, count: u32::MAX }).unwrap();
-        let block = template.block(7, header);
+        let extra_nonce = 7;
+        let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
+        let header = scanner.run(NonceRange { first: 0, count: u32::MAX }).unwrap();
+        let block = template.block(extra_nonce, header);
         let height = template.height();
         assert_eq!(self.chain.submit(&block), Ok(BlockAccepted::NewTip { height }));
         block
@@ -163,6 +166,7 @@ pub fn join(task: MinerTask) -> Result<(), MinerError> {
 
 /// Starts a CPU miner on `node`.
 pub fn mine(node: &Node, config: MinerConfig) -> (MinerHandle, MinerTask) {
-    let (chain, mempool) = (node.chain.handle().clone(), node.mempool().clone());
+    let chain = node.chain.handle().clone();
+    let mempool = node.mempool().clone();
     spawn(config, chain, mempool, Arc::clone(&node.clock)).unwrap()
 }
