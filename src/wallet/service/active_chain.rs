@@ -19,8 +19,8 @@ pub(super) fn is_used_up_to(
     hash: &PubkeyHash,
     height: u32,
 ) -> Result<bool, Error> {
-    let first = view.each_history_since(hash, 0).next();
-    Ok(db_read(first.transpose())?.is_some_and(|(first, ..)| first <= height))
+    let first_use = db_read(view.each_history_since(hash, 0).next().transpose())?;
+    Ok(first_use.is_some_and(|(first_height, ..)| first_height <= height))
 }
 
 /// Whether the block of a conflict is `tip` or one of its ancestors.
@@ -37,10 +37,13 @@ pub(super) fn is_active(reader: &ChainReader, (hash, height): BlockId) -> bool {
 }
 
 /// The block itself if it is on the active chain, or else its nearest active ancestor.
-pub(super) fn last_active(reader: &ChainReader, mut at: BlockId) -> Option<BlockId> {
-    while !is_active(reader, at) {
-        let header = reader.header_info(&at.0)?.header;
-        at = (header.prev_block, at.1.checked_sub(1)?);
+pub(super) fn last_active(
+    reader: &ChainReader,
+    (mut hash, mut height): BlockId,
+) -> Option<BlockId> {
+    while !is_active(reader, (hash, height)) {
+        hash = reader.header_info(&hash)?.header.prev_block;
+        height = height.checked_sub(1)?;
     }
-    Some(at)
+    Some((hash, height))
 }

@@ -51,7 +51,7 @@ pub(crate) struct AddressCache {
 
 impl AddressCache {
     /// Clears the cache if the wallet's descriptors have changed.
-    fn check(&mut self, key_changes: u64) {
+    fn clear_if_outdated(&mut self, key_changes: u64) {
         if self.key_changes != key_changes {
             *self = Self { key_changes, ..Self::default() };
         }
@@ -63,7 +63,7 @@ impl AddressCache {
         key_changes: u64,
         hashes: impl Iterator<Item = &'a PubkeyHash>,
     ) -> Vec<Option<Arc<AddressDisplay>>> {
-        self.check(key_changes);
+        self.clear_if_outdated(key_changes);
         hashes.map(|hash| self.entries.get(hash).cloned()).collect()
     }
 
@@ -73,19 +73,19 @@ impl AddressCache {
         key_changes: u64,
         addresses: Vec<(PubkeyHash, AddressDisplay)>,
     ) -> Vec<Arc<AddressDisplay>> {
-        self.check(key_changes);
-        let mut put = Vec::with_capacity(addresses.len());
+        self.clear_if_outdated(key_changes);
+        let mut displays = Vec::with_capacity(addresses.len());
         for (hash, mut display) in addresses {
             if let Some(parent) = &mut display.parent {
                 match self.parents.get(parent) {
-                    Some(entries) => *parent = Arc::clone(entries),
+                    Some(interned) => *parent = Arc::clone(interned),
                     None => {
                         self.parents.insert(Arc::clone(parent));
                     }
                 }
             }
             let display = Arc::new(display);
-            put.push(Arc::clone(&display));
+            displays.push(Arc::clone(&display));
             // Do not cache a missing descriptor: an address paid before it was revealed gets one
             // later.
             if display.parent.is_none() {
@@ -96,6 +96,6 @@ impl AddressCache {
             }
             self.entries.insert(hash, display);
         }
-        put
+        displays
     }
 }

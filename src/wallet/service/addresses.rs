@@ -16,15 +16,16 @@ pub fn draw(
     branch: Branch,
     label: &str,
 ) -> Result<PubkeyHash, Error> {
-    // Another copy of the wallet may have drawn an address that networks share. Those are finite, and any
-    // other is new to the synced wallet.
+    // Networks share some addresses, and another copy of the wallet may have drawn one of those. There
+    // are finitely many, so the loop ends. Any other address is new, because the wallet is synced.
     loop {
-        let before = open.wallet.address_ranges(open.coin_type);
+        let old_ranges = open.wallet.address_ranges(open.coin_type);
         let hash = match label {
             "" => open.wallet.new_address(open.chain, open.coin_type, branch)?,
             _ => open.wallet.new_labelled_address(open.chain, open.coin_type)?,
         };
-        if open.wallet.address_ranges(open.coin_type) == before && context.is_used(&hash)? {
+        let is_shared = open.wallet.address_ranges(open.coin_type) == old_ranges;
+        if is_shared && context.is_used(&hash)? {
             context.check_shutdown()?;
             continue;
         }
@@ -40,33 +41,38 @@ pub fn draw(
 pub fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
-    let mut all: BTreeMap<PubkeyHash, (String, bool)> =
+    let mut address_book: BTreeMap<PubkeyHash, (String, bool)> =
         listed.map(|owned| (owned.hash, (String::new(), true))).collect();
     for (hash, label) in wallet.labels() {
-        let is_own = wallet.watches(coin_type, hash);
-        all.insert(*hash, (label.to_owned(), is_own));
+        let is_mine = wallet.watches(coin_type, hash);
+        address_book.insert(*hash, (label.to_owned(), is_mine));
     }
-    all
+    address_book
 }
 
 /// Union-find over addresses: each maps to another in its group, and a root maps to itself.
 #[derive(Default)]
-struct Groups(HashMap<PubkeyHash, PubkeyHash>);
+struct Groups {
+    parents: HashMap<PubkeyHash, PubkeyHash>,
+}
 
 impl Groups {
     fn root(&mut self, hash: PubkeyHash) -> PubkeyHash {
-        let mut at = hash;
-        while let Some(next) = self.0.get(&at).filter(|next| **next != at) {
-            at = *next;
+        let mut root = hash;
+        while let Some(&parent) = self.parents.get(&root)
+            && parent != root
+        {
+            root = parent;
         }
         // Path compression.
-        self.0.insert(hash, at);
-        at
+        self.parents.insert(hash, root);
+        root
     }
 
-    fn join(&mut self, one: PubkeyHash, other: PubkeyHash) {
-        let (one, other) = (self.root(one), self.root(other));
-        self.0.insert(one, other);
+    fn join(&mut self, left: PubkeyHash, right: PubkeyHash) {
+        let left_root = self.root(left);
+        let right_root = self.root(right);
+        self.parents.insert(left_root, right_root);
     }
 }
 
@@ -87,6 +93,7 @@ pub fn groupings(open: &OpenWallet<'_>) -> Vec<Vec<(PubkeyHash, Amount)>> {
             groups.join(hash, first.unwrap_or(hash));
         }
     }
+
     let mut by_root: BTreeMap<PubkeyHash, Vec<(PubkeyHash, Amount)>> = BTreeMap::new();
     for (hash, units) in open.tx_store.trusted_by_address() {
         let balance = Amount::from_units(units).unwrap_or(Amount::MAX);

@@ -34,49 +34,50 @@ pub fn origin(
 
 /// The coins of one address or of all that `is_eligible` accepts.
 pub(super) struct Candidates<'a> {
-    pub store: &'a TxStore,
-    pub address: Option<PubkeyHash>,
-    pub(crate) is_eligible: &'a dyn Fn(&ListedCoin) -> bool,
+    pub(super) store: &'a TxStore,
+    pub(super) address: Option<PubkeyHash>,
+    pub(super) is_eligible: &'a dyn Fn(&ListedCoin) -> bool,
 }
 
 impl Candidates<'_> {
     /// Returns the largest and the safest confirmed coins, the nearest ones on each side of `target`,
     /// and all unconfirmed ones.
-    pub(crate) fn near(&self, target: Amount) -> Vec<ListedCoin> {
+    pub(super) fn near(&self, target: Amount) -> Vec<ListedCoin> {
         let group = |start, order| self.confirmed(start, order).take(GROUP_SIZE);
         let mut coins: Vec<ListedCoin> = group(Amount::MAX, Order::Descending).collect();
         if coins.len() == GROUP_SIZE {
             coins.extend(group(target, Order::Descending).chain(group(target, Order::Ascending)));
             coins.extend(self.safest().take(GROUP_SIZE));
         }
-        let unconfirmed = self.store.mempool_coins().into_iter();
-        coins.extend(unconfirmed.filter(|coin| self.accepts(coin)));
+        coins.extend(self.store.mempool_coins().into_iter().filter(|coin| self.accepts(coin)));
         coins.into_iter().unique_by(|coin| coin.outpoint).collect()
     }
 
     /// Returns the confirmed coins, lowest origin first.
-    pub(crate) fn safest(&self) -> impl Iterator<Item = ListedCoin> {
-        let coins = self.store.unspent_by_origin();
-        coins.filter(|coin| self.accepts(coin))
+    pub(super) fn safest(&self) -> impl Iterator<Item = ListedCoin> {
+        self.store.unspent_by_origin().filter(|coin| self.accepts(coin))
     }
 
-    fn accepts(&self, it: &ListedCoin) -> bool {
-        self.address.is_none_or(|hash| hash == it.coin.pubkey_hash) && (self.is_eligible)(it)
+    fn accepts(&self, utxo: &ListedCoin) -> bool {
+        self.address.is_none_or(|hash| hash == utxo.coin.pubkey_hash) && (self.is_eligible)(utxo)
     }
 
     /// Corrects the error of a selection that found only `available` in the coins `offered`. If the
     /// other coins make up the rest, the payment does not lack funds, but needs too many inputs.
-    pub(crate) fn shortfall(
+    pub(super) fn shortfall(
         &self,
         offered: &BTreeSet<OutPoint>,
-        (mut available, needed): (Amount, Amount),
+        mut available: Amount,
+        needed: Amount,
         rate: FeeRate,
         outputs: u64,
     ) -> PaymentError {
         let input_fee = rate.fee(INPUT_BYTES).unwrap_or(Amount::MAX);
-        let others = self.confirmed(Amount::MAX, Order::Descending);
-        let others = others.filter(|coin| !offered.contains(&coin.outpoint));
-        for (inputs, ListedCoin { coin, .. }) in (offered.len() as u64 + 1..).zip(others) {
+        let others = self
+            .confirmed(Amount::MAX, Order::Descending)
+            .filter(|coin| !offered.contains(&coin.outpoint));
+        let input_counts = offered.len() as u64 + 1..;
+        for (inputs, ListedCoin { coin, .. }) in input_counts.zip(others) {
             available = available.checked_add(coin.value).unwrap_or(Amount::MAX);
             if available >= needed
                 && coin.value > input_fee
@@ -89,7 +90,9 @@ impl Candidates<'_> {
     }
 
     fn confirmed(&self, start: Amount, order: Order) -> impl Iterator<Item = ListedCoin> {
-        let coins = self.store.unspent_by_value(self.address, start, order);
-        coins.take_while(|it| it.coin.value > Amount::ZERO).filter(self.is_eligible)
+        self.store
+            .unspent_by_value(self.address, start, order)
+            .take_while(|utxo| utxo.coin.value > Amount::ZERO)
+            .filter(self.is_eligible)
     }
 }

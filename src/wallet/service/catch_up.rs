@@ -1,5 +1,5 @@
-//! Whether the node has what its network knows. Until then, it may lack the payment of an ID, and
-//! the wallet's coins may be spent.
+//! Whether the node is in sync with its network. Until it is, it may lack the payment of an ID, and
+//! may not know that some of the wallet's coins are spent.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How far the node is from its network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lag {
-    /// The node has all that it knows of.
+    /// The node has all the blocks and transactions that it knows of.
     None,
     /// The node looks for its peers, fetches the last few blocks, or fills its mempool.
     Brief,
@@ -26,10 +26,10 @@ pub enum Lag {
 impl Lag {
     /// Measures the lag. The result holds for the wallets that are synced afterwards.
     pub fn of(context: &WalletContext) -> Self {
-        Self::at(context, context.peers.progress())
+        Self::with_progress(context, context.peers.progress())
     }
 
-    fn at(context: &WalletContext, progress: Progress) -> Self {
+    fn with_progress(context: &WalletContext, progress: Progress) -> Self {
         if progress.is_behind {
             return Self::Long;
         }
@@ -52,15 +52,15 @@ pub fn wait(context: &WalletContext) -> Result<(), Error> {
 }
 
 fn wait_until(context: &WalletContext, deadline: Instant) -> Result<(), Error> {
-    let mut goal = u32::MAX;
+    let mut sync_target = u32::MAX;
     loop {
         let mut progress = context.peers.progress();
-        // On a busy chain, a block is always on its way, so the goal must not rise with the tip.
+        // On a busy chain, a block is always on its way, so the target must not rise with the tip.
         if !progress.is_connecting {
-            goal = goal.min(progress.target);
-            progress.target = goal;
+            sync_target = sync_target.min(progress.target);
+            progress.target = sync_target;
         }
-        match Lag::at(context, progress) {
+        match Lag::with_progress(context, progress) {
             Lag::None => return Ok(()),
             Lag::Brief if Instant::now() < deadline => {}
             Lag::Brief | Lag::Long => return Err(Error::CatchingUp),

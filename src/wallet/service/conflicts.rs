@@ -8,7 +8,7 @@ use super::active_chain::is_in_chain_of;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::side_blocks;
-use crate::{BlockConflict, TxStore};
+use crate::{BlockConflict, TxStore, WalletTx};
 
 /// Adds to the store the conflicts of `txids` that it has not seen.
 pub(super) fn find_conflicts(
@@ -26,8 +26,9 @@ pub(super) fn find_conflicts(
             }
         }
     }
-    for (point, known) in tx_store.ancestor_inputs(txids) {
-        let spend = match known {
+
+    for (point, known_spend) in tx_store.ancestor_inputs(txids) {
+        let spend = match known_spend {
             Some(spend) => Some(spend),
             None => find_spend(context, &view, tx_store, point)?,
         };
@@ -47,15 +48,16 @@ fn find_spend(
     point: OutPoint,
 ) -> Result<Option<BlockConflict>, Error> {
     context.check_shutdown()?;
-    let Some(found) = db_read(view.spender(&point))? else {
+    let Some(spender) = db_read(view.spender(&point))? else {
         return Ok(None);
     };
-    let spend = BlockConflict::new(point, found.tx.txid(), (found.block, found.height));
-    Ok(is_in_chain_of(context, tx_store.tip().0, &spend).then_some(spend))
+    let spend = BlockConflict::new(point, spender.tx.txid(), (spender.block, spender.height));
+    Ok(is_in_chain_of(context, tx_store.tip_hash(), &spend).then_some(spend))
 }
 
-/// Adds to the store the ancestors that it needs among a new mempool transaction and the ancestors of
-/// that transaction. The mempool no longer has them when a block double-spends them.
+/// Offers a new mempool transaction and its mempool ancestors to the store, which keeps those that a
+/// wallet transaction descends from. This cannot wait: once a block double-spends them, the mempool no
+/// longer has them.
 pub(super) fn trace_in_mempool(
     context: &WalletContext,
     tx_store: &mut TxStore,
@@ -63,7 +65,7 @@ pub(super) fn trace_in_mempool(
     txid: Txid,
 ) {
     let view = tx_store.unconfirmed_view(&txid);
-    let has_foreign_inputs = view.is_some_and(|view| view.fee.is_none());
+    let has_foreign_inputs = view.is_some_and(WalletTx::has_foreign_inputs);
     let is_ancestor = tx_store.offer_ancestor(tx, txid);
     if !has_foreign_inputs && !is_ancestor {
         return;

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::error::{Error, db_read};
 use crate::FeeRate;
 
-/// How much the node has of what its peers have.
+/// How far the node has synced with its peers.
 #[derive(Debug, Clone, Copy)]
 pub struct Progress {
     /// Whether the best known chain is more than a few blocks ahead.
@@ -22,7 +22,7 @@ pub struct Progress {
     pub is_connecting: bool,
     /// The height up to which the node has the blocks of the best known chain.
     pub height: u32,
-    /// The height of that chain.
+    /// The height of the best known chain.
     pub target: u32,
 }
 

@@ -13,13 +13,20 @@ use super::context::WalletContext;
 use super::error::{Error, db_read};
 use crate::{AddressRanges, LOOKAHEAD, Wallet};
 
+/// The gap limit of the [wide search](search_widely).
+fn wide_gap() -> u32 {
+    small_in_tests(50_000, 2 * LOOKAHEAD)
+}
+
+/// The addresses that one wallet watches on one network beyond its revealed ones.
 pub(super) struct Discovery {
     coin_type: u32,
     /// The wallet's revealed address counts when `lookahead` was computed.
     extent: AddressRanges,
     /// Addresses that are watched but not yet revealed.
     lookahead: HashSet<PubkeyHash>,
-    /// The unrevealed addresses that [`Self::owns`] has accepted. The store takes it as a `Fn`.
+    /// The unrevealed addresses that [`Self::owns`] has accepted. They are in a cell, because the store
+    /// takes that predicate as a `Fn`.
     paid: RefCell<BTreeSet<PubkeyHash>>,
 }
 
@@ -67,7 +74,7 @@ impl Discovery {
         }
     }
 
-    /// Reveals those addresses. Returns whether the wallet has gained any.
+    /// Reveals the addresses that [`Self::owns`] has noted. Returns whether the wallet has gained any.
     pub(super) fn reveal_paid(&self, wallet: &mut Wallet) -> Result<bool, Error> {
         let paid: Vec<PubkeyHash> = self.paid.take().into_iter().collect();
         Ok(!paid.is_empty() && wallet.mark_used(self.coin_type, &paid)?)
@@ -104,23 +111,26 @@ impl Discovery {
         let Some(mut added) = wallet.imported_since(coin_type, &self.extent) else {
             return Ok(false);
         };
-        let external = extent.external.checked_sub(self.extent.external);
-        let change = extent.change.checked_sub(self.extent.change);
-        let before = (!self.lookahead.is_empty()).then_some(&self.extent);
-        match (external.zip(change), before) {
-            (Some((0, 0)), None) | (Some((..=LOOKAHEAD, ..=LOOKAHEAD)), Some(_)) => {}
-            (Some(_), Some(before)) => {
-                let skipped = wallet.addresses(coin_type).into_iter().filter(|it| {
-                    let next = if it.is_change() { before.change } else { before.external };
-                    !it.is_imported && it.index >= next.saturating_add(LOOKAHEAD)
-                });
-                added.extend(skipped.map(|it| it.hash));
+        let (Some(new_external), Some(new_change)) = (
+            extent.external.checked_sub(self.extent.external),
+            extent.change.checked_sub(self.extent.change),
+        ) else {
+            // The wallet has lost addresses.
+            return Ok(false);
+        };
+
+        let newly_revealed = new_external.max(new_change);
+        let old_extent = (!self.lookahead.is_empty()).then_some(&self.extent);
+        match old_extent {
+            // The wallet had no account for this network. A restored phrase may have old history there.
+            None if newly_revealed > 0 => return Ok(false),
+            Some(old_extent) if newly_revealed > LOOKAHEAD => {
+                added.extend(revealed_beyond_lookahead(wallet, coin_type, old_extent));
             }
-            // The wallet has lost addresses, or had no account for this network. A restored phrase
-            // may have old history there.
-            (None, _) | (Some(_), None) => return Ok(false),
+            Some(_) | None => {}
         }
-        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, before);
+
+        let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, old_extent);
         for hash in lookahead.iter().chain(&added) {
             if context.is_in_mempool(hash) || is_used_up_to(view, hash, height)? {
                 return Ok(false);
@@ -133,12 +143,26 @@ impl Discovery {
     }
 }
 
+/// Returns the revealed addresses of the phrase that were not yet watched at `extent`.
+fn revealed_beyond_lookahead(
+    wallet: &Wallet,
+    coin_type: u32,
+    extent: &AddressRanges,
+) -> impl Iterator<Item = PubkeyHash> {
+    let skipped = wallet.addresses(coin_type).into_iter().filter(|address| {
+        let next = if address.is_change() { extent.change } else { extent.external };
+        !address.is_imported && address.index >= next.saturating_add(LOOKAHEAD)
+    });
+    skipped.map(|address| address.hash)
+}
+
 /// Runs the wide search of a restored wallet if it is due, and no download is in progress.
 pub(super) fn search_if_restored(
     context: &WalletContext,
     wallet: &mut Wallet,
 ) -> Result<(), Error> {
-    let (chain, height) = (context.spec().chain_id(), context.reader().tip().height);
+    let chain = context.spec().chain_id();
+    let height = context.reader().tip().height;
     if wallet.needs_wide_search(&chain, height) && !context.peers.is_chain_partial() {
         search_widely(&context.reader().view(), wallet)?;
         wallet.schedule_wide_search(chain, height)?;
@@ -149,7 +173,7 @@ pub(super) fn search_if_restored(
 /// Searches far beyond the lookahead, which is too slow for every load. Such gaps come from labelled
 /// addresses of other networks, and from releases up to 0.7.0, in which no networks shared an address.
 pub(super) fn search_widely(view: &ChainReader, wallet: &mut Wallet) -> Result<(), Error> {
-    discover_derived(view, wallet, small_in_tests(50_000, 2 * LOOKAHEAD)).map(drop)
+    discover_derived(view, wallet, wide_gap()).map(drop)
 }
 
 /// Reveals the addresses of the phrase that the chain pays. If there is none, returns the unrevealed
@@ -159,14 +183,18 @@ fn discover_derived(
     wallet: &mut Wallet,
     gap: u32,
 ) -> Result<Option<Vec<PubkeyHash>>, Error> {
-    let (coin_type, mut may_be_used) = (view.spec().coin_type, view.history_filter());
-    let (mut tried, mut failure) = (Vec::new(), Ok(()));
+    let coin_type = view.spec().coin_type;
+    let mut may_be_used = view.history_filter();
+    let mut tried = Vec::new();
+    let mut last_error = None;
     let added = wallet.discover(coin_type, gap, |hash| {
         tried.push(*hash);
-        may_be_used(hash)
-            && db_read(view.has_history(hash)).map_err(|it| failure = Err(it)) == Ok(true)
+        may_be_used(hash) && false_on_error(db_read(view.has_history(hash)), &mut last_error)
     })?;
-    failure.map(|()| (added == 0).then_some(tried))
+    match last_error {
+        Some(error) => Err(error),
+        None => Ok((added == 0).then_some(tried)),
+    }
 }
 
 fn discover_imported(
@@ -174,9 +202,16 @@ fn discover_imported(
     coin_type: u32,
     is_used: impl Fn(&PubkeyHash) -> Result<bool, Error>,
 ) -> Result<(), Error> {
-    let mut failure = Ok(());
-    wallet.discover_imported(coin_type, |hash| {
-        is_used(hash).map_err(|it| failure = Err(it)) == Ok(true)
-    })?;
-    failure
+    let mut last_error = None;
+    wallet.discover_imported(coin_type, |hash| false_on_error(is_used(hash), &mut last_error))?;
+    last_error.map_or(Ok(()), Err)
+}
+
+/// Adapts a fallible lookup to the wallet's searches, whose predicates cannot fail. An error is stored
+/// in `last_error`.
+fn false_on_error(result: Result<bool, Error>, last_error: &mut Option<Error>) -> bool {
+    result.unwrap_or_else(|error| {
+        *last_error = Some(error);
+        false
+    })
 }

@@ -8,7 +8,7 @@ use super::open::{OpenWallet, wallet_transaction};
 use super::relatives::ancestor_fee;
 use super::spend;
 use super::spend::{SpendRequest, TxMetadata};
-use crate::spend::coin_selection::tx_bytes;
+use crate::spend::coin_selection::{BYTES_PER_KILOBYTE, tx_bytes};
 use crate::{FeeRate, PaymentTag, PreparedTransaction, SignedTransaction, WalletCoin};
 
 /// Default fee rate increase in sat/kvB (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
@@ -53,50 +53,35 @@ pub fn prepare_replacement(
     if !bump.allows_foreign_inputs && original.coins.iter().any(is_foreign) {
         return Err(BumpError::ForeignInputs.into());
     }
-    let (fee_rate, least_fee) = original.new_fee(context, bump)?;
+    let (fee_rate, min_fee) = original.new_fee(context, bump)?;
 
-    let position = bump.change_index.or_else(|| original.change_index(open));
-    let mut change = position.map(|at| original.outputs[at].0);
-    let (mut recipients, change_index) = match &bump.outputs {
-        // As in Bitcoin Core, an output to a change address only names the change, whose amount is
-        // recomputed.
-        Some(outputs) => {
-            let mut hashes = outputs.iter().map(|(hash, _)| hash);
-            let at = hashes.rposition(|hash| open.is_change(hash) || Some(*hash) == change);
-            (outputs.clone(), at)
-        }
-        None => (original.outputs, position),
-    };
-    let mut fee_payers = Vec::new();
-    match (change_index, recipients.as_mut_slice()) {
-        // A sole output pays the fee. The original fee must not come back as a second output.
-        (Some(_), [(_, amount)]) => {
-            if bump.outputs.is_none() {
-                *amount = sum(&original.coins)?;
-            }
-            fee_payers.push(0);
-            change = None;
-        }
-        (Some(at), _) => change = Some(recipients.remove(at).0),
-        (None, _) => {}
-    }
+    let Outputs { recipients, fee_payers, change, change_position } =
+        original.replacement_outputs(open, bump)?;
     // A lock time that the payer chose and that has not passed still holds for the replacement.
     let tip_height = context.reader().tip().height;
     let request = SpendRequest {
         fixed: original.coins,
         change,
-        change_position: position.filter(|at| *at <= recipients.len()),
+        change_position,
         // A replacement must not add unconfirmed inputs (BIP125, rule 2).
         confirmations: 1..=u32::MAX,
         fee_payers,
         lock_time: Some(original.tx.lock_time).filter(|time| *time > tip_height),
         tag: PaymentTag::of(&original.tx),
-        least_fee,
+        min_fee,
         max_fee: bump.max_fee,
         replaceable: bump.replaceable,
         ..SpendRequest::new(recipients, fee_rate)
     };
     Ok((original.fee, spend::prepare(context, open, request)?))
+}
+
+/// The outputs of a replacement, as the fields of a [`SpendRequest`].
+struct Outputs {
+    recipients: Vec<(PubkeyHash, Amount)>,
+    fee_payers: Vec<usize>,
+    change: Option<PubkeyHash>,
+    change_position: Option<usize>,
 }
 
 /// A wallet transaction whose inputs no block has spent.
@@ -114,27 +99,29 @@ impl Original {
         txid: &Txid,
         change_index: Option<usize>,
     ) -> Result<Self, Error> {
-        let tx = wallet_transaction(context, open, txid)?;
-        let tx = tx.filter(|_| open.tx_store.status(txid).is_some());
-        let tx = tx.ok_or(Error::UnknownTransaction)?;
-        let outputs = tx.outputs.iter().filter_map(|output| {
-            let hash = output.script_pubkey.as_p2pkh();
-            hash.zip(output.value.check().ok())
-        });
-        let outputs: Vec<(PubkeyHash, Amount)> = outputs.collect();
-        if change_index.is_some_and(|at| at >= outputs.len()) {
+        let tx = wallet_transaction(context, open, txid)?
+            .filter(|_| open.tx_store.status(txid).is_some())
+            .ok_or(Error::UnknownTransaction)?;
+        let outputs: Vec<(PubkeyHash, Amount)> = tx
+            .outputs
+            .iter()
+            .filter_map(|output| output.script_pubkey.as_p2pkh().zip(output.value.check().ok()))
+            .collect();
+        if change_index.is_some_and(|index| index >= outputs.len()) {
             return Err(BumpError::ChangeIndex.into());
         }
-        let points: Vec<OutPoint> = tx.inputs.iter().map(|it| it.previous_output).collect();
+
+        let points: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
         let mut coins = Vec::with_capacity(points.len());
         for (point, coin) in points.iter().zip(spend::coins_at(context, &points)?) {
             let coin = coin.ok_or(BumpError::InputSpent(*point))?;
             coins.push(spend::preselected(*point, coin));
         }
+
         let spent = sum(&coins)?;
         let paid = Amount::checked_sum(outputs.iter().map(|(_, amount)| *amount));
-        let fee = paid.and_then(|paid| spent.checked_sub(paid));
-        Ok(Self { tx, coins, outputs, fee: fee.ok_or(Error::AmountOverflow)? })
+        let fee = paid.and_then(|paid| spent.checked_sub(paid)).ok_or(Error::AmountOverflow)?;
+        Ok(Self { tx, coins, outputs, fee })
     }
 
     /// The checks of Bitcoin Core's `PreconditionChecks`, in its order.
@@ -176,12 +163,14 @@ impl Original {
         let bytes = tx_bytes(self.coins.len() as u64, outputs.len() as u64)?;
         let increment = FeeRate::per_kilobyte(info.incremental_fee).fee(bytes)?;
         let minimum = self.fee.checked_add(increment).unwrap_or(Amount::MAX);
+
         let rate = match bump.rate {
             BumpRate::Exactly(rate) => rate,
             BumpRate::AtLeast(rate) => {
+                let size = self.tx.encoded_len() as u64;
                 // The added satoshi makes up for rounding down.
-                let old = self.fee.units().saturating_mul(1000) / self.tx.encoded_len() as u64 + 1;
-                let raised = old.saturating_add(DEFAULT_INCREMENT.max(info.incremental_fee));
+                let old_rate = self.fee.units().saturating_mul(BYTES_PER_KILOBYTE) / size + 1;
+                let raised = old_rate.saturating_add(DEFAULT_INCREMENT.max(info.incremental_fee));
                 return Ok((rate.max(FeeRate::per_kilobyte(raised)), minimum));
             }
         };
@@ -192,22 +181,62 @@ impl Original {
             return Err(error.into());
         }
         if fee > bump.max_fee {
-            let limit = bump.max_fee;
-            return Err(BumpError::FeeTooHigh { fee, limit }.into());
+            return Err(BumpError::FeeTooHigh { fee, limit: bump.max_fee }.into());
         }
         Ok((rate, minimum))
+    }
+
+    /// Divides the outputs of the replacement into recipients and change.
+    fn replacement_outputs(
+        &self,
+        open: &OpenWallet<'_>,
+        bump: &BumpRequest,
+    ) -> Result<Outputs, Error> {
+        let original_index = bump.change_index.or_else(|| self.change_index(open));
+        let mut change = original_index.map(|index| {
+            let (hash, _) = self.outputs[index];
+            hash
+        });
+        let (mut recipients, change_index) = match &bump.outputs {
+            // As in Bitcoin Core, an output to a change address only names the change, whose amount
+            // is recomputed.
+            Some(outputs) => {
+                let is_change = |hash: &PubkeyHash| open.is_change(hash) || Some(*hash) == change;
+                (outputs.clone(), outputs.iter().rposition(|(hash, _)| is_change(hash)))
+            }
+            None => (self.outputs.clone(), original_index),
+        };
+
+        let mut fee_payers = Vec::new();
+        match (change_index, recipients.as_mut_slice()) {
+            // A sole output pays the fee. The original fee must not come back as a second output.
+            (Some(_), [(_, amount)]) => {
+                if bump.outputs.is_none() {
+                    *amount = sum(&self.coins)?;
+                }
+                fee_payers.push(0);
+                change = None;
+            }
+            (Some(index), _) => {
+                let (hash, _) = recipients.remove(index);
+                change = Some(hash);
+            }
+            (None, _) => {}
+        }
+        let change_position = original_index.filter(|index| *index <= recipients.len());
+        Ok(Outputs { recipients, fee_payers, change, change_position })
     }
 
     /// Index of the change: the last output to a change address, or else the last one that returns
     /// to a wallet address that is spent from, as with `sendfrom`.
     fn change_index(&self, open: &OpenWallet<'_>) -> Option<usize> {
         let hashes = || self.outputs.iter().map(|(hash, _)| hash);
-        let returns = |hash: &PubkeyHash| {
-            let is_spent_from = self.coins.iter().any(|it| it.coin.pubkey_hash == *hash);
+        let is_returned = |hash: &PubkeyHash| {
+            let is_spent_from = self.coins.iter().any(|coin| coin.coin.pubkey_hash == *hash);
             is_spent_from && open.address(hash).is_some()
         };
         let on_change_address = hashes().rposition(|hash| open.is_change(hash));
-        on_change_address.or_else(|| hashes().rposition(returns))
+        on_change_address.or_else(|| hashes().rposition(is_returned))
     }
 }
 
@@ -231,24 +260,27 @@ pub fn send_child(
     if !spend::is_in_mempool(open, &txid) {
         return Err(BumpError::ParentNotInMempool.into());
     }
-    let known = open.tx_store.transaction(&txid);
-    let coins = known.iter().flat_map(|tx| {
-        let points = tx.credits.iter().map(|credit| tx.outpoint(credit));
-        points.filter_map(|point| open.tx_store.coin(&point))
-    });
-    let coins: Vec<WalletCoin> = coins.map(|coin| spend::wallet_coin(&coin)).collect();
+    let parent = open.tx_store.transaction(&txid);
+    let coins: Vec<WalletCoin> = parent
+        .iter()
+        .flat_map(|tx| tx.credits.iter().map(|credit| tx.outpoint(credit)))
+        .filter_map(|point| open.tx_store.coin(&point))
+        .map(|coin| spend::wallet_coin(&coin))
+        .collect();
     if coins.is_empty() {
         return Err(BumpError::NoWalletOutput.into());
     }
+
     let coins = crate::worth_spending(coins, rate)?;
     let hash = spend::change_address(context, open)?;
+    // A recipient without an amount gets all that the fee leaves.
+    let recipients = [(hash, None)];
     let request =
-        SpendRequest { max_fee, ..SpendRequest::sweep(context, coins, &[(hash, None)], rate)? };
+        SpendRequest { max_fee, ..SpendRequest::sweep(context, coins, &recipients, rate)? };
     let prepared = spend::prepare(context, open, request)?;
     spend::send(context, open, prepared, TxMetadata::default())
 }
 
 fn sum(coins: &[WalletCoin]) -> Result<Amount, Error> {
-    let sum = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
-    sum.ok_or(Error::AmountOverflow)
+    Amount::checked_sum(coins.iter().map(|coin| coin.coin.value)).ok_or(Error::AmountOverflow)
 }

@@ -16,7 +16,7 @@ use crate::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
 pub(super) struct NewRewards {
     /// Unset if the unread part of the history may have them already, or if it cannot be written.
     is_enabled: bool,
-    found: Vec<(Txid, TxRecord)>,
+    pending: Vec<(Txid, TxRecord)>,
 }
 
 impl NewRewards {
@@ -30,10 +30,10 @@ impl NewRewards {
         {
             index.restored = None;
         }
-        Ok(Self { is_enabled: index.restored.is_none(), found: Vec::new() })
+        Ok(Self { is_enabled: index.restored.is_none(), pending: Vec::new() })
     }
 
-    /// Takes the block that the store has just connected.
+    /// Queues the reward of the block that the store has just connected, if its record is unsaved.
     pub(super) fn add(&mut self, tx_store: &TxStore, mut block: Block) {
         if self.is_enabled
             && let Some(txid) = tx_store.unsaved_reward()
@@ -44,22 +44,28 @@ impl NewRewards {
                 abandoned: false,
                 conflicts: Vec::new(),
             };
-            self.found.push((txid, record));
+            self.pending.push((txid, record));
         }
     }
 
-    /// Call this before each checkpoint. After a failure, [`save`] tries again and reports it.
+    /// Writes the queued rewards. Call this before each checkpoint. After a failure, the function
+    /// [`save`] tries again and reports the error.
     pub(super) fn save(
         &mut self,
         context: &WalletContext,
         wallet: &Wallet,
         tx_store: &mut TxStore,
     ) {
-        let (txids, records): (Vec<_>, Vec<_>) = self.found.drain(..).unzip();
-        self.is_enabled &= records.is_empty()
-            || wallet.append_history(context.spec().chain_id(), &records).is_ok();
-        for txid in txids.iter().filter(|_| self.is_enabled) {
-            tx_store.mark_reward_saved(txid);
+        let (txids, records): (Vec<_>, Vec<_>) = self.pending.drain(..).unzip();
+        if !records.is_empty()
+            && wallet.append_history(context.spec().chain_id(), &records).is_err()
+        {
+            self.is_enabled = false;
+        }
+        if self.is_enabled {
+            for txid in &txids {
+                tx_store.mark_reward_saved(txid);
+            }
         }
     }
 }
@@ -69,23 +75,26 @@ impl NewRewards {
 pub(super) fn restore(
     context: &WalletContext,
     wallet: &Wallet,
-    (tx_store, index): (&mut TxStore, &mut Index),
+    tx_store: &mut TxStore,
+    index: &mut Index,
     owns: &dyn Fn(&PubkeyHash) -> bool,
 ) -> Result<(), Error> {
-    let (chain, (tip, _)) = (context.spec().chain_id(), tx_store.tip());
-    let (mut progress, size) = (ProgressLog::start(), wallet.history_file().size());
+    let chain = context.spec().chain_id();
+    let tip = tx_store.tip_hash();
+    let mut progress = ProgressLog::start();
+    let size = wallet.history_file().size();
     for line in wallet.history(chain, index.restored.unwrap_or(size))? {
         context.check_shutdown()?;
         let (offset, mut record) = line?;
         index.restored = Some(offset);
         index.checkpoint_if_due(wallet, tx_store)?;
-        let conflicts = &mut record.conflicts;
-        conflicts.retain(|conflict| is_in_chain_of(context, tip, conflict));
+        record.conflicts.retain(|conflict| is_in_chain_of(context, tip, conflict));
         tx_store.restore(record, owns);
         progress.log("reading the wallet's history", offset, size);
     }
     index.finish_restore(tx_store);
     tx_store.finish_restore();
+
     for sent in wallet.outgoing(&chain) {
         tx_store.add_sent_tx(&sent.tx, sent.txid, sent.time, sent.abandoned, owns);
     }
@@ -96,9 +105,11 @@ pub(super) fn restore(
 pub(super) fn save(
     context: &WalletContext,
     wallet: &mut Wallet,
-    (tx_store, index): (&mut TxStore, &mut Index),
+    tx_store: &mut TxStore,
+    index: &mut Index,
 ) -> Result<(), Error> {
-    let (mut progress, total) = (ProgressLog::start(), tx_store.transaction_count() as u64);
+    let mut progress = ProgressLog::start();
+    let total = tx_store.transaction_count() as u64;
     let mut done = 0;
     // Each round shortens the list of unsaved transactions.
     loop {
@@ -112,8 +123,8 @@ pub(super) fn save(
             progress.log("writing the wallet's history", done, total);
         }
         save_batch(context, wallet, tx_store, &batch)?;
-        for known in &batch {
-            tx_store.mark_saved(&known.txid, &known.place);
+        for tx in &batch {
+            tx_store.mark_saved(&tx.txid, &tx.place);
         }
         index.checkpoint_if_due(wallet, tx_store)?;
         done += batch.len() as u64;
@@ -126,34 +137,39 @@ fn save_batch(
     tx_store: &TxStore,
     batch: &[WalletTx],
 ) -> Result<(), Error> {
-    let mut block: Option<(BlockHash, Block)> = None;
+    // A batch is in chain order, so caching one block is enough.
+    let mut cache: Option<(BlockHash, Block)> = None;
     let mut read = |(hash, height): (BlockHash, u32), index: u32| -> Result<_, Error> {
-        if block.as_ref().is_none_or(|(cached, _)| *cached != hash) {
-            block = db_read(context.reader().block_at(&hash, height))?.map(|block| (hash, block));
+        if cache.as_ref().is_none_or(|(cached_hash, _)| *cached_hash != hash) {
+            cache = db_read(context.reader().block_at(&hash, height))?.map(|block| (hash, block));
         }
-        let block = block.as_ref();
-        Ok(block.and_then(|(_, block)| block.transactions.get(index as usize).cloned()))
+        Ok(cache.as_ref().and_then(|(_, block)| block.transactions.get(index as usize).cloned()))
     };
-    let (mut records, mut outgoing) = (Vec::new(), Vec::new());
+
+    let mut records = Vec::new();
+    let mut outgoing = Vec::new();
     let mut newly_abandoned = Vec::new();
     let chain = context.spec().chain_id();
-    for known in batch {
-        if let Some(record) = tx_store.record(known, &mut read)? {
-            // What the journal has abandoned already is shared, or has come from another name.
-            let sent = wallet.outgoing_payment(&chain, &known.txid);
+    for tx in batch {
+        if let Some(record) = tx_store.record(tx, &mut read)? {
+            // If the journal has the abandonment already, it has been shared with the wallet's other
+            // names, or has come from one of them.
+            let sent = wallet.outgoing_payment(&chain, &tx.txid);
             if record.abandoned && sent.is_none_or(|sent| !sent.abandoned) {
-                newly_abandoned.push(known.txid);
+                newly_abandoned.push(tx.txid);
             }
-            outgoing.extend(journal_update(&chain, wallet, known, &record));
+            outgoing.extend(journal_update(&chain, wallet, tx, &record));
             records.push(record);
         }
     }
-    // The unusable files of another name must not stop this one.
+
+    // Unusable files under another name must not keep this wallet from saving.
     if let Err(error) = share_abandoned(context, wallet, tx_store, &newly_abandoned) {
         log::warn!(%error, "cannot abandon a payment under another name of this wallet");
     }
     if !outgoing.is_empty() {
-        record_outgoing(context, wallet, tx_store, &outgoing, None)?;
+        let payment_id = None;
+        record_outgoing(context, wallet, tx_store, &outgoing, payment_id)?;
     }
     Ok(wallet.append_history(chain, &records)?)
 }
@@ -163,13 +179,13 @@ fn save_batch(
 fn journal_update(
     chain: &ChainId,
     wallet: &Wallet,
-    known: &WalletTx,
+    tx: &WalletTx,
     record: &TxRecord,
 ) -> Option<Outgoing> {
-    if let Some(sent) = wallet.outgoing_payment(chain, &known.txid) {
+    if let Some(sent) = wallet.outgoing_payment(chain, &tx.txid) {
         return (sent.abandoned != record.abandoned)
             .then(|| Outgoing { abandoned: record.abandoned, ..sent.clone() });
     }
-    let is_pending = known.place == TxStatus::Mempool && known.is_outgoing();
+    let is_pending = tx.place == TxStatus::Mempool && tx.is_outgoing();
     is_pending.then(|| Outgoing::new((*record.tx).clone(), record.seen))
 }

@@ -20,6 +20,10 @@ use crate::{PaymentId, PaymentTag, SignedTransaction, WalletTx};
 /// The longest key in characters, as in Stripe's API.
 const MAX_CHARACTERS: usize = 255;
 
+/// The locks of the keys, by the first byte of a key's hash. A wallet's own lock is not enough, because
+/// it does not cover the wallet's other names.
+static KEY_LOCKS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
+
 /// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around a
 /// key do not count, but they are stored, because old journals have keys that differ only in those.
 pub fn check_payment_id(id: &str) -> Result<String, String> {
@@ -33,21 +37,20 @@ pub fn check_payment_id(id: &str) -> Result<String, String> {
     }
 }
 
-/// Locks by the first byte of a key's hash. A wallet's own lock does not cover its other names.
-static KEYS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
-
-/// A key, and what a request asks for under it. No other request has the key meanwhile.
+/// A request with its idempotency key. It holds the key's lock, so no other request can use the key
+/// meanwhile.
 #[derive(Debug)]
 pub(crate) struct KeyedRequest {
     id: String,
     request: SpendRequest,
-    _turn: MutexGuard<'static, ()>,
+    _guard: MutexGuard<'static, ()>,
 }
 
 impl KeyedRequest {
     pub(super) fn new(id: String, request: &SpendRequest) -> Self {
-        let _turn = lock(&KEYS[usize::from(sha256(trim(&id).as_bytes())[0])]);
-        Self { id, request: request.clone(), _turn }
+        let [first_byte, ..] = sha256(trim(&id).as_bytes());
+        let guard = lock(&KEY_LOCKS[usize::from(first_byte)]);
+        Self { id, request: request.clone(), _guard: guard }
     }
 
     /// Returns the receipt of the payment that has used the key, if there is one.
@@ -64,13 +67,14 @@ impl KeyedRequest {
         // A download may have begun while the wallet was synced.
         let is_certain = lag == Lag::None && !context.peers.progress().is_behind;
         let Some(first) = self.first_payment(context, open)? else {
-            return is_certain.then_some(None).ok_or(Error::CatchingUp);
+            return if is_certain { Ok(None) } else { Err(Error::CatchingUp) };
         };
         let id = first.id.clone();
         let txid = first.txid;
         if first.request != self.request_hash() {
             return Err(Error::IdInUse { id, txid });
         }
+
         // The restore of a snapshot can leave a key whose transaction the wallet no longer has.
         let current = find(context, open, &id);
         let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
@@ -108,10 +112,7 @@ impl KeyedRequest {
                 open.wallet.record_id(first.clone())?;
                 Ok(Some(first))
             }
-            Some(Tagged::Different(txid)) => {
-                let id = self.id.clone();
-                Err(Error::IdInUse { id, txid })
-            }
+            Some(Tagged::Different(txid)) => Err(Error::IdInUse { id: self.id.clone(), txid }),
             None => Ok(None),
         }
     }

@@ -29,7 +29,8 @@ fn checkpoint_rows() -> usize {
     small_in_tests(6_000, 24)
 }
 
-/// The same for the rows that a start has replayed, which every later start would replay again.
+/// Rows replayed by a start at which a checkpoint is written. The limit is lower, because every later
+/// start would replay them again.
 fn replayed_rows() -> usize {
     checkpoint_rows() / 20
 }
@@ -48,9 +49,12 @@ pub(super) struct Index {
 
 impl Index {
     pub(super) fn new(context: &WalletContext, wallet: &Wallet) -> Self {
-        let (spec, data_dir) = (context.spec(), &context.data_dir);
-        let name = wallet.path().strip_prefix(data_dir);
-        let name = name.expect("the service loads only the wallets of its data directory");
+        let spec = context.spec();
+        let data_dir = &context.data_dir;
+        let name = wallet
+            .path()
+            .strip_prefix(data_dir)
+            .expect("the service loads only the wallets of its data directory");
         Self {
             dir: network_path(data_dir, spec).join(INDEX_DIRECTORY).join(name.with_extension("db")),
             identity: [&FORMAT_VERSION.to_be_bytes()[..], spec.chain_id().as_bytes()].concat(),
@@ -94,7 +98,8 @@ impl Index {
             Err(error) => log::debug!(%error, "cannot open the wallet index"),
         }
         log::info!(index = %self.dir.display(), "the wallet index is outdated or unreadable, and is built again");
-        self.delete().map(|()| None)
+        self.delete()?;
+        Ok(None)
     }
 
     /// Returns the store of the checkpoint in `db`, if it fits the history, the chain and the keys.
@@ -107,28 +112,31 @@ impl Index {
         watched: &HashSet<PubkeyHash>,
     ) -> Result<Option<TxStore>, Error> {
         let maturity = coinbase_confirmations(context.spec());
-        let Some((mut store, mark)) = TxStore::resume(&db, maturity, &|it| watched.contains(it))
-        else {
+        let owns = |hash: &PubkeyHash| watched.contains(hash);
+        let Some((mut store, mark)) = TxStore::resume(&db, maturity, &owns) else {
             return Ok(None);
         };
-        (self.db, self.restored) = (Some(db), Some(mark.length));
+        self.db = Some(db);
+        self.restored = Some(mark.length);
         if wallet.history_file().mark(mark.length)? != mark
             || !store.used_addresses().is_subset(watched)
             || !self.rewind(context, view, wallet, &mut store)?
         {
             return Ok(None);
         }
+
         // An address that was added after the checkpoint may have older transactions.
         let mut may_be_used = view.history_filter();
         for hash in watched.difference(&store.used_addresses()) {
-            if may_be_used(hash) && is_used_up_to(view, hash, store.tip().1)? {
+            if may_be_used(hash) && is_used_up_to(view, hash, store.tip_height())? {
                 return Ok(None);
             }
         }
         Ok(Some(store))
     }
 
-    /// [Rewinds](rewind) the store, with checkpoints that bound its memory.
+    /// Disconnects blocks from the store until its tip is on the view's chain, with checkpoints that
+    /// bound its memory. Returns `false` if the chain database lacks one of the blocks.
     pub(super) fn rewind(
         &mut self,
         context: &WalletContext,
@@ -136,10 +144,19 @@ impl Index {
         wallet: &Wallet,
         store: &mut TxStore,
     ) -> Result<bool, Error> {
-        let before = store.tip();
-        let mut checkpoint = |store: &mut TxStore| self.checkpoint_if_due(wallet, store);
-        let is_rewound = rewind(context, view, store, &mut checkpoint)?;
-        self.is_stale |= self.is_open() && store.tip() != before;
+        let old_tip = store.tip();
+        let mut is_rewound = true;
+        while !is_active(view, store.tip()) {
+            context.check_shutdown()?;
+            let (hash, height) = store.tip();
+            let Some(block) = db_read(view.block_at(&hash, height))? else {
+                is_rewound = false;
+                break;
+            };
+            store.disconnect(&hash, height, &block);
+            self.checkpoint_if_due(wallet, store)?;
+        }
+        self.is_stale |= self.is_open() && store.tip() != old_tip;
         Ok(is_rewound)
     }
 
@@ -162,13 +179,20 @@ impl Index {
         if !self.is_checkpoint_due(store) {
             return Ok(());
         }
+
         let db = match &self.db {
             Some(db) => db.clone(),
             None => self.create()?,
         };
         let history = wallet.history_file();
-        let length = self.restored.map_or_else(|| history.sync(), Ok)?;
-        self.is_stale &= self.restored.is_some();
+        let length = match self.restored {
+            Some(length) => length,
+            None => {
+                let length = history.sync()?;
+                self.is_stale = false;
+                length
+            }
+        };
         let written = store.checkpoint(&db, history.mark(length)?);
         self.check()?;
         written.map_err(|error| self.error(error))
@@ -182,7 +206,7 @@ impl Index {
         Ok(self.db.insert(db).clone())
     }
 
-    /// Fails if a read has failed, so that the store's answers since the last check may be wrong.
+    /// Fails if a read has failed, so that the store's results since the last check may be wrong.
     pub(super) fn check(&self) -> Result<(), Error> {
         match self.db.as_ref().and_then(TableDb::failure) {
             Some(reason) => Err(Error::IndexUnreadable(reason.to_owned())),
@@ -201,24 +225,4 @@ impl Index {
     fn error(&self, error: impl std::fmt::Display) -> Error {
         Error::Database(format!("cannot write the wallet index {}: {error}", self.dir.display()))
     }
-}
-
-/// Disconnects blocks from the store until its tip is on the view's chain. Returns `false` if the
-/// chain database lacks one of them.
-fn rewind(
-    context: &WalletContext,
-    view: &ChainReader,
-    tx_store: &mut TxStore,
-    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
-) -> Result<bool, Error> {
-    while !is_active(view, tx_store.tip()) {
-        context.check_shutdown()?;
-        let (hash, height) = tx_store.tip();
-        let Some(block) = db_read(view.block_at(&hash, height))? else {
-            return Ok(false);
-        };
-        tx_store.disconnect(&hash, height, &block);
-        after_block(tx_store)?;
-    }
-    Ok(true)
 }

@@ -20,11 +20,11 @@ pub(super) fn record_outgoing(
 }
 
 /// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
-/// comments, so those stay for good.
+/// comments, so a transaction with one is never pruned.
 pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
-    let place = tx_store.status(&sent.txid);
+    let status = tx_store.status(&sent.txid);
     let is_buried =
-        place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH.into());
+        status.is_some_and(|status| tx_store.confirmations(status).abs() >= SETTLED_DEPTH.into());
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
     (is_buried || sent.abandoned) && !has_comments
 }

@@ -33,7 +33,7 @@ use super::rescan;
 use super::sync::SyncState;
 use crate::{Wallet, WalletError, WalletStamp, stamp_of};
 
-/// How often, and at which interval, a busy wallet is checked before it is taken to be rescanning.
+/// How many times a busy wallet is polled before it is assumed to be rescanning.
 const IDLE_POLLS: u32 = 200;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -49,7 +49,8 @@ struct Inner {
     name: String,
     path: PathBuf,
     state: Mutex<State>,
-    /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
+    /// The cache has its own mutex, so that deriving descriptors does not block other users of the
+    /// wallet.
     cache: Mutex<AddressCache>,
     /// Cancels the requested rescan in progress, which holds `state`.
     rescan: Mutex<Option<CancellationToken>>,
@@ -73,8 +74,9 @@ struct State {
     has_sync_failed: bool,
     erased: RefCell<ErasedRewards>,
     reporter: Option<Reporter>,
-    /// The wallet's files after their last use here, and whether they had changed before any use.
+    /// The stamp of the wallet's files after their last use here.
     stamp: Option<WalletStamp>,
+    /// Whether another program has ever changed those files between two uses.
     is_outdated: bool,
 }
 
@@ -164,13 +166,13 @@ impl LoadedWallet {
         work: impl FnOnce(&mut OpenWallet<'_>) -> T,
     ) -> Result<T, Error> {
         let mut state = self.state();
-        let result = state.with(&self.inner.path, context, work);
+        let result = state.with_synced(&self.inner.path, context, work);
         self.wake_followers(&state);
         result
     }
 
     fn wake_followers(&self, state: &State) {
-        if state.sync_state.as_ref().is_none_or(|it| it.tx_store.has_changed()) {
+        if state.sync_state.as_ref().is_none_or(|sync_state| sync_state.tx_store.has_changed()) {
             self.inner.followers.send_replace(());
         }
     }
@@ -188,11 +190,12 @@ impl LoadedWallet {
         read: impl FnOnce(&OpenWallet<'_>, &mut ChangeLog) -> T,
     ) -> Result<(T, watch::Receiver<()>), Error> {
         let mut state = self.state();
-        let found = self.report(&mut state, context, start, events, read)?;
-        Ok((found, self.inner.followers.subscribe()))
+        let result = self.report(&mut state, context, start, events, read)?;
+        Ok((result, self.inner.followers.subscribe()))
     }
 
-    /// The first call has no events for the confirmations up to the block `start`.
+    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. The first call
+    /// reports only the confirmations above the block `start`.
     fn report<T>(
         &self,
         state: &mut State,
@@ -202,15 +205,15 @@ impl LoadedWallet {
         read: impl FnOnce(&OpenWallet<'_>, &mut ChangeLog) -> T,
     ) -> Result<T, Error> {
         let mut reporter = state.reporter.take();
-        let result = state.with(&self.inner.path, context, |open| {
+        let result = state.with_synced(&self.inner.path, context, |open| {
             let reporter = reporter.get_or_insert_with(|| Reporter::new(context, open, start));
             // After a restart, the wallet could not report the end of a payment that it has not saved.
             if open.tx_store.has_unsaved() {
                 return Err(Error::Unsaved);
             }
-            let before = reporter.changes.position();
+            let old_position = reporter.changes.position();
             events.extend(reporter.update(context, open, self.name()));
-            if reporter.changes.position() != before {
+            if reporter.changes.position() != old_position {
                 self.inner.followers.send_replace(());
             }
             Ok(read(open, &mut reporter.changes))
@@ -229,17 +232,21 @@ impl LoadedWallet {
         start: (BlockHash, u32),
         events: &mut Vec<PaymentEvent>,
     ) -> bool {
-        let (mut state, path) = (self.state(), &self.inner.path);
+        let mut state = self.state();
+        let path = &self.inner.path;
         if state.is_unloaded || !path.exists() {
             return true;
         }
-        let wallet = self.name();
+
         let mut synced = self.report(&mut state, context, start, events, |_, _| ());
-        // The first sync has processed the evictions that would pause a transaction again.
+        // Rebroadcast in a second sync. The first has processed the pending evictions, which would
+        // otherwise pause a transaction again.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
-            synced = state.with(path, context, |_| ()).and(synced);
+            synced = state.with_synced(path, context, |_| ()).and(synced);
         }
+
+        let wallet = self.name();
         let had_failed = std::mem::replace(&mut state.has_sync_failed, synced.is_err());
         match &synced {
             Ok(()) if had_failed => log::info!(wallet, "the wallet is in sync again"),
@@ -265,24 +272,29 @@ impl LoadedWallet {
         !state.has_foreign_change(&self.inner.path) && state.open(&self.inner.path).is_ok()
     }
 
-    /// Waits a second at most until no other call uses the wallet.
-    pub(super) fn becomes_idle(&self) -> bool {
-        (0..IDLE_POLLS).any(|_| {
-            let is_idle = self.inner.state.try_lock().is_ok();
-            if !is_idle {
-                std::thread::sleep(IDLE_POLL_INTERVAL);
+    /// Waits until no other call uses the wallet. Returns `false` if that takes more than a second.
+    pub(super) fn wait_until_idle(&self) -> bool {
+        for _ in 0..IDLE_POLLS {
+            if self.inner.state.try_lock().is_ok() {
+                return true;
             }
-            is_idle
-        })
+            std::thread::sleep(IDLE_POLL_INTERVAL);
+        }
+        false
     }
 
     /// Whether a new mempool transaction certainly does not concern this wallet. Never blocks.
     pub(super) fn ignores(&self, tx: &Transaction) -> bool {
-        self.inner.state.try_lock().is_ok_and(|state| {
-            let synced = state.sync_state.as_ref().zip(state.wallet.as_ref());
-            state.is_unloaded
-                || synced.is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, tx))
-        })
+        let Ok(state) = self.inner.state.try_lock() else {
+            return false;
+        };
+        if state.is_unloaded {
+            return true;
+        }
+        match (&state.sync_state, &state.wallet) {
+            (Some(sync_state), Some(wallet)) => sync_state.ignores(wallet, tx),
+            _ => false,
+        }
     }
 
     /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
@@ -294,25 +306,30 @@ impl LoadedWallet {
         make: impl Fn(usize) -> AddressDisplay,
     ) -> Vec<Arc<AddressDisplay>> {
         // Poisoning is ignored, as a partly filled cache is still valid.
-        let known = lock(&self.inner.cache).find(key_changes, hashes.iter());
-        let all = hashes.iter().enumerate().zip(&known);
-        let missing = all.filter(|(_, known)| known.is_none());
-        let made: Vec<(PubkeyHash, AddressDisplay)> =
-            missing.map(|((position, hash), _)| (*hash, make(position))).collect();
-        let mut made = if made.is_empty() {
+        let cached = lock(&self.inner.cache).find(key_changes, hashes.iter());
+        let mut misses = Vec::new();
+        for (index, (hash, display)) in hashes.iter().zip(&cached).enumerate() {
+            if display.is_none() {
+                misses.push((*hash, make(index)));
+            }
+        }
+        let added = if misses.is_empty() {
             Vec::new()
         } else {
-            lock(&self.inner.cache).put(key_changes, made)
-        }
-        .into_iter();
-        let each = known.into_iter().map(|known| known.or_else(|| made.next()));
-        each.map(|display| display.expect("every cache miss was filled, in order")).collect()
+            lock(&self.inner.cache).put(key_changes, misses)
+        };
+
+        let mut added = added.into_iter();
+        cached
+            .into_iter()
+            .map(|hit| hit.or_else(|| added.next()).expect("every cache miss was filled, in order"))
+            .collect()
     }
 
     /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
     /// their transactions. `None` rebuilds it in any case. Returns `false` if the rescan was
-    /// aborted. That leaves a store in memory as it was, while the next sync completes one that has
-    /// an index. Blocking.
+    /// aborted. An abort leaves an in-memory store as it was, while the next sync completes a store
+    /// that has an index. Blocking.
     ///
     /// # Errors
     /// Another rescan is in progress, or the wallet cannot be opened or synced.
@@ -329,32 +346,36 @@ impl LoadedWallet {
         // A cancelled token marks the rescan as over, however it ends.
         let _guard = stop.clone().drop_guard();
         let abortable = WalletContext { stop, ..context.clone() };
+
         let mut state = self.state();
-        let checked = state.with(&self.inner.path, context, |open| match heights {
+        let path = &self.inner.path;
+        let is_complete = state.with_synced(path, context, |open| match heights {
             Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
             None => search_widely(&context.reader().view(), open.wallet).map(|()| false),
         })?;
-        let done = checked.and_then(|is_complete| {
-            if !is_complete {
-                state.sync_state.take_if(|it| it.index.is_open());
-                Index::new(context, state.open(&self.inner.path)?).delete()?;
-                let mut rebuilt = None;
-                SyncState::sync_to_tip(&mut rebuilt, &abortable, state.open(&self.inner.path)?)?;
-                state.sync_state = rebuilt;
-            }
-            Ok(true)
-        });
+        let result = match is_complete {
+            Ok(true) => Ok(()),
+            Ok(false) => state.rebuild_store(path, &abortable),
+            Err(error) => Err(error),
+        };
         self.wake_followers(&state);
-        match done {
+
+        match result {
+            Ok(()) => Ok(true),
+            // Only the rescan's own token was cancelled.
             Err(Error::ShuttingDown) if !context.stop.is_cancelled() => Ok(false),
-            done => done,
+            Err(error) => Err(error),
         }
     }
 
     /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
     pub fn abort_rescan(&self) -> bool {
-        let running = lock(&self.inner.rescan).take().filter(|it| !it.is_cancelled());
-        running.inspect(CancellationToken::cancel).is_some()
+        let token = lock(&self.inner.rescan).take();
+        let Some(running) = token.filter(|token| !token.is_cancelled()) else {
+            return false;
+        };
+        running.cancel();
+        true
     }
 
     /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
@@ -375,6 +396,7 @@ impl LoadedWallet {
         let until = clock().saturating_add(duration.as_secs());
         let due = Instant::now().checked_add(duration);
         state.locks_at = due.map(|real| Deadline { real, until, clock });
+
         let wallet = self.clone();
         let timer = runtime.spawn(async move {
             tokio::select! {
@@ -386,7 +408,8 @@ impl LoadedWallet {
                 }
             }
         });
-        state.set_timer(Some(timer.abort_handle()));
+        state.cancel_timer();
+        state.timer = Some(timer.abort_handle());
         Ok(())
     }
 
@@ -406,14 +429,14 @@ impl LoadedWallet {
     pub fn lock(&self) -> Result<(), Error> {
         let mut state = self.state();
         state.locks_at = None;
-        state.set_timer(None);
+        state.cancel_timer();
         Ok(state.open(&self.inner.path)?.lock()?)
     }
 
     /// Drops the wallet, its keys and its transaction store.
     pub(crate) fn unload(&self) {
         let mut state = self.state();
-        state.set_timer(None);
+        state.cancel_timer();
         *state = State { is_unloaded: true, ..State::default() };
         self.wake_followers(&state);
     }
@@ -430,39 +453,8 @@ impl LoadedWallet {
     }
 }
 
-fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Wallet, WalletError> {
-    match wallet {
-        Some(wallet) => {
-            wallet.refresh()?;
-            Ok(wallet)
-        }
-        none => Ok(none.insert(Wallet::open(path)?)),
-    }
-}
-
-/// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
-/// listed and persisted forever.
-fn unlock_spent_coins(
-    locked_coins: &mut BTreeSet<OutPoint>,
-    SyncState { tx_store, index, .. }: &SyncState,
-    wallet: &mut Wallet,
-    context: &WalletContext,
-) {
-    let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
-    let spent: Vec<OutPoint> = spent.copied().collect();
-    if spent.is_empty() || index.check().is_err() {
-        return;
-    }
-    locked_coins.retain(|point| !tx_store.is_spent(point));
-    let chain = context.spec().chain_id();
-    if let Err(error) = wallet.unlock_coins(&chain, Some(&spent)) {
-        // The cleanup is repeated after the next restart.
-        log::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
-    }
-}
-
 impl State {
-    fn with<T>(
+    fn with_synced<T>(
         &mut self,
         path: &Path,
         context: &WalletContext,
@@ -495,7 +487,20 @@ impl State {
         Ok(())
     }
 
-    /// This is separate from [`Self::with`], which is compiled once for each wallet RPC.
+    /// Replaces the transaction store with one from a full rescan. A store that is only in memory
+    /// stays until that rescan has succeeded.
+    fn rebuild_store(&mut self, path: &Path, context: &WalletContext) -> Result<(), Error> {
+        if self.sync_state.as_ref().is_some_and(|sync_state| sync_state.index.is_open()) {
+            self.sync_state = None;
+        }
+        Index::new(context, self.open(path)?).delete()?;
+        let mut rebuilt = None;
+        SyncState::sync_to_tip(&mut rebuilt, context, self.open(path)?)?;
+        self.sync_state = rebuilt;
+        Ok(())
+    }
+
+    /// This is separate from [`Self::with_synced`], which is compiled once for each wallet RPC.
     fn open_synced(
         &mut self,
         path: &Path,
@@ -505,13 +510,15 @@ impl State {
         self.lock_if_due();
         let State { wallet, locks_at, sync_state, locked_coins, coin_locks_loaded, erased, .. } =
             self;
-        let wallet = open(wallet, path)?;
-        if !std::mem::replace(coin_locks_loaded, true) {
+        let wallet = open_or_refresh(wallet, path)?;
+        if !*coin_locks_loaded {
+            *coin_locks_loaded = true;
             locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
         }
         search_if_restored(context, wallet)?;
         let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
         unlock_spent_coins(locked_coins, sync_state, wallet, context);
+
         let unlocked_until = if wallet.is_locked() {
             0
         } else {
@@ -532,7 +539,7 @@ impl State {
 
     fn open(&mut self, path: &Path) -> Result<&mut Wallet, Error> {
         self.check_loaded()?;
-        Ok(open(&mut self.wallet, path)?)
+        Ok(open_or_refresh(&mut self.wallet, path)?)
     }
 
     /// A call that began before the unload must not reopen the file. If the wallet has been loaded
@@ -541,9 +548,9 @@ impl State {
         if self.is_unloaded { Err(Error::NotLoaded) } else { Ok(()) }
     }
 
-    fn set_timer(&mut self, timer: Option<AbortHandle>) {
-        if let Some(old) = std::mem::replace(&mut self.timer, timer) {
-            old.abort();
+    fn cancel_timer(&mut self) {
+        if let Some(timer) = self.timer.take() {
+            timer.abort();
         }
     }
 
@@ -555,6 +562,41 @@ impl State {
                 let _ = wallet.lock();
             }
         }
+    }
+}
+
+/// Opens the wallet file, or refreshes the wallet if it is open already.
+fn open_or_refresh<'a>(
+    wallet: &'a mut Option<Wallet>,
+    path: &Path,
+) -> Result<&'a mut Wallet, WalletError> {
+    match wallet {
+        Some(wallet) => {
+            wallet.refresh()?;
+            Ok(wallet)
+        }
+        none => Ok(none.insert(Wallet::open(path)?)),
+    }
+}
+
+/// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
+/// listed and persisted forever.
+fn unlock_spent_coins(
+    locked_coins: &mut BTreeSet<OutPoint>,
+    SyncState { tx_store, index, .. }: &SyncState,
+    wallet: &mut Wallet,
+    context: &WalletContext,
+) {
+    let spent: Vec<OutPoint> =
+        locked_coins.iter().filter(|point| tx_store.is_spent(point)).copied().collect();
+    if spent.is_empty() || index.check().is_err() {
+        return;
+    }
+    locked_coins.retain(|point| !tx_store.is_spent(point));
+    let chain = context.spec().chain_id();
+    if let Err(error) = wallet.unlock_coins(&chain, Some(&spent)) {
+        // The cleanup is repeated after the next restart.
+        log::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
     }
 }
 

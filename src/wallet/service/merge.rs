@@ -15,6 +15,29 @@ use crate::{ListedCoin, WalletCoin};
 /// Coins per transaction, which then has 89 kB of the 100 kB that nodes relay.
 const MAX_INPUTS: u64 = 600;
 
+/// A merge of fewer coins would only cost a fee.
+const MIN_INPUTS: usize = 2;
+
+/// How likely a reorg is to replace a coin's origin.
+#[derive(PartialEq, Eq)]
+enum Depth {
+    Shallow,
+    Unsettled,
+    Settled,
+}
+
+impl Depth {
+    const fn of(confirmations: u32) -> Self {
+        if confirmations < SHALLOW_DEPTH {
+            Self::Shallow
+        } else if confirmations < SETTLED_DEPTH {
+            Self::Unsettled
+        } else {
+            Self::Settled
+        }
+    }
+}
+
 /// Returns the safest confirmed coins that are worth more than `input_fee` and at most `up_to`, or none
 /// if there are fewer than two.
 ///
@@ -27,20 +50,26 @@ pub fn coins_to_merge(
     input_fee: Amount,
     up_to: Amount,
 ) -> Vec<WalletCoin> {
-    let is_eligible = |it: &ListedCoin| {
-        input_fee < it.coin.value && it.coin.value <= up_to && is_spendable(open, it, false)
+    let is_eligible = |utxo: &ListedCoin| {
+        let value = utxo.coin.value;
+        input_fee < value && value <= up_to && utxo.is_trusted && is_spendable(open, utxo)
     };
     let store = &*open.tx_store;
     let candidates = Candidates { store, address, is_eligible: &is_eligible };
-    let by_depth = candidates.safest().chunk_by(|it| {
-        let depth = store.confirmations_at(origin(context, store, it.outpoint, it.coin)?);
-        Some([depth < SHALLOW_DEPTH, depth < SETTLED_DEPTH])
+    let by_depth = candidates.safest().chunk_by(|utxo| {
+        let origin = origin(context, store, utxo.outpoint, utxo.coin)?;
+        Some(Depth::of(store.confirmations_at(origin)))
     });
+
     // A network may have small blocks. Half of one leaves space for the coinbase.
-    let count = MAX_INPUTS.min(u64::from(context.spec().max_block_size) / 2 / INPUT_BYTES);
-    let mut batches = by_depth.into_iter().map(|(_, coins)| {
-        let coins = coins.take(count as usize);
-        coins.map(|it| wallet_coin(&it)).collect::<Vec<_>>()
-    });
-    batches.find(|it| it.len() >= 2).unwrap_or_default()
+    let half_block = u64::from(context.spec().max_block_size) / 2;
+    let max_inputs = MAX_INPUTS.min(half_block / INPUT_BYTES) as usize;
+    for (_, utxos) in &by_depth {
+        let coins: Vec<WalletCoin> =
+            utxos.take(max_inputs).map(|utxo| wallet_coin(&utxo)).collect();
+        if coins.len() >= MIN_INPUTS {
+            return coins;
+        }
+    }
+    Vec::new()
 }

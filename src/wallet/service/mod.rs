@@ -10,6 +10,7 @@
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `open` | a synced wallet as one call sees it |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `background` | the task that syncs idle wallets |
 //! | `discovery` | the addresses that are watched before they are revealed |
 //! | `index` | a large wallet's transaction store on disk |
 //! | `candidates`, `merge` | the coins that are offered to coin selection, or merged |
@@ -18,7 +19,7 @@
 //! | `pay`, `catch_up` | the steps and checks of a payment; the wait for the network before it |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
-//! | `abandoned` | abandoning them under a wallet's other names |
+//! | `abandoned` | abandoning transactions under a wallet's other names |
 //! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
 //! | `fate` | whether a payment has arrived, still can, or is lost, and the events and cursors that report it |
 //! | `idempotency`, `tagged` | the keys with which a payment is safe to retry; payments that are found by their tags |
@@ -30,6 +31,7 @@ mod abandoned;
 mod active_chain;
 mod address_cache;
 pub mod addresses;
+mod background;
 mod candidates;
 pub mod catch_up;
 mod conflicts;
@@ -65,6 +67,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, io};
 
+use active_chain::is_active;
 pub use address_cache::AddressDisplay;
 pub use candidates::origin;
 pub use context::{Peers, Progress, WalletContext};
@@ -91,10 +94,11 @@ type Events = Vec<PaymentEvent>;
 /// The number of syncs whose events a subscriber may leave unread.
 const EVENT_CAPACITY: usize = 256;
 
-/// The causes for which a wallet's payments can change.
+/// Waits for anything that can change a wallet's payments.
 pub struct NextChange {
-    /// The background sync pauses between its passes, so a client does not leave a new tip to it.
+    /// Reports a new tip. The background sync pauses between its passes, so it would do that late.
     tips: watch::Receiver<()>,
+    /// Reports all other changes.
     others: watch::Receiver<()>,
 }
 
@@ -105,6 +109,24 @@ impl NextChange {
             _ = self.tips.changed() => {}
             _ = self.others.changed() => {}
         }
+    }
+}
+
+/// The channel on which payment events are published.
+struct EventChannel {
+    sender: Sender<Events>,
+    /// Kept for the first subscriber, which may come after the first sync.
+    first_receiver: Option<Receiver<Events>>,
+}
+
+impl EventChannel {
+    fn new() -> Self {
+        let (sender, receiver) = channel(EVENT_CAPACITY);
+        Self { sender, first_receiver: Some(receiver) }
+    }
+
+    fn subscribe(&mut self) -> Receiver<Events> {
+        self.first_receiver.take().unwrap_or_else(|| self.sender.subscribe())
     }
 }
 
@@ -122,13 +144,13 @@ struct Inner {
     data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
-    /// The wallets that the node keeps in sync although they are not loaded, which would change the wallet
-    /// that other clients' calls reach. One that was unloaded on request stays here, closed.
+    /// The wallets that the node keeps in sync without loading them. Loading one would change which
+    /// wallet the calls of other clients reach. A wallet that was unloaded on request stays here,
+    /// closed.
     unlisted: Mutex<BTreeMap<String, LoadedWallet>>,
     /// The tip before the last sync.
     synced_at: Mutex<Option<(BlockHash, u32)>>,
-    /// The receiver is for the first subscriber, which may come after the first sync.
-    events: Mutex<(Sender<Events>, Option<Receiver<Events>>)>,
+    events: Mutex<EventChannel>,
     /// Held while a call uses a wallet that is not loaded, and to load or unload one. Only one instance of
     /// a wallet can open its index.
     opening: Mutex<()>,
@@ -138,16 +160,15 @@ impl WalletService {
     /// Creates the service for a data directory without reading any file.
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         let data_dir = data_dir.into();
-        let default = crate::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
-        let default = LoadedWallet::new(String::new(), default);
-        let (sender, first) = channel(EVENT_CAPACITY);
+        let path = crate::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
+        let default = LoadedWallet::new(String::new(), path);
         Self {
             inner: Arc::new(Inner {
                 data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
                 unlisted: Mutex::default(),
                 synced_at: Mutex::default(),
-                events: Mutex::new((sender, Some(first))),
+                events: Mutex::new(EventChannel::new()),
                 opening: Mutex::default(),
             }),
             max_tx_fee: crate::default_max_fee(),
@@ -174,7 +195,7 @@ impl WalletService {
         crate::meant_name(&self.inner.data_dir, typed)
     }
 
-    /// Returns the first answer that `query` gets from a wallet with `address`. Wallets that fail or are
+    /// Returns the first result that `query` gets from a wallet with `address`. Wallets that fail or are
     /// busy with a rescan are skipped. Blocking.
     pub fn find_in_stores<T>(
         &self,
@@ -182,10 +203,12 @@ impl WalletService {
         address: &PubkeyHash,
         query: impl Fn(&TxStore) -> Option<T>,
     ) -> Option<T> {
-        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
-        let owns = |it: &LoadedWallet| it.with_keys(|keys| keys.owns(address)).unwrap_or(false);
-        let mut idle = wallets.iter().filter(|it| it.becomes_idle() && owns(it));
-        idle.find_map(|it| it.with_synced(context, |open| query(open.tx_store)).ok()?)
+        let owns_address =
+            |wallet: &LoadedWallet| wallet.with_keys(|keys| keys.owns(address)).unwrap_or(false);
+        self.loaded_wallets()
+            .iter()
+            .filter(|wallet| wallet.wait_until_idle() && owns_address(wallet))
+            .find_map(|wallet| wallet.with_synced(context, |open| query(open.tx_store)).ok()?)
     }
 
     /// The directory of the named wallets.
@@ -225,13 +248,15 @@ impl WalletService {
         if let Ok(loaded) = self.select(Some(name)) {
             return Ok(work(&loaded));
         }
+
         // The files of a wallet that is not loaded may have been deleted, replaced or overwritten.
-        let open = lock(&self.inner.unlisted).get(name).cloned();
-        if let Some(open) = open.filter(LoadedWallet::matches_its_files) {
-            return Ok(work(&open));
+        let unlisted = lock(&self.inner.unlisted).get(name).cloned();
+        if let Some(unlisted) = unlisted.filter(LoadedWallet::matches_its_files) {
+            return Ok(work(&unlisted));
         }
         self.close_unlisted(name);
-        Ok(work(&self.add_unlisted(name, Wallet::open(self.path_of(name)?)?)))
+        let wallet = Wallet::open(self.path_of(name)?)?;
+        Ok(work(&self.add_unlisted(name, wallet)))
     }
 
     fn add_unlisted(&self, name: &str, wallet: Wallet) -> LoadedWallet {
@@ -242,7 +267,9 @@ impl WalletService {
 
     fn close_unlisted(&self, name: &str) {
         let wallet = lock(&self.inner.unlisted).remove(name);
-        wallet.inspect(LoadedWallet::unload);
+        if let Some(wallet) = wallet {
+            wallet.unload();
+        }
     }
 
     /// Closes the unlisted wallets whose files are gone or unusable, unless a call is using one.
@@ -278,7 +305,7 @@ impl WalletService {
     pub fn submit_unconfirmed(&self, context: &WalletContext) {
         self.open_senders(context);
         for wallet in self.open_wallets() {
-            if wallet.with_keys(|it| has_unconfirmed(context, it)).unwrap_or(false)
+            if wallet.with_keys(|keys| has_unconfirmed(context, keys)).unwrap_or(false)
                 && let Err(error) = wallet.with_synced(context, |_| ())
             {
                 log::warn!(wallet = wallet.name(), %error, "cannot submit the wallet's payments");
@@ -286,8 +313,13 @@ impl WalletService {
         }
     }
 
+    fn loaded_wallets(&self) -> Vec<LoadedWallet> {
+        self.loaded().values().cloned().collect()
+    }
+
+    /// Returns the loaded and the unlisted wallets.
     fn open_wallets(&self) -> Vec<LoadedWallet> {
-        let mut wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        let mut wallets = self.loaded_wallets();
         wallets.extend(lock(&self.inner.unlisted).values().cloned());
         wallets
     }
@@ -295,10 +327,13 @@ impl WalletService {
     /// Returns those of `addresses` that belong to an open wallet. Blocking.
     pub fn owned(&self, coin_type: u32, addresses: &HashSet<PubkeyHash>) -> HashSet<PubkeyHash> {
         let mut owned = HashSet::new();
-        for wallet in self.open_wallets().iter().filter(|_| !addresses.is_empty()) {
+        if addresses.is_empty() {
+            return owned;
+        }
+        for wallet in &self.open_wallets() {
             // A wallet that cannot be opened owns nothing.
             let _ = wallet.with_keys(|keys| {
-                owned.extend(addresses.iter().filter(|it| keys.watches(coin_type, it)));
+                owned.extend(addresses.iter().filter(|hash| keys.watches(coin_type, hash)));
             });
         }
         owned
@@ -306,8 +341,7 @@ impl WalletService {
 
     /// Subscribes to the events of all open wallets.
     pub fn subscribe(&self) -> Receiver<Events> {
-        let (sender, first) = &mut *lock(&self.inner.events);
-        first.take().unwrap_or_else(|| sender.subscribe())
+        lock(&self.inner.events).subscribe()
     }
 
     /// The names of the loaded wallets.
@@ -342,8 +376,8 @@ impl WalletService {
     /// # Errors
     /// The name is not a valid wallet name.
     pub fn path_of(&self, name: &str) -> Result<PathBuf, Error> {
-        let path = crate::wallet_file(&self.inner.data_dir, name);
-        path.map_err(|error| Error::InvalidName(error.to_string()))
+        crate::wallet_file(&self.inner.data_dir, name)
+            .map_err(|error| Error::InvalidName(error.to_string()))
     }
 
     /// Registers an opened or newly created wallet.
@@ -358,9 +392,9 @@ impl WalletService {
         if !name.is_empty() && loaded.contains_key(name) {
             return Err(Error::AlreadyLoaded(name.to_owned()));
         }
-        let made = LoadedWallet::with_wallet(name.to_owned(), wallet);
-        loaded.insert(name.to_owned(), made.clone());
-        Ok(made)
+        let added = LoadedWallet::with_wallet(name.to_owned(), wallet);
+        loaded.insert(name.to_owned(), added.clone());
+        Ok(added)
     }
 
     /// Opens and registers a wallet file.
@@ -390,10 +424,13 @@ impl WalletService {
     /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
     /// Failures are only logged, because the node works without wallets. Blocking.
     pub fn load_startup_wallets(&self) {
-        match self.select(Some("")).map(|it| it.with_keys(|_| ())) {
-            Ok(Err(Error::Wallet(WalletError::NotFound { .. })) | Ok(())) | Err(_) => {}
-            Ok(Err(error)) => log::warn!(%error, "cannot open the default wallet"),
+        if let Ok(default) = self.select(Some(""))
+            && let Err(error) = default.with_keys(|_| ())
+            && !matches!(error, Error::Wallet(WalletError::NotFound { .. }))
+        {
+            log::warn!(%error, "cannot open the default wallet");
         }
+
         let names = startup::names(&self.inner.data_dir).unwrap_or_else(|error| {
             log::warn!(%error, "cannot read the list of startup wallets");
             Vec::new()
@@ -408,19 +445,22 @@ impl WalletService {
     /// Syncs every open wallet, publishes its events, and rebroadcasts its pending transactions if
     /// requested. Returns `false` if a wallet failed, which is logged. Blocking.
     pub fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
-        let (reader, tip) = (context.reader(), context.reader().tip());
+        let reader = context.reader();
+        let tip = reader.tip();
         let tip = (tip.hash, tip.height);
-        let before = lock(&self.inner.synced_at).replace(tip);
-        if before.is_none_or(|(hash, height)| reader.hash_at(height) != Some(hash)) {
+        let previous_tip = lock(&self.inner.synced_at).replace(tip);
+        // At the first sync and after a reorg, any wallet on disk may have a payment to rebroadcast.
+        if previous_tip.is_none_or(|block| !is_active(reader, block)) {
             self.open_senders(context);
         }
         self.close_replaced();
-        // The mempool responds only between two changes, so no wallet sees half a replacement.
-        context.mempool.info_blocking();
-        let (mut is_synced, mut events) = (true, Vec::new());
+        wait_for_mempool(context);
+
+        let start = previous_tip.unwrap_or(tip);
+        let mut is_synced = true;
+        let mut events = Vec::new();
         for wallet in self.open_wallets() {
-            is_synced &=
-                wallet.sync(context, should_rebroadcast, before.unwrap_or(tip), &mut events);
+            is_synced &= wallet.sync(context, should_rebroadcast, start, &mut events);
         }
         self.publish(events);
         is_synced
@@ -439,48 +479,50 @@ impl WalletService {
         let tips = context.chain.events().tip_changes();
         let tip = context.reader().tip();
         let start = lock(&self.inner.synced_at).unwrap_or((tip.hash, tip.height));
-        // As in `sync`.
-        context.mempool.info_blocking();
+        wait_for_mempool(context);
+
         let mut events = Vec::new();
-        let followed = self.with_any(name, |it| it.follow(context, start, &mut events, read));
+        let followed =
+            self.with_any(name, |wallet| wallet.follow(context, start, &mut events, read));
         self.publish(events);
-        let (found, others) = followed??;
-        Ok((found, NextChange { tips, others }))
+        let (result, others) = followed??;
+        Ok((result, NextChange { tips, others }))
     }
 
     fn publish(&self, events: Events) {
         if !events.is_empty() {
-            // Only a terminal subscribes.
-            let _ = lock(&self.inner.events).0.send(events);
+            // Sending fails without a subscriber, which is usual: only a terminal subscribes.
+            let _ = lock(&self.inner.events).sender.send(events);
         }
     }
 
     /// Whether a new mempool transaction certainly concerns no open wallet. Never blocks.
     pub(super) fn all_ignore(&self, tx: &Transaction) -> bool {
         [&self.inner.loaded, &self.inner.unlisted].iter().all(|wallets| {
-            let wallets = wallets.try_lock();
-            wallets.is_ok_and(|it| it.values().all(|wallet| wallet.ignores(tx)))
+            wallets
+                .try_lock()
+                .is_ok_and(|wallets| wallets.values().all(|wallet| wallet.ignores(tx)))
         })
     }
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout
     /// ends are locked, and transactions are rebroadcast if that would be due. Blocking.
     pub fn advance_timers(&self, context: &WalletContext, elapsed: Duration) {
-        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
-        for wallet in wallets {
+        for wallet in self.loaded_wallets() {
             wallet.advance_unlock_timer(elapsed);
         }
-        self.sync(context, elapsed >= sync::REBROADCAST_INTERVAL);
+        let should_rebroadcast = elapsed >= background::REBROADCAST_INTERVAL;
+        self.sync(context, should_rebroadcast);
     }
 
     /// Adds a wallet to the startup list or removes it.
     ///
     /// # Errors
     /// The list cannot be updated.
-    pub fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), Error> {
+    pub fn load_on_startup(&self, name: &str, should_load: bool) -> Result<(), Error> {
         // The lock serializes the read-modify-write of the list.
         let _loaded = self.loaded();
-        startup::set(&self.inner.data_dir, name, wanted).map_err(Error::StartupListUpdate)
+        startup::set(&self.inner.data_dir, name, should_load).map_err(Error::StartupListUpdate)
     }
 
     /// Unloads a wallet and drops its keys from memory.
@@ -491,8 +533,8 @@ impl WalletService {
         let _opening = lock(&self.inner.opening);
         let loaded = self.loaded().remove(name);
         let unlisted = lock(&self.inner.unlisted).get(name).cloned();
-        let wallet = loaded.or_else(|| unlisted.filter(|it| it.with_keys(|_| ()).is_ok()));
-        let wallet = wallet.ok_or(Error::NotLoaded)?;
+        let is_open = |wallet: &LoadedWallet| wallet.with_keys(|_| ()).is_ok();
+        let wallet = loaded.or_else(|| unlisted.filter(is_open)).ok_or(Error::NotLoaded)?;
         wallet.unload();
         lock(&self.inner.unlisted).insert(name.to_owned(), wallet);
         Ok(())
@@ -502,4 +544,10 @@ impl WalletService {
         // Poisoning is ignored: single inserts and removals cannot leave the map inconsistent.
         lock(&self.inner.loaded)
     }
+}
+
+/// Waits until the mempool has finished its current change, so that no wallet sees half a
+/// replacement. Any query does that, because the mempool responds only between two changes.
+fn wait_for_mempool(context: &WalletContext) {
+    context.mempool.info_blocking();
 }

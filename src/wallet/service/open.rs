@@ -45,35 +45,48 @@ impl OpenWallet<'_> {
             }
             return Ok(());
         };
-        for point in &points {
-            if self.tx_store.status(&point.txid).is_none() {
-                return Err(Error::InvalidCoinLock("unknown transaction"));
-            }
-            if self.tx_store.output(point).is_none() {
-                return Err(Error::InvalidCoinLock("vout index out of bounds"));
-            }
-            if self.tx_store.coin(point).is_none() {
-                return Err(Error::InvalidCoinLock("expected unspent output"));
-            }
-            match (unlock, self.locked_coins.contains(point)) {
-                (true, false) => return Err(Error::InvalidCoinLock("expected locked output")),
-                (false, true) if !persistent => {
-                    return Err(Error::InvalidCoinLock("output already locked"));
-                }
-                (true, true) | (false, true | false) => {}
-            }
-        }
-        match (unlock, persistent) {
-            (true, _) => self.wallet.unlock_coins(&self.chain, Some(&points))?,
-            (false, true) => self.wallet.lock_coins(self.chain, &points)?,
-            (false, false) => {}
-        }
+        if unlock { self.unlock_coins(&points) } else { self.lock_coins(&points, persistent) }
+    }
+
+    fn lock_coins(&mut self, points: &[OutPoint], persistent: bool) -> Result<(), Error> {
         for point in points {
-            if unlock {
-                self.locked_coins.remove(&point)
-            } else {
-                self.locked_coins.insert(point)
-            };
+            self.check_unspent(point)?;
+            // An existing lock may be made persistent.
+            if !persistent && self.locked_coins.contains(point) {
+                return Err(Error::InvalidCoinLock("output already locked"));
+            }
+        }
+        if persistent {
+            self.wallet.lock_coins(self.chain, points)?;
+        }
+        self.locked_coins.extend(points);
+        Ok(())
+    }
+
+    fn unlock_coins(&mut self, points: &[OutPoint]) -> Result<(), Error> {
+        for point in points {
+            self.check_unspent(point)?;
+            if !self.locked_coins.contains(point) {
+                return Err(Error::InvalidCoinLock("expected locked output"));
+            }
+        }
+        self.wallet.unlock_coins(&self.chain, Some(points))?;
+        for point in points {
+            self.locked_coins.remove(point);
+        }
+        Ok(())
+    }
+
+    /// Checks that a coin to lock or unlock is an unspent output of the wallet.
+    fn check_unspent(&self, point: &OutPoint) -> Result<(), Error> {
+        if self.tx_store.status(&point.txid).is_none() {
+            return Err(Error::InvalidCoinLock("unknown transaction"));
+        }
+        if self.tx_store.output(point).is_none() {
+            return Err(Error::InvalidCoinLock("vout index out of bounds"));
+        }
+        if self.tx_store.coin(point).is_none() {
+            return Err(Error::InvalidCoinLock("expected unspent output"));
         }
         Ok(())
     }

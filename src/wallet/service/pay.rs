@@ -36,9 +36,11 @@ impl Order {
 /// Whose rules apply to an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checks {
-    /// Without an ID, an order that repeats a waiting payment fails. The receipt has its [`Risks`].
+    /// The rules of `send`. Without an ID, an order that repeats a waiting payment fails. The receipt
+    /// has its [`Risks`].
     Send,
-    /// The clients of Bitcoin Core's methods expect each call to pay, and most cannot pass an ID.
+    /// The rules of Bitcoin Core's methods, whose clients expect each call to pay. Most of them cannot
+    /// pass an ID.
     BitcoinCore,
 }
 
@@ -94,6 +96,7 @@ pub fn pay(
     if let Some(from) = request.from.filter(|from| !open.wallet.owns(from)) {
         return Err(Error::ForeignAddress(context.address(from)));
     }
+
     if let Some(key) = &key {
         request.tag = Some(key.new_tag(open)?);
     }
@@ -120,7 +123,7 @@ fn check_not_waiting(
     recipients: &[(PubkeyHash, Amount)],
 ) -> Result<(), Error> {
     for (recipient, amount) in recipients {
-        if let Some((txid, fate)) = fate::waiting_equal(context, open, *recipient, *amount) {
+        if let Some((txid, fate)) = fate::waiting_duplicate(context, open, *recipient, *amount) {
             let state = fate.to_string();
             return Err(Error::RepeatsWaiting { txid, state });
         }

@@ -17,8 +17,7 @@ pub fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
         }
     }
     for output in 0..psbt.transaction().outputs.len() {
-        let script = psbt.transaction().outputs.get(output);
-        let hash = script.and_then(|output| output.script_pubkey.as_p2pkh());
+        let hash = psbt.transaction().outputs[output].script_pubkey.as_p2pkh();
         if let Some(key) = hash.and_then(|hash| open.wallet.public_key(&hash)) {
             psbt.put_output_key(output, &key);
         }
@@ -37,8 +36,7 @@ pub fn signing_key(
     }
     // The input's BIP32 origin covers addresses that a watch-only copy of the wallet revealed but
     // this wallet has not.
-    let mut named = psbt.input_keys(input).into_iter();
-    match named.find(|key| hash160(&key.public) == *hash) {
+    match psbt.input_keys(input).into_iter().find(|key| hash160(&key.public) == *hash) {
         Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
         None => Ok(None),
     }

@@ -56,7 +56,9 @@ impl Rebroadcaster {
                 // The removal can be published after the block that makes the transaction final.
                 RemovalReason::Reorg => self.is_due = true,
                 RemovalReason::Evicted | RemovalReason::Expired => {
-                    self.paused.extend(tx_store.status(txid).map(|_| *txid));
+                    if tx_store.status(txid).is_some() {
+                        self.paused.insert(*txid);
+                    }
                 }
                 RemovalReason::Confirmed | RemovalReason::Conflict | RemovalReason::Replaced => {}
             },
@@ -75,7 +77,9 @@ impl Rebroadcaster {
         if !self.is_due {
             return false;
         }
-        let (chain, tip) = (context.spec().chain_id(), context.reader().parent_context());
+
+        let chain = context.spec().chain_id();
+        let tip = context.reader().parent_context();
         // These tests run for every waiting transaction after every block, so they must be cheap.
         let is_ready = |txid: &Txid, tx: &Transaction| {
             is_final(tx, tip.height.saturating_add(1), tip.median_time_past)
@@ -83,6 +87,7 @@ impl Rebroadcaster {
                 && tx_store.missing_ancestor(txid).is_none()
         };
         let ready: Vec<_> = tx_store.rebroadcast_candidates_where(is_ready).collect();
+
         let mut accepted = HashSet::new();
         for (txid, tx) in ready {
             let mut parents = tx.inputs.iter().map(|input| input.previous_output.txid);
@@ -92,7 +97,11 @@ impl Rebroadcaster {
                 continue;
             }
             match context.mempool.resubmit_blocking(tx.clone()) {
-                Ok(result) => accepted.extend(result.newly.then_some(txid)),
+                Ok(result) => {
+                    if result.newly {
+                        accepted.insert(txid);
+                    }
+                }
                 Err(RejectError::Rule(RuleError::ImmatureCoinbase { .. })) => {}
                 Err(error) if is_premature(&error) => {}
                 Err(error) => {
@@ -129,15 +138,15 @@ pub fn abandon(
     open: &mut OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<(), Error> {
-    let tx = open.tx_store.transaction(txid);
-    let tx = tx.ok_or(Error::UnknownTransaction)?;
+    let tx = open.tx_store.transaction(txid).ok_or(Error::UnknownTransaction)?;
     if tx.place == TxStatus::Abandoned {
-        // Its status may only follow from a reward that is missing.
+        // The status may be due only to a missing reward. Marking the transaction makes it permanent.
         if !tx.is_coinbase {
             open.tx_store.mark_abandoned(txid);
         }
-        return history::save(context, open.wallet, (open.tx_store, open.index));
+        return history::save(context, open.wallet, open.tx_store, open.index);
     }
+
     let abandoned = open.tx_store.abandon_set(txid);
     if abandoned.is_empty() {
         return Err(Error::NotAbandonable);
@@ -146,5 +155,5 @@ pub fn abandon(
     share_abandoned(context, open.wallet, open.tx_store, &abandoned)?;
     open.wallet.abandon(&open.chain, &abandoned)?;
     open.tx_store.abandon(txid);
-    history::save(context, open.wallet, (open.tx_store, open.index))
+    history::save(context, open.wallet, open.tx_store, open.index)
 }

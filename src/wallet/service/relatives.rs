@@ -34,26 +34,8 @@ pub(super) fn ancestor_fee(
     if parents.is_empty() || rate == FeeRate::ZERO {
         return Ok(Amount::ZERO);
     }
-    let mempool = &context.mempool;
-    let mut entries: BTreeMap<Txid, EntryInfo> = BTreeMap::new();
-    for txid in &parents {
-        let Some(parent) = mempool.entry_blocking(*txid) else {
-            continue;
-        };
-        let found = mempool.ancestors_blocking(*txid).into_iter().flatten();
-        entries.extend(found.chain([parent]).map(|entry| (entry.txid, entry)));
-        if entries.len() >= MAX_RELATIVES {
-            break;
-        }
-    }
-    let ancestors: Vec<Txid> = entries.keys().copied().collect();
-    for txid in ancestors {
-        if entries.len() >= MAX_RELATIVES {
-            break;
-        }
-        let found = mempool.descendants_blocking(txid).into_iter().flatten();
-        entries.extend(found.map(|entry| (entry.txid, entry)));
-    }
+
+    let entries = related_entries(context, &parents);
     // A descendant cannot pay for the ancestors if the new transaction replaces it. Nor is it
     // relied on if it has other unconfirmed parents. Parents sort before their children.
     let replaced = conflicts(context, coins);
@@ -61,7 +43,7 @@ pub(super) fn ancestor_fee(
     entries.sort_by_key(|entry| entry.ancestors.count);
     let mut relatives = BTreeMap::new();
     for entry in entries {
-        let has_parents = entry.depends.iter().all(|it| relatives.contains_key(it));
+        let has_parents = entry.depends.iter().all(|parent| relatives.contains_key(parent));
         if has_parents && !replaced.contains(&entry.txid) {
             let relative = Relative {
                 fee: i128::from(entry.fee.units()) + i128::from(entry.priority),
@@ -72,4 +54,31 @@ pub(super) fn ancestor_fee(
         }
     }
     ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)
+}
+
+/// Returns the mempool entries of `parents` and their ancestors, and of the descendants of all these.
+/// The search stops at [`MAX_RELATIVES`].
+fn related_entries(context: &WalletContext, parents: &BTreeSet<Txid>) -> BTreeMap<Txid, EntryInfo> {
+    let mempool = &context.mempool;
+    let mut entries = BTreeMap::new();
+    for txid in parents {
+        let Some(parent) = mempool.entry_blocking(*txid) else {
+            continue;
+        };
+        let ancestors = mempool.ancestors_blocking(*txid).into_iter().flatten();
+        entries.extend(ancestors.chain([parent]).map(|entry| (entry.txid, entry)));
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+    }
+
+    let ancestors: Vec<Txid> = entries.keys().copied().collect();
+    for txid in ancestors {
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+        let descendants = mempool.descendants_blocking(txid).into_iter().flatten();
+        entries.extend(descendants.map(|entry| (entry.txid, entry)));
+    }
+    entries
 }

@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use quarry_chain::ChainReader;
-use quarry_core::primitives::PubkeyHash;
+use quarry_core::primitives::{PubkeyHash, Transaction};
 use quarry_core::util::progress::ProgressLog;
 
 use super::active_chain::last_active;
@@ -16,7 +16,7 @@ use crate::{TxStore, Wallet};
 
 /// The blocks that involve a wallet's addresses.
 pub(super) struct RelevantBlocks {
-    /// In ascending order.
+    /// The heights of the blocks, in ascending order.
     heights: Vec<u32>,
     /// The addresses that appear in those blocks.
     pub(super) used: Vec<PubkeyHash>,
@@ -29,21 +29,29 @@ pub(super) fn find_relevant(
     addresses: impl Iterator<Item = PubkeyHash>,
     range: RangeInclusive<u32>,
 ) -> Result<RelevantBlocks, Error> {
-    let (mut heights, mut used) = (Vec::new(), Vec::new());
+    let mut heights = Vec::new();
+    let mut used = Vec::new();
+    if range.is_empty() {
+        return Ok(RelevantBlocks { heights, used });
+    }
+
     let mut may_be_used = view.history_filter();
-    for hash in addresses.take_while(|_| !range.is_empty()) {
+    for hash in addresses {
         context.check_shutdown()?;
         if !may_be_used(&hash) {
             continue;
         }
-        let before = heights.len();
+        let count_before = heights.len();
         for row in view.each_history_since(&hash, *range.start()) {
-            match db_read(row)?.0 {
-                height if range.contains(&height) => heights.push(height),
-                _ => break,
+            let (height, ..) = db_read(row)?;
+            if !range.contains(&height) {
+                break;
             }
+            heights.push(height);
         }
-        used.extend((heights.len() > before).then_some(hash));
+        if heights.len() > count_before {
+            used.push(hash);
+        }
     }
     heights.sort_unstable();
     heights.dedup();
@@ -55,14 +63,17 @@ pub(super) fn connect_relevant(
     context: &WalletContext,
     view: &ChainReader,
     relevant: &RelevantBlocks,
-    (wallet, tx_store, index): (&Wallet, &mut TxStore, &mut Index),
+    wallet: &Wallet,
+    tx_store: &mut TxStore,
+    index: &mut Index,
     owns: &dyn Fn(&PubkeyHash) -> bool,
 ) -> Result<(), Error> {
-    let (mut progress, total) = (ProgressLog::start(), relevant.heights.len() as u64);
+    let mut progress = ProgressLog::start();
+    let total = relevant.heights.len() as u64;
     let mut rewards = NewRewards::start(context, wallet, index)?;
-    for (done, found) in (0..).zip(view.blocks_at(&relevant.heights)) {
+    for (done, row) in (0..).zip(view.blocks_at(&relevant.heights)) {
         context.check_shutdown()?;
-        let (hash, height, block) = db_read(found)?;
+        let (hash, height, block) = db_read(row)?;
         tx_store.connect(hash, height, &block, owns);
         rewards.add(tx_store, block);
         if index.is_checkpoint_due(tx_store) {
@@ -84,17 +95,19 @@ pub(super) fn is_complete(
     tx_store: &TxStore,
     heights: RangeInclusive<u32>,
 ) -> Result<bool, Error> {
-    let (view, coin_type) = (context.reader().view(), context.spec().coin_type);
-    let shared = last_active(&view, tx_store.tip()).map_or(0, |(_, height)| height);
-    let heights = *heights.start()..=shared.min(*heights.end());
+    let view = context.reader().view();
+    let coin_type = context.spec().coin_type;
+    let common_height = last_active(&view, tx_store.tip()).map_or(0, |(_, height)| height);
+    let heights = *heights.start()..=common_height.min(*heights.end());
     let relevant = find_relevant(context, &view, wallet.watched(coin_type), heights)?;
+
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-    let is_confirmed = |txid| tx_store.status(&txid).is_some_and(|it| it.is_confirmed());
-    for found in view.blocks_at(&relevant.heights) {
+    let is_confirmed = |txid| tx_store.status(&txid).is_some_and(|status| status.is_confirmed());
+    for row in view.blocks_at(&relevant.heights) {
         context.check_shutdown()?;
-        let (.., block) = db_read(found)?;
-        let mut transactions = block.transactions.iter();
-        if transactions.any(|tx| tx_store.touches(tx, &owns) && !is_confirmed(tx.txid())) {
+        let (.., block) = db_read(row)?;
+        let is_missing = |tx: &Transaction| tx_store.touches(tx, &owns) && !is_confirmed(tx.txid());
+        if block.transactions.iter().any(is_missing) {
             return Ok(false);
         }
     }
@@ -151,11 +164,7 @@ mod tests {
             let (mut store, mut index) =
                 (TxStore::new(BlockHash::ZERO, 0, 1), Index::new(&context, &wallet));
             let stopped = connect_relevant(
-                &context,
-                &view,
-                &relevant,
-                (&wallet, &mut store, &mut index),
-                &owns,
+                &context, &view, &relevant, &wallet, &mut store, &mut index, &owns,
             );
             assert!(matches!(stopped, Err(Error::ShuttingDown)));
             let file = index.path().join("IDENTITY");

@@ -18,21 +18,21 @@ pub(super) struct SideTx {
 
 /// Returns the highest transactions outside the active chain, children before their parents.
 pub(super) fn transactions(reader: &ChainReader) -> Result<Vec<SideTx>, StorageError> {
-    let mut found = Vec::new();
+    let mut transactions = Vec::new();
     // Each block has at least one transaction.
     let headers = reader.side_headers(0..u32::MAX)?.tail(MAX_TRANSACTIONS);
     for header in headers.rev() {
-        if found.len() < MAX_TRANSACTIONS
+        if transactions.len() < MAX_TRANSACTIONS
             && let Some(block) = read(reader, header?)?
         {
-            found.extend(block.transactions.iter().rev().map(|tx| SideTx {
+            transactions.extend(block.transactions.iter().rev().map(|tx| SideTx {
                 txid: tx.txid(),
                 is_reward: tx.is_coinbase(),
                 inputs: tx.inputs.iter().map(|input| input.previous_output).collect(),
             }));
         }
     }
-    Ok(found)
+    Ok(transactions)
 }
 
 /// Reads a block outside the active chain, unless it belongs to a download in progress.

@@ -1,4 +1,4 @@
-//! What a caller asks of a new transaction.
+//! The request from which a new transaction is built.
 
 use std::ops::RangeInclusive;
 
@@ -38,7 +38,7 @@ pub struct SpendRequest {
     /// The tag of the payment's ID, which takes the place of the lock time.
     pub tag: Option<PaymentTag>,
     /// Minimum absolute fee, regardless of the fee rate.
-    pub least_fee: Amount,
+    pub min_fee: Amount,
     /// Maximum absolute fee.
     pub max_fee: Amount,
     /// Whether the transaction signals BIP125 replaceability.
@@ -63,20 +63,23 @@ impl SpendRequest {
             include_unsafe: false,
             lock_time: None,
             tag: None,
-            least_fee: Amount::ZERO,
+            min_fee: Amount::ZERO,
             max_fee: tx_builder::default_max_fee(),
             replaceable: true,
             max_bytes: MAX_TX_BYTES,
         }
     }
 
-    /// The least value with which one more coin would pay for the request without change.
+    /// Returns the smallest value with which one more coin would pay for the request without change.
+    /// Returns `None` if the preselected inputs exceed that need, or a size or sum is out of range.
     pub(super) fn missing_value(&self) -> Option<Amount> {
         let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
-        let fee = self.fee_rate.fee(bytes).ok().filter(|_| self.fee_payers.is_empty());
-        let needed =
-            Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
-        needed.checked_sub(Amount::checked_sum(self.fixed.iter().map(|it| it.coin.value))?)
+        let sender_fee =
+            if self.fee_payers.is_empty() { self.fee_rate.fee(bytes).ok() } else { None };
+        let amounts = self.recipients.iter().map(|(_, amount)| *amount);
+        let needed = Amount::checked_sum(amounts.chain(sender_fee))?;
+        let preselected = Amount::checked_sum(self.fixed.iter().map(|coin| coin.coin.value))?;
+        needed.checked_sub(preselected)
     }
 
     /// A request that spends all of `coins` without change. Recipients with an amount receive it,

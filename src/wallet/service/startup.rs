@@ -32,14 +32,15 @@ impl WalletService {
 /// The file is unreadable or corrupt. The error includes its path.
 pub(crate) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
     let path = list_path(data_dir);
-    let with_path = |kind, what: String| io::Error::new(kind, format!("{} {what}", path.display()));
+    let with_path =
+        |kind, problem: String| io::Error::new(kind, format!("{} {problem}", path.display()));
     match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
-            let what = format!(
+            let problem = format!(
                 "is corrupt ({error}). It only lists the wallets to load at startup and can be \
                  deleted"
             );
-            with_path(io::ErrorKind::InvalidData, what)
+            with_path(io::ErrorKind::InvalidData, problem)
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(with_path(error.kind(), format!("cannot be read: {error}"))),
@@ -51,23 +52,23 @@ pub(crate) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
 /// # Errors
 /// The path of the list and the reason it cannot be read.
 pub fn check_startup_wallets(data_dir: &Path) -> Result<(), (PathBuf, io::Error)> {
-    let checked = names(data_dir).map(drop);
-    checked.map_err(|error| (list_path(data_dir), error))
+    names(data_dir).map(drop).map_err(|error| (list_path(data_dir), error))
 }
 
 /// Adds or removes a name, replacing the file atomically.
 ///
 /// # Errors
 /// The file cannot be read or written.
-pub(crate) fn set(data_dir: &Path, name: &str, wanted: bool) -> io::Result<()> {
+pub(crate) fn set(data_dir: &Path, name: &str, should_load: bool) -> io::Result<()> {
     let mut names = names(data_dir)?;
-    if names.iter().any(|known| known == name) == wanted {
+    let is_listed = names.iter().any(|listed| listed == name);
+    if is_listed == should_load {
         return Ok(());
     }
-    if wanted {
-        names.push(name.to_owned())
+    if should_load {
+        names.push(name.to_owned());
     } else {
-        names.retain(|known| known != name)
+        names.retain(|listed| listed != name);
     }
     let mut content = serde_json::to_vec(&names)?;
     content.push(b'\n');

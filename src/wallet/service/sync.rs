@@ -1,9 +1,7 @@
 //! Wallet sync: builds a wallet's transaction store from its index, a rescan and the saved
 //! history, then keeps it current from chain and mempool events.
 //!
-//! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
-//! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
-//! would not be rebroadcast until the next use.
+//! A wallet syncs whenever it is used, and the task in `background` syncs the idle ones.
 //!
 //! Addresses are discovered before the blocks that pay them are connected. A store that has passed
 //! over a payment must be built again.
@@ -15,15 +13,12 @@ use quarry_chain::ChainReader;
 use quarry_chain::events::{
     ChainEvent, Event, EventReader, Lagged, MempoolEvent, Published, RemovalReason,
 };
-use quarry_core::primitives::{Transaction, Txid};
+use quarry_core::primitives::{BlockHash, Transaction, Txid};
 use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::log;
-use tokio::task::{JoinError, spawn_blocking};
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use super::abandoned::adopt_abandoned;
-use super::active_chain::SETTLED_DEPTH;
+use super::active_chain::{SETTLED_DEPTH, is_active};
 use super::conflicts::{find_conflicts, trace_in_mempool, trace_in_side_blocks};
 use super::context::WalletContext;
 use super::discovery::Discovery;
@@ -31,7 +26,7 @@ use super::error::Error;
 use super::index::Index;
 use super::journal::is_settled;
 use super::rebroadcast::Rebroadcaster;
-use super::{WalletService, history, rescan};
+use super::{history, rescan};
 use crate::{TxStore, Wallet, coinbase_confirmations};
 
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
@@ -43,7 +38,7 @@ const TIP_EVENT_TIMEOUT: Duration = Duration::from_millis(100);
 const TIP_EVENT_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Delay before saving or syncing is tried again after a failure, such as a full disk.
-fn retry_delay() -> Duration {
+pub(super) fn retry_delay() -> Duration {
     small_in_tests(Duration::from_secs(10), Duration::from_millis(200))
 }
 
@@ -70,7 +65,7 @@ pub(crate) struct SyncState {
 
 /// Outcome of processing the pending events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum EventOutcome {
     UpToDate,
     /// Events were missed, so blocks must be rescanned.
     MissedEvents,
@@ -94,22 +89,27 @@ impl SyncState {
                 Some(current) => current,
                 None => Self::load(context, wallet)?,
             };
-            let progress = current.process_events(context, wallet)?;
-            let missed_events = progress == Progress::MissedEvents;
-            if progress == Progress::Incomplete
-                || (missed_events && !current.catch_up(context, wallet)?)
-            {
+            let outcome = current.process_events(context, wallet)?;
+            let is_complete = match outcome {
+                EventOutcome::UpToDate => true,
+                EventOutcome::MissedEvents => current.catch_up(context, wallet)?,
+                EventOutcome::Incomplete => false,
+            };
+            if !is_complete {
                 current.save(context, wallet);
                 continue;
             }
+
             let unchecked = std::mem::take(&mut current.unchecked);
             find_conflicts(context, &mut current.tx_store, &unchecked)?;
             adopt_abandoned(context.spec().chain_id(), wallet, &mut current.tx_store);
             current.save(context, wallet);
             current.index.check()?;
+
             // A rescan ends at a tip that was current during this call. The events since then are
             // tried only once, because a download can overflow the event log every time.
-            let has_events = missed_events && !std::mem::replace(&mut has_caught_up, true);
+            let has_events = outcome == EventOutcome::MissedEvents && !has_caught_up;
+            has_caught_up |= has_events;
             let needs_pass = current.discovery.reveal_paid(wallet)?
                 || has_events
                 || current.rebroadcaster.run(context, wallet, &current.tx_store);
@@ -130,19 +130,38 @@ impl SyncState {
 
     /// Rescans from the index's checkpoint, or else from the genesis block.
     fn load(context: &WalletContext, wallet: &mut Wallet) -> Result<Self, Error> {
-        let (spec, (events, view)) = (context.spec(), subscribe(context));
+        let spec = context.spec();
+        let (events, view) = subscribe(context);
         let discovery = Discovery::new(context, &view, wallet)?;
         let mut index = Index::new(context, wallet);
-        let resumed = index.resume(context, &view, wallet, discovery.watched(wallet))?;
-        let heights = resumed.as_ref().map_or(0, |store| store.tip().1 + 1)..=view.tip().height;
-        let empty = || TxStore::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec));
-        let mut tx_store = resumed.unwrap_or_else(empty);
+        let (mut tx_store, first_height) =
+            match index.resume(context, &view, wallet, discovery.watched(wallet))? {
+                Some(tx_store) => {
+                    let next_height = tx_store.tip_height() + 1;
+                    (tx_store, next_height)
+                }
+                None => {
+                    let genesis = spec.genesis_block().hash();
+                    (TxStore::new(genesis, 0, coinbase_confirmations(spec)), 0)
+                }
+            };
+
+        let heights = first_height..=view.tip().height;
         let relevant = rescan::find_relevant(context, &view, discovery.watched(wallet), heights)?;
-        let target = (&*wallet, &mut tx_store, &mut index);
-        rescan::connect_relevant(context, &view, &relevant, target, &discovery.owns(wallet))?;
-        drop((view, relevant));
-        history::restore(context, wallet, (&mut tx_store, &mut index), &discovery.owns(wallet))?;
-        let mut made = Self {
+        rescan::connect_relevant(
+            context,
+            &view,
+            &relevant,
+            wallet,
+            &mut tx_store,
+            &mut index,
+            &discovery.owns(wallet),
+        )?;
+        drop(view);
+        drop(relevant);
+        history::restore(context, wallet, &mut tx_store, &mut index, &discovery.owns(wallet))?;
+
+        let mut sync_state = Self {
             tx_store,
             index,
             events,
@@ -154,38 +173,43 @@ impl SyncState {
             save_failed: None,
             pruned_at: None,
         };
-        made.finish_rescan(context, wallet);
-        trace_in_side_blocks(context, &mut made.tx_store);
-        Ok(made)
+        sync_state.finish_rescan(context, wallet);
+        trace_in_side_blocks(context, &mut sync_state.tx_store);
+        Ok(sync_state)
     }
 
     /// Rewinds the store to the active chain and rescans from there. Returns `false` if it must be
     /// loaded again, because a block is missing or a new address has older transactions.
     fn catch_up(&mut self, context: &WalletContext, wallet: &mut Wallet) -> Result<bool, Error> {
-        let view;
-        (self.events, view) = subscribe(context);
+        let (events, view) = subscribe(context);
+        self.events = events;
         self.buffered_events.clear();
         if !self.index.rewind(context, &view, wallet, &mut self.tx_store)? {
             return Ok(false);
         }
-        let (discovery, (_, height)) = (&mut self.discovery, self.tx_store.tip());
-        let find = |discovery: &Discovery, wallet: &Wallet| {
-            rescan::find_relevant(
-                context,
-                &view,
-                discovery.watched(wallet),
-                height + 1..=view.tip().height,
-            )
+
+        let height = self.tx_store.tip_height();
+        let find_relevant = |discovery: &Discovery, wallet: &Wallet| {
+            let heights = height + 1..=view.tip().height;
+            rescan::find_relevant(context, &view, discovery.watched(wallet), heights)
         };
-        let mut relevant = find(discovery, wallet)?;
-        if relevant.used.iter().any(|it| discovery.is_unrevealed(wallet, it)) {
-            if !discovery.reveal_used(context, &view, wallet, height)? {
+        let mut relevant = find_relevant(&self.discovery, wallet)?;
+        if relevant.used.iter().any(|hash| self.discovery.is_unrevealed(wallet, hash)) {
+            if !self.discovery.reveal_used(context, &view, wallet, height)? {
                 return Ok(false);
             }
-            relevant = find(discovery, wallet)?;
+            relevant = find_relevant(&self.discovery, wallet)?;
         }
-        let target = (&*wallet, &mut self.tx_store, &mut self.index);
-        rescan::connect_relevant(context, &view, &relevant, target, &discovery.owns(wallet))?;
+
+        rescan::connect_relevant(
+            context,
+            &view,
+            &relevant,
+            wallet,
+            &mut self.tx_store,
+            &mut self.index,
+            &self.discovery.owns(wallet),
+        )?;
         self.finish_rescan(context, wallet);
         Ok(true)
     }
@@ -201,10 +225,10 @@ impl SyncState {
     /// Saves the store's changes. A failure must not block the wallet, so it is logged, and only
     /// holds back the reports of those changes.
     fn save(&mut self, context: &WalletContext, wallet: &mut Wallet) {
-        if self.save_failed.is_some_and(|at| at.elapsed() < retry_delay()) {
+        if self.save_failed.is_some_and(|failed_at| failed_at.elapsed() < retry_delay()) {
             return;
         }
-        let saved = history::save(context, wallet, (&mut self.tx_store, &mut self.index));
+        let saved = history::save(context, wallet, &mut self.tx_store, &mut self.index);
         if let Err(error) = saved.and_then(|()| self.prune_journal(context, wallet))
             && !matches!(error, Error::ShuttingDown)
         {
@@ -216,8 +240,8 @@ impl SyncState {
     /// Drops settled transactions from the journal. The search reads all of them, so it runs only
     /// once in the time that a transaction takes to settle.
     fn prune_journal(&mut self, context: &WalletContext, wallet: &mut Wallet) -> Result<(), Error> {
-        let (_, height) = self.tx_store.tip();
-        if self.pruned_at.is_none_or(|at| at.abs_diff(height) >= SETTLED_DEPTH) {
+        let height = self.tx_store.tip_height();
+        if self.pruned_at.is_none_or(|pruned_at| pruned_at.abs_diff(height) >= SETTLED_DEPTH) {
             self.pruned_at = Some(height);
             let chain = context.spec().chain_id();
             wallet.prune_outgoing(chain, |sent| is_settled(&self.tx_store, sent))?;
@@ -240,19 +264,22 @@ impl SyncState {
         &mut self,
         context: &WalletContext,
         wallet: &mut Wallet,
-    ) -> Result<Progress, Error> {
-        let (mut reorganised, mut in_sync) = (false, true);
-        let (before, view) = (self.tx_store.tip(), context.reader().view());
-        if !self.discovery.extend(context, &view, wallet, before.1)? {
-            return Ok(Progress::Incomplete);
+    ) -> Result<EventOutcome, Error> {
+        let (old_hash, old_height) = self.tx_store.tip();
+        let view = context.reader().view();
+        if !self.discovery.extend(context, &view, wallet, old_height)? {
+            return Ok(EventOutcome::Incomplete);
         }
-        // A tip's events follow it after a delay, but the caller may have seen it already.
-        let mut awaited = Some(view.tip().hash).filter(|tip| *tip != before.0);
+        // A tip's events follow it after a delay, but the caller may have seen the tip already.
+        let mut awaited_tip = Some(view.tip().hash).filter(|hash| *hash != old_hash);
         drop(view);
+
         let deadline = Instant::now() + TIP_EVENT_TIMEOUT;
-        while let Some(event) = self.next_event(awaited.map(|_| deadline)) {
+        let mut has_reorg = false;
+        let mut is_in_sync = true;
+        while let Some(event) = self.next_event(awaited_tip.is_some().then_some(deadline)) {
             let Ok(Published { event, .. }) = event else {
-                return Ok(Progress::MissedEvents);
+                return Ok(EventOutcome::MissedEvents);
             };
             let new_tip = match &*event {
                 Event::Chain(ChainEvent::TipChanged { hash, height }) => Some((*hash, *height)),
@@ -267,46 +294,64 @@ impl SyncState {
                 continue;
             }
             self.buffered_events.push(event);
-            if let Some(new_tip) = new_tip {
-                let (view, (_, height)) = (context.reader().view(), self.tx_store.tip());
-                awaited.take_if(|tip| *tip == new_tip.0);
-                if self.is_unrevealed_paid(wallet)
-                    && !self.discovery.reveal_used(context, &view, wallet, height)?
-                {
-                    return Ok(Progress::Incomplete);
-                }
-                for event in std::mem::take(&mut self.buffered_events) {
-                    reorganised |= self.apply(context, wallet, &event);
-                }
-                // A rescan that ran before these events were published leaves the store ahead of
-                // them.
-                let tip = self.tx_store.tip();
-                let is_ahead = tip.1 >= new_tip.1 && view.hash_at(tip.1) == Some(tip.0);
-                // After a rescan during a reorg, the store may only match a later tip change.
-                in_sync = tip == new_tip || is_ahead;
-                reorganised |= !in_sync;
-                // During a download, the events may not end for a long time.
-                if self.index.is_checkpoint_due(&mut self.tx_store) {
-                    self.save(context, wallet);
-                }
+            let Some((hash, height)) = new_tip else {
+                continue;
+            };
+
+            if awaited_tip == Some(hash) {
+                awaited_tip = None;
+            }
+            let view = context.reader().view();
+            let store_height = self.tx_store.tip_height();
+            if self.is_unrevealed_paid(wallet)
+                && !self.discovery.reveal_used(context, &view, wallet, store_height)?
+            {
+                return Ok(EventOutcome::Incomplete);
+            }
+            has_reorg |= self.apply_buffered_events(context, wallet);
+            // After a rescan during a reorg, the store may only match a later tip change.
+            is_in_sync = self.has_reached(&view, hash, height);
+            has_reorg |= !is_in_sync;
+            // During a download, the events may not end for a long time.
+            if self.index.is_checkpoint_due(&mut self.tx_store) {
+                self.save(context, wallet);
             }
         }
-        if !in_sync || awaited.is_some() {
-            return Ok(Progress::MissedEvents);
+        if !is_in_sync || awaited_tip.is_some() {
+            return Ok(EventOutcome::MissedEvents);
         }
-        let was_behind = std::mem::take(&mut self.was_rescanned) && self.tx_store.tip() != before;
-        if reorganised || was_behind {
+
+        let has_new_tip = self.tx_store.tip() != (old_hash, old_height);
+        let was_rescanned = std::mem::take(&mut self.was_rescanned);
+        if has_reorg || (was_rescanned && has_new_tip) {
             // The mempool processes the tip change before it responds to this query.
             self.load_mempool(context, wallet);
         }
-        Ok(Progress::UpToDate)
+        Ok(EventOutcome::UpToDate)
     }
 
-    /// Returns the next event, for which it waits until `deadline`, if there is one.
+    /// Applies the events of one tip change. Returns `true` if they disconnected a block.
+    fn apply_buffered_events(&mut self, context: &WalletContext, wallet: &Wallet) -> bool {
+        let mut has_disconnected = false;
+        for event in std::mem::take(&mut self.buffered_events) {
+            has_disconnected |= self.apply(context, wallet, &event);
+        }
+        has_disconnected
+    }
+
+    /// Whether the store is at the given block, or ahead of it on the view's chain. A rescan that ran
+    /// before the block's events were published leaves the store ahead.
+    fn has_reached(&self, view: &ChainReader, hash: BlockHash, height: u32) -> bool {
+        let tip = self.tx_store.tip();
+        let is_ahead = self.tx_store.tip_height() >= height && is_active(view, tip);
+        tip == (hash, height) || is_ahead
+    }
+
+    /// Returns the next event. If none is pending, waits for one until `deadline`, if that is given.
     fn next_event(&mut self, deadline: Option<Instant>) -> Option<Result<Published, Lagged>> {
         loop {
             let event = self.events.try_next();
-            if event.is_some() || deadline.is_none_or(|it| it <= Instant::now()) {
+            if event.is_some() || deadline.is_none_or(|deadline| deadline <= Instant::now()) {
                 return event;
             }
             std::thread::sleep(TIP_EVENT_POLL_INTERVAL);
@@ -333,13 +378,13 @@ impl SyncState {
         match event {
             Event::Chain(ChainEvent::Connected { height, block }) => {
                 // A block that does not extend the store's tip was already covered by the rescan.
-                if block.block().header.prev_block == self.tx_store.tip().0 {
+                if block.block().header.prev_block == self.tx_store.tip_hash() {
                     self.tx_store.connect(block.hash(), *height, block.block(), &owns);
                 }
                 false
             }
             Event::Chain(ChainEvent::Disconnected { hash, height, block }) => {
-                let is_tip = *hash == self.tx_store.tip().0;
+                let is_tip = *hash == self.tx_store.tip_hash();
                 if is_tip {
                     self.tx_store.disconnect(hash, *height, block);
                 }
@@ -375,105 +420,6 @@ fn subscribe(context: &WalletContext) -> (EventReader, ChainReader) {
     (context.chain.subscribe(), context.reader().view())
 }
 
-/// Waits while the chain grows by [`FAST_DOWNLOAD_BLOCKS`]: since the height `before`, and then in
-/// each `interval`. Wallets would miss events again and again, and each time look up thousands of
-/// addresses. One lookup afterwards costs nothing for a block that does not concern them.
-async fn wait_out_download(mut before: u32, interval: Duration, mut height: impl FnMut() -> u32) {
-    loop {
-        let now = height();
-        if now.saturating_sub(before) < FAST_DOWNLOAD_BLOCKS {
-            return;
-        }
-        before = now;
-        sleep(interval).await;
-    }
-}
-
-impl WalletService {
-    /// Waits for an event that a wallet may need soon. The next pass applies the skipped ones too.
-    async fn next_relevant(&self, events: &mut EventReader) {
-        for _ in 0..MAX_SKIPPED_EVENTS {
-            let Ok(Published { event, .. }) = events.next().await else {
-                return;
-            };
-            let can_wait = match &*event {
-                Event::Mempool(MempoolEvent::Added { tx, .. }) => self.all_ignore(tx),
-                Event::Chain(ChainEvent::HeadersAdvanced { .. })
-                | Event::Peer(_)
-                | Event::BlockSeen(_)
-                | Event::Released(_) => true,
-                Event::Mempool(MempoolEvent::Removed { reason, .. }) => {
-                    *reason == RemovalReason::Confirmed
-                }
-                Event::Chain(_) => false,
-            };
-            if !can_wait {
-                return;
-            }
-        }
-    }
-
-    /// Keeps every open wallet in sync and rebroadcasts periodically, until `cancel` fires.
-    ///
-    /// # Errors
-    /// A sync pass panicked.
-    pub async fn run_sync(
-        &self,
-        context: WalletContext,
-        cancel: CancellationToken,
-    ) -> Result<(), JoinError> {
-        let mut last_rebroadcast = Instant::now();
-        let height = || context.reader().tip().height;
-        let (mut height_before, mut measured_at) = (height(), Instant::now());
-        loop {
-            // A pass is much shorter than the interval by which a download counts as fast.
-            if measured_at.elapsed() >= FAST_DOWNLOAD_INTERVAL {
-                (height_before, measured_at) = (height(), Instant::now());
-            }
-            // Subscribe before syncing, so that an event during the pass triggers the next one.
-            let mut events = context.chain.subscribe();
-            let should_rebroadcast = last_rebroadcast.elapsed() >= REBROADCAST_INTERVAL;
-            if should_rebroadcast {
-                last_rebroadcast = Instant::now();
-            }
-            let (service, inner) = (self.clone(), context.clone());
-            let is_synced = spawn_blocking(move || service.sync(&inner, should_rebroadcast));
-            let delay = if is_synced.await? {
-                REBROADCAST_INTERVAL.saturating_sub(last_rebroadcast.elapsed())
-            } else {
-                retry_delay()
-            };
-            let next_trigger = async {
-                let pause = sleep(MIN_SYNC_INTERVAL);
-                tokio::select! {
-                    () = self.next_relevant(&mut events) => {}
-                    () = sleep(delay) => {}
-                }
-                // Usually the pause is over by now, and has cost no wakeup of its own.
-                if pause.deadline() > tokio::time::Instant::now() {
-                    pause.await;
-                }
-                wait_out_download(height_before, FAST_DOWNLOAD_INTERVAL, height).await;
-            };
-            tokio::select! {
-                () = cancel.cancelled() => return Ok(()),
-                () = next_trigger => {}
-            }
-        }
-    }
-}
-
-/// Number of events after which a sync pass runs in any case, well before the log drops them.
-const MAX_SKIPPED_EVENTS: usize = 64;
-/// Minimum interval between sync passes, so that events are processed in batches.
-const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
-/// Blocks per interval from which idle wallets wait for a download to end: a quarter of the event
-/// log. With fewer, the log would retain large blocks for the waiting wallets.
-const FAST_DOWNLOAD_BLOCKS: u32 = 2_000;
-const FAST_DOWNLOAD_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between rebroadcasts of inactive outgoing transactions.
-pub(super) const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
-
 #[cfg(test)]
 mod tests {
     use quarry_core::primitives::{Amount, COIN};
@@ -501,7 +447,7 @@ mod tests {
         let txid = node.pay(address, Amount::from_units(COIN).unwrap());
         sync_state.load_mempool(&node.context, &wallet);
         let state = sync_state.process_events(&node.context, &mut wallet);
-        assert_eq!(state.expect("database read"), Progress::UpToDate);
+        assert_eq!(state.expect("database read"), EventOutcome::UpToDate);
         let known = sync_state.tx_store.transaction(&txid).expect("transaction in the mempool");
         assert_eq!(known.debits.len(), 1);
     }
@@ -516,7 +462,7 @@ mod tests {
         node.chain.extend(1);
         node.invalidate(&blocks[1]);
         let state = sync_state.process_events(&node.context, &mut wallet);
-        assert_eq!(state.expect("database read"), Progress::UpToDate);
+        assert_eq!(state.expect("database read"), EventOutcome::UpToDate);
         assert_eq!(sync_state.tx_store.tip(), (blocks[0].hash(), 1));
     }
 
@@ -547,15 +493,6 @@ mod tests {
             scope.spawn(|| node.chain.extend(1));
             assert!(state.next_event(after(60_000)).is_some());
         });
-    }
-
-    #[tokio::test]
-    async fn idle_wallets_wait_only_for_a_fast_download() {
-        let mut heights = [100, 3_000, 30_000, 31_000, 60_000].into_iter();
-        for remaining in [4, 1] {
-            wait_out_download(0, Duration::ZERO, || heights.next().unwrap()).await;
-            assert_eq!(heights.len(), remaining);
-        }
     }
 
     #[test]

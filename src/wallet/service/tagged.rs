@@ -31,9 +31,9 @@ pub(super) fn find(
         .tx_store
         .outgoing_with_lock_time(tag.lock_time())
         .sorted_by_key(|candidate| rank(candidate.place));
-    let mut different = None;
+    let mut first_different = None;
     for candidate in candidates {
-        // Its block has just been disconnected, and the next sync has the transaction.
+        // The transaction is absent only if its block has just been disconnected. The next sync has it.
         let tx = wallet_transaction(context, open, &candidate.txid)?.ok_or(Error::CatchingUp)?;
         let outputs = Outputs::assign(&candidate, &request.recipients);
         let has_id = match tag.compare(&tx) {
@@ -44,21 +44,17 @@ pub(super) fn find(
         if !has_id {
             continue;
         }
+
         let fee = candidate.fee.unwrap_or(Amount::ZERO);
-        let subtracted = if request.fee_payers.is_empty() { Amount::ZERO } else { fee };
-        let is_explained = |shortfall: Amount| shortfall <= subtracted;
-        match outputs {
-            Some(outputs) if outputs.shortfall.is_some_and(is_explained) => {
-                return Ok(Some(Tagged::Equal {
-                    txid: candidate.txid,
-                    fee,
-                    change: outputs.change,
-                }));
-            }
-            Some(_) | None => different = different.or(Some(candidate.txid)),
+        let subtracted_fee = if request.fee_payers.is_empty() { Amount::ZERO } else { fee };
+        if let Some(Outputs { shortfall: Some(shortfall), change }) = outputs
+            && shortfall <= subtracted_fee
+        {
+            return Ok(Some(Tagged::Equal { txid: candidate.txid, fee, change }));
         }
+        first_different.get_or_insert(candidate.txid);
     }
-    Ok(different.map(Tagged::Different))
+    Ok(first_different.map(Tagged::Different))
 }
 
 /// Orders the versions of a payment, from the one that has arrived to those that have failed.

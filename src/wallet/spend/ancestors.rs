@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{Amount, Txid};
 
-use super::coin_selection::FeeRate;
+use super::coin_selection::{BYTES_PER_KILOBYTE, FeeRate};
 use crate::error::PaymentError;
 
 /// A mempool transaction.
@@ -29,15 +29,15 @@ struct Package {
 }
 
 impl Package {
-    fn of(relatives: &BTreeMap<Txid, Relative>, mut open: Vec<Txid>) -> Self {
+    fn of(relatives: &BTreeMap<Txid, Relative>, mut stack: Vec<Txid>) -> Self {
         let mut package = Self::default();
-        while let Some(txid) = open.pop() {
+        while let Some(txid) = stack.pop() {
             if let Some(relative) = relatives.get(&txid)
                 && package.members.insert(txid)
             {
                 package.fee += relative.fee;
                 package.size += relative.size;
-                open.extend(&relative.parents);
+                stack.extend(&relative.parents);
             }
         }
         package
@@ -45,7 +45,7 @@ impl Package {
 
     /// The fee rate in sat/kvB, rounded down.
     fn rate(&self) -> i128 {
-        (self.fee * 1000).div_euclid(i128::from(self.size.max(1)))
+        (self.fee * i128::from(BYTES_PER_KILOBYTE)).div_euclid(i128::from(self.size.max(1)))
     }
 }
 
@@ -61,17 +61,18 @@ pub(crate) fn ancestor_fee(
 ) -> Result<Amount, PaymentError> {
     // Packages that reach the rate are mined without help, best first, and their surplus does not
     // benefit the others.
-    let wanted = i128::from(rate.units_per_kilobyte());
+    let target_rate = i128::from(rate.units_per_kilobyte());
     while let Some(mined) = relatives
         .keys()
         .map(|txid| Package::of(&relatives, vec![*txid]))
         .max_by_key(Package::rate)
-        .filter(|best| best.rate() >= wanted)
+        .filter(|best| best.rate() >= target_rate)
     {
         relatives.retain(|txid, _| !mined.members.contains(txid));
     }
-    let left = Package::of(&relatives, parents);
-    let missing = i128::from(rate.fee(left.size)?.units()) - left.fee;
+
+    let unmined = Package::of(&relatives, parents);
+    let missing = i128::from(rate.fee(unmined.size)?.units()) - unmined.fee;
     let missing = u64::try_from(missing.max(0)).unwrap_or(u64::MAX);
     Ok(Amount::from_units(missing).unwrap_or(Amount::MAX))
 }

@@ -14,7 +14,8 @@ use quarry_core::primitives::{
 };
 
 use super::coin_selection::{
-    FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, tx_bytes,
+    BYTES_PER_KILOBYTE, FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin,
+    select_coins, tx_bytes,
 };
 use crate::error::{PaymentError, WalletError};
 
@@ -55,7 +56,7 @@ pub struct Payment {
     /// The transaction's lock time, or 0 for none.
     pub lock_time: u32,
     /// The minimum absolute fee, regardless of the rate. Used for replacements.
-    pub(crate) least_fee: Amount,
+    pub(crate) min_fee: Amount,
     /// Whether to signal BIP125 replaceability. The mempool allows replacement either way (full
     /// RBF).
     pub replaceable: bool,
@@ -65,7 +66,7 @@ pub struct Payment {
     pub(crate) ancestor_fee: Amount,
     /// The highest acceptable fee.
     pub(crate) max_fee: Amount,
-    /// The least change in satoshis. A smaller remainder is added to the fee.
+    /// The minimum change in satoshis. A smaller remainder is added to the fee.
     pub(crate) dust_limit: u64,
 }
 
@@ -87,7 +88,7 @@ impl Payment {
             fixed: Vec::new(),
             from,
             lock_time: 0,
-            least_fee: Amount::ZERO,
+            min_fee: Amount::ZERO,
             replaceable: false,
             max_bytes: MAX_TX_BYTES,
             ancestor_fee: Amount::ZERO,
@@ -131,14 +132,14 @@ impl PreparedTransaction {
     /// # Errors
     /// [`PaymentError::TooLarge`] if the size exceeds [`MAX_TX_BYTES`].
     pub(crate) fn signed_bytes(&self) -> Result<u64, PaymentError> {
-        let (inputs, outputs) = (self.tx.inputs.len(), self.tx.outputs.len());
-        tx_bytes(inputs as u64, outputs as u64)
+        tx_bytes(self.tx.inputs.len() as u64, self.tx.outputs.len() as u64)
     }
 
     /// Pays the change output, if there is one, to `hash`.
     pub(crate) fn set_change_address(&mut self, hash: &PubkeyHash) {
-        let position = self.change_position;
-        if let Some(output) = position.and_then(|at| self.tx.outputs.get_mut(at)) {
+        if let Some(index) = self.change_position
+            && let Some(output) = self.tx.outputs.get_mut(index)
+        {
             output.script_pubkey = Script::p2pkh(hash);
         }
     }
@@ -179,15 +180,15 @@ pub fn sign_prepared(
 /// [`PaymentError`].
 pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
     let target = check_recipients(payment)?;
-    let mut selection = with_extra_fee(payment, &target)?;
-    if selection.fee < payment.least_fee {
-        selection = with_min_fee(payment, &target, &selection)?;
+    let mut selection = select_with_ancestor_fee(payment, &target)?;
+    if selection.fee < payment.min_fee {
+        selection = select_with_min_fee(payment, &target, &selection)?;
     }
     if selection.fee > payment.max_fee {
-        let (fee, amount) = (selection.fee, target.amount);
-        return Err(PaymentError::AbsurdFee { fee, amount });
+        return Err(PaymentError::AbsurdFee { fee: selection.fee, amount: target.amount });
     }
-    let outputs = outputs(payment, selection.recipients_part(target.amount))?;
+
+    let outputs = recipient_outputs(payment, selection.recipients_part(target.amount))?;
     let input = |coin: &WalletCoin| TxIn {
         previous_output: coin.outpoint,
         script_sig: Script::from(Vec::new()),
@@ -199,14 +200,15 @@ pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
         outputs,
         lock_time: payment.lock_time,
     };
+
     let mut change_position = None;
     if let Some(amount) = selection.change {
-        let at = payment.change_position.unwrap_or(tx.outputs.len());
-        if at > tx.outputs.len() {
-            return Err(PaymentError::NoSuchOutput(at));
+        let index = payment.change_position.unwrap_or(tx.outputs.len());
+        if index > tx.outputs.len() {
+            return Err(PaymentError::NoSuchOutput(index));
         }
-        tx.outputs.insert(at, pays(payment.change, amount));
-        change_position = Some(at);
+        tx.outputs.insert(index, p2pkh_output(payment.change, amount));
+        change_position = Some(index);
     }
     Ok(PreparedTransaction {
         tx,
@@ -217,21 +219,21 @@ pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
     })
 }
 
-/// Selects coins for `target` and for a fee that exceeds its rate by the ancestors' fee.
-fn with_extra_fee(payment: &Payment, target: &Target) -> Result<Selection, PaymentError> {
-    let extra = payment.ancestor_fee;
-    let raised = |amount: Amount| amount.checked_add(extra).ok_or(PaymentError::SumOverflow);
+/// Selects coins for `target`, and adds the ancestors' fee to the transaction's own.
+fn select_with_ancestor_fee(payment: &Payment, target: &Target) -> Result<Selection, PaymentError> {
+    let add_ancestor_fee =
+        |amount: Amount| amount.checked_add(payment.ancestor_fee).ok_or(PaymentError::SumOverflow);
     let mut target = *target;
     if !target.recipients_pay {
-        target.amount = raised(target.amount)?;
+        target.amount = add_ancestor_fee(target.amount)?;
     }
     let mut selection = select_coins(&payment.fixed, &payment.from, &target)?;
-    selection.fee = raised(selection.fee)?;
+    selection.fee = add_ancestor_fee(selection.fee)?;
     Ok(selection)
 }
 
-/// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.least_fee`.
-fn with_min_fee(
+/// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.min_fee`.
+fn select_with_min_fee(
     payment: &Payment,
     target: &Target,
     selection: &Selection,
@@ -239,7 +241,8 @@ fn with_min_fee(
     let outputs = target.outputs + u64::from(selection.change.is_some());
     let inputs = u64::try_from(selection.coins.len()).unwrap_or(u64::MAX);
     let bytes = tx_bytes(inputs, outputs)?;
-    let rate = (u128::from(payment.least_fee.units()) * 1000).div_ceil(u128::from(bytes));
+    let min_fee = u128::from(payment.min_fee.units());
+    let rate = (min_fee * u128::from(BYTES_PER_KILOBYTE)).div_ceil(u128::from(bytes));
     let target = Target {
         fee_rate: FeeRate::per_kilobyte(u64::try_from(rate).unwrap_or(u64::MAX)),
         ..*target
@@ -247,43 +250,43 @@ fn with_min_fee(
     select_coins(&payment.fixed, &payment.from, &target)
 }
 
-fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {
+fn p2pkh_output(hash: PubkeyHash, amount: Amount) -> TxOut {
     TxOut { value: UncheckedAmount::from(amount), script_pubkey: Script::p2pkh(&hash) }
 }
 
-/// Builds the recipients' outputs, subtracting a total of `part` satoshis from the fee payers.
-fn outputs(payment: &Payment, part: u64) -> Result<Vec<TxOut>, PaymentError> {
+/// Builds the recipients' outputs, subtracting a total of `fee` satoshis from the fee payers.
+fn recipient_outputs(payment: &Payment, fee: u64) -> Result<Vec<TxOut>, PaymentError> {
     let payers = u64::try_from(payment.fee_payers.len()).unwrap_or(u64::MAX);
-    let mut made = Vec::with_capacity(payment.recipients.len() + 1);
     // The first fee payer also pays the remainder of the division.
-    let mut odd = part.checked_rem(payers).unwrap_or(0);
-    for (at, (hash, amount)) in payment.recipients.iter().enumerate() {
-        let mut left = *amount;
-        if payment.fee_payers.contains(&at) {
-            let share = part / payers + std::mem::take(&mut odd);
-            let position = at + 1;
-            let rest = amount.units().checked_sub(share);
-            let rest = rest.filter(|rest| *rest > 0);
-            let rest = rest.ok_or(PaymentError::TooSmallForFee { position })?;
-            left = Amount::from_units(rest).map_err(|_| PaymentError::SumOverflow)?;
+    let mut remainder = fee.checked_rem(payers).unwrap_or(0);
+    let mut outputs = Vec::with_capacity(payment.recipients.len() + 1);
+    for (index, &(hash, mut amount)) in payment.recipients.iter().enumerate() {
+        if payment.fee_payers.contains(&index) {
+            let share = fee / payers + std::mem::take(&mut remainder);
+            if amount.units() <= share {
+                return Err(PaymentError::TooSmallForFee { position: index + 1 });
+            }
+            amount = Amount::from_units(amount.units() - share)
+                .map_err(|_| PaymentError::SumOverflow)?;
         }
-        made.push(pays(*hash, left));
+        outputs.push(p2pkh_output(hash, amount));
     }
-    Ok(made)
+    Ok(outputs)
 }
 
+/// Checks the recipients and the fee payers, and returns what coin selection must pay for.
 fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
     if payment.recipients.is_empty() {
         return Err(PaymentError::NoRecipients);
     }
-    let zero = payment.recipients.iter().position(|(_, amount)| *amount == Amount::ZERO);
-    if let Some(at) = zero {
-        return Err(PaymentError::AmountZero { position: at + 1 });
+    if let Some(index) = payment.recipients.iter().position(|(_, amount)| *amount == Amount::ZERO) {
+        return Err(PaymentError::AmountZero { position: index + 1 });
     }
-    let last = payment.recipients.len();
-    if let Some(at) = payment.fee_payers.iter().find(|at| **at >= last) {
-        return Err(PaymentError::NoSuchOutput(*at));
+    if let Some(index) = payment.fee_payers.iter().find(|index| **index >= payment.recipients.len())
+    {
+        return Err(PaymentError::NoSuchOutput(*index));
     }
+
     let amount = Amount::checked_sum(payment.recipients.iter().map(|(_, amount)| *amount))
         .ok_or(PaymentError::SumOverflow)?;
     let outputs = u64::try_from(payment.recipients.len()).unwrap_or(u64::MAX - 1);
@@ -318,35 +321,37 @@ pub(crate) fn sweep_amounts(
     ancestor_fee: Amount,
 ) -> Result<Vec<(PubkeyHash, Amount)>, PaymentError> {
     let fee = fee_rate.fee(tx_bytes(coins.len() as u64, recipients.len() as u64)?)?;
-    let total = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
-    let total = total.ok_or(PaymentError::SumOverflow)?;
-    let named = recipients.iter().filter_map(|(_, amount)| *amount);
-    let named = Amount::checked_sum(named).ok_or(PaymentError::SumOverflow)?;
-    let needed = Amount::checked_sum([named, fee, ancestor_fee]);
-    let needed = needed.ok_or(PaymentError::SumOverflow)?;
-    let short = PaymentError::NotEnoughFunds { available: total, needed };
-    let rest = total.checked_sub(needed).ok_or(short)?.units();
-    let sharers = recipients.iter().filter(|it| it.1.is_none()).count() as u64;
-    let share = rest.checked_div(sharers).ok_or(PaymentError::NoRecipients)?;
+    let available = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value))
+        .ok_or(PaymentError::SumOverflow)?;
+    let fixed_amounts = Amount::checked_sum(recipients.iter().filter_map(|(_, amount)| *amount))
+        .ok_or(PaymentError::SumOverflow)?;
+    let needed =
+        Amount::checked_sum([fixed_amounts, fee, ancestor_fee]).ok_or(PaymentError::SumOverflow)?;
+    let Some(rest) = available.checked_sub(needed) else {
+        return Err(PaymentError::NotEnoughFunds { available, needed });
+    };
+
+    let sharers = recipients.iter().filter(|(_, amount)| amount.is_none()).count() as u64;
+    let share = rest.units().checked_div(sharers).ok_or(PaymentError::NoRecipients)?;
     if share == 0 {
-        let needed = Amount::from_units(needed.units().saturating_add(sharers));
-        return Err(PaymentError::NotEnoughFunds {
-            available: total,
-            needed: needed.unwrap_or(Amount::MAX),
-        });
+        // Each recipient without an amount must get at least one satoshi.
+        let needed =
+            Amount::from_units(needed.units().saturating_add(sharers)).unwrap_or(Amount::MAX);
+        return Err(PaymentError::NotEnoughFunds { available, needed });
     }
+
     // The first recipient without an amount also receives the remainder of the division.
-    let mut odd = rest - share * sharers;
-    let mut paid = Vec::with_capacity(recipients.len());
+    let mut remainder = rest.units() % sharers;
+    let mut amounts = Vec::with_capacity(recipients.len());
     for (hash, amount) in recipients {
         let amount = match amount {
             Some(amount) => *amount,
-            None => Amount::from_units(share + std::mem::take(&mut odd))
+            None => Amount::from_units(share + std::mem::take(&mut remainder))
                 .map_err(|_| PaymentError::SumOverflow)?,
         };
-        paid.push((*hash, amount));
+        amounts.push((*hash, amount));
     }
-    Ok(paid)
+    Ok(amounts)
 }
 
 fn sign(
@@ -355,10 +360,10 @@ fn sign(
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
 ) -> Result<(), PaymentError> {
     // Cache the keys: a miner's coins are often all on one address.
-    let mut known: HashMap<PubkeyHash, SecretKey> = HashMap::new();
+    let mut key_cache: HashMap<PubkeyHash, SecretKey> = HashMap::new();
     for (input, coin) in coins.iter().enumerate() {
         let hash = coin.coin.pubkey_hash;
-        let key = match known.entry(hash) {
+        let key = match key_cache.entry(hash) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 let key = key_for(&hash)?.filter(|key| key.public_key().pubkey_hash() == hash);

@@ -28,7 +28,7 @@ impl Ancestors {
     }
 
     /// Removes the ancestors of a confirmed transaction, which must all be confirmed too.
-    pub(super) fn remove_above(&mut self, confirmed: &Transaction) {
+    pub(super) fn remove_ancestors_of(&mut self, confirmed: &Transaction) {
         if self.inputs.is_empty() {
             return;
         }
@@ -55,13 +55,13 @@ impl Ancestors {
 
 impl TxStore {
     /// Returns whether the store should learn the inputs of `txid`, a transaction outside the chain.
-    /// Offer children before their parents.
+    /// The caller must add children before it checks their parents.
     pub(crate) fn lacks_ancestor(&self, txid: Txid) -> bool {
         if self.ancestors.inputs.contains_key(&txid) {
             return false;
         }
-        // A wallet transaction inherits the conflicts of its parents in the wallet. Such a parent is
-        // needed here only if a transaction of others lies between the two.
+        // A wallet transaction inherits the conflicts of its parents in the wallet. Such an ancestor
+        // is needed here only if another party's transaction lies between the two.
         let is_foreign_parent = self.unconfirmed.children(txid).next().is_some()
             && self.unconfirmed.get(&txid).is_none();
         is_foreign_parent || self.ancestors.children(txid).next().is_some()
@@ -89,26 +89,29 @@ impl TxStore {
         }
     }
 
-    /// Returns the parents whose inputs the store lacks, of the ancestors and of the transactions that
-    /// are neither confirmed nor in the mempool. Most of them are confirmed.
+    /// Returns the parents that the store [lacks](Self::lacks_ancestor): those of the ancestors, and
+    /// those of the transactions that are neither confirmed nor in the mempool. Most such parents
+    /// are confirmed.
     pub(crate) fn unknown_parents(&self) -> impl Iterator<Item = Txid> {
-        let absent = self
-            .unconfirmed
-            .iter()
-            .filter(|entry| entry.view.place != TxStatus::Mempool && entry.view.fee.is_none());
-        let of_entries = absent.flat_map(|entry| inputs(&entry.tx));
-        let of_ancestors = self.ancestors.spends.iter().map(|(point, _)| *point);
-        let parents = of_entries.chain(of_ancestors).map(|point| point.txid);
+        let absent = self.unconfirmed.iter().filter(|entry| {
+            entry.view.place != TxStatus::Mempool && entry.view.has_foreign_inputs()
+        });
+        let absent_inputs = absent.flat_map(|entry| inputs(&entry.tx));
+        let ancestor_inputs = self.ancestors.spends.iter().map(|(point, _)| *point);
+        let parents = absent_inputs.chain(ancestor_inputs).map(|point| point.txid);
         parents.filter(|txid| self.lacks_ancestor(*txid))
     }
 
     /// Returns the inputs of the ancestors of those `txids` that are neither confirmed nor in the
-    /// mempool, each with its spender if the store knows that. A skipped block may spend the others.
+    /// mempool. Each input comes with its conflict, if the store knows one. Any other input may
+    /// still be spent by a block that a rescan skipped.
     pub(crate) fn ancestor_inputs(&self, txids: &[Txid]) -> Vec<(OutPoint, Option<BlockConflict>)> {
         if self.ancestors.inputs.is_empty() {
             return Vec::new();
         }
-        let (mut stack, mut conflicts) = (Vec::new(), HashMap::new());
+
+        let mut stack = Vec::new();
+        let mut conflicts = HashMap::new();
         for txid in txids {
             if let Some(entry) = self.unconfirmed.get(txid)
                 && entry.view.place != TxStatus::Mempool
@@ -119,7 +122,9 @@ impl TxStore {
                 }
             }
         }
-        let (mut points, mut visited) = (BTreeSet::new(), HashSet::new());
+
+        let mut points = BTreeSet::new();
+        let mut visited = HashSet::new();
         while let Some(txid) = stack.pop() {
             if let Some(spent) = self.ancestors.inputs.get(&txid)
                 && visited.insert(txid)
@@ -150,17 +155,19 @@ impl TxStore {
     pub(crate) fn add_ancestor_conflict(&mut self, conflict: BlockConflict) {
         let spenders = self.ancestors.spenders(conflict.outpoint());
         let mut stack: Vec<Txid> = spenders.filter(|txid| *txid != conflict.spender).collect();
-        let (mut losers, mut visited) = (BTreeSet::new(), HashSet::new());
+        let mut losers = BTreeSet::new();
+        let mut visited = HashSet::new();
         while let Some(txid) = stack.pop() {
             if visited.insert(txid) {
                 losers.extend(self.unconfirmed.children(txid));
                 stack.extend(self.ancestors.children(txid));
             }
         }
+
         for txid in losers {
             // A reorg disconnects the lowest block last, so a higher conflict would add nothing.
-            let lowest = self.status(&txid).and_then(|place| place.conflicting_block());
-            if lowest.is_none_or(|(_, height)| conflict.height < height)
+            let lowest_conflict = self.status(&txid).and_then(|status| status.conflicting_block());
+            if lowest_conflict.is_none_or(|(_, height)| conflict.height < height)
                 && let Some(mut entry) = self.take(&txid)
             {
                 entry.conflicts.push(conflict);

@@ -16,7 +16,7 @@ use super::{Total, TxStore};
 pub(crate) struct HistoryMark {
     /// The length of that part in bytes.
     pub(crate) length: u64,
-    /// A hash of its end, which changes if the file is replaced.
+    /// A hash of the end of that part. It changes if the file is replaced.
     pub(crate) digest: [u8; 32],
 }
 
@@ -37,7 +37,7 @@ type CheckpointTable = Table<b'C', 0, Checkpoint>;
 impl TxStore {
     /// Returns the number of rows that a checkpoint would move out of memory.
     pub(crate) fn rows_in_memory(&mut self) -> usize {
-        self.tables().map(|it| it.changes()).sum()
+        self.tables().map(|table| table.changes()).sum()
     }
 
     /// Writes a checkpoint to `db`, which must be empty or hold the store's previous checkpoint.
@@ -55,9 +55,11 @@ impl TxStore {
             last_sequence: self.unconfirmed.last_sequence,
             unsaved: self.unsaved.clone(),
         };
-        let (mut table, mut batch) = (CheckpointTable::default(), DerivedBatch::default());
-        table.insert([], checkpoint);
-        table.write(&mut batch);
+        let mut checkpoint_table = CheckpointTable::default();
+        checkpoint_table.insert([], checkpoint);
+
+        let mut batch = DerivedBatch::default();
+        checkpoint_table.write(&mut batch);
         for table in self.tables() {
             table.write(&mut batch);
         }
@@ -76,21 +78,27 @@ impl TxStore {
         let mut table = CheckpointTable::default();
         table.attach(db);
         let checkpoint = table.get(&[])?.into_owned();
-        let mut store = Self::new(checkpoint.tip.0, checkpoint.tip.1, maturity);
+
+        let (tip, height) = checkpoint.tip;
+        let mut store = Self::new(tip, height, maturity);
         store.attach(db);
         store.confirmed.counters = checkpoint.counters;
         store.free = store.confirmed.addresses().map(|(_, row)| row.units).sum();
         store.unconfirmed.rewards.total = checkpoint.missing_rewards;
+
         let rows = store.unconfirmed.rows.clone();
         for (key, row) in rows.range(SeenOrder::ALL_KEYS, Order::Ascending) {
-            let (order, row) = (SeenOrder::from_key(key), row.into_owned());
+            let order = SeenOrder::from_key(key);
+            let row = row.into_owned();
             let tx = Transaction::from_bytes(&row.tx).ok()?;
             let mut entry = store.take_or_new(&tx, tx.txid(), order.seen, owns);
             entry.sequence = order.sequence;
-            (entry.abandoned, entry.conflicts) = (row.abandoned, row.conflicts);
+            entry.abandoned = row.abandoned;
+            entry.conflicts = row.conflicts;
             store.put(entry);
         }
-        // The database has those rows already.
+
+        // `put` has added those rows to the table again. Attaching drops these copies from memory.
         store.attach(db);
         store.unconfirmed.last_sequence = checkpoint.last_sequence;
         store.unsaved = checkpoint.unsaved;
@@ -98,8 +106,7 @@ impl TxStore {
     }
 
     fn tables(&mut self) -> impl Iterator<Item = &mut dyn AnyTable> {
-        let confirmed = self.confirmed.tables().into_iter();
-        confirmed.chain(self.unconfirmed.tables())
+        self.confirmed.tables().into_iter().chain(self.unconfirmed.tables())
     }
 
     fn attach(&mut self, db: &TableDb) {

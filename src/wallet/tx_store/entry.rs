@@ -1,4 +1,4 @@
-//! One unconfirmed transaction, with its facts and its place in the order first seen.
+//! One unconfirmed transaction, with its facts and its position in the order first seen.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use quarry_core::primitives::{OutPoint, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
 use super::records::BlockConflict;
-use super::transaction::{WalletTx, inputs};
+use super::transaction::{TxStatus, WalletTx, inputs};
 
 /// An unconfirmed transaction and the facts about it.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) tx: Arc<Transaction>,
-    /// Holds the derived status and debits.
+    /// The transaction as queries return it, with the derived status and debits.
     pub(super) view: WalletTx,
     /// Orders transactions that were first seen in the same second.
     pub(super) sequence: u64,
@@ -21,14 +21,16 @@ pub(super) struct Entry {
     pub(super) abandoned: bool,
     /// The active chain's double spends of its non-wallet inputs, and of the inputs of its ancestors.
     pub(super) conflicts: Vec<BlockConflict>,
-    /// Derived, like the status.
+    /// The ancestor that the node lacks. Like the status, it is derived from the facts.
     pub(super) missing: Option<MissingAncestor>,
-    /// Whether this store has disconnected its block.
+    /// Whether this store has disconnected a block that contained the transaction.
     pub(super) was_confirmed: bool,
 }
 
 /// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
 /// mempool. A reorg may have removed it, or the node may not have downloaded its block yet.
+///
+/// The order of the fields matters: rewards sort after receipts, and then later ones after earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MissingAncestor {
     pub(crate) is_reward: bool,
@@ -80,6 +82,19 @@ impl Entry {
         SeenOrder { seen: self.view.seen, sequence: self.sequence }
     }
 
+    /// Returns the missing ancestor that the children of this transaction inherit. That may be the
+    /// transaction itself, if it is a reward or a receipt outside the mempool.
+    pub(super) fn missing_for_children(&self) -> Option<MissingAncestor> {
+        let view = &self.view;
+        if view.is_outgoing() || view.place == TxStatus::Mempool {
+            return self.missing;
+        }
+        let itself =
+            MissingAncestor { is_reward: view.is_coinbase, seen: view.seen, txid: view.txid };
+        self.missing.max(Some(itself))
+    }
+
+    /// Returns all the inputs if the status reserves them, and otherwise none.
     pub(super) fn reserved_inputs(&self) -> impl Iterator<Item = OutPoint> {
         inputs(&self.tx).filter(|_| self.view.place.reserves_inputs())
     }

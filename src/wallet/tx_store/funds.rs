@@ -7,9 +7,10 @@ use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use super::queries::amount;
 use super::{TxStatus, TxStore};
 
-/// A balance and its parts. The five amounts after `confirmed` add up to it.
+/// A balance and its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Funds {
+    /// The sum of `spendable`, `immature`, `being_spent`, `reserved` and `locked`.
     pub confirmed: Amount,
     pub spendable: Amount,
     pub immature: Amount,
@@ -22,6 +23,7 @@ pub struct Funds {
     pub pending: Amount,
     /// What coin selection may spend: `spendable`, and the wallet's own unconfirmed change.
     pub available: Amount,
+    /// The inactive transactions that reserve confirmed coins.
     pub reserved_by: BTreeSet<Txid>,
 }
 
@@ -29,10 +31,13 @@ impl TxStore {
     /// Returns the funds of `address`, or of the whole wallet. The cost does not depend on the number
     /// of spendable coins.
     pub fn funds(&self, address: Option<PubkeyHash>, locks: &BTreeSet<OutPoint>) -> Funds {
-        let counts = |coin: &Coin| address.is_none_or(|hash| hash == coin.pubkey_hash);
-        let (mut being_spent, mut reserved, mut reserved_by) = (0, 0, BTreeSet::new());
+        let is_included = |coin: &Coin| address.is_none_or(|hash| hash == coin.pubkey_hash);
+
+        let mut being_spent = 0;
+        let mut reserved = 0;
+        let mut reserved_by = BTreeSet::new();
         for point in self.reserved.keys() {
-            let Some(coin) = self.confirmed.coin(point).filter(counts) else {
+            let Some(coin) = self.confirmed.coin(point).filter(is_included) else {
                 continue;
             };
             if self.mempool_spends.contains_key(point) {
@@ -40,23 +45,29 @@ impl TxStore {
             } else {
                 reserved += coin.value.units();
                 let spenders = self.unconfirmed.spenders(*point);
-                reserved_by.extend(spenders.filter(|it| self.status(it) == Some(TxStatus::Sent)));
+                reserved_by
+                    .extend(spenders.filter(|txid| self.status(txid) == Some(TxStatus::Sent)));
             }
         }
-        let young = self.height_below(self.maturity)..;
-        let immature = self.confirmed.coins_mined_at(young);
-        let immature = self.unreserved_value(immature.filter(|(_, coin)| counts(coin)));
-        let locked = locks.iter().filter_map(|point| self.coin(point));
-        let locked =
-            locked.filter(|it| counts(&it.coin) && it.confirmations > 0 && !it.is_immature);
-        let locked: u64 = locked.map(|it| it.coin.value.units()).sum();
-        let (mut pending, mut change) = (0, 0);
-        for it in self.mempool_coins().iter().filter(|it| counts(&it.coin)) {
-            pending += it.coin.value.units();
-            if it.is_trusted && !locks.contains(&it.outpoint) {
-                change += it.coin.value.units();
+
+        let immature =
+            self.unreserved_value(self.immature_coins().filter(|(_, coin)| is_included(coin)));
+        let locked: u64 = locks
+            .iter()
+            .filter_map(|point| self.coin(point))
+            .filter(|utxo| is_included(&utxo.coin) && utxo.confirmations > 0 && !utxo.is_immature)
+            .map(|utxo| utxo.coin.value.units())
+            .sum();
+
+        let mut pending = 0;
+        let mut change = 0;
+        for utxo in self.mempool_coins().iter().filter(|utxo| is_included(&utxo.coin)) {
+            pending += utxo.coin.value.units();
+            if utxo.is_trusted && !locks.contains(&utxo.outpoint) {
+                change += utxo.coin.value.units();
             }
         }
+
         let confirmed = match address {
             Some(hash) => self.confirmed.address(&hash).map_or(0, |row| row.units),
             None => self.free + being_spent + reserved,

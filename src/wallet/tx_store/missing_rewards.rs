@@ -5,16 +5,16 @@
 use std::collections::HashMap;
 
 use quarry_chain::storage::{AnyTable, Order, Table};
-use quarry_core::primitives::{Decode, Encode, Transaction, Txid};
+use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use serde::{Deserialize, Serialize};
 
-use super::Total;
 use super::entry::{Entry, SeenOrder};
 use super::transaction::{TxStatus, WalletTx, credits};
+use super::{Change, Total};
 
-/// How many rewards are read ahead, and from how many seconds. The latter bounds the search among
-/// deleted rows.
+/// The most rewards that are read ahead.
 const READ_AHEAD: usize = 64;
+/// The span of first-seen times that is read ahead. It bounds the search among deleted rows.
 const READ_AHEAD_SECONDS: u64 = 3_600;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -29,8 +29,9 @@ impl RewardRow {
     fn entry(&self, order: SeenOrder) -> Option<Entry> {
         let tx = Transaction::from_bytes(&self.tx).ok()?;
         let txid = Txid::from_bytes(self.txid);
-        let mut credits = credits(&tx, txid, &|_| true);
-        credits.retain(|it| self.credits.binary_search(&it.vout).is_ok());
+        let any_address = |_: &PubkeyHash| true;
+        let mut credits = credits(&tx, txid, &any_address);
+        credits.retain(|credit| self.credits.binary_search(&credit.vout).is_ok());
         let mut view = WalletTx::new(&tx, txid, TxStatus::Abandoned, credits, Vec::new());
         view.seen = order.seen;
         Some(Entry::new(tx.into(), view, order.sequence))
@@ -39,13 +40,13 @@ impl RewardRow {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct MissingRewards {
-    /// By [`SeenOrder`].
+    /// The rewards by [`SeenOrder`].
     rows: Table<b'R', 16, RewardRow>,
-    /// By txid.
+    /// The key of each reward in `rows`, by txid.
     orders: Table<b'D', 32, SeenOrder>,
     pub(super) total: Total,
     /// A copy of the rows after the last one that was removed. Rewards confirm in that order.
-    next: HashMap<[u8; 32], (SeenOrder, RewardRow)>,
+    read_ahead: HashMap<[u8; 32], (SeenOrder, RewardRow)>,
 }
 
 impl MissingRewards {
@@ -64,34 +65,39 @@ impl MissingRewards {
         let row = RewardRow {
             txid: entry.view.txid.to_bytes(),
             tx: entry.tx.to_bytes(),
-            credits: entry.view.credits.iter().map(|it| it.vout).collect(),
+            credits: entry.view.credits.iter().map(|credit| credit.vout).collect(),
         };
         self.rows.insert(entry.order().key(), row);
         self.orders.insert(entry.view.txid.to_bytes(), entry.order());
-        self.total.add(1, &entry.view.credits);
+        self.total.apply(Change::Add, &entry.view.credits);
     }
 
     pub(super) fn remove(&mut self, txid: &Txid) -> Option<Entry> {
-        if !self.next.contains_key(txid.as_bytes()) {
+        if !self.read_ahead.contains_key(txid.as_bytes()) {
             let first = self.order(txid)?;
-            let seen = first.seen.saturating_add(READ_AHEAD_SECONDS);
-            let rows =
-                self.rows.range(first.key()..=SeenOrder { seen, ..first }.key(), Order::Ascending);
-            let rows =
-                rows.map(|(key, row)| (row.txid, (SeenOrder::from_key(key), row.into_owned())));
-            self.next.clear();
-            self.next.extend(rows.take(READ_AHEAD.min(self.total.count)));
+            self.read_ahead_from(first);
         }
-        let (order, row) = self.next.remove(txid.as_bytes())?;
+        let (order, row) = self.read_ahead.remove(txid.as_bytes())?;
         let entry = row.entry(order)?;
         self.rows.remove(entry.order().key());
         self.orders.remove(*txid.as_bytes());
-        self.total.add(-1, &entry.view.credits);
+        self.total.apply(Change::Remove, &entry.view.credits);
         Some(entry)
     }
 
+    fn read_ahead_from(&mut self, first: SeenOrder) {
+        let last = SeenOrder { seen: first.seen.saturating_add(READ_AHEAD_SECONDS), ..first };
+        let rows = self
+            .rows
+            .range(first.key()..=last.key(), Order::Ascending)
+            .map(|(key, row)| (row.txid, (SeenOrder::from_key(key), row.into_owned())))
+            .take(READ_AHEAD.min(self.total.count));
+        self.read_ahead.clear();
+        self.read_ahead.extend(rows);
+    }
+
     pub(super) fn order(&self, txid: &Txid) -> Option<SeenOrder> {
-        // Most wallets have no such reward, and would read the disk for each input of a block.
+        // Most wallets have no missing reward, and must not read the disk for each input of a block.
         if self.total.count == 0 {
             return None;
         }
@@ -104,7 +110,7 @@ impl MissingRewards {
     }
 
     pub(super) fn iter(&self, order: Order) -> impl Iterator<Item = Entry> {
-        // The limit spares a search among deleted rows.
+        // Stopping at the last reward avoids a search among the deleted rows after it.
         let rows = self.rows.range(SeenOrder::ALL_KEYS, order).take(self.total.count);
         rows.filter_map(|(key, row)| row.entry(SeenOrder::from_key(key)))
     }

@@ -40,6 +40,7 @@ use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transactio
 pub use queries::ListedCoin;
 pub(crate) use queries::WalletBalances;
 pub(crate) use records::{BlockConflict, TxRecord};
+use totals::Change;
 pub use totals::{Detail, Received, Total};
 pub use transaction::{Payee, TxStatus, WalletTx};
 use transaction::{UNCONFIRMED, credits, inputs};
@@ -62,8 +63,8 @@ pub struct TxStore {
     /// Total value of the confirmed UTXOs that are not reserved, in satoshis. Subtractions
     /// saturate, because an unreadable index must not cause a panic.
     free: u64,
-    /// The transactions whose [`TxRecord`] is new or has changed. A checkpoint hands the
-    /// confirmed ones to `confirmed`.
+    /// The transactions whose [`TxRecord`] is new or has changed. A checkpoint moves those that
+    /// are confirmed to a table in `confirmed`.
     unsaved: HashSet<Txid>,
 }
 
@@ -91,6 +92,16 @@ impl TxStore {
         self.tip
     }
 
+    pub(crate) const fn tip_hash(&self) -> BlockHash {
+        let (hash, _) = self.tip;
+        hash
+    }
+
+    pub(crate) const fn tip_height(&self) -> u32 {
+        let (_, height) = self.tip;
+        height
+    }
+
     /// Moves the tip without applying a block. Any skipped blocks must have no wallet transactions.
     pub(crate) const fn set_tip(&mut self, hash: BlockHash, height: u32) {
         self.tip = (hash, height);
@@ -107,8 +118,8 @@ impl TxStore {
     ) {
         for (index, tx) in (0_u32..).zip(&block.transactions) {
             if self.touches(tx, owns) {
-                let place = TxStatus::Block { hash, height, index, time: block.header.time };
-                self.confirm(tx, place, height, owns);
+                let status = TxStatus::Block { hash, height, index, time: block.header.time };
+                self.confirm(tx, status, height, owns);
             }
             self.record_double_spends(tx, (hash, height));
             self.record_ancestor_conflicts(tx, (hash, height));
@@ -119,33 +130,38 @@ impl TxStore {
     fn confirm(
         &mut self,
         tx: &Transaction,
-        place: TxStatus,
+        status: TxStatus,
         height: u32,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
         let txid = tx.txid();
-        // A coinbase names its height (BIP34), so a new block's is new.
-        let is_new = tx.is_coinbase() && height > self.tip.1;
-        if !is_new && self.confirmed.contains(&txid) {
+        // A coinbase contains its height (BIP34), so one above the tip cannot be stored already.
+        let is_new_reward = tx.is_coinbase() && height > self.tip_height();
+        if !is_new_reward && self.confirmed.contains(&txid) {
             return;
         }
-        let debits = inputs(tx).filter_map(|point| Some((point, self.confirmed.coin(&point)?)));
-        let mut known = WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits.collect());
-        let before = self.take(&txid);
-        if let Some(before) = &before {
-            known.copy_metadata(tx, &before.view);
+
+        let credits = credits(tx, txid, owns);
+        let debits =
+            inputs(tx).filter_map(|point| Some((point, self.confirmed.coin(&point)?))).collect();
+        let mut view = WalletTx::new(tx, txid, status, credits, debits);
+        let previous = self.take(&txid);
+        if let Some(previous) = &previous {
+            view.copy_metadata(tx, &previous.view);
         }
-        if before.as_ref().is_none_or(|before| before.abandoned) {
+        if previous.as_ref().is_none_or(|previous| previous.abandoned) {
             self.unsaved.insert(txid);
         }
-        let (spent, made) = self.unreserved_values(&known);
-        self.free = self.free.saturating_sub(spent) + made;
-        self.confirmed.push(&known);
-        self.ancestors.remove_above(tx);
+
+        self.free = self.free.saturating_sub(self.unreserved_debits(&view))
+            + self.unreserved_credits(&view);
+        self.confirmed.push(&view);
+        self.ancestors.remove_ancestors_of(tx);
         self.remove_mempool_tx(&txid);
-        let children = match before {
-            Some(before) if known.is_coinbase && before.view.credits == known.credits => {
-                let reward = Some(MissingAncestor::reward(known.seen, txid));
+
+        let children = match previous {
+            Some(previous) if view.is_coinbase && previous.view.credits == view.credits => {
+                let reward = Some(MissingAncestor::reward(view.seen, txid));
                 let lacks_later_reward = |child: &Entry| child.missing > reward;
                 self.unconfirmed.move_reward(txid, height, lacks_later_reward)
             }
@@ -156,17 +172,20 @@ impl TxStore {
 
     /// Records that `tx`, in `block`, conflicts with the unconfirmed spenders of its inputs.
     fn record_double_spends(&mut self, tx: &Transaction, block: (BlockHash, u32)) {
-        let mut lost: BTreeMap<Txid, Vec<OutPoint>> = BTreeMap::new();
+        let mut contested_inputs: BTreeMap<Txid, Vec<OutPoint>> = BTreeMap::new();
         for point in inputs(tx) {
             for loser in self.unconfirmed.spenders(point) {
-                lost.entry(*loser).or_default().push(point);
+                contested_inputs.entry(*loser).or_default().push(point);
             }
         }
+
+        // Most transactions have no conflict, so the txid is computed on demand.
         let mut txid = None;
-        for (loser, points) in lost {
+        for (loser, points) in contested_inputs {
             let spender = *txid.get_or_insert_with(|| tx.txid());
             if loser != spender {
-                let conflicts = points.into_iter().map(|it| BlockConflict::new(it, spender, block));
+                let conflicts =
+                    points.into_iter().map(|point| BlockConflict::new(point, spender, block));
                 self.add_conflicts(&loser, conflicts);
             }
         }
@@ -195,51 +214,74 @@ impl TxStore {
     /// Undoes the tip block. Its transactions do not count as mempool transactions until they are
     /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
     pub(crate) fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
-        let mut undone = Vec::new();
-        while let Some((known, was_unsaved)) = self.confirmed.pop(hash, height) {
-            self.unsaved.extend(was_unsaved.then_some(known.txid));
-            let (spent, made) = self.unreserved_values(&known);
-            self.free = self.free.saturating_sub(made) + spent;
-            undone.push(known);
-        }
+        let undone = self.pop_confirmed(hash, height);
         self.tip = (block.header.prev_block, height.saturating_sub(1));
+        let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
+        let mut affected = self.remove_block_conflicts(hash, block, &txids);
+
+        let mut reward_spenders = Vec::new();
+        for mut view in undone.into_iter().rev() {
+            if let TxStatus::Block { index, .. } = view.place
+                && let Some(tx) = block.transactions.get(index as usize)
+            {
+                if view.is_coinbase {
+                    view.place = TxStatus::Abandoned;
+                    let reward = Some(MissingAncestor::reward(view.seen, view.txid));
+                    let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
+                    let children = self.unconfirmed.move_reward(view.txid, UNCONFIRMED, is_lost);
+                    reward_spenders.extend(children);
+                } else {
+                    affected.push(view.txid);
+                }
+                let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), view);
+                self.put(Entry { was_confirmed: true, ..entry });
+            }
+        }
+        self.add_ancestors_in(block, &txids);
+        self.update(affected);
+
+        // Spends of the coinbase are abandoned now. The mempool may report their removal only after
+        // the block has returned.
+        for txid in reward_spenders {
+            self.remove_mempool_tx(&txid);
+            self.mark_abandoned(&txid);
+        }
+    }
+
+    /// Removes the tip block's transactions from `confirmed`, and returns them, last first.
+    fn pop_confirmed(&mut self, hash: &BlockHash, height: u32) -> Vec<WalletTx> {
+        let mut undone = Vec::new();
+        while let Some((view, was_unsaved)) = self.confirmed.pop(hash, height) {
+            if was_unsaved {
+                self.unsaved.insert(view.txid);
+            }
+            self.free = self.free.saturating_sub(self.unreserved_credits(&view))
+                + self.unreserved_debits(&view);
+            undone.push(view);
+        }
+        undone
+    }
+
+    /// Forgets the conflicts with a disconnected block, whose transactions are `txids`. Returns the
+    /// transactions whose statuses must be derived again.
+    fn remove_block_conflicts(
+        &mut self,
+        hash: &BlockHash,
+        block: &Block,
+        txids: &[Txid],
+    ) -> Vec<Txid> {
         let points = block.transactions.iter().flat_map(inputs);
         let losers = points.flat_map(|point| self.unconfirmed.spenders(point));
-        let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
         // These include the transactions whose ancestors the block double-spends.
         let descendants = txids.iter().flat_map(|txid| self.unconfirmed.double_spent_by(*txid));
-        let mut affected: Vec<Txid> = losers.chain(descendants).copied().unique().collect();
+        let affected: Vec<Txid> = losers.chain(descendants).copied().unique().collect();
         for txid in &affected {
             if let Some(mut entry) = self.take(txid) {
                 entry.conflicts.retain(|conflict| conflict.block != *hash);
                 self.put(entry);
             }
         }
-        let mut invalid = Vec::new();
-        for mut known in undone.into_iter().rev() {
-            if let TxStatus::Block { index, .. } = known.place
-                && let Some(tx) = block.transactions.get(index as usize)
-            {
-                if known.is_coinbase {
-                    known.place = TxStatus::Abandoned;
-                    let reward = Some(MissingAncestor::reward(known.seen, known.txid));
-                    let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
-                    invalid.extend(self.unconfirmed.move_reward(known.txid, UNCONFIRMED, is_lost));
-                } else {
-                    affected.push(known.txid);
-                }
-                let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
-                self.put(Entry { was_confirmed: true, ..entry });
-            }
-        }
-        self.add_ancestors_in(block, &txids);
-        self.update(affected);
-        // Spends of the coinbase are abandoned now. The mempool may report their removal only after
-        // the block has returned.
-        for txid in invalid {
-            self.remove_mempool_tx(&txid);
-            self.mark_abandoned(&txid);
-        }
+        affected
     }
 
     /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet or
@@ -251,17 +293,19 @@ impl TxStore {
         time: u64,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        let spenders = inputs(tx).flat_map(|point| self.unconfirmed.spenders(point));
-        let spenders: Vec<Txid> = spenders.copied().collect();
+        let spenders: Vec<Txid> =
+            inputs(tx).flat_map(|point| self.unconfirmed.spenders(point)).copied().collect();
         let concerns_wallet = self.unconfirmed.get(&txid).is_some() || self.touches(tx, owns);
         if (!concerns_wallet && spenders.is_empty()) || self.confirmed.contains(&txid) {
             return;
         }
+
         self.mempool.insert(txid, inputs(tx).collect());
         self.mempool_spends.extend(inputs(tx).map(|point| (point, txid)));
         if concerns_wallet {
             let mut entry = self.take_or_new(tx, txid, time, owns);
-            self.set_abandoned(&mut entry, false);
+            let is_abandoned = false;
+            self.set_abandoned(&mut entry, is_abandoned);
             self.insert(entry);
         }
         self.update(spenders);
@@ -304,9 +348,9 @@ impl TxStore {
         abandoned: bool,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        let mark_sent = |known: &mut WalletTx| {
-            known.mark_sent(tx);
-            known.seen = known.seen.min(time);
+        let mark_sent = |view: &mut WalletTx| {
+            view.mark_sent(tx);
+            view.seen = view.seen.min(time);
         };
         if self.confirmed.update(&txid, mark_sent).is_some() {
             return;
@@ -335,32 +379,33 @@ impl TxStore {
     /// being rebroadcast, even if a reorg makes it valid again.
     pub(crate) fn mark_abandoned(&mut self, txid: &Txid) {
         if let Some(mut entry) = self.take(txid) {
-            self.set_abandoned(&mut entry, true);
+            let is_abandoned = true;
+            self.set_abandoned(&mut entry, is_abandoned);
             self.insert(entry);
         }
     }
 
     fn set_abandoned(&mut self, entry: &mut Entry, abandoned: bool) {
-        if std::mem::replace(&mut entry.abandoned, abandoned) != abandoned {
+        if entry.abandoned != abandoned {
+            entry.abandoned = abandoned;
             self.unsaved.insert(entry.view.txid);
         }
     }
 
-    /// Returns the transactions other than rewards that have become, ceased to be or changed as
-    /// unconfirmed ones since the last call. The first call returns `None`, which stands for all.
+    /// Returns the transactions that have entered the unconfirmed set, left it or changed within it
+    /// since the last call, except rewards. The first call returns `None`, which stands for all.
     pub(crate) fn take_changed(&mut self) -> Option<HashSet<Txid>> {
         self.unconfirmed.changed.replace(HashSet::new())
     }
 
     /// Returns whether [`take_changed`](Self::take_changed) has anything to return.
     pub(crate) fn has_changed(&self) -> bool {
-        self.unconfirmed.changed.as_ref().is_none_or(|it| !it.is_empty())
+        self.unconfirmed.changed.as_ref().is_none_or(|changed| !changed.is_empty())
     }
 
     /// Returns whether a transaction pays the wallet or spends one of its outputs.
     pub(crate) fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
-        let outputs = tx.outputs.iter();
-        let mut hashes = outputs.filter_map(|out| out.script_pubkey.as_p2pkh());
+        let mut hashes = tx.outputs.iter().filter_map(|output| output.script_pubkey.as_p2pkh());
         hashes.any(|hash| owns(&hash)) || inputs(tx).any(|point| self.output(&point).is_some())
     }
 
@@ -374,8 +419,8 @@ impl TxStore {
     ) -> Entry {
         // The credits of a known transaction change if the wallet has gained addresses.
         let credits = credits(tx, txid, owns);
-        let place = if tx.is_coinbase() { TxStatus::Abandoned } else { TxStatus::Sent };
-        let mut view = WalletTx::new(tx, txid, place, credits, self.debits(tx));
+        let status = if tx.is_coinbase() { TxStatus::Abandoned } else { TxStatus::Sent };
+        let mut view = WalletTx::new(tx, txid, status, credits, self.debits(tx));
         if let Some(entry) = self.take(&txid) {
             view.copy_metadata(tx, &entry.view);
             return Entry { view, ..entry };
@@ -419,15 +464,20 @@ impl TxStore {
     }
 
     fn confirmed_value(&self, point: &OutPoint) -> u64 {
-        let coin = self.confirmed.coin(point);
-        coin.map_or(0, |coin| coin.value.units())
+        self.confirmed.coin(point).map_or(0, |coin| coin.value.units())
     }
 
-    /// Returns the values of a transaction's unreserved debits and unreserved credits, in satoshis.
-    fn unreserved_values(&self, tx: &WalletTx) -> (u64, u64) {
-        let is_free = |credit: &&Payee| !self.reserved.contains_key(&tx.outpoint(credit));
-        let made = tx.credits.iter().filter(is_free);
-        let made = made.map(|credit| credit.value.units()).sum();
-        (self.unreserved_value(tx.debits.iter().copied()), made)
+    /// Returns the value of the unreserved wallet outputs that a transaction spends, in satoshis.
+    fn unreserved_debits(&self, tx: &WalletTx) -> u64 {
+        self.unreserved_value(tx.debits.iter().copied())
+    }
+
+    /// Returns the value of the unreserved wallet outputs that a transaction creates, in satoshis.
+    fn unreserved_credits(&self, tx: &WalletTx) -> u64 {
+        tx.credits
+            .iter()
+            .filter(|credit| !self.reserved.contains_key(&tx.outpoint(credit)))
+            .map(|credit| credit.value.units())
+            .sum()
     }
 }

@@ -39,7 +39,8 @@ pub struct ListedCoin {
     pub is_immature: bool,
 }
 
-/// Saturation is unreachable: consensus rejects blocks that would exceed the maximum supply.
+/// Converts satoshis to an amount. It saturates, but no balance is that large: consensus rejects
+/// blocks that would exceed the maximum supply.
 pub(super) fn amount(units: u64) -> Amount {
     Amount::from_units(units).unwrap_or(Amount::MAX)
 }
@@ -50,13 +51,17 @@ impl TxStore {
     #[must_use]
     pub fn balances(&self) -> WalletBalances {
         let immature = self.immature_units(0);
-        let (mut own, mut pending) = (0_u64, 0_u64);
-        for coin in self.mempool_coins() {
-            let sum = if coin.is_trusted { &mut own } else { &mut pending };
-            *sum += coin.coin.value.units();
+        let mut change = 0_u64;
+        let mut pending = 0_u64;
+        for utxo in self.mempool_coins() {
+            if utxo.is_trusted {
+                change += utxo.coin.value.units();
+            } else {
+                pending += utxo.coin.value.units();
+            }
         }
         WalletBalances {
-            trusted: amount(self.free.saturating_sub(immature).saturating_add(own)),
+            trusted: amount(self.free.saturating_sub(immature).saturating_add(change)),
             pending: amount(pending),
             immature: amount(immature),
         }
@@ -66,25 +71,31 @@ impl TxStore {
     /// confirmations. The cost depends on the number of coins with fewer.
     #[must_use]
     pub fn spendable(&self, confirmations: u32) -> Amount {
-        let above = self.height_below(confirmations);
-        let young = self.confirmed.coins_at(above..=u32::MAX);
-        let young = self.unreserved_value(young);
+        let young_heights = self.lowest_height_with_fewer(confirmations)..=u32::MAX;
+        let young = self.unreserved_value(self.confirmed.coins_at(young_heights));
         let immature = self.immature_units(confirmations);
         amount(self.free.saturating_sub(young).saturating_sub(immature))
     }
 
-    /// Returns the value of the unreserved immature coinbase outputs with at least `confirmations`
-    /// confirmations, in satoshis.
-    fn immature_units(&self, confirmations: u32) -> u64 {
-        let first = self.height_below(self.maturity);
-        let last = self.height_below(confirmations);
-        let mined = self.confirmed.coins_mined_at(first..);
-        self.unreserved_value(mined.filter(|(_, coin)| coin.height < last))
+    /// Returns the value of the unreserved immature coinbase outputs with at least
+    /// `min_confirmations`, in satoshis.
+    fn immature_units(&self, min_confirmations: u32) -> u64 {
+        let end = self.lowest_height_with_fewer(min_confirmations);
+        self.unreserved_value(self.immature_coins().filter(|(_, coin)| coin.height < end))
+    }
+
+    /// Returns the confirmed coinbase UTXOs that have not matured, including reserved ones.
+    pub(super) fn immature_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.confirmed.coins_mined_at(self.lowest_height_with_fewer(self.maturity)..)
     }
 
     /// Returns the lowest height that has fewer than `confirmations` confirmations.
-    pub(super) const fn height_below(&self, confirmations: u32) -> u32 {
-        self.tip.1.saturating_add(2).saturating_sub(confirmations)
+    const fn lowest_height_with_fewer(&self, confirmations: u32) -> u32 {
+        self.tip_height().saturating_add(2).saturating_sub(confirmations)
+    }
+
+    const fn next_height(&self) -> u32 {
+        self.tip_height().saturating_add(1)
     }
 
     /// Returns the total value of the unreserved coins among `coins`, in satoshis.
@@ -96,7 +107,7 @@ impl TxStore {
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
     #[doc(hidden)]
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.coins_at(0..=u32::MAX)).chain(self.mempool_coins())
+        self.list_unreserved(self.confirmed.coins_at(0..=u32::MAX)).chain(self.mempool_coins())
     }
 
     /// Returns the unspent outputs within a range of confirmations, optionally only those of
@@ -110,24 +121,22 @@ impl TxStore {
         confirmations: RangeInclusive<u32>,
         addresses: Option<&'b HashSet<PubkeyHash>>,
     ) -> Box<dyn Iterator<Item = ListedCoin> + 'b> {
-        let (least, most) = confirmations.clone().into_inner();
-        let lowest = self.height_below(most.saturating_add(1));
-        let highest = self.tip.1.saturating_add(1).saturating_sub(least.max(1));
+        let (min_confirmations, max_confirmations) = confirmations.clone().into_inner();
+        let lowest = self.lowest_height_with_fewer(max_confirmations.saturating_add(1));
+        let highest = self.next_height().saturating_sub(min_confirmations.max(1));
         let confirmed: Box<dyn Iterator<Item = (OutPoint, Coin)>> = match addresses {
             Some(addresses) => {
                 let mut sorted: Vec<PubkeyHash> = addresses.iter().copied().collect();
                 sorted.sort_unstable();
-                let coins = sorted.into_iter();
-                Box::new(coins.flat_map(move |hash| self.confirmed.coins_of(hash)))
+                Box::new(sorted.into_iter().flat_map(move |hash| self.confirmed.coins_of(hash)))
             }
             None => Box::new(self.confirmed.coins_at(lowest..=highest)),
         };
         let unconfirmed =
             if confirmations.contains(&0) { self.mempool_coins() } else { Vec::new() };
-        let found = self.listed_all(confirmed).chain(unconfirmed);
-        Box::new(found.filter(move |coin| {
-            let is_there = addresses.is_none_or(|wanted| wanted.contains(&coin.coin.pubkey_hash));
-            is_there && confirmations.contains(&coin.confirmations)
+        Box::new(self.list_unreserved(confirmed).chain(unconfirmed).filter(move |utxo| {
+            addresses.is_none_or(|addresses| addresses.contains(&utxo.coin.pubkey_hash))
+                && confirmations.contains(&utxo.confirmations)
         }))
     }
 
@@ -138,29 +147,31 @@ impl TxStore {
         start: Amount,
         order: Order,
     ) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.coins_by_value(address, start, order))
+        self.list_unreserved(self.confirmed.coins_by_value(address, start, order))
     }
 
-    /// Returns the confirmed unspent outputs that have a value, lowest [origin](Self::origin) first.
+    /// Returns the confirmed unspent outputs with a nonzero value, lowest [origin](Self::origin) first.
     pub(crate) fn unspent_by_origin(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.coins_by_origin())
+        self.list_unreserved(self.confirmed.coins_by_origin())
     }
 
     /// Returns a coin's *origin*: the height of the highest block whose loss could erase it. A reward
     /// or a receipt depends on its own block. The wallet's own transactions can confirm again after
     /// a reorg, so their outputs have the highest origin of their inputs.
     pub(crate) fn origin(&self, point: OutPoint, coin: Coin) -> u32 {
-        let (mut open, mut visited, mut highest) = (vec![(point, coin)], HashSet::new(), 0);
-        while let Some((point, coin)) = open.pop() {
-            match self.unconfirmed.get(&point.txid).map(|entry| &entry.view) {
+        let mut stack = vec![(point, coin)];
+        let mut visited = HashSet::new();
+        let mut highest = 0;
+        while let Some((point, coin)) = stack.pop() {
+            match self.unconfirmed_view(&point.txid) {
                 None => highest = highest.max(self.confirmed.origin(&point, &coin)),
-                Some(tx) if tx.fee.is_none() => return self.tip.1.saturating_add(1),
-                Some(tx) if visited.insert(tx.txid) => open.extend(&tx.debits),
+                Some(tx) if tx.has_foreign_inputs() => return self.next_height(),
+                Some(tx) if visited.insert(tx.txid) => stack.extend(&tx.debits),
                 Some(_) => {}
             }
         }
-        // A missing reward has no height.
-        highest.min(self.tip.1.saturating_add(1))
+        // A missing reward has only a placeholder height.
+        highest.min(self.next_height())
     }
 
     /// Returns the number of confirmed transactions of an address and its confirmed coins, or
@@ -171,11 +182,14 @@ impl TxStore {
         involved: &OutPoints,
     ) -> Option<(usize, AddressCoins)> {
         let totals = self.confirmed.address(&owner)?;
-        let immature = self.confirmed.coins_mined_at(self.height_below(self.maturity)..);
+        let immature = self.immature_coins();
         let involved =
             involved.iter().filter_map(|point| Some((*point, self.confirmed.coin(point)?)));
         let coins = AddressCoins {
-            context: BalanceContext { tip_height: self.tip.1, coinbase_maturity: self.maturity },
+            context: BalanceContext {
+                tip_height: self.tip_height(),
+                coinbase_maturity: self.maturity,
+            },
             owner,
             units: totals.units,
             special: immature.chain(involved).collect(),
@@ -183,12 +197,13 @@ impl TxStore {
         Some((totals.transactions, coins))
     }
 
-    pub(super) fn listed_all<'b>(
+    /// Lists the unreserved coins among the confirmed `coins`.
+    pub(super) fn list_unreserved<'b>(
         &'b self,
         coins: impl Iterator<Item = (OutPoint, Coin)> + 'b,
     ) -> impl Iterator<Item = ListedCoin> + 'b {
         let free = coins.filter(|(point, _)| !self.reserved.contains_key(point));
-        free.map(|(point, coin)| self.listed(point, coin))
+        free.map(|(point, coin)| self.list_confirmed(point, coin))
     }
 
     /// Returns the wallet output at `point`, if it is unspent and unreserved.
@@ -198,13 +213,11 @@ impl TxStore {
             return None;
         }
         if let Some(coin) = self.confirmed.coin(point) {
-            return Some(self.listed(*point, coin));
+            return Some(self.list_confirmed(*point, coin));
         }
-        let made = self.unconfirmed.get(&point.txid).map(|entry| &entry.view);
-        let in_mempool = made.filter(|tx| tx.place == TxStatus::Mempool)?;
-        let mut credits = in_mempool.credits.iter();
-        let credit = credits.find(|credit| credit.vout == point.vout)?;
-        Some(self.listed_unconfirmed(in_mempool, credit, &mut HashMap::new()))
+        let tx = self.unconfirmed_view(&point.txid).filter(|tx| tx.place == TxStatus::Mempool)?;
+        let credit = tx.credits.iter().find(|credit| credit.vout == point.vout)?;
+        Some(self.list_unconfirmed(tx, credit, &mut HashMap::new()))
     }
 
     /// Returns a wallet output, whatever the status of its transaction and whether spent or not.
@@ -214,7 +227,8 @@ impl TxStore {
             return self.confirmed.output(point);
         };
         let credits = &entry.view.credits;
-        let credit = credits[credits.binary_search_by_key(&point.vout, |it| it.vout).ok()?];
+        let index = credits.binary_search_by_key(&point.vout, |credit| credit.vout).ok()?;
+        let credit = credits[index];
         Some(Coin {
             value: credit.value,
             pubkey_hash: credit.hash,
@@ -225,8 +239,7 @@ impl TxStore {
 
     /// Returns the wallet outputs that an unconfirmed transaction spends.
     pub(super) fn debits(&self, tx: &Transaction) -> Vec<(OutPoint, Coin)> {
-        let debits = inputs(tx).filter_map(|point| Some((point, self.output(&point)?)));
-        debits.collect()
+        inputs(tx).filter_map(|point| Some((point, self.output(&point)?))).collect()
     }
 
     /// Returns whether a confirmed, mempool or inactive transaction spends a wallet output.
@@ -236,7 +249,7 @@ impl TxStore {
         self.reserved.contains_key(point) || (is_confirmed && self.confirmed.coin(point).is_none())
     }
 
-    fn listed(&self, outpoint: OutPoint, coin: Coin) -> ListedCoin {
+    fn list_confirmed(&self, outpoint: OutPoint, coin: Coin) -> ListedCoin {
         ListedCoin {
             outpoint,
             coin,
@@ -248,36 +261,36 @@ impl TxStore {
 
     /// Returns the unspent wallet outputs of mempool transactions.
     pub(crate) fn mempool_coins(&self) -> Vec<ListedCoin> {
-        let mut trust = HashMap::new();
+        let mut trust_cache = HashMap::new();
         let mut listed = Vec::new();
         for tx in self.unconfirmed.in_mempool() {
             for credit in &tx.credits {
                 if self.reserved.contains_key(&tx.outpoint(credit)) {
                     continue;
                 }
-                listed.push(self.listed_unconfirmed(tx, credit, &mut trust));
+                listed.push(self.list_unconfirmed(tx, credit, &mut trust_cache));
             }
         }
         listed
     }
 
-    /// Lists an output of a mempool transaction. `trust` caches the results of `is_trusted`.
-    fn listed_unconfirmed(
+    /// Lists an output of a mempool transaction. `trust_cache` holds results of `is_trusted`.
+    fn list_unconfirmed(
         &self,
         tx: &WalletTx,
         credit: &Payee,
-        trust: &mut HashMap<Txid, bool>,
+        trust_cache: &mut HashMap<Txid, bool>,
     ) -> ListedCoin {
         ListedCoin {
             outpoint: tx.outpoint(credit),
             coin: Coin {
                 value: credit.value,
                 pubkey_hash: credit.hash,
-                height: self.tip.1.saturating_add(1),
+                height: self.next_height(),
                 is_coinbase: false,
             },
             confirmations: 0,
-            is_trusted: self.is_trusted(tx, trust),
+            is_trusted: self.is_trusted(tx, trust_cache),
             is_immature: false,
         }
     }
@@ -290,30 +303,32 @@ impl TxStore {
 
     /// Returns whether a mempool transaction and all its unconfirmed ancestors spend only wallet
     /// outputs, so that no other party can double-spend it.
-    fn is_trusted(&self, tx: &WalletTx, known: &mut HashMap<Txid, bool>) -> bool {
-        // Most are receipts, which need no search.
-        if tx.fee.is_none() {
+    fn is_trusted(&self, tx: &WalletTx, cache: &mut HashMap<Txid, bool>) -> bool {
+        // Most mempool transactions are receipts, which need no search.
+        if tx.has_foreign_inputs() {
             return false;
         }
+
         // An explicit stack avoids relying on the mempool's ancestor limit to bound recursion.
-        let (mut open, mut seen) = (vec![tx], Vec::new());
-        while let Some(next) = open.pop() {
-            let trusted = known.get(&next.txid).copied();
-            if trusted == Some(true) || seen.contains(&next.txid) {
+        let mut stack = vec![tx];
+        let mut visited = Vec::new();
+        while let Some(ancestor) = stack.pop() {
+            let cached = cache.get(&ancestor.txid).copied();
+            if cached == Some(true) || visited.contains(&ancestor.txid) {
                 continue;
             }
-            let parents = self.mempool_parents(next);
-            match parents.filter(|_| trusted.is_none() && next.fee.is_some()) {
-                Some(parents) => open.extend(parents),
-                None => {
+            let is_untrusted = cached == Some(false) || ancestor.has_foreign_inputs();
+            match self.mempool_parents(ancestor) {
+                Some(parents) if !is_untrusted => stack.extend(parents),
+                Some(_) | None => {
                     // Cache only `tx`: some of the ancestors visited may be trusted.
-                    known.insert(tx.txid, false);
+                    cache.insert(tx.txid, false);
                     return false;
                 }
             }
-            seen.push(next.txid);
+            visited.push(ancestor.txid);
         }
-        known.extend(seen.into_iter().map(|txid| (txid, true)));
+        cache.extend(visited.into_iter().map(|txid| (txid, true)));
         true
     }
 
@@ -325,7 +340,7 @@ impl TxStore {
             if self.confirmed.contains(&point.txid) {
                 continue;
             }
-            match self.unconfirmed.get(&point.txid).map(|entry| &entry.view) {
+            match self.unconfirmed_view(&point.txid) {
                 Some(parent) if parent.place == TxStatus::Mempool => parents.push(parent),
                 Some(_) | None => return None,
             }
@@ -336,14 +351,14 @@ impl TxStore {
     /// Returns the confirmations of the block at `height`: 1 for the tip, 0 above it.
     #[must_use]
     pub(crate) fn confirmations_at(&self, height: u32) -> u32 {
-        let above = self.tip.1.checked_sub(height);
-        above.map_or(0, |above| above.saturating_add(1))
+        let blocks_above = self.tip_height().checked_sub(height);
+        blocks_above.map_or(0, |blocks_above| blocks_above.saturating_add(1))
     }
 
     /// Returns the confirmations for a transaction status; negative if a block conflicts with it.
     #[must_use]
-    pub fn confirmations(&self, place: TxStatus) -> i64 {
-        match place {
+    pub fn confirmations(&self, status: TxStatus) -> i64 {
+        match status {
             TxStatus::Block { height, .. } => i64::from(self.confirmations_at(height)),
             TxStatus::Conflicted { with: Some((_, height)) } => {
                 -i64::from(self.confirmations_at(height))
@@ -374,47 +389,48 @@ impl TxStore {
 
     /// Returns the content of a wallet transaction that is not confirmed.
     pub fn unconfirmed_tx(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        self.unconfirmed.find(txid).map(|it| Arc::clone(&it.tx))
+        self.unconfirmed.find(txid).map(|entry| Arc::clone(&entry.tx))
     }
 
     /// Returns the transactions that are not confirmed, except rewards, in the order first seen.
     pub(crate) fn unconfirmed_txids(&self) -> Vec<Txid> {
-        self.unconfirmed.iter().map(|it| it.view.txid).collect()
+        self.unconfirmed.iter().map(|entry| entry.view.txid).collect()
     }
 
-    /// Returns the same transactions.
+    /// Like [`unconfirmed_txids`](Self::unconfirmed_txids), but returns the transactions themselves.
     pub(crate) fn unconfirmed_views(&self) -> impl Iterator<Item = &WalletTx> {
-        self.unconfirmed.iter().map(|it| &it.view)
+        self.unconfirmed.iter().map(|entry| &entry.view)
     }
 
-    /// Returns `txid` if it is one of those transactions.
+    /// Returns the transaction `txid`, unless it is confirmed or a reward.
     pub(crate) fn unconfirmed_view(&self, txid: &Txid) -> Option<&WalletTx> {
-        self.unconfirmed.get(txid).map(|it| &it.view)
+        self.unconfirmed.get(txid).map(|entry| &entry.view)
     }
 
-    /// Returns those that are among `txids`, in the order first seen, each with whether this store has
-    /// disconnected its block.
+    /// Returns the unconfirmed transactions among `txids`, except rewards, in the order first seen.
+    /// Each comes with whether this store has disconnected a block that contained it.
     pub(crate) fn unconfirmed_among(
         &self,
         txids: &HashSet<Txid>,
     ) -> impl Iterator<Item = (&WalletTx, bool)> {
-        let entries = txids.iter().filter_map(|txid| self.unconfirmed.get(txid));
-        let entries = entries.sorted_by_key(|it| it.order());
-        entries.map(|it| (&it.view, it.was_confirmed))
+        txids
+            .iter()
+            .filter_map(|txid| self.unconfirmed.get(txid))
+            .sorted_by_key(|entry| entry.order())
+            .map(|entry| (&entry.view, entry.was_confirmed))
     }
 
     /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.
     pub(crate) fn payments_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
-        // Each sync without a new block would otherwise search the index.
-        let payments = || self.confirmed.payments(height, Order::Ascending);
-        (height <= self.tip.1).then(payments).into_iter().flatten()
+        // Without this test, each sync that has no new block would search the index.
+        let is_in_chain = height <= self.tip_height();
+        is_in_chain.then(|| self.confirmed.payments(height, Order::Ascending)).into_iter().flatten()
     }
 
     /// Returns the outgoing transactions that are neither confirmed nor in the mempool.
     pub(crate) fn absent_outgoing(&self) -> impl Iterator<Item = &WalletTx> {
         let inactive = self.unconfirmed.inactive_outgoing();
-        let all = inactive.chain(self.unconfirmed.dead_outgoing());
-        all.map(|entry| &entry.view)
+        inactive.chain(self.unconfirmed.dead_outgoing()).map(|entry| &entry.view)
     }
 
     /// Returns the outgoing transactions, in any status, that have the lock time of a payment's tag.
@@ -430,14 +446,14 @@ impl TxStore {
     /// Returns a predicate for the addresses that a confirmed or mempool transaction pays.
     pub(crate) fn paid_addresses(&self) -> impl Fn(&PubkeyHash) -> bool {
         let credits = self.unconfirmed.in_mempool().flat_map(|tx| &tx.credits);
-        let pending: HashSet<PubkeyHash> = credits.map(|it| it.hash).collect();
+        let pending: HashSet<PubkeyHash> = credits.map(|credit| credit.hash).collect();
         move |hash| pending.contains(hash) || self.confirmed.address(hash).is_some()
     }
 
     /// Returns the status of a wallet transaction.
     #[must_use]
     pub(crate) fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        let unconfirmed = self.unconfirmed.find(txid).map(|it| it.view.place);
+        let unconfirmed = self.unconfirmed.find(txid).map(|entry| entry.view.place);
         unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
@@ -464,7 +480,7 @@ impl TxStore {
 
     /// Like [`newest_first`](Self::newest_first), without reading the rewards.
     pub fn newest_payments(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let unconfirmed = self.unconfirmed.iter().rev().map(|it| Cow::Borrowed(&it.view));
+        let unconfirmed = self.unconfirmed.iter().rev().map(|entry| Cow::Borrowed(&entry.view));
         self.in_display_order(unconfirmed, self.confirmed.payments(0, Order::Descending))
     }
 
@@ -476,18 +492,17 @@ impl TxStore {
         let mut inactive = unconfirmed.filter(|tx| tx.place != TxStatus::Mempool).peekable();
         let mut confirmed = confirmed.peekable();
         let merged = std::iter::from_fn(move || {
-            let next = confirmed.peek().map(|tx| match tx.place {
+            let confirmed_time = confirmed.peek().map(|tx| match tx.place {
                 TxStatus::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });
-            if inactive.peek().map(|tx| tx.seen) > next {
+            if inactive.peek().map(|tx| tx.seen) > confirmed_time {
                 inactive.next()
             } else {
                 confirmed.next().map(Cow::Owned)
             }
         });
-        let in_mempool = self.unconfirmed.in_mempool().rev();
-        in_mempool.map(Cow::Borrowed).chain(merged)
+        self.unconfirmed.in_mempool().rev().map(Cow::Borrowed).chain(merged)
     }
 
     /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed ones.

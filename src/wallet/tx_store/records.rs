@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{TxStatus, TxStore, WalletTx};
 
-/// Unsaved transactions that are read from disk at a time. This bounds memory when a wallet's whole
-/// history is saved.
+/// The most unsaved transactions that are read from disk at a time. This bounds memory when a
+/// wallet's whole history is saved.
 const MAX_UNSAVED_READ: usize = 1_000;
 
 /// What the wallet remembers about a transaction. A later record replaces an earlier one.
@@ -34,7 +34,8 @@ pub(crate) struct BlockConflict {
 
 impl BlockConflict {
     pub(crate) const fn new(point: OutPoint, spender: Txid, block: (BlockHash, u32)) -> Self {
-        Self { txid: point.txid, vout: point.vout, spender, block: block.0, height: block.1 }
+        let (block, height) = block;
+        Self { txid: point.txid, vout: point.vout, spender, block, height }
     }
 
     pub(super) const fn outpoint(&self) -> OutPoint {
@@ -47,7 +48,7 @@ impl TxStore {
     /// conflicts must be limited to blocks of the store's chain.
     pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = record.tx.txid();
-        match self.confirmed.update(&txid, |known| known.seen = record.seen) {
+        match self.confirmed.update(&txid, |view| view.seen = record.seen) {
             Some(_) if record.abandoned => {
                 self.unsaved.insert(txid);
             }
@@ -55,7 +56,8 @@ impl TxStore {
             None if self.touches(&record.tx, owns) => {
                 let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
                 entry.view.seen = record.seen;
-                (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
+                entry.abandoned = record.abandoned;
+                entry.conflicts = record.conflicts;
                 self.put(entry);
                 self.unsaved.remove(&txid);
             }
@@ -64,8 +66,8 @@ impl TxStore {
         }
     }
 
-    /// Derives the statuses after the last record. An outdated record must not count, because
-    /// abandonment is inherited for good.
+    /// Derives the statuses, once all records are restored. Doing so earlier would apply outdated
+    /// records, and an abandonment that a descendant has inherited is permanent.
     pub(crate) fn finish_restore(&mut self) {
         self.update(self.unconfirmed_txids());
     }
@@ -77,18 +79,19 @@ impl TxStore {
         if !on_disk.is_empty() {
             return on_disk;
         }
-        // Iterating takes time linear in the capacity that a rescan has left.
+
+        // Iterating takes time linear in the set's capacity, which a rescan leaves large.
         self.unsaved.shrink_to_fit();
-        let mut txids = Vec::from_iter(self.unsaved.iter().copied());
+        let mut txids: Vec<Txid> = self.unsaved.iter().copied().collect();
         txids.sort_by_cached_key(|txid| {
             let position = match self.confirmed.status(txid) {
                 Some(TxStatus::Block { height, index, .. }) => Some((height, index)),
                 _ => None,
             };
-            (self.unconfirmed.find(txid).map(|it| it.order()), position)
+            let seen_order = self.unconfirmed.find(txid).map(|entry| entry.order());
+            (seen_order, position)
         });
-        let all = txids.iter().filter_map(|txid| self.transaction(txid));
-        all.map(Cow::into_owned).collect()
+        txids.iter().filter_map(|txid| self.transaction(txid)).map(Cow::into_owned).collect()
     }
 
     /// Returns whether any record must be saved.
@@ -98,11 +101,14 @@ impl TxStore {
 
     /// Returns the txid of the tip's reward, if its record must be saved.
     pub(crate) fn unsaved_reward(&self) -> Option<Txid> {
-        let txid = (!self.unsaved.is_empty()).then(|| self.confirmed.reward_at(self.tip.1))?;
-        txid.filter(|txid| self.unsaved.contains(txid))
+        if self.unsaved.is_empty() {
+            return None;
+        }
+        self.confirmed.reward_at(self.tip_height()).filter(|txid| self.unsaved.contains(txid))
     }
 
-    /// Notes that the record of such a reward has been saved, before the next checkpoint.
+    /// Notes that the record of an [unsaved reward](Self::unsaved_reward) has been saved. Call this
+    /// before the next checkpoint.
     pub(crate) fn mark_reward_saved(&mut self, txid: &Txid) {
         self.unsaved.remove(txid);
     }
@@ -117,18 +123,18 @@ impl TxStore {
     /// must supply it, given the hash and height of its block and its index there.
     pub(crate) fn record<E>(
         &self,
-        known: &WalletTx,
+        view: &WalletTx,
         read: impl FnOnce((BlockHash, u32), u32) -> Result<Option<Transaction>, E>,
     ) -> Result<Option<TxRecord>, E> {
-        if let TxStatus::Block { hash, height, index, .. } = known.place {
+        if let TxStatus::Block { hash, height, index, .. } = view.place {
             return Ok(read((hash, height), index)?.map(|tx| TxRecord {
                 tx: Arc::new(tx),
-                seen: known.seen,
+                seen: view.seen,
                 abandoned: false,
                 conflicts: Vec::new(),
             }));
         }
-        Ok(self.unconfirmed.find(&known.txid).map(|entry| TxRecord {
+        Ok(self.unconfirmed.find(&view.txid).map(|entry| TxRecord {
             tx: Arc::clone(&entry.tx),
             seen: entry.view.seen,
             abandoned: entry.abandoned,

@@ -123,18 +123,13 @@ impl WalletTx {
     pub(super) fn new(
         tx: &Transaction,
         txid: Txid,
-        place: TxStatus,
+        status: TxStatus,
         credits: Vec<Payee>,
         debits: Vec<(OutPoint, Coin)>,
     ) -> Self {
         let payees = if debits.is_empty() { Vec::new() } else { payees(tx, txid, &credits) };
-        let spent = Amount::checked_sum(debits.iter().map(|(_, coin)| coin.value));
-        let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
-        let made = outputs.collect::<Option<Vec<_>>>().and_then(Amount::checked_sum);
-        let all_ours = debits.len() == tx.inputs.len();
-        let fee =
-            spent.zip(made).filter(|_| all_ours).and_then(|(spent, made)| spent.checked_sub(made));
-        let seen = match place {
+        let fee = fee(tx, &debits);
+        let seen = match status {
             TxStatus::Block { time, .. } => u64::from(time),
             TxStatus::Mempool
             | TxStatus::Sent
@@ -143,7 +138,7 @@ impl WalletTx {
         };
         Self {
             txid,
-            place,
+            place: status,
             seen,
             is_coinbase: tx.is_coinbase(),
             is_own: false,
@@ -156,6 +151,11 @@ impl WalletTx {
             fee,
             lock_time: tx.lock_time,
         }
+    }
+
+    /// Returns whether any input is not a known wallet output, which leaves the fee unknown.
+    pub(crate) const fn has_foreign_inputs(&self) -> bool {
+        self.fee.is_none()
     }
 
     /// Returns the lock time, if it can be part of a [`PaymentTag`].
@@ -179,9 +179,12 @@ impl WalletTx {
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
         if self.debits.len() < tx.inputs.len() {
-            let inputs = tx.inputs.iter();
-            let signed = inputs.filter_map(|input| parse_script_sig(&input.script_sig).ok());
-            self.own_inputs = signed.filter(|(_, key)| owns(&key.pubkey_hash())).count();
+            self.own_inputs = tx
+                .inputs
+                .iter()
+                .filter_map(|input| parse_script_sig(&input.script_sig).ok())
+                .filter(|(_, key)| owns(&key.pubkey_hash()))
+                .count();
         }
     }
 
@@ -192,9 +195,10 @@ impl WalletTx {
     }
 
     /// Copies what the transaction itself does not show from an earlier view of it.
-    pub(super) fn copy_metadata(&mut self, tx: &Transaction, before: &Self) {
-        (self.seen, self.own_inputs) = (before.seen, before.own_inputs);
-        if before.is_own {
+    pub(super) fn copy_metadata(&mut self, tx: &Transaction, earlier: &Self) {
+        self.seen = earlier.seen;
+        self.own_inputs = earlier.own_inputs;
+        if earlier.is_own {
             self.mark_sent(tx);
         }
     }
@@ -203,8 +207,11 @@ impl WalletTx {
     /// debits are not all known, returns minus the amount paid to others, which excludes the fee.
     #[must_use]
     pub fn balance_change(&self) -> i128 {
-        let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
-        if self.own_inputs > self.debits.len() || (self.is_own && self.debits.is_empty()) {
+        let sum =
+            |outputs: &[Payee]| -> u64 { outputs.iter().map(|output| output.value.units()).sum() };
+        let lacks_debits =
+            self.own_inputs > self.debits.len() || (self.is_own && self.debits.is_empty());
+        if lacks_debits {
             return -i128::from(sum(&self.payees));
         }
         let debit: u64 = self.debits.iter().map(|(_, coin)| coin.value.units()).sum();
@@ -212,11 +219,28 @@ impl WalletTx {
     }
 }
 
+/// Returns the fee of a transaction, if all its inputs are among `debits`.
+fn fee(tx: &Transaction, debits: &[(OutPoint, Coin)]) -> Option<Amount> {
+    if debits.len() != tx.inputs.len() {
+        return None;
+    }
+    let input_value = Amount::checked_sum(debits.iter().map(|(_, coin)| coin.value))?;
+    let output_values: Option<Vec<Amount>> =
+        tx.outputs.iter().map(|output| output.value.check().ok()).collect();
+    input_value.checked_sub(Amount::checked_sum(output_values?)?)
+}
+
+/// Returns the P2PKH outputs of a transaction.
+fn outputs(tx: &Transaction, txid: Txid) -> impl Iterator<Item = Payee> {
+    // A `Payee` keeps neither the height nor the coinbase flag.
+    let is_coinbase = false;
+    coins_of(tx, txid, UNCONFIRMED, is_coinbase).map(|(point, coin)| Payee::of(&point, &coin))
+}
+
 /// Returns the outputs of a transaction that are not among its `credits`.
 fn payees(tx: &Transaction, txid: Txid, credits: &[Payee]) -> Vec<Payee> {
-    coins_of(tx, txid, UNCONFIRMED, false)
-        .map(|(point, coin)| Payee::of(&point, &coin))
-        .filter(|payee| credits.binary_search_by_key(&payee.vout, |it| it.vout).is_err())
+    outputs(tx, txid)
+        .filter(|output| credits.binary_search_by_key(&output.vout, |credit| credit.vout).is_err())
         .collect()
 }
 
@@ -226,16 +250,12 @@ pub(super) fn credits(
     txid: Txid,
     owns: &dyn Fn(&PubkeyHash) -> bool,
 ) -> Vec<Payee> {
-    coins_of(tx, txid, UNCONFIRMED, false)
-        .filter(|(_, coin)| owns(&coin.pubkey_hash))
-        .map(|(point, coin)| Payee::of(&point, &coin))
-        .collect()
+    outputs(tx, txid).filter(|output| owns(&output.hash)).collect()
 }
 
 /// Returns the outputs that a transaction spends, which for a coinbase are none.
 pub(super) fn inputs(tx: &Transaction) -> impl Iterator<Item = OutPoint> {
     #[cfg(test)]
     super::tests::PASSES.with(|passes| passes.update(|count| count + 1));
-    let inputs = tx.inputs.iter().filter(|_| !tx.is_coinbase());
-    inputs.map(|input| input.previous_output)
+    tx.inputs.iter().filter(|_| !tx.is_coinbase()).map(|input| input.previous_output)
 }

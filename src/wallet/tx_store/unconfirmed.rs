@@ -1,5 +1,6 @@
-//! The wallet's unconfirmed transactions. Dead ones accumulate without limit, so each frequent
-//! query has an index. Rewards are in [`MissingRewards`], and the others are in memory.
+//! The wallet's unconfirmed transactions. *Dead* ones, which are abandoned or conflicted, accumulate
+//! without limit, so each frequent query has an index. Rewards are in [`MissingRewards`], and the
+//! others are in memory.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -41,7 +42,8 @@ pub(super) struct Unconfirmed {
     /// The transactions that may have a payment's tag, with their lock times.
     tagged: BTreeSet<(u32, Txid)>,
     pub(super) last_sequence: u64,
-    /// The entries that were inserted or removed since this set was last taken. `None` until it first is.
+    /// The entries that were inserted or removed since this set was last taken, or `None` if it has
+    /// never been taken.
     pub(super) changed: Option<HashSet<Txid>>,
 }
 
@@ -65,13 +67,16 @@ impl Unconfirmed {
         if MissingRewards::can_hold(&entry) {
             return self.rewards.insert(&entry);
         }
-        let (txid, order) = (entry.view.txid, entry.order());
+
+        let txid = entry.view.txid;
+        let order = entry.order();
         let row = EntryRow {
             tx: entry.tx.to_bytes(),
             abandoned: entry.abandoned,
             conflicts: entry.conflicts.clone(),
         };
         self.rows.insert(order.key(), row);
+
         self.all.insert(order, txid);
         if entry.view.place == TxStatus::Mempool {
             self.in_mempool.insert(order, txid);
@@ -81,11 +86,11 @@ impl Unconfirmed {
             self.dead_outgoing.insert(order, txid);
         }
         self.spends.extend(inputs(&entry.tx).map(|point| (point, txid)));
-        let conflicts = entry.conflicts.iter();
-        self.double_spends.extend(conflicts.map(|conflict| (conflict.spender, txid)));
+        self.double_spends.extend(entry.conflicts.iter().map(|conflict| (conflict.spender, txid)));
         if let Some(lock_time) = entry.view.tagged_lock_time() {
             self.tagged.insert((lock_time, txid));
         }
+
         self.entries.insert(txid, entry);
         self.note_change(txid);
     }
@@ -123,8 +128,7 @@ impl Unconfirmed {
 
     /// Returns any transaction, which may read the disk.
     pub(super) fn find(&self, txid: &Txid) -> Option<Cow<'_, Entry>> {
-        let in_memory = self.get(txid).map(Cow::Borrowed);
-        in_memory.or_else(|| self.rewards.get(txid).map(Cow::Owned))
+        self.get(txid).map(Cow::Borrowed).or_else(|| self.rewards.get(txid).map(Cow::Owned))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -133,62 +137,68 @@ impl Unconfirmed {
 
     /// Gives the outputs of `reward` a new height in the debits of its children, and returns the
     /// children whose status must be derived again: all but those that `is_unaffected` accepts.
-    /// Otherwise each of the hundreds of rewards that a transaction merges would cause a lookup of
-    /// all the others.
+    ///
+    /// A transaction can merge hundreds of rewards. If its status were derived again for each, every
+    /// reward would cause a lookup of all the others.
     pub(super) fn move_reward(
         &mut self,
         reward: Txid,
         height: u32,
         is_unaffected: impl Fn(&Entry) -> bool,
     ) -> Vec<Txid> {
-        let mut children: Vec<Txid> = self.children(reward).unique().collect();
-        children.retain(|txid| {
-            let Some(child) = self.entries.get_mut(txid).filter(|it| is_unaffected(it)) else {
-                return true;
+        let children: Vec<Txid> = self.children(reward).unique().collect();
+        let mut affected = Vec::new();
+        for txid in children {
+            let Some(child) = self.entries.get_mut(&txid).filter(|child| is_unaffected(child))
+            else {
+                affected.push(txid);
+                continue;
             };
-            for (_, coin) in child.view.debits.iter_mut().filter(|it| it.0.txid == reward) {
-                coin.height = height;
+            for (point, coin) in &mut child.view.debits {
+                if point.txid == reward {
+                    coin.height = height;
+                }
             }
-            false
-        });
-        children
+        }
+        affected
     }
 
     /// Iterates over all transactions by the time first seen.
     pub(super) fn views(&self, order: Order) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let others = match order {
+        let entries = match order {
             Order::Ascending => Either::Left(self.iter()),
             Order::Descending => Either::Right(self.iter().rev()),
         };
-        let others = others.map(|it| (it.order(), Cow::Borrowed(&it.view)));
-        let rewards = self.rewards.iter(order);
-        let rewards = rewards.map(|it| (it.order(), Cow::Owned(it.view)));
-        let all = order.merge(others, rewards);
-        all.map(|(_, view)| view)
+        let payments = entries.map(|entry| (entry.order(), Cow::Borrowed(&entry.view)));
+        let rewards = self.rewards.iter(order).map(|entry| (entry.order(), Cow::Owned(entry.view)));
+        order.merge(payments, rewards).map(|(_, view)| view)
     }
 
-    /// Iterates oldest first and without rewards, as do the next three methods.
+    /// Iterates over all transactions except rewards, oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.all.values().map(|txid| &self.entries[txid])
     }
 
+    /// Iterates over the transactions in the mempool, oldest first.
     pub(super) fn in_mempool(&self) -> impl DoubleEndedIterator<Item = &WalletTx> {
-        self.in_mempool.values().map(|id| &self.entries[id].view)
+        self.in_mempool.values().map(|txid| &self.entries[txid].view)
     }
 
+    /// Iterates over the inactive outgoing transactions, oldest first.
     pub(super) fn inactive_outgoing(&self) -> impl Iterator<Item = &Entry> {
-        self.inactive_outgoing.values().map(|id| &self.entries[id])
+        self.inactive_outgoing.values().map(|txid| &self.entries[txid])
     }
 
+    /// Iterates over the abandoned and the conflicted outgoing transactions, oldest first.
     pub(super) fn dead_outgoing(&self) -> impl Iterator<Item = &Entry> {
-        self.dead_outgoing.values().map(|id| &self.entries[id])
+        self.dead_outgoing.values().map(|txid| &self.entries[txid])
     }
 
     /// Returns the transactions, in any status, that have the lock time of a payment's tag.
     pub(super) fn tagged(&self, lock_time: u32) -> impl Iterator<Item = &WalletTx> {
         self.tagged
             .range((lock_time, Txid::ZERO)..)
-            .take_while(move |(found, _)| *found == lock_time)
+            .take_while(move |(tx_lock_time, _)| *tx_lock_time == lock_time)
             .map(|(_, txid)| &self.entries[txid].view)
     }
 

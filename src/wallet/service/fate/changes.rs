@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 
 use hashlink::LinkedHashMap;
-use itertools::Itertools;
 use quarry_core::primitives::{BlockHash, Txid, sha256, unix_now};
 use quarry_core::util::limits::small_in_tests;
 
@@ -21,14 +20,24 @@ fn page_size() -> usize {
     small_in_tests(10_000, 8)
 }
 
+/// A reorg in a [`ChangeLog`].
+#[derive(Debug)]
+struct Fork {
+    /// The number of the change.
+    change: u64,
+    /// The height of the last block that both branches share.
+    height: u32,
+}
+
 /// The changes of one transaction store that its chain does not show, numbered in order.
 #[derive(Debug)]
 pub struct ChangeLog {
     position: LogPosition,
     /// The unconfirmed payments, by the number of their latest change.
     unconfirmed: LinkedHashMap<Txid, u64>,
-    /// The number of each reorg that no later one has exceeded, and the height of its fork.
-    forks: Vec<(u64, u32)>,
+    /// The reorgs, oldest first. A later one replaces those at or above its height, so the heights
+    /// ascend.
+    forks: Vec<Fork>,
     /// The part of the history that is known to be on disk.
     history: Option<HistoryEnd>,
 }
@@ -59,8 +68,8 @@ impl ChangeLog {
 
     pub(super) fn record_fork(&mut self, height: u32) {
         self.position.change += 1;
-        self.forks.truncate(self.forks.partition_point(|it| it.1 < height));
-        self.forks.push((self.position.change, height));
+        self.forks.truncate(self.forks.partition_point(|fork| fork.height < height));
+        self.forks.push(Fork { change: self.position.change, height });
     }
 
     /// Returns the payments that have changed, and the next cursor. A new block changes a confirmed
@@ -99,38 +108,42 @@ impl ChangeLog {
             return Err(Error::ForeignCursor);
         }
 
-        let seen = cursor.and_then(|it| self.number_of(it));
-        let changed = self.unconfirmed.iter().rev();
-        let changed = changed.take_while(|(_, number)| Some(**number) > seen);
-        let changed = changed.filter_map(|(txid, _)| store.transaction(txid)).collect_vec();
-        let (pending, mut payments): (Vec<_>, Vec<_>) =
-            changed.into_iter().rev().partition(|tx| tx.place == TxStatus::Mempool);
+        let last_change = cursor.and_then(|cursor| self.last_change_of(cursor));
+        let (pending, mut payments): (Vec<_>, Vec<_>) = self
+            .unconfirmed_since(store, last_change)
+            .partition(|tx| tx.place == TxStatus::Mempool);
 
-        let cursor = match cursor {
-            Some(it) if it.confirmations < confirmations || has_used_import(context, open, it)? => {
-                None
+        // The confirmed payments are listed from the start if the cursor does not cover them all.
+        let mut first_height = 0;
+        if let Some(cursor) = cursor
+            && cursor.confirmations >= confirmations
+            && !has_used_import(context, open, cursor)?
+        {
+            (first_height, next.block) = self.resume(context, store, cursor, confirmations);
+            if last_change.is_none() {
+                payments.extend(found_below(open, cursor, first_height)?);
             }
-            cursor => cursor,
-        };
-        let mut lowest = 0;
-        if let Some(cursor) = cursor {
-            (lowest, next.block) = self.resume(context, store, cursor, confirmations);
         }
-        if let Some(cursor) = cursor.filter(|_| seen.is_none()) {
-            payments.extend(found_below(open, cursor, lowest)?);
-        }
-        let mut previous = None;
-        for (count, tx) in store.payments_since(lowest).enumerate() {
-            let height = tx.place.block().map(|(_, height)| height);
-            if count >= page_size() && height != previous {
-                next.next_height = height;
-                break;
-            }
-            previous = height;
-            payments.push(Cow::Owned(tx));
-        }
+        next.next_height = add_confirmed_page(store, first_height, &mut payments);
         payments.extend(pending);
         Ok((payments, next))
+    }
+
+    /// Returns the unconfirmed payments that have changed after `last_change`, in the order of their
+    /// changes. Without `last_change`, returns all.
+    fn unconfirmed_since<'a>(
+        &self,
+        store: &'a TxStore,
+        last_change: Option<u64>,
+    ) -> impl Iterator<Item = Cow<'a, WalletTx>> {
+        let newest_first: Vec<_> = self
+            .unconfirmed
+            .iter()
+            .rev()
+            .take_while(|(_, change)| last_change.is_none_or(|last| **change > last))
+            .filter_map(|(txid, _)| store.transaction(txid))
+            .collect();
+        newest_first.into_iter().rev()
     }
 
     /// Returns the height from which confirmed payments are listed for a cursor, and the tip as of
@@ -143,12 +156,13 @@ impl ChangeLog {
         confirmations: u32,
     ) -> (u32, (BlockHash, u32)) {
         let tip = store.tip();
-        let fork = self.fork(context, cursor).min(tip.1);
+        let fork = self.fork_height(context, cursor).min(store.tip_height());
         // The client may have seen blocks above its cursor's, which a reorg has removed since.
-        let latest_reorg = self.forks.last().map(|(number, _)| *number);
-        let has_reorg = fork != cursor.block.1 || latest_reorg > self.number_of(cursor);
+        let latest_reorg = self.forks.last().map(|fork| fork.change);
+        let has_reorg = fork != cursor.height() || latest_reorg > self.last_change_of(cursor);
         let is_same_chain = cursor.block == tip && !has_reorg;
         let depth = if is_same_chain { 1 } else { confirmations };
+        // This is the lowest block that had fewer than `depth` confirmations at the fork.
         let lowest_changed = fork.saturating_add(2).saturating_sub(depth);
         match cursor.next_height {
             Some(height) if height <= lowest_changed => (height, tip),
@@ -162,40 +176,64 @@ impl ChangeLog {
     }
 
     /// Returns the number of the last change that a cursor includes, if the cursor is from this log.
-    fn number_of(&self, cursor: &Cursor) -> Option<u64> {
+    fn last_change_of(&self, cursor: &Cursor) -> Option<u64> {
         (cursor.position.log == self.position.log).then_some(cursor.position.change)
     }
 
     /// Returns the height up to which the chain has not changed since a cursor. A reorg counts even if
     /// it was undone, because the client may have acted on it, and then failed to save its next cursor.
-    fn fork(&self, context: &WalletContext, cursor: &Cursor) -> u32 {
-        let common = last_active(context.reader(), cursor.block).map_or(0, |it| it.1);
-        let undone = match self.number_of(cursor) {
-            Some(seen) => {
-                let first = self.forks.partition_point(|it| it.0 <= seen);
-                self.forks.get(first).map_or(common, |it| it.1)
+    fn fork_height(&self, context: &WalletContext, cursor: &Cursor) -> u32 {
+        let common_height =
+            last_active(context.reader(), cursor.block).map_or(0, |(_, height)| height);
+        let deepest_reorg = match self.last_change_of(cursor) {
+            Some(last_change) => {
+                let first_unseen = self.forks.partition_point(|fork| fork.change <= last_change);
+                self.forks.get(first_unseen).map_or(common_height, |fork| fork.height)
             }
             // The reorgs before this log are unknown.
-            None => cursor.block.1.saturating_sub(SETTLED_DEPTH),
+            None => cursor.height().saturating_sub(SETTLED_DEPTH),
         };
-        common.min(undone)
+        common_height.min(deepest_reorg)
     }
 
     /// Fsyncs the history if it has grown, so that the wallet forgets no payment that a client knows.
     fn synced_history(&mut self, open: &OpenWallet<'_>) -> Result<HistoryEnd, Error> {
         let file = open.wallet.history_file();
-        match self.history.filter(|it| it.length == file.size()) {
-            Some(end) => Ok(end),
-            None => Ok(*self.history.insert(history_end(open, file.sync()?)?)),
+        if let Some(end) = self.history
+            && end.length == file.size()
+        {
+            return Ok(end);
         }
+        let end = history_end(open, file.sync()?)?;
+        self.history = Some(end);
+        Ok(end)
     }
 }
 
+/// Adds one page of the payments that are confirmed from `first_height` on. A page ends with a whole
+/// block. Returns the height at which the next page begins, if there is one.
+fn add_confirmed_page(
+    store: &TxStore,
+    first_height: u32,
+    payments: &mut Vec<Cow<'_, WalletTx>>,
+) -> Option<u32> {
+    let mut previous_height = None;
+    for (count, tx) in store.payments_since(first_height).enumerate() {
+        let height = tx.place.block().map(|(_, height)| height);
+        if count >= page_size() && height != previous_height {
+            return height;
+        }
+        previous_height = height;
+        payments.push(Cow::Owned(tx));
+    }
+    None
+}
+
 fn history_end(open: &OpenWallet<'_>, length: u64) -> Result<HistoryEnd, Error> {
-    // All networks share a wallet's history.
     let mark = open.wallet.history_file().mark(length)?;
+    // All networks share a wallet's history, so the digest includes the chain ID.
     let hash = sha256(&[&mark.digest[..], open.chain.as_bytes()].concat());
-    let digest = u64::from_be_bytes(std::array::from_fn(|at| hash[at]));
+    let digest = u64::from_be_bytes(std::array::from_fn(|index| hash[index]));
     Ok(HistoryEnd { length, digest })
 }
 
@@ -205,9 +243,12 @@ fn has_used_import(
     open: &OpenWallet<'_>,
     cursor: &Cursor,
 ) -> Result<bool, Error> {
-    let imported = open.wallet.imported_after(cursor.imports);
-    let are_used = imported.map(|hash| is_used_up_to(context.reader(), &hash, cursor.block.1));
-    are_used.process_results(|mut each| each.contains(&true))
+    for hash in open.wallet.imported_after(cursor.imports) {
+        if is_used_up_to(context.reader(), &hash, cursor.height())? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the payments below `height` that a rescan has found since a cursor.
@@ -216,10 +257,15 @@ fn found_below<'a>(
     cursor: &Cursor,
     height: u32,
 ) -> Result<Vec<Cow<'a, WalletTx>>, Error> {
-    let records = open.wallet.history(open.chain, cursor.history.length)?;
-    let payments = records.filter_ok(|(_, record)| !record.tx.is_coinbase());
-    let payments =
-        payments.filter_map_ok(|(_, record)| open.tx_store.transaction(&record.tx.txid()));
-    let old = payments.filter_ok(|tx| tx.place.block().is_some_and(|it| it.1 < height));
-    Ok(old.try_collect()?)
+    let mut payments = Vec::new();
+    for line in open.wallet.history(open.chain, cursor.history.length)? {
+        let (_, record) = line?;
+        if !record.tx.is_coinbase()
+            && let Some(tx) = open.tx_store.transaction(&record.tx.txid())
+            && tx.place.block().is_some_and(|(_, block_height)| block_height < height)
+        {
+            payments.push(tx);
+        }
+    }
+    Ok(payments)
 }

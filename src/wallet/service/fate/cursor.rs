@@ -9,22 +9,22 @@ use quarry_core::primitives::BlockHash;
 /// What a client knows of a wallet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cursor {
-    /// The tip as of which it knows the confirmed payments, and the height of that block.
+    /// The hash and height of the tip as of which the client knows the confirmed payments.
     pub(super) block: (BlockHash, u32),
-    /// The number up to which it has heard of confirmations.
+    /// The number of confirmations up to which the client has been notified of each new one.
     pub(super) confirmations: u32,
     /// The number of imported descriptors.
     pub(super) imports: usize,
     pub(super) history: HistoryEnd,
     pub(super) position: LogPosition,
-    /// The height at which its list continues, if that was cut short.
+    /// The height at which the next page begins, if the last list was cut short.
     pub(super) next_height: Option<u32>,
 }
 
-/// Identifies the start of a wallet's history on one network.
+/// Identifies the part of a wallet's history that a cursor includes, on one network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct HistoryEnd {
-    /// In bytes.
+    /// The length of that part in bytes.
     pub(super) length: u64,
     pub(super) digest: u64,
 }
@@ -77,10 +77,17 @@ impl Since {
     }
 }
 
+impl Cursor {
+    /// Returns the height of `block`.
+    pub(super) const fn height(&self) -> u32 {
+        let (_, height) = self.block;
+        height
+    }
+}
+
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ((hash, height), confirmations, imports) =
-            (self.block, self.confirmations, self.imports);
+        let Self { block: (hash, height), confirmations, imports, .. } = self;
         let HistoryEnd { length, digest } = self.history;
         let LogPosition { log, change } = self.position;
         write!(

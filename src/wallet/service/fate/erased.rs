@@ -9,20 +9,29 @@ use quarry_core::primitives::{Transaction, Txid};
 
 use crate::service::side_blocks;
 
+/// The opcodes that push the numbers 1 and 16.
+const OP_1: u8 = 0x51;
+const OP_16: u8 = 0x60;
+
 /// Whether the node has disconnected the block of a reward that the active chain lacks.
 pub(super) fn is_erased_reward(reader: &ChainReader, reward: &Transaction) -> bool {
-    let has_reward = |at| {
-        let block = side_blocks::read(reader, at).ok().flatten();
-        block.is_some_and(|it| it.transactions.first() == Some(reward))
+    let Some(height) = height_of(reward) else {
+        return false;
     };
-    let sides = height_of(reward).and_then(|at| reader.side_headers(at..at.saturating_add(1)).ok());
-    sides.is_some_and(|it| it.flatten().any(has_reward))
+    let Ok(headers) = reader.side_headers(height..height.saturating_add(1)) else {
+        return false;
+    };
+    headers
+        .flatten()
+        .filter_map(|header| side_blocks::read(reader, header).ok().flatten())
+        .any(|block| block.transactions.first() == Some(reward))
 }
 
 /// Decodes the height with which a coinbase begins (BIP34).
 fn height_of(reward: &Transaction) -> Option<u32> {
     match reward.inputs.first()?.script_sig.as_bytes() {
-        [small @ 0x51..=0x60, ..] => Some(u32::from(small - 0x50)),
+        [opcode @ OP_1..=OP_16, ..] => Some(u32::from(opcode - OP_1) + 1),
+        // Any other height is a push of up to four bytes, in little-endian order.
         [length @ 1..=4, rest @ ..] => {
             let bytes = rest.get(..usize::from(*length))?.iter().rev();
             Some(bytes.fold(0, |height, byte| (height << 8) | u32::from(*byte)))
@@ -45,7 +54,8 @@ impl ErasedRewards {
     pub(super) fn contains(&mut self, reader: &ChainReader, txid: &Txid) -> bool {
         let rollbacks = reader.rollback_count();
         // Evidence from an earlier search holds for as long as its reward stays out of the chain.
-        if !self.is_proven(reader, txid) && self.searched_at.replace(rollbacks) != Some(rollbacks) {
+        if !self.is_proven(reader, txid) && self.searched_at != Some(rollbacks) {
+            self.searched_at = Some(rollbacks);
             // Blocks that cannot be read are no evidence.
             self.rewards = search(reader).unwrap_or_default();
         }
@@ -64,7 +74,9 @@ fn search(reader: &ChainReader) -> Result<HashMap<Txid, Txid>, StorageError> {
         let mut parents = tx.inputs.iter().map(|point| point.txid);
         let inherited = parents.find_map(|parent| rewards.get(&parent).copied());
         let reward = if tx.is_reward { Some(tx.txid) } else { inherited };
-        rewards.extend(reward.map(|reward| (tx.txid, reward)));
+        if let Some(reward) = reward {
+            rewards.insert(tx.txid, reward);
+        }
     }
     Ok(rewards)
 }

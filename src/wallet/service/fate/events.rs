@@ -37,7 +37,8 @@ pub struct PaymentEvent {
 
 impl fmt::Display for PaymentEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (who, coins) = (self.direction.describe(), count(self.amount, "coin"));
+        let who = self.direction.describe();
+        let coins = count(self.amount, "coin");
         write!(f, "A payment {who} of {coins} is ")?;
         if let Some(was) = self.was {
             write!(f, "no longer {}: it is ", was.describe(None))?;
@@ -46,27 +47,48 @@ impl fmt::Display for PaymentEvent {
     }
 }
 
-/// The facts in the store about an unconfirmed transaction: its status and its missing ancestor.
-type Facts = (TxStatus, Option<(MissingAncestor, bool)>);
+/// What the store says about an unconfirmed transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Facts {
+    status: TxStatus,
+    missing_ancestor: Option<MissingAncestor>,
+    /// Whether it lacks an ancestor and is abandoned for good. The status does not show that, because
+    /// a missing reward alone makes it [`TxStatus::Abandoned`].
+    is_abandoned_orphan: bool,
+}
 
-fn facts_of(store: &TxStore, txid: &Txid) -> Option<Facts> {
-    Some((store.unconfirmed_view(txid)?.place, store.missing_ancestor(txid)))
+impl Facts {
+    fn of(store: &TxStore, tx: &WalletTx) -> Self {
+        let missing_ancestor = store.missing_ancestor(&tx.txid);
+        Self {
+            status: tx.place,
+            missing_ancestor,
+            is_abandoned_orphan: missing_ancestor.is_some() && store.is_abandoned(&tx.txid),
+        }
+    }
 }
 
 /// The fate of an unconfirmed transaction, and the facts from which it was derived.
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct KnownFate {
     fate: Fate,
     facts: Facts,
 }
 
-impl Known {
-    /// Whether a reorg that changes the fate also changes the facts.
-    fn is_settled(&self) -> bool {
-        let (place, missing) = self.facts;
-        place.conflicting_block().is_some()
-            || (matches!(self.fate, Fate::Lost(_)) && missing.is_some_and(|it| it.0.is_reward))
+impl KnownFate {
+    /// Whether a reorg cannot change the fate without also changing the facts.
+    fn follows_from_facts(&self) -> bool {
+        let lacks_reward = self.facts.missing_ancestor.is_some_and(|ancestor| ancestor.is_reward);
+        self.facts.status.conflicting_block().is_some()
+            || (matches!(self.fate, Fate::Lost(_)) && lacks_reward)
     }
+}
+
+/// How the store's chain has changed since the last sync.
+struct TipChange {
+    /// The height up to which the chain is unchanged.
+    fork_height: u32,
+    has_reorg: bool,
 }
 
 /// What has been reported of one wallet.
@@ -75,12 +97,13 @@ pub(crate) struct Reporter {
     tip: (BlockHash, u32),
     /// The greatest height of any branch so far. Below it, a reorg may still be connecting its blocks.
     highest: u32,
-    /// The unconfirmed transactions at the last sync, or `None` before the first.
-    known: Option<HashMap<Txid, Known>>,
+    /// The fates of the unconfirmed transactions at the last sync.
+    fates: HashMap<Txid, KnownFate>,
+    is_first_sync: bool,
     pub(crate) changes: ChangeLog,
     /// The chain's rollback count at the last sync. Only a reorg brings new evidence of a loss.
     rollbacks: u64,
-    /// The reported losses. They are saved in `path`, so that a start reports only the others.
+    /// The reported losses. They are saved in `path`, so that a restart does not report them again.
     lost: BTreeSet<Txid>,
     path: PathBuf,
 }
@@ -94,11 +117,14 @@ impl Reporter {
     ) -> Self {
         let path = open.index.path().with_extension("lost");
         // Without the file, the losses are only reported again.
-        let lost = serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        let saved = fs::read(&path).unwrap_or_default();
+        let lost = serde_json::from_slice(&saved).unwrap_or_default();
+        let (_, tip_height) = tip;
         Self {
             tip,
-            highest: highest_stored(context.reader(), tip.1),
-            known: None,
+            highest: highest_stored(context.reader(), tip_height),
+            fates: HashMap::new(),
+            is_first_sync: true,
             changes: ChangeLog::new(),
             rollbacks: 0,
             lost,
@@ -114,119 +140,144 @@ impl Reporter {
         wallet: &str,
     ) -> Vec<PaymentEvent> {
         let changed = open.tx_store.take_changed();
-        let events = self.compare(context, open, changed);
+        let events = self.new_events(context, open, changed);
         log_all(wallet, &events);
-        let mut has_changed = false;
+
+        let mut have_losses_changed = false;
         for event in &events {
-            has_changed |= match event.state {
+            have_losses_changed |= match event.state {
                 PaymentState::Lost => self.lost.insert(event.txid),
                 _ => self.lost.remove(&event.txid),
             };
         }
-        if has_changed && let Err(error) = self.save() {
+        if have_losses_changed && let Err(error) = self.save() {
             log::debug!(wallet, %error, "cannot save the reported losses");
         }
         events
     }
 
     fn save(&self) -> io::Result<()> {
-        self.path.parent().map_or(Ok(()), create_private_dir_all)?;
+        if let Some(dir) = self.path.parent() {
+            create_private_dir_all(dir)?;
+        }
         write_atomic(&self.path, &serde_json::to_vec(&self.lost)?, Readers::Owner)
     }
 
-    /// Follows the store's tip. Returns the height up to which its chain is unchanged, and whether
-    /// there has been a reorg.
-    fn follow_tip(&mut self, context: &WalletContext, tip: (BlockHash, u32)) -> (u32, bool) {
+    /// Moves to the store's tip, and records any reorg in the change log.
+    fn follow_tip(&mut self, context: &WalletContext, store: &TxStore) -> TipChange {
         let rollbacks = context.reader().rollback_count();
-        let has_rollback = std::mem::replace(&mut self.rollbacks, rollbacks) != rollbacks;
-        let old_tip = std::mem::replace(&mut self.tip, tip);
-        if old_tip == tip {
-            return (tip.1, has_rollback);
+        let has_rollback = rollbacks != self.rollbacks;
+        self.rollbacks = rollbacks;
+        let height = store.tip_height();
+        let old_tip = std::mem::replace(&mut self.tip, store.tip());
+        if old_tip == self.tip {
+            return TipChange { fork_height: height, has_reorg: has_rollback };
         }
-        let fork = last_active(context.reader(), old_tip).unwrap_or(tip).1.min(tip.1);
-        if fork < old_tip.1 {
-            self.changes.record_fork(fork);
+
+        let (_, old_height) = old_tip;
+        let (_, common_height) = last_active(context.reader(), old_tip).unwrap_or(self.tip);
+        let fork_height = common_height.min(height);
+        if fork_height < old_height {
+            self.changes.record_fork(fork_height);
         }
-        let has_reorg = has_rollback || fork < self.highest;
-        self.highest = self.highest.max(tip.1);
-        (fork, has_reorg)
+        let has_reorg = has_rollback || fork_height < self.highest;
+        self.highest = self.highest.max(height);
+        TipChange { fork_height, has_reorg }
     }
 
-    /// `changed` is `None` for a new store.
-    fn compare(
+    /// Compares the store with the last sync. `changed` lists the unconfirmed transactions that have
+    /// changed since then, and is `None` for a new store.
+    fn new_events(
         &mut self,
         context: &WalletContext,
         open: &OpenWallet<'_>,
         changed: Option<HashSet<Txid>>,
     ) -> Vec<PaymentEvent> {
-        let (store, is_first) = (&*open.tx_store, self.known.is_none());
-        let (mut known, mut events) = (self.known.take().unwrap_or_default(), Vec::new());
-        let (fork, has_reorg) = self.follow_tip(context, store.tip());
-        let lowest = fork.max(self.tip.1.saturating_sub(MAX_NEW_DEPTH)) + 1;
-        let confirmed: Vec<WalletTx> = store.payments_since(lowest).collect();
+        let store = &*open.tx_store;
+        let TipChange { fork_height, has_reorg } = self.follow_tip(context, store);
+        let first_height = fork_height.max(store.tip_height().saturating_sub(MAX_NEW_DEPTH)) + 1;
+        let confirmed: Vec<WalletTx> = store.payments_since(first_height).collect();
+
         let is_new_store = changed.is_none();
         let mut outdated = match changed {
-            Some(changed) => outdated_fates(store, &known, changed, &confirmed),
+            Some(changed) => outdated_fates(store, &self.fates, changed, &confirmed),
             None => {
                 self.changes = ChangeLog::new();
-                store.unconfirmed_txids().into_iter().chain(known.keys().copied()).collect()
+                store.unconfirmed_txids().into_iter().chain(self.fates.keys().copied()).collect()
             }
         };
         if has_reorg {
-            let unsettled = known.iter().filter(|(_, it)| !it.is_settled());
-            outdated.extend(unsettled.map(|(txid, _)| txid));
+            let uncertain = self.fates.iter().filter(|(_, known)| !known.follows_from_facts());
+            outdated.extend(uncertain.map(|(txid, _)| txid));
         }
 
+        let mut events = Vec::new();
         for (tx, was_confirmed) in store.unconfirmed_among(&outdated) {
             let fate = Fate::of(context, open, tx);
-            let facts = (tx.place, store.missing_ancestor(&tx.txid));
-            let old = known.insert(tx.txid, Known { fate, facts }).map(|it| it.fate);
-            if is_new_store || old != Some(fate) {
+            let known = KnownFate { fate, facts: Facts::of(store, tx) };
+            let old_fate = self.fates.insert(tx.txid, known).map(|old| old.fate);
+            if is_new_store || old_fate != Some(fate) {
                 self.changes.record(tx.txid);
             }
-            let was_lost = self.lost.contains(&tx.txid);
-            let is_new = match fate {
-                Fate::Lost(_) => !was_lost,
-                Fate::InMempool if is_first => true,
-                // The evidence of a loss has become too old, or a new node lacks the chain.
-                Fate::Missing(_) | Fate::Dropped if was_lost => false,
-                _ if is_first => was_lost || was_confirmed,
-                _ => old.is_none_or(|it| it.state() != fate.state()),
-            };
-            if is_new {
-                events.push(self.event(open, tx, fate, was_confirmed && old.is_none()));
+            if self.should_report(&tx.txid, fate, old_fate, was_confirmed) {
+                let mut event = self.event(open, tx, fate);
+                if was_confirmed && old_fate.is_none() {
+                    event.was.get_or_insert(PaymentState::Confirmed);
+                }
+                events.push(event);
             }
         }
 
-        let mut awaited = BTreeSet::new();
-        for txid in outdated {
-            if store.unconfirmed_view(&txid).is_none() && known.remove(&txid).is_some() {
-                self.changes.forget(&txid);
-                awaited.insert(txid);
-            }
-        }
-        if is_first {
-            awaited.extend(self.lost.iter().filter(|it| !known.contains_key(*it)));
-        }
+        let mut deeply_confirmed = self.forget_confirmed(store, outdated);
         for tx in &confirmed {
-            awaited.remove(&tx.txid);
-            events.push(self.event(open, tx, Fate::Confirmed, false));
+            deeply_confirmed.remove(&tx.txid);
+            events.push(self.event(open, tx, Fate::Confirmed));
         }
-        let deep = awaited.iter().filter_map(|txid| store.transaction(txid));
-        events.extend(deep.map(|tx| self.event(open, &tx, Fate::Confirmed, false)));
-        self.known = Some(known);
+        for tx in deeply_confirmed.iter().filter_map(|txid| store.transaction(txid)) {
+            events.push(self.event(open, &tx, Fate::Confirmed));
+        }
+        self.is_first_sync = false;
         events
     }
 
-    fn event(
+    /// Whether the fate of an unconfirmed transaction causes an event.
+    fn should_report(
         &self,
-        open: &OpenWallet<'_>,
-        tx: &WalletTx,
+        txid: &Txid,
         fate: Fate,
+        old_fate: Option<Fate>,
         was_confirmed: bool,
-    ) -> PaymentEvent {
+    ) -> bool {
+        let was_lost = self.lost.contains(txid);
+        match fate {
+            Fate::Lost(_) => !was_lost,
+            Fate::InMempool if self.is_first_sync => true,
+            // The evidence of a loss has become too old, or a new node lacks the chain.
+            Fate::Missing(_) | Fate::Dropped if was_lost => false,
+            _ if self.is_first_sync => was_lost || was_confirmed,
+            _ => old_fate.is_none_or(|old_fate| old_fate.state() != fate.state()),
+        }
+    }
+
+    /// Forgets the transactions among `outdated` that are no longer unconfirmed, and returns them. The
+    /// first sync also returns the saved losses that are no longer unconfirmed. Their confirmations
+    /// are reported at any depth.
+    fn forget_confirmed(&mut self, store: &TxStore, outdated: HashSet<Txid>) -> BTreeSet<Txid> {
+        let mut confirmed = BTreeSet::new();
+        for txid in outdated {
+            if store.unconfirmed_view(&txid).is_none() && self.fates.remove(&txid).is_some() {
+                self.changes.forget(&txid);
+                confirmed.insert(txid);
+            }
+        }
+        if self.is_first_sync {
+            confirmed.extend(self.lost.iter().filter(|txid| !self.fates.contains_key(*txid)));
+        }
+        confirmed
+    }
+
+    fn event(&self, open: &OpenWallet<'_>, tx: &WalletTx, fate: Fate) -> PaymentEvent {
         let Effect { direction, amount, .. } = Effect::of(open, tx);
-        let was_lost = self.lost.contains(&tx.txid).then_some(PaymentState::Lost);
         PaymentEvent {
             txid: tx.txid,
             direction,
@@ -236,39 +287,51 @@ impl Reporter {
                 TxStatus::Block { height, .. } => format!("{fate} in block {height}"),
                 _ => fate.to_string(),
             },
-            was: was_lost.or(was_confirmed.then_some(PaymentState::Confirmed)),
+            was: self.lost.contains(&tx.txid).then_some(PaymentState::Lost),
         }
     }
 }
 
 /// Returns the height of the highest stored block, which an `invalidateblock` can leave above the tip.
-fn highest_stored(reader: &ChainReader, tip: u32) -> u32 {
-    let higher =
-        reader.side_headers(tip.saturating_add(1)..u32::MAX).into_iter().flatten().flatten();
-    // A download in progress may have millions of headers.
-    let stored = higher.take_while(|(_, hash)| {
-        reader.header_info(hash).is_some_and(|it| it.state != BodyState::HeaderOnly)
+fn highest_stored(reader: &ChainReader, tip_height: u32) -> u32 {
+    let Ok(higher) = reader.side_headers(tip_height.saturating_add(1)..u32::MAX) else {
+        return tip_height;
+    };
+    // Stop at the first header without a block: a download in progress may have millions.
+    let stored = higher.flatten().take_while(|(_, hash)| {
+        reader.header_info(hash).is_some_and(|info| info.state != BodyState::HeaderOnly)
     });
-    stored.last().map_or(tip, |(height, _)| height)
+    stored.last().map_or(tip_height, |(height, _)| height)
 }
 
-/// Returns the transactions whose fates may differ from the `known` ones. Dead transactions accumulate,
-/// and their evidence is on disk, so the others must cost nothing.
+/// Returns the transactions whose fates may differ from the `known` ones. The others must not be
+/// examined, because dead transactions accumulate and their evidence is on disk.
 fn outdated_fates(
     store: &TxStore,
-    known: &HashMap<Txid, Known>,
+    known: &HashMap<Txid, KnownFate>,
     mut changed: HashSet<Txid>,
     confirmed: &[WalletTx],
 ) -> HashSet<Txid> {
-    changed.retain(|txid| known.get(txid).map(|it| it.facts) != facts_of(store, txid));
-    // A fate names the rival that replaces a transaction, unless that rival is replaced in turn.
-    let mut latest = changed.clone();
-    for confirmed in [confirmed, &[]] {
-        let unconfirmed = latest.iter().filter_map(|txid| store.unconfirmed_view(txid));
-        let rivals = unconfirmed.chain(confirmed).flat_map(|tx| store.wallet_conflicts(tx));
-        latest = rivals.filter(|txid| changed.insert(*txid)).collect();
+    changed.retain(|txid| {
+        let old_facts = known.get(txid).map(|known| known.facts);
+        let new_facts = store.unconfirmed_view(txid).map(|tx| Facts::of(store, tx));
+        old_facts != new_facts
+    });
+
+    // A fate names the rival that replaces the transaction, unless that rival is replaced in turn. A
+    // change therefore affects a transaction's rivals, and their rivals too.
+    let mut outdated = changed.clone();
+    let unconfirmed = changed.iter().filter_map(|txid| store.unconfirmed_view(txid));
+    let mut rivals = Vec::new();
+    for rival in unconfirmed.chain(confirmed).flat_map(|tx| store.wallet_conflicts(tx)) {
+        if outdated.insert(rival) {
+            rivals.push(rival);
+        }
     }
-    changed
+    for rival in rivals.iter().filter_map(|txid| store.unconfirmed_view(txid)) {
+        outdated.extend(store.wallet_conflicts(rival));
+    }
+    outdated
 }
 
 fn log_all(wallet: &str, events: &[PaymentEvent]) {

@@ -18,7 +18,7 @@ pub use events::PaymentEvent;
 pub(super) use events::Reporter;
 use quarry_core::primitives::Txid;
 pub(super) use repeats::abandon_repeated;
-pub(crate) use repeats::{repeated_by, waiting_equal};
+pub(super) use repeats::{repeated_by, waiting_duplicate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub(super) use versions::cancelled_by;
@@ -55,7 +55,10 @@ impl PaymentState {
             Self::Replaced => "replaced",
             Self::Lost => "lost",
         };
-        reason.map_or_else(|| name.to_owned(), |it| format!("{name}, because {it}"))
+        match reason {
+            Some(reason) => format!("{name}, because {reason}"),
+            None => name.to_owned(),
+        }
     }
 
     /// Whether this node will do nothing more to deliver the payment.
@@ -92,10 +95,14 @@ pub enum Fate {
 /// The evidence that a payment cannot confirm without a reorg.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// The block at this height spends an input of it or of an ancestor.
-    /// The transaction that does so is named if it pays one of the same recipients.
-    Conflict(u32, Option<Txid>),
-    /// The block of a reward that it descends from was disconnected.
+    /// A block spends an input of the payment or of an ancestor.
+    Conflict {
+        /// The height of that block.
+        height: u32,
+        /// The conflicting transaction, if it pays one of the same recipients.
+        lookalike: Option<Txid>,
+    },
+    /// The payment descends from a reward whose block was disconnected.
     RewardErased,
 }
 
@@ -110,29 +117,38 @@ impl Fate {
         if let Some(txid) = versions::replacement(context, open, tx) {
             return Self::Replaced(txid);
         }
-        let is_erased = |txid: Txid| {
-            let tx = open.tx_store.unconfirmed_tx(&txid);
-            if let Some(reward) = tx.as_ref().filter(|it| it.is_coinbase()) {
-                return erased::is_erased_reward(context.reader(), reward);
-            }
-            let inputs = tx.iter().flat_map(|tx| &tx.inputs);
-            let mut txids = inputs.map(|it| it.previous_output.txid).chain([txid]);
-            txids.any(|it| open.erased.borrow_mut().contains(context.reader(), &it))
-        };
-        let erased = Self::Lost(Loss::RewardErased);
-        match (tx.place, open.tx_store.missing_ancestor(&tx.txid)) {
-            (TxStatus::Conflicted { with: Some(block) }, _) => {
-                Self::Lost(Loss::Conflict(block.1, versions::similar(open, tx)))
-            }
-            (_, Some((missing, _))) if is_erased(missing.txid) => erased,
-            _ if tx.fee.is_none() && is_erased(tx.txid) => erased,
-            (TxStatus::Conflicted { .. }, _) => Self::Contested,
-            (_, Some((missing, false))) => Self::Missing(missing),
-            _ if !tx.is_outgoing() => Self::Dropped,
-            (TxStatus::Abandoned, _) => Self::Abandoned,
-            _ => cancelled_by(open.wallet, open.chain, open.tx_store, &tx.txid)
-                .filter(|by| !open.tx_store.status(by).is_some_and(|it| it.reserves_inputs()))
-                .map_or(Self::Inactive, Self::Cancelled),
+        if let Some((_, height)) = tx.place.conflicting_block() {
+            let lookalike = versions::confirmed_conflict_with_same_recipient(open, tx);
+            return Self::Lost(Loss::Conflict { height, lookalike });
+        }
+
+        let store = &*open.tx_store;
+        let missing = store.missing_ancestor(&tx.txid);
+        let is_erased = |txid| comes_from_erased_reward(context, open, txid);
+        if missing.is_some_and(|ancestor| is_erased(ancestor.txid))
+            || (tx.has_foreign_inputs() && is_erased(tx.txid))
+        {
+            return Self::Lost(Loss::RewardErased);
+        }
+
+        if matches!(tx.place, TxStatus::Conflicted { .. }) {
+            return Self::Contested;
+        }
+        if let Some(ancestor) = missing
+            && !store.is_abandoned(&tx.txid)
+        {
+            return Self::Missing(ancestor);
+        }
+        if !tx.is_outgoing() {
+            return Self::Dropped;
+        }
+        if tx.place == TxStatus::Abandoned {
+            return Self::Abandoned;
+        }
+        let has_failed = |txid| !store.status(&txid).is_some_and(|status| status.reserves_inputs());
+        match cancelled_by(open.wallet, open.chain, store, &tx.txid) {
+            Some(replacement) if has_failed(replacement) => Self::Cancelled(replacement),
+            Some(_) | None => Self::Inactive,
         }
     }
 
@@ -180,10 +196,10 @@ impl Fate {
                  that has it may still confirm it"
             ),
             Self::Replaced(txid) => &format!("{txid} makes the same payment with another fee"),
-            Self::Lost(Loss::Conflict(height, None)) => &format!(
+            Self::Lost(Loss::Conflict { height, lookalike: None }) => &format!(
                 "another transaction, in block {height}, has spent the coins that it needs"
             ),
-            Self::Lost(Loss::Conflict(height, Some(txid))) => &format!(
+            Self::Lost(Loss::Conflict { height, lookalike: Some(txid) }) => &format!(
                 "another transaction, in block {height}, has spent the coins that it needs; that \
                  transaction, {txid}, pays the same recipient"
             ),
@@ -199,4 +215,16 @@ impl fmt::Display for Fate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.state().describe(self.reason().as_deref()))
     }
+}
+
+/// Whether the transaction `txid` is a reward that a reorg has erased, or descends from one.
+fn comes_from_erased_reward(context: &WalletContext, open: &OpenWallet<'_>, txid: Txid) -> bool {
+    let tx = open.tx_store.unconfirmed_tx(&txid);
+    if let Some(tx) = &tx
+        && tx.is_coinbase()
+    {
+        return erased::is_erased_reward(context.reader(), tx);
+    }
+    let parents = tx.iter().flat_map(|tx| &tx.inputs).map(|input| input.previous_output.txid);
+    parents.chain([txid]).any(|txid| open.erased.borrow_mut().contains(context.reader(), &txid))
 }

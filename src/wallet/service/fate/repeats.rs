@@ -11,40 +11,43 @@ use crate::service::{Error, OpenWallet, WalletContext, history};
 use crate::{Payee, WalletTx};
 
 fn outputs(tx: &Transaction) -> impl Iterator<Item = (PubkeyHash, Amount)> {
-    let outputs = tx.outputs.iter();
-    outputs.filter_map(|it| it.script_pubkey.as_p2pkh().zip(it.value.check().ok()))
+    tx.outputs
+        .iter()
+        .filter_map(|output| output.script_pubkey.as_p2pkh().zip(output.value.check().ok()))
 }
 
 /// Returns the payments that pay an output of `tx`, are neither confirmed nor in the mempool, and
 /// could confirm together with `tx`.
-fn absent_equals<'a>(open: &'a OpenWallet<'_>, tx: &Transaction) -> Vec<&'a WalletTx> {
+fn absent_duplicates<'a>(open: &'a OpenWallet<'_>, tx: &Transaction) -> Vec<&'a WalletTx> {
     let paid: HashSet<_> = outputs(tx).collect();
-    let inputs: HashSet<_> = tx.inputs.iter().map(|it| it.previous_output).collect();
-    let is_equal = |earlier: &&WalletTx| {
-        let is_paid_again = |it: &Payee| paid.contains(&(it.hash, it.value));
-        earlier.payees.iter().any(is_paid_again)
-            && !earlier.debits.iter().any(|it| inputs.contains(&it.0))
-            && open.tx_store.confirmations(earlier.place) > -i64::from(SETTLED_DEPTH)
+    let inputs: HashSet<_> = tx.inputs.iter().map(|input| input.previous_output).collect();
+    let is_duplicate = |earlier: &&WalletTx| {
+        let is_paid_again = |payee: &Payee| paid.contains(&(payee.hash, payee.value));
+        let conflicts_with_tx = || earlier.debits.iter().any(|(point, _)| inputs.contains(point));
+        let has_settled_conflict =
+            open.tx_store.confirmations(earlier.place) <= -i64::from(SETTLED_DEPTH);
+        earlier.payees.iter().any(is_paid_again) && !conflicts_with_tx() && !has_settled_conflict
     };
-    open.tx_store.absent_outgoing().filter(is_equal).collect()
+    open.tx_store.absent_outgoing().filter(is_duplicate).collect()
 }
 
 /// Returns the oldest waiting payment of `amount` to `recipient` that its owner has not abandoned.
-pub(crate) fn waiting_equal(
+pub(crate) fn waiting_duplicate(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     recipient: PubkeyHash,
     amount: Amount,
 ) -> Option<(Txid, Fate)> {
-    let is_equal = |earlier: &&WalletTx| {
+    let is_duplicate = |earlier: &&WalletTx| {
         let mut outputs = earlier.payees.iter().chain(earlier.credits.iter());
-        outputs.any(|it| it.hash == recipient && it.value == amount)
+        outputs.any(|output| output.hash == recipient && output.value == amount)
             && !open.tx_store.is_abandoned(&earlier.txid)
     };
-    let equals = open.tx_store.absent_outgoing().filter(is_equal);
-    equals
-        .sorted_by_key(|it| it.seen)
-        .map(|it| (it.txid, Fate::of(context, open, it)))
+    open.tx_store
+        .absent_outgoing()
+        .filter(is_duplicate)
+        .sorted_by_key(|earlier| earlier.seen)
+        .map(|earlier| (earlier.txid, Fate::of(context, open, earlier)))
         .find(|(_, fate)| fate.state() == PaymentState::Waiting)
 }
 
@@ -55,25 +58,34 @@ pub(crate) fn repeated_by(
     open: &OpenWallet<'_>,
     tx: &Transaction,
 ) -> Vec<Txid> {
-    let earlier = absent_equals(open, tx);
-    let Some(last_absent) = earlier.iter().max_by_key(|it| it.seen) else {
+    let duplicates = absent_duplicates(open, tx);
+    let Some(last_absent) = duplicates.iter().max_by_key(|earlier| earlier.seen) else {
         return Vec::new();
     };
+
     let paid: HashSet<_> = outputs(tx).collect();
-    let sent = open.wallet.outgoing(&open.chain);
-    let last = sent.filter(|it| outputs(&it.tx).any(|it| paid.contains(&it))).last();
-    // The journal may have dropped an abandoned payment.
-    let last = last.filter(|it| it.time >= last_absent.seen).map_or(last_absent.txid, |it| it.txid);
-    let is_named = |earlier: &&WalletTx| {
-        if earlier.txid != last && open.tx_store.is_abandoned(&earlier.txid) {
+    let last_in_journal = open
+        .wallet
+        .outgoing(&open.chain)
+        .filter(|sent| outputs(&sent.tx).any(|output| paid.contains(&output)))
+        .last();
+    // The store may have a later payment, because the journal may have dropped an abandoned one.
+    let last_txid = match last_in_journal {
+        Some(sent) if sent.time >= last_absent.seen => sent.txid,
+        Some(_) | None => last_absent.txid,
+    };
+
+    let may_arrive = |earlier: &&WalletTx| {
+        let is_last = earlier.txid == last_txid;
+        if !is_last && open.tx_store.is_abandoned(&earlier.txid) {
             return false;
         }
         match Fate::of(context, open, earlier) {
             Fate::Replaced(_) => false,
-            fate => earlier.txid == last || !fate.state().has_failed(),
+            fate => is_last || !fate.state().has_failed(),
         }
     };
-    earlier.into_iter().filter(is_named).map(|it| it.txid).collect()
+    duplicates.into_iter().filter(may_arrive).map(|earlier| earlier.txid).collect()
 }
 
 /// Abandons the lost payments that `tx` makes again, so that the wallet does not pay twice if a reorg
@@ -83,14 +95,16 @@ pub(crate) fn abandon_repeated(
     open: &mut OpenWallet<'_>,
     tx: &Transaction,
 ) -> Result<(), Error> {
-    let is_lost = |it: &&WalletTx| {
-        !open.tx_store.is_abandoned(&it.txid)
-            && matches!(Fate::of(context, open, it), Fate::Lost(_))
+    let is_lost = |earlier: &&WalletTx| {
+        !open.tx_store.is_abandoned(&earlier.txid)
+            && matches!(Fate::of(context, open, earlier), Fate::Lost(_))
     };
-    let lost = absent_equals(open, tx).into_iter().filter(is_lost);
-    for txid in lost.map(|it| it.txid).collect_vec() {
+    let duplicates = absent_duplicates(open, tx);
+    let lost: Vec<Txid> =
+        duplicates.into_iter().filter(is_lost).map(|earlier| earlier.txid).collect();
+    for txid in lost {
         open.tx_store.mark_abandoned(&txid);
-        history::save(context, open.wallet, (open.tx_store, open.index))?;
+        history::save(context, open.wallet, open.tx_store, open.index)?;
     }
     Ok(())
 }

@@ -14,29 +14,32 @@ const MAX_NODES: u32 = 100_000;
 pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
     // Precompute suffix sums and the position of the next smaller value, so that a node takes
     // constant time even among many equal values, such as block rewards.
-    let mut left = vec![0; values.len() + 1];
-    let mut smaller = vec![0; values.len()];
-    for (at, value) in values.iter().enumerate().rev() {
-        left[at] = left[at + 1] + value;
-        smaller[at] = if values.get(at + 1) == Some(value) { smaller[at + 1] } else { at + 1 };
+    let mut suffix_sums = vec![0; values.len() + 1];
+    let mut next_smaller = vec![0; values.len()];
+    for (index, value) in values.iter().enumerate().rev() {
+        suffix_sums[index] = suffix_sums[index + 1] + value;
+        next_smaller[index] =
+            if values.get(index + 1) == Some(value) { next_smaller[index + 1] } else { index + 1 };
     }
-    if left[0] < min || min == 0 {
+    let total = suffix_sums[0];
+    if total < min || min == 0 {
         return None;
     }
+
     let mut chosen: Vec<usize> = Vec::new();
     let mut sum = 0_u64;
     let mut next = 0;
     let mut best: Option<(u64, Vec<usize>)> = None;
     for _ in 0..MAX_NODES {
-        let cannot_win = best.as_ref().is_some_and(|(found, _)| sum >= *found);
-        let is_found = sum >= min && sum <= max && !cannot_win;
-        if is_found {
+        let is_new_best =
+            (min..=max).contains(&sum) && best.as_ref().is_none_or(|(best_sum, _)| sum < *best_sum);
+        if is_new_best {
             best = Some((sum, chosen.clone()));
             if sum == min {
                 break;
             }
         }
-        if sum < min && sum + left[next] >= min {
+        if sum < min && sum + suffix_sums[next] >= min {
             // Inclusion branch.
             sum += values[next];
             chosen.push(next);
@@ -49,7 +52,7 @@ pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
         };
         sum -= values[last];
         // Skip equal values, which would only repeat the same selection.
-        next = smaller[last];
+        next = next_smaller[last];
     }
     let (sum, chosen) = best?;
     Some(remove_redundant(values, chosen, sum, min))
@@ -57,13 +60,11 @@ pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
 
 /// Removes the values that are not needed to reach `min`, smallest first.
 fn remove_redundant(values: &[u64], mut chosen: Vec<usize>, mut sum: u64, min: u64) -> Vec<usize> {
-    let mut at = chosen.len();
-    while at > 0 {
-        at -= 1;
-        let value = values[chosen[at]];
+    for index in (0..chosen.len()).rev() {
+        let value = values[chosen[index]];
         if sum - value >= min {
             sum -= value;
-            chosen.remove(at);
+            chosen.remove(index);
         }
     }
     chosen

@@ -16,13 +16,18 @@ use crate::error::PaymentError;
 /// (`MAX_STANDARD_TX_WEIGHT` / 4).
 pub(crate) const MAX_TX_BYTES: u64 = 100_000;
 
-/// Version and lock time.
+/// Fee rates are kept per this many bytes.
+pub(crate) const BYTES_PER_KILOBYTE: u64 = 1_000;
+
+/// The size of the version and the lock time.
 const FIXED_BYTES: u64 = 4 + 4;
-/// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
-/// signature has at most 71 bytes, plus one for the sighash type.
+/// The maximum size of an input: outpoint 36, script length 1, signature push 1 + 72, key push
+/// 1 + 33, sequence 4. A low-S DER signature has at most 71 bytes, plus one for the sighash type.
 pub const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
-/// Value 8, script length 1, script 25.
+/// The size of an output: value 8, script length 1, script 25.
 pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
+/// The size of the longest CompactSize.
+const MAX_COMPACT_SIZE_BYTES: usize = 9;
 
 /// A UTXO available to coin selection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +57,7 @@ impl FeeRate {
     /// Creates a fee rate from sat/vB, saturating on overflow.
     #[must_use]
     pub const fn per_byte(units: u64) -> Self {
-        Self(units.saturating_mul(1000))
+        Self(units.saturating_mul(BYTES_PER_KILOBYTE))
     }
 
     /// Returns the fee rate in sat/kvB.
@@ -67,7 +72,7 @@ impl FeeRate {
     /// [`PaymentError::FeeRateTooHigh`] if the fee exceeds the maximum supply.
     pub fn fee(self, bytes: u64) -> Result<Amount, PaymentError> {
         let too_high = || PaymentError::FeeRateTooHigh { rate: self.0 };
-        let units = (u128::from(bytes) * u128::from(self.0)).div_ceil(1000);
+        let units = (u128::from(bytes) * u128::from(self.0)).div_ceil(BYTES_PER_KILOBYTE.into());
         let units = u64::try_from(units).map_err(|_| too_high())?;
         Amount::from_units(units).map_err(|_| too_high())
     }
@@ -86,7 +91,7 @@ pub(crate) struct Target {
     pub(crate) recipients_pay: bool,
     /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
-    /// The least change in satoshis. A smaller remainder is added to the fee.
+    /// The minimum change in satoshis. A smaller remainder is added to the fee.
     pub(crate) dust_limit: u64,
 }
 
@@ -94,12 +99,11 @@ impl Target {
     /// Returns the maximum signed size for these input and output counts, or fails if it exceeds
     /// `max_bytes`.
     fn bytes(&self, inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
-        match tx_bytes(inputs, outputs)? {
-            bytes if bytes > self.max_bytes => {
-                Err(PaymentError::TooLarge { bytes, inputs, outputs })
-            }
-            bytes => Ok(bytes),
+        let bytes = tx_bytes(inputs, outputs)?;
+        if bytes > self.max_bytes {
+            return Err(PaymentError::TooLarge { bytes, inputs, outputs });
         }
+        Ok(bytes)
     }
 }
 
@@ -137,38 +141,35 @@ pub(super) fn select_coins(
     target: &Target,
 ) -> Result<Selection, PaymentError> {
     let mut seen: HashSet<OutPoint> = HashSet::with_capacity(coins.len());
-    let all = fixed.iter().chain(coins);
-    if let Some(twice) = all.clone().find(|coin| !seen.insert(coin.outpoint)) {
-        return Err(PaymentError::DuplicateCoin(twice.outpoint));
+    for coin in fixed.iter().chain(coins) {
+        if !seen.insert(coin.outpoint) {
+            return Err(PaymentError::DuplicateCoin(coin.outpoint));
+        }
     }
+
     let fixed_sum = sum(fixed.iter())?;
     if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
         return finish(fixed.to_vec(), fixed_sum, target);
     }
+
     // Sort by descending value, descending age, then outpoint. A total order makes the result
     // deterministic.
     let mut sorted = coins.to_vec();
-    sorted.sort_by_key(|c| (Reverse(c.coin.value), Reverse(c.confirmations), c.outpoint));
-    let start = (fixed, fixed_sum);
-    if let Some(chosen) = without_change(start, &sorted, target)? {
-        return Ok(chosen);
+    sorted
+        .sort_by_key(|coin| (Reverse(coin.coin.value), Reverse(coin.confirmations), coin.outpoint));
+    if let Some(selection) = select_changeless(fixed, fixed_sum, &sorted, target)? {
+        return Ok(selection);
     }
-    let single = needed(target, count(fixed) + 1)?;
-    let covers = |coin: &&WalletCoin| {
-        let total = coin.coin.value.checked_add(fixed_sum);
-        total.is_some_and(|total| total >= single)
-    };
-    // Of equal minima, `min_by_key` returns the first, which is the oldest.
-    if let Some(one) = sorted.iter().filter(covers).min_by_key(|it| it.coin.value) {
-        let total = sum(fixed.iter().chain([one]))?;
-        return finish([fixed, &[*one]].concat(), total, target);
+    if let Some(selection) = select_single(fixed, fixed_sum, &sorted, target)? {
+        return Ok(selection);
     }
-    select_largest(start, &sorted, target)
+    select_largest(fixed, fixed_sum, &sorted, target)
 }
 
 /// Searches for a changeless selection by branch and bound.
-fn without_change(
-    (fixed, fixed_sum): (&[WalletCoin], Amount),
+fn select_changeless(
+    fixed: &[WalletCoin],
+    fixed_sum: Amount,
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Option<Selection>, PaymentError> {
@@ -180,24 +181,25 @@ fn without_change(
         .map(Amount::units)
         .take_while(|worth| *worth > 0)
         .collect();
+
     // This ignores that the input count's CompactSize grows beyond 252; the result is rechecked
     // below.
-    let min = needed(target, count(fixed))?.checked_sub(fixed_sum);
-    let Some(min) = min.map(Amount::units) else {
+    let Some(min) = needed(target, count(fixed))?.checked_sub(fixed_sum).map(Amount::units) else {
         return Ok(None);
     };
-    let change_costs = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
+    let cost_of_change = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
     let max = if target.recipients_pay {
         // The recipients pay the fee, so any excess would be the sender's pure loss.
         min
     } else {
-        min.saturating_add(change_costs)
+        min.saturating_add(cost_of_change)
     };
-    let Some(found) = branch_and_bound::search(&values, min, max) else {
+    let Some(indexes) = branch_and_bound::search(&values, min, max) else {
         return Ok(None);
     };
-    let chosen = found.into_iter().filter_map(|at| sorted.get(at));
-    let chosen: Vec<WalletCoin> = fixed.iter().chain(chosen).copied().collect();
+
+    let added = indexes.into_iter().filter_map(|index| sorted.get(index));
+    let chosen: Vec<WalletCoin> = fixed.iter().chain(added).copied().collect();
     let total = sum(chosen.iter())?;
     match needed(target, count(&chosen)) {
         Ok(needed) if total >= needed => {}
@@ -207,9 +209,29 @@ fn without_change(
     Ok(Some(finish_without_change(chosen, total, target)?))
 }
 
+/// Adds the smallest coin that suffices, if there is one.
+fn select_single(
+    fixed: &[WalletCoin],
+    fixed_sum: Amount,
+    sorted: &[WalletCoin],
+    target: &Target,
+) -> Result<Option<Selection>, PaymentError> {
+    let needed = needed(target, count(fixed) + 1)?;
+    let suffices = |coin: &&WalletCoin| {
+        coin.coin.value.checked_add(fixed_sum).is_some_and(|total| total >= needed)
+    };
+    // Of equal minima, `min_by_key` returns the first, which is the oldest.
+    let Some(smallest) = sorted.iter().filter(suffices).min_by_key(|coin| coin.coin.value) else {
+        return Ok(None);
+    };
+    let total = sum(fixed.iter().chain([smallest]))?;
+    finish([fixed, &[*smallest]].concat(), total, target).map(Some)
+}
+
 /// Selects largest-first, which minimizes the number of inputs.
 fn select_largest(
-    (fixed, fixed_sum): (&[WalletCoin], Amount),
+    fixed: &[WalletCoin],
+    fixed_sum: Amount,
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Selection, PaymentError> {
@@ -239,13 +261,13 @@ fn finish(
     target: &Target,
 ) -> Result<Selection, PaymentError> {
     let inputs = count(&coins);
-    let rest = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
+    let excess = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
     // Check for dust first: the transaction may fit the size limit only without a change output.
-    if rest.units() < target.dust_limit {
+    if excess.units() < target.dust_limit {
         return finish_without_change(coins, total, target);
     }
     let fee = target.fee_rate.fee(target.bytes(inputs, target.outputs + 1)?)?;
-    let change = if target.recipients_pay { Some(rest) } else { rest.checked_sub(fee) };
+    let change = if target.recipients_pay { Some(excess) } else { excess.checked_sub(fee) };
     match change.filter(|change| change.units() >= target.dust_limit) {
         Some(change) => Ok(Selection { coins, fee, change: Some(change) }),
         None => finish_without_change(coins, total, target),
@@ -259,12 +281,12 @@ fn finish_without_change(
     total: Amount,
     target: &Target,
 ) -> Result<Selection, PaymentError> {
-    let rest = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
+    let excess = total.checked_sub(target.amount).ok_or(PaymentError::SumOverflow)?;
     let fee = if target.recipients_pay {
-        let whole = target.fee_rate.fee(target.bytes(count(&coins), target.outputs)?)?;
-        whole.max(rest)
+        let full_fee = target.fee_rate.fee(target.bytes(count(&coins), target.outputs)?)?;
+        full_fee.max(excess)
     } else {
-        rest
+        excess
     };
     Ok(Selection { coins, fee, change: None })
 }
@@ -290,12 +312,12 @@ fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, Paymen
 
 /// Returns the maximum signed size in bytes of a transaction with these input and output counts.
 pub(crate) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
-    let bytes = || {
+    let checked_bytes = || {
         let inputs_bytes = inputs.checked_mul(INPUT_BYTES)?.checked_add(count_bytes(inputs))?;
         let outputs_bytes = outputs.checked_mul(OUTPUT_BYTES)?.checked_add(count_bytes(outputs))?;
         inputs_bytes.checked_add(outputs_bytes)?.checked_add(FIXED_BYTES)
     };
-    let bytes = bytes().unwrap_or(u64::MAX);
+    let bytes = checked_bytes().unwrap_or(u64::MAX);
     if bytes > MAX_TX_BYTES {
         return Err(PaymentError::TooLarge { bytes, inputs, outputs });
     }
@@ -304,7 +326,7 @@ pub(crate) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
 
 /// Returns the length of a CompactSize encoding.
 fn count_bytes(number: u64) -> u64 {
-    let bytes = usize::try_from(number).map_or(9, compact_size_len);
+    let bytes = usize::try_from(number).map_or(MAX_COMPACT_SIZE_BYTES, compact_size_len);
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 

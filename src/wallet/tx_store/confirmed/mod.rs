@@ -21,21 +21,29 @@ use quarry_chain::storage::{AnyTable, Order, Table};
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
 use quarry_core::util::limits::small_in_unit_tests;
 use rows::{
-    AddressRow, CoinRow, Location, OutputRow, Position, RawTxid, TxRow, descending, key,
-    output_key, position,
+    AddressRow, CoinRow, Location, MAX_POSITION, OutputRow, Position, RawTxid, TxRow, block_start,
+    descending, key, last_key, output_key, position,
 };
 use serde::{Deserialize, Serialize};
 use tables::{CoinIndex, Transactions};
 
-use super::Total;
 use super::transaction::{TxStatus, WalletTx};
+use super::{Change, Total};
 
-/// The bits of a UTXO's kind. Coinbase outputs may be immature, and those without value accumulate
-/// once the subsidy ends (after 4,950 blocks on regtest).
+/// A bit of a UTXO's kind. It sets coinbase outputs apart, because they may be immature.
 const MINED: u8 = 1;
+/// A bit of a UTXO's kind. It sets outputs without value apart, because they accumulate once the
+/// subsidy ends (after 4,950 blocks on regtest).
 const ZERO_VALUE: u8 = 2;
+const ALL_KINDS: [u8; 4] = [0, MINED, ZERO_VALUE, MINED | ZERO_VALUE];
 
-/// The coins of an address with more transactions are filtered from all coins, not sorted in memory.
+/// The offset of the position in a key of `by_age`, where it follows the kind.
+const POSITION_IN_AGE_KEY: usize = 1;
+/// The offset of the position in a key of `by_address`, where it follows the address and the value.
+const POSITION_IN_ADDRESS_KEY: usize = 20 + 8;
+
+/// The most transactions that an address can have for its coins to be sorted in memory. The coins of
+/// a busier address are filtered from all coins instead.
 fn max_sorted() -> usize {
     small_in_unit_tests(50_000, 8)
 }
@@ -44,7 +52,7 @@ fn max_sorted() -> usize {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Confirmed {
     transactions: Transactions,
-    /// By txid, except the rewards that are found through their first output.
+    /// Locations by txid. A reward whose first output pays the wallet is found in `outputs` instead.
     locations: Table<b'L', 32, Location>,
     /// Credits by outpoint.
     outputs: Table<b'O', 36, OutputRow>,
@@ -71,7 +79,7 @@ pub(super) struct Counters {
     pub(super) rewards: Total,
     /// No unsaved transaction has a lower position. Reading from there skips the deleted rows.
     first_unsaved: Option<Position>,
-    /// Likewise, no transaction has a higher position.
+    /// No transaction has a higher position. Reading down from there skips the deleted rows.
     last: Position,
 }
 
@@ -107,27 +115,35 @@ impl Confirmed {
             self.tagged.insert(key, ());
         }
         self.counters.last = self.counters.last.max(location.position());
+
         for (point, _) in &tx.debits {
             self.set_spender(*point, Some(RawTxid(tx.txid)));
         }
         for (point, output) in outputs_of(tx, location, self.origin_of(tx, location)) {
             self.outputs.insert(output_key(&point), output);
-            self.set_unspent(point, &output, true);
+            self.update_coin_indexes(Change::Add, point, &output);
         }
-        self.count(tx, 1);
+        self.update_totals(Change::Add, tx);
     }
 
     /// Removes and returns the last transaction, if it is in `block`. Also returns whether it was
     /// [listed as unsaved](Self::add_unsaved).
     pub(super) fn pop(&mut self, block: &BlockHash, height: u32) -> Option<(WalletTx, bool)> {
         // A search below the block would step over the deleted rows of every earlier reorg.
-        let (first, last) = (position(height, 0), self.counters.last);
-        self.counters.last = last.min(first);
-        let keys = (first <= last).then_some(first..=last)?;
-        let (_, row) = self.transactions.range(keys, Order::Descending).next()?;
+        let first = block_start(height);
+        let last = self.counters.last;
+        if last < first {
+            return None;
+        }
+        self.counters.last = first;
+        let (_, row) = self.transactions.range(first..=last, Order::Descending).next()?;
         let location = row.location;
         self.counters.last = location.position();
-        let tx = (location.block == block.to_bytes()).then(|| row.transaction())?;
+        if location.block != block.to_bytes() {
+            return None;
+        }
+        let tx = row.transaction();
+
         let was_unsaved = self.unsaved.get(&location.position()).is_some();
         self.remove_unsaved(&tx.place);
         self.transactions.remove(location.position());
@@ -137,84 +153,100 @@ impl Confirmed {
         if let Some(key) = tagged_key(&tx, location) {
             self.tagged.remove(key);
         }
+
         for (point, output) in outputs_of(&tx, location, self.origin_of(&tx, location)) {
             self.outputs.remove(output_key(&point));
-            self.set_unspent(point, &output, false);
+            self.update_coin_indexes(Change::Remove, point, &output);
         }
         for (point, _) in &tx.debits {
             self.set_spender(*point, None);
         }
-        self.count(&tx, -1);
+        self.update_totals(Change::Remove, &tx);
         Some((tx, was_unsaved))
     }
 
-    /// Returns the origin of a transaction's outputs. Its fee is known if all its inputs are debits.
+    /// Returns the origin of a transaction's outputs. If the wallet funds it alone, that is the
+    /// highest origin of its inputs. Otherwise it is the transaction's own height.
     fn origin_of(&self, tx: &WalletTx, location: Location) -> u32 {
-        let origins = tx.debits.iter().map(|(point, coin)| self.origin(point, coin));
-        let inherited = origins.max().filter(|_| tx.fee.is_some());
-        inherited.unwrap_or(location.height)
+        match tx.debits.iter().map(|(point, coin)| self.origin(point, coin)).max() {
+            Some(inherited) if !tx.has_foreign_inputs() => inherited,
+            Some(_) | None => location.height,
+        }
     }
 
     /// Returns the origin of a confirmed wallet output.
     pub(super) fn origin(&self, point: &OutPoint, coin: &Coin) -> u32 {
-        let stored = (!coin.is_coinbase).then(|| self.outputs.get(&output_key(point)));
-        stored.flatten().map_or(coin.height, |output| output.origin)
+        if coin.is_coinbase {
+            return coin.height;
+        }
+        self.outputs.get(&output_key(point)).map_or(coin.height, |output| output.origin)
     }
 
     fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
         if let Some(output) = self.outputs.get(&output_key(&point)).map(Cow::into_owned) {
             self.outputs.insert(output_key(&point), OutputRow { spender, ..output });
-            self.set_unspent(point, &output, spender.is_none());
+            let change = if spender.is_some() { Change::Remove } else { Change::Add };
+            self.update_coin_indexes(change, point, &output);
         }
     }
 
     /// Adds a credit to the tables of UTXOs, or removes it.
-    fn set_unspent(&mut self, point: OutPoint, output: &OutputRow, is_unspent: bool) {
+    fn update_coin_indexes(&mut self, change: Change, point: OutPoint, output: &OutputRow) {
         let coin = output.coin;
-        let kind =
-            u8::from(coin.is_coinbase) * MINED + u8::from(coin.value == Amount::ZERO) * ZERO_VALUE;
-        let (position, vout) = (position(coin.height, output.index), point.vout.to_be_bytes());
-        let by_age = key(&[&[kind], &position, &vout], 0);
-        let by_value: [u8; 20] = key(&[&descending(coin.value), &position, &vout], 0);
-        let by_address = key(&[coin.pubkey_hash.as_bytes(), &by_value], 0);
-        let by_origin = key(&[&output.origin.to_be_bytes(), &position, &vout], 0);
-        let row = CoinRow::new(point, coin);
-        match (coin.is_coinbase, is_unspent) {
-            (true, _) => {}
-            (false, true) => self.by_origin.insert(by_origin, row),
-            (false, false) => self.by_origin.remove(by_origin),
+        let position = position(coin.height, output.index);
+        let vout = point.vout.to_be_bytes();
+        let age_key = key(&[&[kind_of(&coin)], &position, &vout]);
+        let value_key: [u8; 20] = key(&[&descending(coin.value), &position, &vout]);
+        let address_key = key(&[coin.pubkey_hash.as_bytes(), &value_key]);
+        let origin_key = key(&[&output.origin.to_be_bytes(), &position, &vout]);
+
+        match change {
+            Change::Add => {
+                let row = CoinRow::new(point, coin);
+                if !coin.is_coinbase {
+                    self.by_origin.insert(origin_key, row);
+                }
+                self.by_age.insert(age_key, row);
+                self.by_value.insert(value_key, row);
+                self.by_address.insert(address_key, row);
+            }
+            Change::Remove => {
+                if !coin.is_coinbase {
+                    self.by_origin.remove(origin_key);
+                }
+                self.by_age.remove(age_key);
+                self.by_value.remove(value_key);
+                self.by_address.remove(address_key);
+            }
         }
-        let row = is_unspent.then_some(row);
-        self.by_age.set(by_age, row);
-        self.by_value.set(by_value, row);
-        self.by_address.set(by_address, row);
     }
 
-    /// Adds a transaction to the totals with a `sign` of 1, and removes it with -1.
-    fn count(&mut self, tx: &WalletTx, sign: i8) {
-        let step = |count: usize| count.saturating_add_signed(sign.into());
-        self.counters.transactions = step(self.counters.transactions);
-        let signed = |value: Amount| value.units().cast_signed() * i64::from(sign);
+    /// Adds a transaction to the totals of the wallet and of its addresses, or removes it.
+    fn update_totals(&mut self, change: Change, tx: &WalletTx) {
+        self.counters.transactions = change.apply_to_count(self.counters.transactions);
         if tx.is_coinbase {
-            self.counters.rewards.add(sign, &tx.credits);
+            self.counters.rewards.apply(change, &tx.credits);
         }
+
+        let signed = |value: Amount| value.units().cast_signed() * i64::from(change.sign());
+        let stored_row = |hash: &PubkeyHash| self.address(hash).unwrap_or_default();
         let mut rows = BTreeMap::new();
-        let stored = |hash: &PubkeyHash| self.address(hash).unwrap_or_default();
         for credit in &tx.credits {
-            let row = rows.entry(credit.hash).or_insert_with_key(stored);
+            let row = rows.entry(credit.hash).or_insert_with_key(stored_row);
             row.units = row.units.saturating_add_signed(signed(credit.value));
             let received = if tx.is_coinbase { &mut row.mined } else { &mut row.paid };
-            received.add(sign, &[*credit]);
+            received.apply(change, &[*credit]);
         }
         for (_, coin) in &tx.debits {
-            let row = rows.entry(coin.pubkey_hash).or_insert_with_key(stored);
+            let row = rows.entry(coin.pubkey_hash).or_insert_with_key(stored_row);
             row.units = row.units.saturating_add_signed(-signed(coin.value));
         }
-        for (hash, mut after) in rows {
-            after.transactions = step(after.transactions);
-            match after.transactions {
+
+        for (hash, mut row) in rows {
+            row.transactions = change.apply_to_count(row.transactions);
+            match row.transactions {
                 0 => self.addresses.remove(hash.to_bytes()),
-                _ => self.addresses.insert(hash.to_bytes(), after),
+                _ => self.addresses.insert(hash.to_bytes(), row),
             }
         }
     }
@@ -247,8 +279,8 @@ impl Confirmed {
     }
 
     pub(super) fn remove_unsaved(&mut self, status: &TxStatus) {
-        if let (TxStatus::Block { height, index, .. }, Some(_)) =
-            (status, self.counters.first_unsaved)
+        if let TxStatus::Block { height, index, .. } = status
+            && self.counters.first_unsaved.is_some()
         {
             self.unsaved.remove(position(*height, *index));
         }
@@ -256,12 +288,17 @@ impl Confirmed {
 
     /// Returns the oldest `count` transactions that are listed as missing from the history.
     pub(super) fn unsaved(&mut self, count: usize) -> Vec<WalletTx> {
-        let rows = self.counters.first_unsaved.into_iter();
-        let rows = rows.flat_map(|first| self.unsaved.range(first..=[0xff; 8], Order::Ascending));
+        let Some(first) = self.counters.first_unsaved else {
+            return Vec::new();
+        };
+        let rows = self.unsaved.range(first..=MAX_POSITION, Order::Ascending);
         let positions: Vec<Position> = rows.take(count).map(|(position, _)| position).collect();
         self.counters.first_unsaved = positions.first().copied();
-        let rows = positions.iter().filter_map(|it| self.transactions.get(it));
-        rows.map(|row| row.transaction()).collect()
+        positions
+            .iter()
+            .filter_map(|position| self.transactions.get(position))
+            .map(|row| row.transaction())
+            .collect()
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -279,16 +316,16 @@ impl Confirmed {
     }
 
     pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        match self.locations.get(txid.as_bytes()) {
-            Some(location) => Some(location.status()),
-            None => {
-                Some(self.transactions.get(&self.position_by_output(*txid)?)?.location.status())
-            }
+        if let Some(location) = self.locations.get(txid.as_bytes()) {
+            return Some(location.status());
         }
+        let position = self.position_by_output(*txid)?;
+        Some(self.transactions.get(&position)?.location.status())
     }
 
     fn position_of(&self, txid: &Txid) -> Option<Position> {
-        // A moved wallet reads its whole history before it has any block.
+        // Skip the lookups for a wallet that was moved to a new node: it reads its whole history
+        // before it has any block.
         if self.counters.transactions == 0 {
             return None;
         }
@@ -296,6 +333,7 @@ impl Confirmed {
         self.position_by_output(*txid).or_else(by_location)
     }
 
+    /// Finds a transaction whose first output pays the wallet.
     fn position_by_output(&self, txid: Txid) -> Option<Position> {
         let output = self.outputs.get(&output_key(&OutPoint { txid, vout: 0 }))?;
         Some(position(output.coin.height, output.index))
@@ -303,14 +341,14 @@ impl Confirmed {
 
     /// Returns the transactions other than rewards at or above `height`.
     pub(super) fn payments(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
-        let rows = self.transactions.payments.range(position(height, 0)..=[0xff; 8], order);
+        let rows = self.transactions.payments.range(block_start(height)..=MAX_POSITION, order);
         rows.map(|(_, row)| row.transaction())
     }
 
     /// Returns the transactions with debits that have the lock time of a payment's tag.
     pub(super) fn tagged(&self, lock_time: u32) -> impl Iterator<Item = WalletTx> {
         let prefix = lock_time.to_be_bytes();
-        let keys = key(&[&prefix], 0)..=key(&[&prefix], 0xff);
+        let keys = key(&[&prefix])..=last_key(&[&prefix]);
         self.tagged
             .range(keys, Order::Ascending)
             .filter_map(|([_, _, _, _, position @ ..], _)| self.transactions.get(&position))
@@ -318,18 +356,20 @@ impl Confirmed {
     }
 
     pub(super) fn reward_at(&self, height: u32) -> Option<Txid> {
-        Some(self.transactions.rewards.get(&position(height, 0))?.txid.0)
+        let RawTxid(txid) = self.transactions.rewards.get(&block_start(height))?.txid;
+        Some(txid)
     }
 
     /// Returns the rewards, newest first.
     pub(super) fn rewards(&self) -> impl Iterator<Item = WalletTx> {
-        let rows = self.transactions.rewards.range([0; 8]..=self.counters.last, Order::Descending);
+        let keys = block_start(0)..=self.counters.last;
+        let rows = self.transactions.rewards.range(keys, Order::Descending);
         rows.map(|(_, row)| row.transaction())
     }
 
     /// Returns the transactions at or above `height`.
     pub(super) fn since(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
-        let rows = self.transactions.range(position(height, 0)..=[0xff; 8], order);
+        let rows = self.transactions.range(block_start(height)..=MAX_POSITION, order);
         rows.map(|(_, row)| row.transaction())
     }
 
@@ -340,7 +380,8 @@ impl Confirmed {
 
     /// Returns the confirmed transaction that spends a wallet output.
     pub(super) fn spender(&self, point: &OutPoint) -> Option<Txid> {
-        Some(self.outputs.get(&output_key(point))?.spender?.0)
+        let RawTxid(txid) = self.outputs.get(&output_key(point))?.spender?;
+        Some(txid)
     }
 
     pub(super) fn address(&self, hash: &PubkeyHash) -> Option<AddressRow> {
@@ -364,18 +405,22 @@ impl Confirmed {
         &self,
         heights: RangeInclusive<u32>,
     ) -> impl Iterator<Item = (OutPoint, Coin)> {
-        self.coins_since(&[0, MINED, ZERO_VALUE, MINED | ZERO_VALUE], *heights.start())
+        self.coins_since(&ALL_KINDS, *heights.start())
             .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
     /// Returns the UTXOs with a nonzero value, lowest origin first.
     pub(super) fn coins_by_origin(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let rewards = self.coins_since(&[MINED], 0).map(|it| (it.1.height, it));
-        let others = self.by_origin.range([0; 16]..=[0xff; 16], Order::Ascending);
-        let others =
-            others.map(|([a, b, c, d, ..], row)| (u32::from_be_bytes([a, b, c, d]), row.parts()));
-        let all = rewards.merge_by(others, |one, other| one.0 <= other.0);
-        all.map(|it| it.1).filter(|it| it.1.value > Amount::ZERO)
+        let rewards =
+            self.coins_since(&[MINED], 0).map(|(point, coin)| (coin.height, (point, coin)));
+        let others = self
+            .by_origin
+            .range([0; 16]..=[0xff; 16], Order::Ascending)
+            .map(|(key, row)| (origin_in_key(key), row.parts()));
+        rewards
+            .merge_by(others, |(reward_origin, _), (other_origin, _)| reward_origin <= other_origin)
+            .map(|(_, utxo)| utxo)
+            .filter(|(_, coin)| coin.value > Amount::ZERO)
     }
 
     /// Returns the coinbase UTXOs created in a range of heights, oldest first.
@@ -388,24 +433,31 @@ impl Confirmed {
 
     fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
         let of_kind = |kind: &u8| {
-            let keys = key(&[&[*kind], &height.to_be_bytes()], 0)..=key(&[&[*kind]], 0xff);
+            let keys = key(&[&[*kind], &height.to_be_bytes()])..=last_key(&[&[*kind]]);
             Box::new(self.by_age.range(keys, Order::Ascending, &self.transactions))
         };
-        let rows = kinds.iter().map(of_kind).kmerge_by(|one, other| one.0[1..] < other.0[1..]);
-        rows.map(|(_, row)| row.parts())
+        kinds
+            .iter()
+            .map(of_kind)
+            .kmerge_by(|(left, _), (right, _)| {
+                left[POSITION_IN_AGE_KEY..] < right[POSITION_IN_AGE_KEY..]
+            })
+            .map(|(_, row)| row.parts())
     }
 
     /// Returns the UTXOs of an address, oldest first.
     pub(super) fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
-        if self.address(&hash).is_some_and(|it| it.transactions > max_sorted()) {
-            return Either::Left(
-                self.coins_at(0..=u32::MAX).filter(move |it| it.1.pubkey_hash == hash),
-            );
+        if self.address(&hash).is_some_and(|row| row.transactions > max_sorted()) {
+            let all_coins = self.coins_at(0..=u32::MAX);
+            return Either::Left(all_coins.filter(move |(_, coin)| coin.pubkey_hash == hash));
         }
-        let keys = key(&[hash.as_bytes()], 0)..=key(&[hash.as_bytes()], 0xff);
-        let rows = self.by_address.range(keys, Order::Ascending, &self.transactions);
-        // The position and the output index follow the address and the value.
-        let rows = rows.sorted_unstable_by(|one, other| one.0[28..].cmp(&other.0[28..]));
+        let keys = key(&[hash.as_bytes()])..=last_key(&[hash.as_bytes()]);
+        let rows = self
+            .by_address
+            .range(keys, Order::Ascending, &self.transactions)
+            .sorted_unstable_by(|(left, _), (right, _)| {
+                left[POSITION_IN_ADDRESS_KEY..].cmp(&right[POSITION_IN_ADDRESS_KEY..])
+            });
         Either::Right(rows.map(|(_, row)| row.parts()))
     }
 
@@ -417,39 +469,46 @@ impl Confirmed {
         start: Amount,
         order: Order,
     ) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let (first, last, order) = match order {
-            Order::Ascending => (Amount::MAX, start, Order::Descending),
-            Order::Descending => (start, Amount::ZERO, Order::Ascending),
+        // The keys sort the largest value first.
+        let (first, last, key_order) = match order {
+            Order::Ascending => (descending(Amount::MAX), descending(start), Order::Descending),
+            Order::Descending => (descending(start), descending(Amount::ZERO), Order::Ascending),
         };
-        let (first, last) = (descending(first), descending(last));
         match address.map(PubkeyHash::to_bytes) {
             Some(hash) => {
-                let keys = key(&[&hash, &first], 0)..=key(&[&hash, &last], 0xff);
-                Either::Left(
-                    self.by_address
-                        .range(keys, order, &self.transactions)
-                        .map(|(_, row)| row.parts()),
-                )
+                let keys = key(&[&hash, &first])..=last_key(&[&hash, &last]);
+                let rows = self.by_address.range(keys, key_order, &self.transactions);
+                Either::Left(rows.map(|(_, row)| row.parts()))
             }
             None => {
-                let keys = key(&[&first], 0)..=key(&[&last], 0xff);
-                Either::Right(
-                    self.by_value
-                        .range(keys, order, &self.transactions)
-                        .map(|(_, row)| row.parts()),
-                )
+                let keys = key(&[&first])..=last_key(&[&last]);
+                let rows = self.by_value.range(keys, key_order, &self.transactions);
+                Either::Right(rows.map(|(_, row)| row.parts()))
             }
         }
     }
 }
 
+/// Returns the first byte of a coin's key in `by_age`.
+fn kind_of(coin: &Coin) -> u8 {
+    let mined = if coin.is_coinbase { MINED } else { 0 };
+    let zero_value = if coin.value == Amount::ZERO { ZERO_VALUE } else { 0 };
+    mined | zero_value
+}
+
+/// Returns the origin with which a key of `by_origin` begins.
+fn origin_in_key(key: [u8; 16]) -> u32 {
+    u32::from_be_bytes(std::array::from_fn(|byte| key[byte]))
+}
+
+/// Whether a transaction is anything but a reward whose first output pays the wallet.
 fn needs_location_row(tx: &WalletTx, location: Location) -> bool {
     location.index > 0 || tx.credits.first().is_none_or(|credit| credit.vout > 0)
 }
 
 fn tagged_key(tx: &WalletTx, location: Location) -> Option<[u8; 12]> {
     let lock_time = tx.tagged_lock_time().filter(|_| !tx.debits.is_empty())?;
-    Some(key(&[&lock_time.to_be_bytes(), &location.position()], 0))
+    Some(key(&[&lock_time.to_be_bytes(), &location.position()]))
 }
 
 /// Returns a transaction's credits as unspent outputs.

@@ -10,9 +10,22 @@ use crate::tx_store::{Payee, Total, TxStatus, WalletTx};
 /// positions sort in chain order.
 pub(super) type Position = [u8; 8];
 
-/// Concatenates the parts of a key, and fills the rest of it with `fill`.
-pub(super) fn key<const N: usize>(parts: &[&[u8]], fill: u8) -> [u8; N] {
-    let (mut key, mut start) = ([fill; N], 0);
+/// The highest position.
+pub(super) const MAX_POSITION: Position = [0xff; 8];
+
+/// Concatenates the parts of a key. If they are only a prefix, this is the first key that has it.
+pub(super) fn key<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
+    padded_key(parts, 0)
+}
+
+/// Returns the last key that begins with `parts`.
+pub(super) fn last_key<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
+    padded_key(parts, 0xff)
+}
+
+fn padded_key<const N: usize>(parts: &[&[u8]], padding: u8) -> [u8; N] {
+    let mut key = [padding; N];
+    let mut start = 0;
     for part in parts {
         key[start..start + part.len()].copy_from_slice(part);
         start += part.len();
@@ -21,11 +34,16 @@ pub(super) fn key<const N: usize>(parts: &[&[u8]], fill: u8) -> [u8; N] {
 }
 
 pub(super) fn position(height: u32, index: u32) -> Position {
-    key(&[&height.to_be_bytes(), &index.to_be_bytes()], 0)
+    key(&[&height.to_be_bytes(), &index.to_be_bytes()])
+}
+
+/// The position of the first transaction in the block at `height`, which is its reward.
+pub(super) fn block_start(height: u32) -> Position {
+    position(height, 0)
 }
 
 pub(super) fn output_key(point: &OutPoint) -> [u8; 36] {
-    key(&[point.txid.as_bytes(), &point.vout.to_be_bytes()], 0)
+    key(&[point.txid.as_bytes(), &point.vout.to_be_bytes()])
 }
 
 /// The part of a key that sorts the largest value first.
@@ -64,7 +82,7 @@ impl Location {
         position(self.height, self.index)
     }
 
-    pub(crate) const fn status(&self) -> TxStatus {
+    pub(super) const fn status(&self) -> TxStatus {
         TxStatus::Block {
             hash: BlockHash::from_bytes(self.block),
             height: self.height,
@@ -74,7 +92,7 @@ impl Location {
     }
 }
 
-/// A wallet output with its outpoint.
+/// A wallet output with its outpoint: the txid, the output index and the coin.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct CoinRow(RawTxid, u32, Coin);
 
@@ -83,7 +101,7 @@ impl CoinRow {
         Self(RawTxid(point.txid), point.vout, coin)
     }
 
-    pub(crate) const fn parts(&self) -> (OutPoint, Coin) {
+    pub(super) const fn parts(&self) -> (OutPoint, Coin) {
         let Self(RawTxid(txid), vout, coin) = *self;
         (OutPoint { txid, vout }, coin)
     }
@@ -106,11 +124,13 @@ pub(crate) struct AddressRow {
     pub transactions: usize,
     /// The value of its UTXOs, in satoshis.
     pub units: u64,
-    /// All its credits, spent or not, in rewards and in other transactions.
+    /// Its credits in rewards, spent or not.
     pub mined: Total,
+    /// Its credits in other transactions, spent or not.
     pub paid: Total,
 }
 
+/// A [`Payee`]: the output index, the public key hash and the value.
 type PayeeRow = (u32, [u8; 20], Amount);
 
 /// A confirmed [`WalletTx`].
@@ -135,8 +155,12 @@ impl TxRow {
         let TxStatus::Block { hash, height, index, time } = tx.place else {
             unreachable!("callers store only confirmed transactions");
         };
-        let rows =
-            |all: &[Payee]| all.iter().map(|it| (it.vout, it.hash.to_bytes(), it.value)).collect();
+        let rows = |outputs: &[Payee]| {
+            outputs
+                .iter()
+                .map(|output| (output.vout, output.hash.to_bytes(), output.value))
+                .collect()
+        };
         Self {
             txid: RawTxid(tx.txid),
             location: Location { block: hash.to_bytes(), height, index, time },
@@ -144,14 +168,14 @@ impl TxRow {
             is_coinbase: tx.is_coinbase,
             is_own: tx.is_own,
             credits: rows(&tx.credits),
-            debits: tx.debits.iter().map(|it| CoinRow::new(it.0, it.1)).collect(),
+            debits: tx.debits.iter().map(|&(point, coin)| CoinRow::new(point, coin)).collect(),
             payees: rows(&tx.payees),
             fee: tx.fee,
             lock_time: tx.lock_time,
         }
     }
 
-    pub(crate) fn first_credit(&self) -> Option<CoinRow> {
+    pub(super) fn first_credit(&self) -> Option<CoinRow> {
         let &(vout, hash, value) = self.credits.first()?;
         let coin = Coin {
             value,

@@ -4,20 +4,28 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
-use itertools::Itertools;
 use quarry_chain::storage::{Order, Table};
 use quarry_core::util::limits::small_in_unit_tests;
 
-use super::rows::{CoinRow, Position, TxRow, position};
+use super::rows::{CoinRow, Position, TxRow, block_start};
 
-/// The heights that share a row of bits.
+/// The bytes that follow the height in a key of a [`CoinIndex`]: the transaction's index in its
+/// block, and the output index.
+const INDEXES_LEN: usize = 2 * size_of::<u32>();
+
+/// The number of heights in a page, which is one row of [`CoinIndex::bits`].
 fn page_heights() -> u8 {
     small_in_unit_tests(128, 8)
 }
 
-/// Fewer rewards of one page are read faster one by one.
+/// The number of rewards of one page from which a range scan is faster than single lookups.
 fn min_scanned() -> usize {
     usize::from(page_heights()) / 4
+}
+
+/// Whether the index in `position` is 0.
+const fn is_reward(position: &Position) -> bool {
+    matches!(position, [.., 0, 0, 0, 0])
 }
 
 /// Transactions by position.
@@ -30,23 +38,23 @@ pub(super) struct Transactions {
 
 impl Transactions {
     pub(super) fn get(&self, position: &Position) -> Option<Cow<'_, TxRow>> {
-        match position {
-            [.., 0, 0, 0, 0] => self.rewards.get(position),
-            _ => self.payments.get(position),
-        }
+        if is_reward(position) { self.rewards.get(position) } else { self.payments.get(position) }
     }
 
     pub(super) fn insert(&mut self, row: TxRow) {
-        match row.location.index {
-            0 => self.rewards.insert(row.location.position(), row),
-            _ => self.payments.insert(row.location.position(), row),
+        let position = row.location.position();
+        if is_reward(&position) {
+            self.rewards.insert(position, row);
+        } else {
+            self.payments.insert(position, row);
         }
     }
 
     pub(super) fn remove(&mut self, position: Position) {
-        match position {
-            [.., 0, 0, 0, 0] => self.rewards.remove(position),
-            _ => self.payments.remove(position),
+        if is_reward(&position) {
+            self.rewards.remove(position);
+        } else {
+            self.payments.remove(position);
         }
     }
 
@@ -61,37 +69,47 @@ impl Transactions {
     /// Returns the first outputs of the rewards at `heights`, which must ascend.
     fn reward_coins(&self, heights: &[u32]) -> Vec<CoinRow> {
         if heights.len() < min_scanned() {
-            let rows = heights.iter().filter_map(|it| self.rewards.get(&position(*it, 0)));
-            return rows.filter_map(|row| row.first_credit()).collect();
+            return heights
+                .iter()
+                .filter_map(|height| self.rewards.get(&block_start(*height)))
+                .filter_map(|row| row.first_credit())
+                .collect();
         }
-        let keys = position(heights[0], 0)..=position(heights[heights.len() - 1], 0);
-        let rows = self.rewards.range(keys, Order::Ascending);
-        let wanted = rows.filter(|(_, row)| heights.binary_search(&row.location.height).is_ok());
-        wanted.filter_map(|(_, row)| row.first_credit()).collect()
+        let lowest = heights[0];
+        let highest = heights[heights.len() - 1];
+        self.rewards
+            .range(block_start(lowest)..=block_start(highest), Order::Ascending)
+            .filter(|(_, row)| heights.binary_search(&row.location.height).is_ok())
+            .filter_map(|(_, row)| row.first_credit())
+            .collect()
     }
 }
 
-/// UTXOs by a key that ends with their height, their transaction's index and their own index.
+/// UTXOs by a key that ends with their height, their transaction's index and their output index.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CoinIndex<const ROWS: u8, const BITS: u8, const N: usize> {
     pub rows: Table<ROWS, N, CoinRow>,
-    /// The coins for which both indexes are 0. Bit `n` stands for the key's height plus `n`.
+    /// The first outputs of rewards, for which both indexes are 0. Bit `n` of a page stands for the
+    /// height in its key plus `n`.
     pub bits: Table<BITS, N, u128>,
 }
 
 impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
-    /// Adds a coin, or removes it if `row` is `None`.
-    pub(super) fn set(&mut self, key: [u8; N], row: Option<CoinRow>) {
-        if !key.ends_with(&[0; 8]) {
-            return match row {
-                Some(row) => self.rows.insert(key, row),
-                None => self.rows.remove(key),
-            };
-        }
-        let (page, bit) =
-            (Self::page_of(key), 1 << (Self::height_of(key) % u32::from(page_heights())));
-        let others = self.bits.get(&page).map_or(0, |bits| *bits & !bit);
-        match row.map_or(others, |_| others | bit) {
+    /// The offset of the height in a key.
+    const HEIGHT_START: usize = N - INDEXES_LEN - size_of::<u32>();
+
+    pub(super) fn insert(&mut self, key: [u8; N], row: CoinRow) {
+        let Some((page, mask)) = Self::bit_of(key) else {
+            return self.rows.insert(key, row);
+        };
+        self.bits.insert(page, self.page_bits(&page) | mask);
+    }
+
+    pub(super) fn remove(&mut self, key: [u8; N]) {
+        let Some((page, mask)) = Self::bit_of(key) else {
+            return self.rows.remove(key);
+        };
+        match self.page_bits(&page) & !mask {
             0 => self.bits.remove(page),
             bits => self.bits.insert(page, bits),
         }
@@ -106,16 +124,34 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         let rows = self.rows.range(keys.clone(), order).map(|(key, row)| (key, *row));
         let pages = self.bits.range(Self::page_of(*keys.start())..=*keys.end(), order);
         let rewards = pages.flat_map(move |(page, bits)| {
-            let set = (0..page_heights()).filter(|bit| *bits >> bit & 1 == 1);
-            let heights = set.map(|bit| Self::height_of(page) + u32::from(bit));
-            let heights = heights.filter(|it| keys.contains(&Self::with_height(page, *it)));
-            let mut coins = transactions.reward_coins(&heights.collect_vec());
+            let heights: Vec<u32> = (0..page_heights())
+                .filter(|bit| (*bits >> bit) & 1 == 1)
+                .map(|bit| Self::height_of(page) + u32::from(bit))
+                .filter(|height| keys.contains(&Self::with_height(page, *height)))
+                .collect();
+            let mut coins = transactions.reward_coins(&heights);
             if order == Order::Descending {
                 coins.reverse();
             }
-            coins.into_iter().map(move |row| (Self::with_height(page, row.parts().1.height), row))
+            coins.into_iter().map(move |row| {
+                let (_, coin) = row.parts();
+                (Self::with_height(page, coin.height), row)
+            })
         });
         order.merge(rows, rewards)
+    }
+
+    fn page_bits(&self, page: &[u8; N]) -> u128 {
+        self.bits.get(page).map_or(0, |bits| *bits)
+    }
+
+    /// Returns the page and the bit mask of a coin that is stored as a bit.
+    fn bit_of(key: [u8; N]) -> Option<([u8; N], u128)> {
+        if !key.ends_with(&[0; INDEXES_LEN]) {
+            return None;
+        }
+        let bit = Self::height_of(key) % u32::from(page_heights());
+        Some((Self::page_of(key), 1 << bit))
     }
 
     fn page_of(key: [u8; N]) -> [u8; N] {
@@ -123,11 +159,11 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
     }
 
     fn height_of(key: [u8; N]) -> u32 {
-        u32::from_be_bytes(std::array::from_fn(|byte| key[N - 12 + byte]))
+        u32::from_be_bytes(std::array::from_fn(|byte| key[Self::HEIGHT_START + byte]))
     }
 
     fn with_height(mut key: [u8; N], height: u32) -> [u8; N] {
-        key[N - 12..N - 8].copy_from_slice(&height.to_be_bytes());
+        key[Self::HEIGHT_START..N - INDEXES_LEN].copy_from_slice(&height.to_be_bytes());
         key
     }
 }
