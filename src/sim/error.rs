@@ -18,7 +18,7 @@ pub enum LabError {
     /// Another process has the database of one of the nodes open.
     #[error("a network is running in {} already (process {pid} is its node {number}); use another --datadir for a second network", .datadir.display())]
     NodeInUse { datadir: PathBuf, number: usize, pid: u32 },
-    /// The lab would have to replace a file that it cannot show to be its own.
+    /// The lab would have to replace a file that Quarry may not have written.
     #[error("{} was not written by Quarry, and the lab would replace it; check --datadir, or move the file", .0.display())]
     Foreign(PathBuf),
     /// The lab is not running.
@@ -48,7 +48,7 @@ pub enum LabError {
     /// Something did not happen in time.
     #[error("timed out waiting for {0}")]
     Timeout(String),
-    /// The links are restored, but the nodes that this names do not follow the others.
+    /// The links are restored, but some nodes do not follow the others. The text names them.
     #[error("{0}")]
     Apart(String),
     /// The lab is shutting down.
@@ -60,7 +60,7 @@ pub enum LabError {
     /// A file or process operation failed.
     #[error("cannot {action}: {source}")]
     Io { action: String, source: io::Error },
-    /// A node has rejected a payment, for the reason that this explains.
+    /// A node has rejected a payment. The text gives the reason.
     #[error("{0}")]
     Rejected(String),
     /// An RPC call to a node failed.

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The widest 95 % interval of a proportion that still tests a theory. Between these bounds, the
-/// limit is the proportion itself, which takes about 16 hits.
-const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
-/// The same for a mean or a rate, as a fraction of it. This takes about 100 block intervals.
+/// To test a theory, the 95 % interval of a proportion must be no wider than the proportion itself,
+/// which takes about 16 hits. That limit is clamped to these two bounds.
+const MIN_WIDTH_LIMIT: f64 = 0.01;
+const MAX_WIDTH_LIMIT: f64 = 0.2;
+/// The widest 95 % interval of a mean or a rate that still tests a theory, as a fraction of the
+/// estimate. This takes about 100 block intervals.
 const MAX_RELATIVE_WIDTH: f64 = 0.4;
 /// Fewer values or cycles than this can happen to be close together, and so look precise.
 const MIN_VALUES: u64 = 30;
@@ -16,7 +18,7 @@ const MIN_VALUES: u64 = 30;
 const BUCKETS_PER_E: f64 = 200.0;
 
 /// The smallest duration that a [`Histogram`] distinguishes, in seconds.
-const SMALLEST: f64 = 1e-6;
+const SMALLEST_DURATION: f64 = 1e-6;
 const SECONDS_PER_HOUR: f64 = 3_600.0;
 
 /// A confidence level.
@@ -45,7 +47,8 @@ impl Level {
             return *value;
         }
         // The Cornish-Fisher expansion is within 0.3 % from six degrees of freedom.
-        let (z, n) = (self.z(), degrees as f64);
+        let z = self.z();
+        let n = degrees as f64;
         z + (z.powi(3) + z) / (4.0 * n)
             + (5.0 * z.powi(5) + 16.0 * z.powi(3) + 3.0 * z) / (96.0 * n.powi(2))
             + (3.0 * z.powi(7) + 19.0 * z.powi(5) + 17.0 * z.powi(3) - 15.0 * z)
@@ -80,11 +83,12 @@ impl Moments {
 
     /// Half the width of the mean's interval, which needs two values.
     fn margin(&self, level: Level) -> Option<f64> {
+        if self.count < 2 {
+            return None;
+        }
         let n = self.count as f64;
-        (self.count > 1).then(|| {
-            let variance = (self.squares - self.sum * self.sum / n).max(0.0) / (n - 1.0);
-            level.t(self.count - 1) * (variance / n).sqrt()
-        })
+        let variance = (self.squares - self.sum * self.sum / n).max(0.0) / (n - 1.0);
+        Some(level.t(self.count - 1) * (variance / n).sqrt())
     }
 
     fn merge(&mut self, other: &Self) {
@@ -113,10 +117,20 @@ impl Flow {
     /// Half the width of Student's interval for the yield per second, by the ratio estimator. It is at
     /// least that of a single yield, so that a flow of 0 does not look certain.
     fn margin(&self, durations: &Moments, level: Level) -> Option<f64> {
-        let (n, rate) = (durations.count as f64, self.count as f64 / durations.sum);
+        if durations.count < 2 {
+            return None;
+        }
+        let n = durations.count as f64;
+        let rate = self.count as f64 / durations.sum;
         let squares = self.squares - 2.0 * rate * self.products + rate * rate * durations.squares;
         let error = (squares.max(1.0) * n / (n - 1.0)).sqrt() / durations.sum;
-        (durations.count > 1).then(|| level.t(durations.count - 1) * error)
+        Some(level.t(durations.count - 1) * error)
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.count += other.count;
+        self.squares += other.squares;
+        self.products += other.products;
     }
 }
 
@@ -143,18 +157,43 @@ pub(crate) fn ratio_margins(
     let sum = |term: &dyn Fn([f64; 2]) -> f64| -> f64 {
         parts.clone().map(|(part, times)| term(part) * times as f64).sum()
     };
-    let (n, total) = (sum(&|_| 1.0), sum(&|[_, y]| y));
+    let n = sum(&|_| 1.0);
     if n < 2.0 {
         return [f64::INFINITY; 2];
     }
-    let ratio = sum(&|[x, _]| x) / total;
-    let [squares, cubes] = [2, 3].map(|power| sum(&|[x, y]| (x - ratio * y).powi(power)));
+    let total = sum(&|[_, denominator]| denominator);
+    let ratio = sum(&|[numerator, _]| numerator) / total;
+
+    let residual = |[numerator, denominator]: [f64; 2]| numerator - ratio * denominator;
+    let [squares, cubes] = [2, 3].map(|power| sum(&|part| residual(part).powi(power)));
     if squares <= 0.0 {
         return [0.0; 2];
     }
-    let (t, error) = (level.t(n as u64 - 1), (squares * n / (n - 1.0)).sqrt() / total);
+
+    let t = level.t(n as u64 - 1);
+    let error = (squares * n / (n - 1.0)).sqrt() / total;
     let skew = cubes / (squares * squares.sqrt()) * (2.0 * level.z().powi(2) + 1.0) / 6.0;
     [(t - skew.min(0.0)) * error, (t + skew.max(0.0)) * error]
+}
+
+/// Wilson's score interval for a proportion `p` of `n` independent outcomes.
+fn wilson_interval(p: f64, n: f64, level: Level) -> [f64; 2] {
+    let z = level.z();
+    let scale = 1.0 + z * z / n;
+    let centre = (p + z * z / (2.0 * n)) / scale;
+    let spread = z * (p * (1.0 - p) / n + z * z / (4.0 * n * n)).sqrt() / scale;
+    [centre - spread, centre + spread]
+}
+
+/// The distances from a proportion to the ends of the interval that its cycles give. Both are 0
+/// without cycles.
+fn cycle_margins(cycles: &CycleCounts, level: Level) -> [f64; 2] {
+    if cycles.is_empty() {
+        return [0.0; 2];
+    }
+    let parts =
+        cycles.iter().map(|(&(hits, outcomes), &times)| ([hits as f64, outcomes as f64], times));
+    ratio_margins(parts, level)
 }
 
 /// The data behind one measured value. Samples of repeated runs can be merged.
@@ -229,7 +268,7 @@ impl Sample {
         (denominator > 0.0).then(|| numerator / denominator)
     }
 
-    /// Whether it counts so few events that their observed variation says little.
+    /// Whether the sample counts so few events that their observed variation says little.
     pub(crate) fn is_sparse(&self) -> bool {
         match self {
             Self::Proportion { hits, total, .. } => (total - hits).min(*hits) < MIN_VALUES,
@@ -254,26 +293,21 @@ impl Sample {
         squares.sum::<f64>().sqrt() / *total as f64
     }
 
-    /// For a proportion, the interval of its cycles. Without cycles, or with few hits, it is at least
-    /// Wilson's score interval. Student's interval for a mean, and the score interval for a rate.
+    /// The confidence interval, or `None` if the sample is too small to have one.
+    ///
+    /// A proportion has the interval of its cycles. Without cycles, or with few hits, that is widened
+    /// to Wilson's score interval. A mean has Student's interval, and a rate has the score interval.
     pub fn interval(&self, level: Level) -> Option<[f64; 2]> {
-        let (value, z) = (self.value()?, level.z());
+        let value = self.value()?;
         match self {
             Self::Proportion { total, cycles, .. } => {
-                let n = *total as f64;
-                let centre = (value + z * z / (2.0 * n)) / (1.0 + z * z / n);
-                let spread = z * (value * (1.0 - value) / n + z * z / (4.0 * n * n)).sqrt()
-                    / (1.0 + z * z / n);
-                let parts = cycles
-                    .iter()
-                    .map(|((hits, outcomes), times)| ([*hits as f64, *outcomes as f64], *times));
-                let [below, above] = match cycles.is_empty() {
-                    true => [0.0; 2],
-                    false => ratio_margins(parts, level),
-                };
-                let (mut low, mut high) = (value - below, value + above);
+                let [below, above] = cycle_margins(cycles, level);
+                let mut low = value - below;
+                let mut high = value + above;
                 if below == 0.0 || self.is_sparse() {
-                    (low, high) = (low.min(centre - spread), high.max(centre + spread));
+                    let [wilson_low, wilson_high] = wilson_interval(value, *total as f64, level);
+                    low = low.min(wilson_low);
+                    high = high.max(wilson_high);
                 }
                 Some([low.max(0.0), high.min(1.0)])
             }
@@ -286,6 +320,7 @@ impl Sample {
                 Some([(value - margin).max(0.0), value + margin])
             }
             Self::Rate { count, seconds } => {
+                let z = level.z();
                 let root = (*count as f64 + z * z / 4.0).sqrt();
                 Some([-z, z].map(|z| (root + z / 2.0).powi(2) / seconds))
             }
@@ -298,13 +333,13 @@ impl Sample {
         Some((low..=high).contains(&value))
     }
 
-    /// Whether its 95 % interval is missing, or so wide that very different theories would fit.
+    /// Whether the 95 % interval is missing, or so wide that very different theories would fit.
     pub(crate) fn is_imprecise(&self, interval: Option<[f64; 2]>) -> bool {
         let Some((value, [low, high])) = self.value().zip(interval) else {
             return true;
         };
         let limit = match self {
-            Self::Proportion { .. } => value.clamp(MAX_WIDTH[0], MAX_WIDTH[1]),
+            Self::Proportion { .. } => value.clamp(MIN_WIDTH_LIMIT, MAX_WIDTH_LIMIT),
             Self::Mean(moments) if moments.count < MIN_VALUES => return true,
             Self::PerHour { durations, .. } if durations.count < MIN_VALUES => return true,
             Self::Mean(_) | Self::Rate { .. } | Self::PerHour { .. } => MAX_RELATIVE_WIDTH * value,
@@ -318,10 +353,10 @@ impl Sample {
         let Self::Proportion { total, cycles, .. } = self else {
             return false;
         };
-        let longest = cycles.keys().map(|(_, outcomes)| *outcomes as u64).max();
-        longest.is_some_and(|longest| {
-            cycles.values().sum::<u64>() < MIN_VALUES || 2 * longest > *total
-        })
+        let Some(longest) = cycles.keys().map(|(_, outcomes)| *outcomes as u64).max() else {
+            return false;
+        };
+        cycles.values().sum::<u64>() < MIN_VALUES || 2 * longest > *total
     }
 
     /// Adds the sample of another run of the same measurement.
@@ -349,9 +384,7 @@ impl Sample {
                 Self::PerHour { flow, durations },
                 Self::PerHour { flow: more, durations: more_durations },
             ) => {
-                flow.count += more.count;
-                flow.squares += more.squares;
-                flow.products += more.products;
+                flow.merge(more);
                 durations.merge(more_durations);
             }
             _ => debug_assert!(false, "samples of different measurements"),
@@ -372,7 +405,7 @@ impl Histogram {
     }
 
     pub(crate) fn add_times(&mut self, seconds: f64, times: u64) {
-        let logarithm = libm::log(seconds.max(SMALLEST) / SMALLEST);
+        let logarithm = libm::log(seconds.max(SMALLEST_DURATION) / SMALLEST_DURATION);
         let bucket = usize::from((logarithm * BUCKETS_PER_E + 0.5) as u16);
         if bucket >= self.buckets.len() {
             self.buckets.resize(bucket + 1, 0);
@@ -388,24 +421,31 @@ impl Histogram {
 
     /// The mean, to the resolution of the buckets.
     pub(crate) fn mean(&self) -> Option<f64> {
-        let add = |(sum, before), (value, below)| (sum + value * (below - before), below);
-        (self.count > 0).then(|| self.cumulative().fold((0.0, 0.0), add).0)
+        if self.count == 0 {
+            return None;
+        }
+        let mut mean = 0.0;
+        let mut previous_fraction = 0.0;
+        for (value, fraction) in self.cumulative() {
+            mean += value * (fraction - previous_fraction);
+            previous_fraction = fraction;
+        }
+        Some(mean)
     }
 
     /// The value below which `fraction` of the values lie, or `None` if there are none.
     pub(crate) fn quantile(&self, fraction: f64) -> Option<f64> {
-        let mut steps = self.cumulative();
-        steps.find_map(|(value, below)| (below >= fraction).then_some(value))
+        let (value, _) = self.cumulative().find(|(_, below)| *below >= fraction)?;
+        Some(value)
     }
 
     /// Each distinct value, with the fraction of all values that do not exceed it.
     pub(crate) fn cumulative(&self) -> impl Iterator<Item = (f64, f64)> {
-        let buckets = (0_u32..).zip(&self.buckets);
-        let filled = buckets.filter(|(_, count)| **count > 0);
-        filled.scan(0, |seen, (bucket, count)| {
-            *seen += count;
-            let value = SMALLEST * libm::exp(f64::from(bucket) / BUCKETS_PER_E);
-            Some((value, *seen as f64 / self.count as f64))
+        let filled = (0_u32..).zip(&self.buckets).filter(|(_, count)| **count > 0);
+        filled.scan(0, |running_total, (bucket, count)| {
+            *running_total += count;
+            let value = SMALLEST_DURATION * libm::exp(f64::from(bucket) / BUCKETS_PER_E);
+            Some((value, *running_total as f64 / self.count as f64))
         })
     }
 }
