@@ -10,15 +10,17 @@ const MAX_LAG: f64 = 2.0;
 
 pub(super) struct Clock {
     pace: Pace,
-    /// A moment of real time, and the simulated time that was due then.
-    anchor: (Instant, f64),
+    /// The real time from which simulated time is measured.
+    anchor: Instant,
+    /// The simulated time that was due at `anchor`.
+    due_at_anchor: f64,
     has_lagged: bool,
 }
 
 impl Clock {
     /// Lets time pass from the simulated time `reached` at the real time `now`.
     pub(super) const fn new(pace: Pace, now: Instant, reached: f64) -> Self {
-        Self { pace, anchor: (now, reached), has_lagged: false }
+        Self { pace, anchor: now, due_at_anchor: reached, has_lagged: false }
     }
 
     pub(super) const fn pace(&self) -> Pace {
@@ -32,16 +34,18 @@ impl Clock {
 
     /// Returns the simulated time that is due, for a simulation that has `reached` a time.
     pub(super) fn due(&mut self, now: Instant, reached: f64) -> f64 {
-        let (Pace { speed, paused }, (since, base)) = (self.pace, self.anchor);
+        let Pace { speed, paused } = self.pace;
         if paused {
-            return base;
+            return self.due_at_anchor;
         }
-        let due = base + speed * now.duration_since(since).as_secs_f64();
-        let most = reached + speed * MAX_LAG;
-        if due > most {
-            (self.anchor, self.has_lagged) = ((now, most), true);
+        let due = self.due_at_anchor + speed * now.duration_since(self.anchor).as_secs_f64();
+        let limit = reached + speed * MAX_LAG;
+        if due > limit {
+            self.anchor = now;
+            self.due_at_anchor = limit;
+            self.has_lagged = true;
         }
-        due.min(most)
+        due.min(limit)
     }
 }
 

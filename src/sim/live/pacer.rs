@@ -38,15 +38,23 @@ pub(super) enum Request {
 struct Applied {
     outcome: Outcome,
     reply: Reply<Outcome>,
-    /// Until when it waits for the nodes to catch up, if it does.
+    /// Set if the response also waits for the nodes to sync.
     sync_deadline: Option<Instant>,
+}
+
+/// A `wait` action in progress.
+struct PendingWait {
+    wait: Wait,
+    started: Instant,
+    reply: Reply<Outcome>,
 }
 
 /// How the time until the next tick passes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Waiting {
+    /// The pacer blocks its thread.
     Block,
-    /// The caller lets it pass, when [`Backend::would_block`].
+    /// The pacer returns, and [`Backend::would_block`] makes its caller yield.
     Yield,
 }
 
@@ -64,8 +72,7 @@ pub(super) struct Pacer<'a> {
     /// The records that may still be logged before the next tick.
     budget: usize,
     applied: Vec<Applied>,
-    /// The `wait` actions in progress, each with the time of its start.
-    waits: Vec<(Wait, Instant, Reply<Outcome>)>,
+    waits: Vec<PendingWait>,
 }
 
 impl<'a> Pacer<'a> {
@@ -118,29 +125,40 @@ impl<'a> Pacer<'a> {
         }
         let now = Instant::now();
         self.publisher.tick(now, &self.simulator);
-        self.respond(now);
-        let timeout = self.next_tick.saturating_duration_since(now);
-        self.would_block = self.waiting == Waiting::Yield && !self.would_block;
+        self.respond_to_waits(now);
+        self.respond_to_applied(now);
+
         let request = match self.waiting {
-            Waiting::Block => self.requests.recv_timeout(timeout).ok(),
-            Waiting::Yield if self.would_block => return Ok(()),
-            Waiting::Yield => self.requests.try_recv().ok(),
-        };
-        match request {
-            Some(Request::Apply(action, reply)) => self.handle(&action, reply),
-            Some(Request::Details(query, reply)) => {
-                let shown = self.publisher.shown(&self.simulator);
-                let _ = reply.send(self.simulator.details(&query, shown.into_iter()));
+            Waiting::Block => {
+                let timeout = self.next_tick.saturating_duration_since(now);
+                self.requests.recv_timeout(timeout).ok()
             }
-            None => {}
+            Waiting::Yield => {
+                // One call makes the caller yield, and the next call finishes the tick.
+                self.would_block = !self.would_block;
+                if self.would_block {
+                    return Ok(());
+                }
+                self.requests.try_recv().ok()
+            }
+        };
+        if let Some(request) = request {
+            self.handle_request(request);
         }
-        let (now, reached) = (Instant::now(), self.simulator.now());
+        self.renew_limits();
+        Ok(())
+    }
+
+    /// Sets how far the simulator may run, and how many records it may log, before the next tick.
+    fn renew_limits(&mut self) {
+        let now = Instant::now();
         if now >= self.next_tick {
             self.next_tick = now + TICK;
             self.budget = MAX_BURST.min(self.budget + RECORDS_PER_TICK);
         }
+
         let had_lagged = self.clock.has_lagged();
-        self.due = self.clock.due(now, reached);
+        self.due = self.clock.due(now, self.simulator.now());
         if self.clock.has_lagged() && !had_lagged {
             let speed = self.clock.pace().speed;
             let text = format!(
@@ -149,44 +167,57 @@ impl<'a> Pacer<'a> {
             );
             self.note(Level::Info, text);
         }
-        Ok(())
     }
 
-    /// Applies an action of the user's.
-    fn handle(&mut self, action: &Action, reply: Reply<Outcome>) {
+    fn handle_request(&mut self, request: Request) {
+        match request {
+            Request::Apply(action, reply) => self.handle_action(&action, reply),
+            Request::Details(query, reply) => {
+                let shown = self.publisher.shown(&self.simulator);
+                let _ = reply.send(self.simulator.details(&query, shown.into_iter()));
+            }
+        }
+    }
+
+    /// Applies an action from the audience. Unless it fails, a later tick responds.
+    fn handle_action(&mut self, action: &Action, reply: Reply<Outcome>) {
         let result = match *action {
             Action::Speed { speed, paused } => Ok(self.set_pace(speed, paused)),
-            Action::Wait(wait) => return self.waits.push((wait, Instant::now(), reply)),
+            Action::Wait(wait) => {
+                self.waits.push(PendingWait { wait, started: Instant::now(), reply });
+                return;
+            }
             _ => self.observe(action, |simulator| simulator.apply(action)),
         };
         let outcome = match result {
             Ok(outcome) => outcome,
-            Err(error) => return drop(reply.send(Err(error))),
+            Err(error) => {
+                let _ = reply.send(Err(error));
+                return;
+            }
         };
-        let waits = matches!(action, Action::Heal { .. } | Action::Add {} | Action::Start { .. });
-        if waits {
+
+        let mut sync_deadline = None;
+        if matches!(action, Action::Heal { .. } | Action::Add {} | Action::Start { .. }) {
             self.simulator.begin_catch_up();
+            sync_deadline = Some(Instant::now() + SYNC_TIMEOUT);
         }
-        self.applied.push(Applied {
-            outcome,
-            reply,
-            sync_deadline: waits.then(|| Instant::now() + SYNC_TIMEOUT),
-        });
+        self.applied.push(Applied { outcome, reply, sync_deadline });
     }
 
     /// Calls `apply`, and makes sure that the nodes that `action` concerns are shown.
     fn observe<T>(&mut self, action: &Action, apply: impl FnOnce(&mut Simulator) -> T) -> T {
-        let nodes = self.simulator.desired().names.len();
-        self.publisher.before(action, &self.simulator);
+        let old_node_count = self.simulator.desired().names.len();
+        self.publisher.before_action(action, &self.simulator);
         let result = apply(&mut self.simulator);
-        self.publisher.after(nodes, &self.simulator);
+        self.publisher.after_action(old_node_count, &self.simulator);
         result
     }
 
     fn set_pace(&mut self, speed: Option<Speed>, paused: Option<bool>) -> Outcome {
         let old = self.clock.pace();
         let pace = Pace {
-            speed: speed.map_or(old.speed, |speed| speed.0),
+            speed: speed.map_or(old.speed, |Speed(speed)| speed),
             paused: paused.unwrap_or(old.paused),
         };
         if pace != old {
@@ -196,23 +227,31 @@ impl<'a> Pacer<'a> {
         Outcome::done(pace.to_string())
     }
 
-    fn respond(&mut self, now: Instant) {
-        self.waits.retain(|(wait, begin, reply)| {
+    /// Responds to each `wait` action whose nodes agree, or that has timed out.
+    fn respond_to_waits(&mut self, now: Instant) {
+        self.waits.retain(|PendingWait { wait, started, reply }| {
             let result = match self.simulator.obstacle(*wait) {
                 None => Ok(Outcome::done(AGREED)),
-                Some(_) if now.duration_since(*begin) < wait.timeout() => return true,
+                Some(_) if now.duration_since(*started) < wait.timeout() => return true,
                 Some(obstacle) => Err(wait.timed_out(&obstacle)),
             };
             let _ = reply.send(result);
             false
         });
-        let (has_caught_up, pace) = (self.simulator.has_caught_up(), self.clock.pace());
+    }
+
+    /// Responds to each applied action that no longer waits for the nodes to sync.
+    fn respond_to_applied(&mut self, now: Instant) {
+        let has_caught_up = self.simulator.has_caught_up();
+        let is_paused = self.clock.pace().paused;
         let is_done = |applied: &mut Applied| {
-            has_caught_up || pace.paused || applied.sync_deadline.is_none_or(|at| at <= now)
+            has_caught_up
+                || is_paused
+                || applied.sync_deadline.is_none_or(|deadline| deadline <= now)
         };
         for mut applied in self.applied.extract_if(.., is_done) {
             if applied.sync_deadline.is_some() && !has_caught_up {
-                applied.outcome.done += if pace.paused {
+                applied.outcome.done += if is_paused {
                     "; the nodes will catch up when time runs again"
                 } else {
                     "; the nodes are still catching up"
@@ -230,15 +269,18 @@ impl Backend for Pacer<'_> {
     }
 
     fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
+        // An update that is ready needs no time to pass.
         let ready = self.advance(f64::NEG_INFINITY)?;
         if !matches!(ready, Update::Idle) || deadline <= self.now() {
             return Ok(ready);
         }
-        self.budget = self.budget.saturating_sub(self.publisher.take_count());
+
+        self.budget = self.budget.saturating_sub(self.publisher.take_record_count());
         if self.now() >= self.due || self.budget == 0 || Instant::now() >= self.next_tick {
             self.tick()?;
         }
-        let limit = if self.budget == 0 || self.would_block { 0.0 } else { self.due };
+        let may_advance = self.budget > 0 && !self.would_block;
+        let limit = if may_advance { self.due } else { 0.0 };
         self.advance(deadline.min(limit))
     }
 
@@ -248,7 +290,9 @@ impl Backend for Pacer<'_> {
 
     fn begin(&mut self, operation: Operation) {
         match operation.clone() {
-            Operation::Apply(action) => self.observe(&action, |own| own.begin(operation)),
+            Operation::Apply(action) => {
+                self.observe(&action, |simulator| simulator.begin(operation))
+            }
             Operation::Settle => self.simulator.begin(operation),
         }
     }

@@ -26,12 +26,12 @@ pub(super) struct Publisher<'a> {
     /// `None` if all nodes are shown.
     sample: Option<Sample>,
     pace: Pace,
-    census: Option<Census>,
+    last_census: Option<Census>,
     next_census: Instant,
     /// A lesson's latest report, and when it will be logged unless a caption replaces it.
-    report: Option<(Instant, Event)>,
-    /// The records since the last call of [`Self::take_count`].
-    count: usize,
+    delayed_report: Option<(Instant, Event)>,
+    /// The number of records since the last call of [`Self::take_record_count`].
+    record_count: usize,
 }
 
 impl<'a> Publisher<'a> {
@@ -46,69 +46,73 @@ impl<'a> Publisher<'a> {
             groups,
             sample,
             pace,
-            census: None,
+            last_census: None,
             next_census: Instant::now(),
-            report: None,
-            count: 0,
+            delayed_report: None,
+            record_count: 0,
         }
     }
 
     /// Returns the number of records that were logged since the last call.
-    pub(super) fn take_count(&mut self) -> usize {
-        take(&mut self.count)
+    pub(super) fn take_record_count(&mut self) -> usize {
+        take(&mut self.record_count)
     }
 
     /// The numbers of the nodes that the log describes.
     pub(super) fn shown(&self, simulator: &Simulator) -> Vec<usize> {
         match &self.sample {
-            Some(sample) => Vec::from_iter(sample.nodes().iter().copied()),
-            None => Vec::from_iter(1..=simulator.desired().names.len()),
+            Some(sample) => sample.nodes().iter().copied().collect(),
+            None => (1..=simulator.desired().names.len()).collect(),
         }
     }
 
-    pub(super) fn push(&mut self, t: f64, event: Event) {
-        self.count += 1;
-        self.log.set_time(t);
-        self.log.push_at(t, event);
+    fn push(&mut self, time: f64, event: Event) {
+        self.record_count += 1;
+        self.log.set_time(time);
+        self.log.push_at(time, event);
     }
 
-    pub(super) fn set_pace(&mut self, t: f64, pace: Pace) {
+    pub(super) fn set_pace(&mut self, time: f64, pace: Pace) {
         self.pace = pace;
-        self.push(t, Event::Speed(pace));
+        self.push(time, Event::Speed(pace));
     }
 
     /// Logs a record of the simulator, if it is shown.
     pub(super) fn publish(&mut self, record: &Record, simulator: &Simulator) {
-        if (self.sample.as_ref()).is_some_and(|sample| !sample.shows(&record.event)) {
+        if self.sample.as_ref().is_some_and(|sample| !sample.shows(&record.event)) {
             return;
         }
-        let (t, mut event) = (record.t, record.event.clone());
+        let time = record.t;
+        let mut event = record.event.clone();
         match &mut event {
             // A page tells one lab from the next by this time.
             Event::Lab { started_at, .. } => {
                 *started_at = self.log.started_at();
-                self.push(t, event);
-                self.set_pace(t, self.pace);
-                return self.take_census(simulator);
+                self.push(time, event);
+                self.set_pace(time, self.pace);
+                self.take_census(simulator);
+                return;
             }
             Event::Caption {
                 status: Some(LessonStatus::Pending | LessonStatus::Differs), ..
             } if self.pace.speed > 1.0 => {
-                let due = self.report.take().map(|(due, _)| due);
-                let due = due.unwrap_or_else(|| Instant::now() + REPORT_DELAY);
-                self.report = Some((due, event));
+                let due = match self.delayed_report.take() {
+                    Some((due, _)) => due,
+                    None => Instant::now() + REPORT_DELAY,
+                };
+                self.delayed_report = Some((due, event));
                 return;
             }
-            Event::Caption { .. } => self.report = None,
+            Event::Caption { .. } => self.delayed_report = None,
             _ => {}
         }
-        self.push(t, event);
+        self.push(time, event);
     }
 
     /// Logs what is due by the real time `now`.
     pub(super) fn tick(&mut self, now: Instant, simulator: &Simulator) {
         self.log.set_time(simulator.now());
-        if let Some((_, event)) = self.report.take_if(|(due, _)| *due <= now) {
+        if let Some((_, event)) = self.delayed_report.take_if(|(due, _)| *due <= now) {
             self.push(simulator.now(), event);
         }
         if now >= self.next_census {
@@ -119,15 +123,18 @@ impl<'a> Publisher<'a> {
     /// Logs a census if only a sample is shown, and the counts have changed.
     pub(super) fn take_census(&mut self, simulator: &Simulator) {
         self.next_census = Instant::now() + CENSUS_INTERVAL;
-        let census = (self.sample.as_ref()).map(|_| simulator.census(self.groups));
-        if let Some(census) = census.filter(|census| self.census.as_ref() != Some(census)) {
-            self.census = Some(census.clone());
+        if self.sample.is_none() {
+            return;
+        }
+        let census = simulator.census(self.groups);
+        if self.last_census.as_ref() != Some(&census) {
+            self.last_census = Some(census.clone());
             self.push(simulator.now(), Event::Census(Box::new(census)));
         }
     }
 
     /// Adds the nodes that an action names to the sample.
-    pub(super) fn before(&mut self, action: &Action, simulator: &Simulator) {
+    pub(super) fn before_action(&mut self, action: &Action, simulator: &Simulator) {
         // The action itself reports an unknown node.
         let resolve = |node| simulator.desired().resolve(node).ok();
         for node in subjects(action).into_iter().filter_map(resolve) {
@@ -136,12 +143,12 @@ impl<'a> Publisher<'a> {
     }
 
     /// Adds a new node to the sample, and one node of each side of a partition that has none in it.
-    /// `nodes` is the number of nodes before the action.
-    pub(super) fn after(&mut self, nodes: usize, simulator: &Simulator) {
-        let (Some(sample), desired) = (&mut self.sample, simulator.desired()) else {
+    pub(super) fn after_action(&mut self, old_node_count: usize, simulator: &Simulator) {
+        let Some(sample) = &mut self.sample else {
             return;
         };
-        if desired.names.len() > nodes {
+        let desired = simulator.desired();
+        if desired.names.len() > old_node_count {
             // The simulator's own records of this node are about to follow.
             sample.add(desired.names.len());
         }
@@ -150,6 +157,7 @@ impl<'a> Publisher<'a> {
         }
     }
 
+    /// Adds a node to the sample if there is space for it, and then logs the node's state.
     fn reveal(&mut self, node: usize, simulator: &Simulator) {
         if let Some(sample) = &mut self.sample
             && sample.add(node)

@@ -16,7 +16,7 @@ pub fn log_results(log: &Log, scenario: &Scenario, played: &Played) {
         log.note(Level::Warning, format!("assertion failed: {check}"));
     }
     let analysis = Analysis::new(scenario, &played.seen);
-    if let Some(result) = analysis.headline().filter(|found| found.theory.is_some()) {
+    if let Some(result) = analysis.headline().filter(|result| result.theory.is_some()) {
         log.note(Level::Info, result.to_string());
     }
     if scenario.has_end() {

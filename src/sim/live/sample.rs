@@ -9,8 +9,8 @@ use crate::model::names::default_name;
 use crate::model::values::NodeRef;
 use crate::simulator::Simulator;
 
-/// The nodes that are spread evenly over the numbers. With one peer each, they leave a little room
-/// below the 16 nodes that the page's graph can label.
+/// The number of sampled nodes that are spread evenly over the node numbers. With one peer each, they
+/// stay a little below the 16 nodes that the page's graph can label.
 const SPREAD: usize = 6;
 
 pub(super) struct Sample {
@@ -28,21 +28,24 @@ impl Sample {
         if count <= MAX_LISTED_NODES {
             return None;
         }
+
         let spread = (0..SPREAD).map(|step| 1 + step * (count - 1) / (SPREAD - 1));
-        // Without these, a sample of a sparse network would have no links.
+        // Without a peer of each, a sample of a sparse network would have no links.
         let peers = (0..).zip(spread.clone()).filter_map(|(turn, node)| {
             let mut peers = simulator.peers(node);
             // Low and high numbers in turn keep the halves of a cut about equal.
             if turn % 2 == 0 { peers.last() } else { peers.next() }
         });
-        let groups = config.groups.iter().map(|group| &group.nodes);
+        // The nodes outside any group to which the scenario gives a name.
         let named = (1..=count).filter(|node| {
             config.group_of(*node).is_none() && config.nodes[node - 1].name != default_name(*node)
         });
-        let ends = groups.flat_map(|nodes| [*nodes.start(), *nodes.end()]);
-        let mut sample =
-            Self { nodes: attackers.iter().copied().take(MAX_LISTED_NODES / 2).collect() };
-        for node in spread.chain(named).chain(ends).chain(peers) {
+        let group_ends =
+            config.groups.iter().flat_map(|group| [*group.nodes.start(), *group.nodes.end()]);
+
+        let nodes = attackers.iter().copied().take(MAX_LISTED_NODES / 2).collect();
+        let mut sample = Self { nodes };
+        for node in spread.chain(named).chain(group_ends).chain(peers) {
             sample.add(node);
         }
         Some(sample)
@@ -52,7 +55,7 @@ impl Sample {
         &self.nodes
     }
 
-    /// Returns true if the node is new, and there was room for it.
+    /// Returns true if the node is new, and the sample was not full.
     pub(super) fn add(&mut self, node: usize) -> bool {
         self.nodes.len() < MAX_LISTED_NODES && self.nodes.insert(node)
     }
@@ -74,9 +77,11 @@ impl Sample {
 
     /// Returns a node of each side of a partition that the sample misses.
     pub(super) fn missed_sides(&self, sides: &[Vec<usize>]) -> Vec<usize> {
-        let is_missed = |side: &&Vec<usize>| !side.iter().any(|node| self.nodes.contains(node));
-        let missed = sides.iter().filter(is_missed);
-        missed.filter_map(|side| side.first().copied()).collect()
+        sides
+            .iter()
+            .filter(|side| !side.iter().any(|node| self.nodes.contains(node)))
+            .filter_map(|side| side.first().copied())
+            .collect()
     }
 }
 

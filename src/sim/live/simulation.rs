@@ -35,28 +35,21 @@ pub type Response<T> = Receiver<Result<T, LabError>>;
 
 pub struct Simulation {
     config: LabConfig,
-    /// The speed at the start.
-    speed: f64,
+    initial_speed: f64,
     log: Log,
     stop: CancellationToken,
-    /// The dashboard and the keyboard limit how many requests can wait.
+    /// The channel needs no bound, because the dashboard and the keyboard limit their requests.
     requests: Sender<Request>,
-    /// Until [`Self::run`] takes it.
+    /// The receiver of `requests`, until [`Self::run`] takes it.
     inbox: Mutex<Option<Receiver<Request>>>,
 }
 
 impl Simulation {
-    /// Returns the simulation that follows this one, at the present speed.
-    pub fn successor(&self, config: LabConfig, stop: CancellationToken) -> Self {
-        let speed = self.log.observed(|observed| self.pace(observed).speed);
-        Self::new(config, speed, stop)
-    }
-
     pub fn new(config: LabConfig, speed: f64, stop: CancellationToken) -> Self {
         let (requests, inbox) = channel();
         Self {
             config,
-            speed,
+            initial_speed: speed,
             log: Log::in_simulated_time(),
             stop,
             requests,
@@ -64,9 +57,14 @@ impl Simulation {
         }
     }
 
+    /// Returns the simulation that follows this one, at the present speed.
+    pub fn successor(&self, config: LabConfig, stop: CancellationToken) -> Self {
+        let speed = self.log.observed(|observed| self.pace(observed).speed);
+        Self::new(config, speed, stop)
+    }
+
     fn pace(&self, observed: &ObservedState) -> Pace {
-        let (speed, paused) = (self.speed, false);
-        observed.pace.unwrap_or(Pace { speed, paused })
+        observed.pace.unwrap_or(Pace { speed: self.initial_speed, paused: false })
     }
 
     /// Plays the scenario if there is one, and then runs the network until the lab stops.
@@ -74,7 +72,8 @@ impl Simulation {
         complete(self.drive(scenario, next, Waiting::Block))
     }
 
-    /// The same without blocking. It must be polled about every 20 ms, and after each request.
+    /// Like [`Self::run`], but never blocks. The future must be polled about every 20 ms, and after
+    /// each request.
     pub async fn run_yielding(
         &self,
         scenario: &Scenario,
@@ -106,6 +105,7 @@ impl Simulation {
         let pace = self.log.observed(|observed| self.pace(observed));
         let publisher = Publisher::new(&self.log, &self.config.groups, sample, pace);
         let mut pacer = Pacer::new(simulator, publisher, pace, inbox, &self.stop, waiting);
+
         if let Some(scenario) = scenario {
             let played = play_yielding(scenario, &mut pacer, Mode::Audience(next)).await;
             log_results(&self.log, scenario, &played);
@@ -168,8 +168,11 @@ impl LiveNetwork for Simulation {
         self.log.observed(|observed| {
             let Pace { speed, paused } = self.pace(observed);
             // The nodes outside a sample have had no record.
-            let nodes = (1..).zip(&observed.nodes);
-            let nodes = nodes.filter(|(_, node)| node.state != NodeState::Starting);
+            let nodes = (1..)
+                .zip(&observed.nodes)
+                .filter(|(_, node)| node.state != NodeState::Starting)
+                .map(|(number, node)| NodeStatus::new(number, node, &observed.shares))
+                .collect();
             Status {
                 dashboard: dashboard.to_owned(),
                 ready: observed.started,
@@ -179,9 +182,7 @@ impl LiveNetwork for Simulation {
                 mining: observed.mining,
                 traffic: observed.traffic,
                 partition: observed.groups.clone(),
-                nodes: Vec::from_iter(
-                    nodes.map(|(number, node)| NodeStatus::new(number, node, &observed.shares)),
-                ),
+                nodes,
                 simulation: Some(SimulationStatus {
                     time: self.log.now(),
                     speed,
