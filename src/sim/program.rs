@@ -1,4 +1,5 @@
-//! Runs a strategy that is a program of the user's: one JSON line to it, and one back, per event.
+//! Runs an external program as a mining strategy. For each event, the program reads one line of
+//! JSON and responds with one line.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
@@ -14,59 +15,62 @@ use serde::Deserialize;
 
 use super::error::LabError;
 use super::model::config::BackendKind;
-use super::scenario::strategy::{Choice, Clock, Program, Seat, Session, Situation};
+use super::scenario::strategy::{Choice, Clock, NodeInfo, Program, Session, Situation};
 
-/// Maximum length of an answer, in bytes.
-const MAX_LINE: u64 = 64 << 10;
-/// The characters of a bad answer that an error repeats.
-const SHOWN: usize = 80;
+/// Maximum length of a response.
+const MAX_LINE_BYTES: u64 = 64 << 10;
+/// Maximum length of the part of a bad response that an error quotes.
+const MAX_QUOTED_CHARS: usize = 80;
 /// Interval at which a wait checks whether the user has stopped the run, or the program has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Clone)]
 pub struct ShellCommand {
     pub command: String,
-    /// How long the program may take for an answer, and to exit after the end of its input.
+    /// How long the program may take to respond, and to exit after the end of its input.
     pub timeout: Duration,
 }
 
-/// An answer may have further keys, which are the program's own business.
+/// One line of the program's output. Any other keys are ignored.
 #[derive(Deserialize)]
-struct Answer {
+struct Response {
     r#do: Choice,
 }
 
-struct Running {
+struct RunningProgram {
     child: Child,
     /// The start of each error message.
     subject: String,
     timeout: Duration,
     /// `None` once the program's input is closed.
     events: Option<Sender<String>>,
-    /// The program's lines. The channel closes with either of its pipes.
-    answers: Receiver<Vec<u8>>,
-    /// Whether it gets no time to exit by itself.
+    /// The program's output, line by line. The channel closes when either pipe does.
+    responses: Receiver<Vec<u8>>,
+    /// A program that has failed is killed at once, without time to exit by itself.
     has_failed: bool,
 }
 
-/// Writes each event and reads its answer. A program can block either, so this has a thread.
+/// Writes each event and reads its response. The program can block both, so this runs on a thread
+/// of its own.
 fn exchange(
     mut input: ChildStdin,
     output: ChildStdout,
     events: &Receiver<String>,
-    answers: &Sender<Vec<u8>>,
+    responses: &Sender<Vec<u8>>,
 ) {
     let mut output = BufReader::new(output);
     for event in events {
+        if input.write_all(event.as_bytes()).is_err() {
+            return;
+        }
         let mut line = Vec::new();
-        let is_written = input.write_all(event.as_bytes()).is_ok();
-        let mut read = || (&mut output).take(MAX_LINE).read_until(b'\n', &mut line);
-        if !is_written || !matches!(read(), Ok(1..)) || answers.send(line).is_err() {
+        let length = output.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
+        if !matches!(length, Ok(1..)) || responses.send(line).is_err() {
             return;
         }
     }
     drop(input);
-    // What the program prints after its last answer must not block it or break its pipe.
+    // What the program prints after its last response must not block it or break its pipe.
     let _ = std::io::copy(&mut output, &mut std::io::sink());
 }
 
@@ -75,18 +79,18 @@ impl Program for ShellCommand {
         &self.command
     }
 
-    fn start(&self, seat: &Seat) -> Result<Box<dyn Session>, LabError> {
-        let backend = match seat.backend {
+    fn start(&self, node: &NodeInfo) -> Result<Box<dyn Session>, LabError> {
+        let backend = match node.backend {
             BackendKind::Nodes => "nodes",
             BackendKind::Simulator => "simulator",
         };
-        let gamma = seat.gamma.map(|gamma| gamma.to_string());
+        let gamma = node.gamma.map(|gamma| gamma.to_string());
         let mut child = Command::new("/bin/sh")
             .args(["-c", &self.command])
-            .env("QUARRY_STRATEGY_NODE", &seat.name)
-            .env("QUARRY_STRATEGY_SHARE", seat.share.to_string())
+            .env("QUARRY_STRATEGY_NODE", &node.name)
+            .env("QUARRY_STRATEGY_SHARE", node.share.to_string())
             .env("QUARRY_STRATEGY_GAMMA", gamma.unwrap_or_default())
-            .env("QUARRY_STRATEGY_SEED", seat.seed.to_string())
+            .env("QUARRY_STRATEGY_SEED", node.seed.to_string())
             .env("QUARRY_STRATEGY_BACKEND", backend)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -94,56 +98,59 @@ impl Program for ShellCommand {
             .process_group(0)
             .spawn()
             .map_err(LabError::io("start a strategy's program"))?;
-        let pipes = child.stdin.take().zip(child.stdout.take());
-        let (input, output) = pipes.expect("both are piped");
-        let ((events, to_write), (read, answers)) = (channel(), channel());
-        let running = Running {
+        let input = child.stdin.take().expect("stdin is piped");
+        let output = child.stdout.take().expect("stdout is piped");
+
+        let (event_sender, event_receiver) = channel();
+        let (response_sender, response_receiver) = channel();
+        let command = escape_controls(&self.command);
+        let running = RunningProgram {
             child,
-            subject: format!(
-                "the strategy of {} (`{}`)",
-                seat.name,
-                escape_controls(&self.command)
-            ),
+            subject: format!("the strategy of {} (`{command}`)", node.name),
             timeout: self.timeout,
-            events: Some(events),
-            answers,
+            events: Some(event_sender),
+            responses: response_receiver,
             has_failed: false,
         };
-        let thread = thread::Builder::new().name("strategy".to_owned());
-        let spawned = thread.spawn(move || exchange(input, output, &to_write, &read));
-        spawned.map_err(LabError::io("start a thread"))?;
+        thread::Builder::new()
+            .name("strategy".to_owned())
+            .spawn(move || exchange(input, output, &event_receiver, &response_sender))
+            .map_err(LabError::io("start a thread"))?;
         Ok(Box::new(running))
     }
 }
 
-impl Running {
-    /// Kills the program and its children, after it has exited or `grace` has passed. Returns how it
-    /// had ended by itself.
+impl RunningProgram {
+    /// Closes the program's input, waits up to `grace` for it to exit, and kills its process group.
+    /// Returns the exit status if the program exited by itself.
     fn end(&mut self, grace: Duration) -> Option<String> {
         self.events.take()?;
-        let (begin, pid) = (Instant::now(), Pid::from_child(&self.child));
+        let start = Instant::now();
+        let pid = Pid::from_child(&self.child);
         // Until the child is reaped, no other process group can get its number.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let is_running = || matches!(waitid(WaitId::Pid(pid), options), Ok(None));
-        while is_running() && begin.elapsed() < grace {
+        while is_running() && start.elapsed() < grace {
             sleep(POLL_INTERVAL);
         }
         let has_exited = !is_running();
+
         // The group is empty if the program has exited and had no children.
         let _ = kill_process_group(pid, Signal::KILL);
-        let status = self.child.wait().ok().filter(|_| has_exited)?;
-        Some(status.to_string())
+        let status = self.child.wait().ok()?;
+        has_exited.then(|| status.to_string())
     }
 
-    /// Returns the answer to an event, or the rest of a sentence that says why there is none.
-    fn ask(&mut self, event: &str, clock: Clock<'_>) -> Result<Option<Vec<u8>>, String> {
+    /// Sends an event and returns the response, or `None` if the user stops the run first. An error
+    /// is the rest of a sentence that starts with [`Self::subject`].
+    fn request(&mut self, event: &str, clock: Clock<'_>) -> Result<Option<Vec<u8>>, String> {
         if let Some(events) = &self.events {
             // If the thread has ended, the other channel shows that too.
             let _ = events.send(format!("{event}\n"));
         }
-        let begin = Instant::now();
-        while begin.elapsed() < self.timeout {
-            match self.answers.recv_timeout(POLL_INTERVAL) {
+        let start = Instant::now();
+        while start.elapsed() < self.timeout {
+            match self.responses.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => return Ok(Some(line)),
                 Err(RecvTimeoutError::Timeout) if (clock.is_stopping)() => return Ok(None),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -161,21 +168,25 @@ impl Running {
             format_duration(self.timeout)
         ))
     }
+
+    fn error(&self, reason: &str) -> LabError {
+        LabError::invalid(format!("{} {reason}", self.subject))
+    }
 }
 
-/// Reads an answer, or returns the rest of a sentence that says what is wrong with it.
-fn parse(line: &[u8], now: Situation, event: &str) -> Result<Choice, String> {
+/// Parses a response, or returns the rest of a sentence that says what is wrong with it.
+fn parse(line: &[u8], situation: Situation, event: &str) -> Result<Choice, String> {
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
-    let Ok(Answer { r#do: choice }) = serde_json::from_slice(line) else {
+    let Ok(Response { r#do: choice }) = serde_json::from_slice(line) else {
         let text = String::from_utf8_lossy(line);
-        let text = truncate(text.trim(), SHOWN);
+        let text = truncate(text.trim(), MAX_QUOTED_CHARS);
         return Err(format!(
             "answered `{}` to {event}; expected one line such as {{\"do\":\"wait\"}}, with wait, \
              adopt, match or override; other output belongs on standard error",
             escape_controls(text)
         ));
     };
-    match now.forbids(choice) {
+    match situation.forbids(choice) {
         Some(need) => Err(format!(
             "answered \"{choice}\" to {event}, which is impossible: that move needs {need}"
         )),
@@ -183,27 +194,30 @@ fn parse(line: &[u8], now: Situation, event: &str) -> Result<Choice, String> {
     }
 }
 
-impl Session for Running {
-    fn choose(&mut self, now: Situation, clock: Clock<'_>) -> Result<Choice, LabError> {
+impl Session for RunningProgram {
+    fn choose(&mut self, situation: Situation, clock: Clock<'_>) -> Result<Choice, LabError> {
         let event = format!(
             r#"{{"event":"{}","private":{},"public":{},"lead":{},"tie":{},"time":{:.6}}}"#,
-            now.event,
-            now.private,
-            now.public,
-            now.lead(),
-            now.tie,
+            situation.event,
+            situation.private,
+            situation.public,
+            situation.lead(),
+            situation.tie,
             clock.time
         );
-        let answer = self.ask(&event, clock);
-        let choice = answer.and_then(|line| line.map(|line| parse(&line, now, &event)).transpose());
-        self.has_failed = !matches!(choice, Ok(Some(_)));
-        let choice = choice.map_err(|fault| LabError::invalid(format!("{} {fault}", self.subject)));
-        choice?.ok_or(LabError::Stopping)
+        let choice = match self.request(&event, clock) {
+            Ok(Some(line)) => parse(&line, situation, &event).map_err(|reason| self.error(&reason)),
+            Ok(None) => Err(LabError::Stopping),
+            Err(reason) => Err(self.error(&reason)),
+        };
+        self.has_failed = choice.is_err();
+        choice
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningProgram {
     fn drop(&mut self) {
-        self.end(if self.has_failed { Duration::ZERO } else { self.timeout });
+        let grace = if self.has_failed { Duration::ZERO } else { self.timeout };
+        self.end(grace);
     }
 }

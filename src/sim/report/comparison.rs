@@ -245,7 +245,7 @@ pub(super) fn selfish(
     let replayed = tally.ideal_selfish.revenue(gamma.unwrap_or(0.0));
     let own = seen.node(node).map_or(0, |node| node.found);
     let natural = Sample::proportion(contests.late_honest, seen.found - own).value();
-    let late = Sample::proportion(contests.late_own, own).value();
+    let late = Sample::proportion(contests.late_selfish, own).value();
     let percent = |value| Unit::Fraction.format(value);
     let ties = format!(
         "Ties in which honest miners built on the selfish block, γ ({} of {})",

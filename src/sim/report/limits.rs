@@ -7,7 +7,7 @@ use super::warnings::has_limited_link;
 use crate::model::action::Action;
 use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, Model, Relay, SAMPLED_ARRIVALS};
-use crate::scenario::observations::Observations;
+use crate::scenario::observations::{BlockSize, Observations};
 use crate::scenario::{Effect, Scenario};
 
 /// A real node relays a larger block in compact form.
@@ -73,7 +73,7 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
     let (config, model) = (&scenario.config, &scenario.config.model);
     let is_simulated = config.backend == BackendKind::Simulator;
     let has_bandwidth = has_limited_link(scenario) || !model.bandwidths.is_empty();
-    let (size, transactions) = seen.largest.unwrap_or_default();
+    let BlockSize { bytes: size, transactions } = seen.largest.unwrap_or_default();
     let hop = Model::default().hop;
     let is_near =
         seen.arrival_delays.quantile(0.5).is_some_and(|delay| delay < 5.0 * hop.as_secs_f64());

@@ -74,7 +74,7 @@ impl Totals {
             deepest_reorg: seen.reorgs.deepest,
             median_delay: seen.arrival_delays.quantile(0.5),
             p95_delay: seen.arrival_delays.quantile(0.95),
-            largest_block: seen.largest.map(|(size, _)| size),
+            largest_block: seen.largest.map(|size| size.bytes),
             difficulty: seen.tip_difficulty(),
             reorg_depths: reorgs.map(|_| seen.reorg_depths.clone()).unwrap_or_default(),
             mean_delay: seen.arrival_delays.mean(),

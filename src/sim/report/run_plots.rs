@@ -82,7 +82,8 @@ pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
     let mut before = [0; 2];
     let (unit, x_label) = time_axis(tally);
     let mut lines = [(); 2].map(|()| vec![(seen.started.unwrap_or_default() / unit, 0.0)]);
-    for GrowthPoint { time, counts, .. } in tally.growth.points() {
+    for GrowthPoint { time, main_blocks, stale_blocks, .. } in tally.growth.points() {
+        let counts = [main_blocks, stale_blocks];
         for ((line, before), count) in lines.iter_mut().zip(before).zip(counts) {
             line.extend([before, count].map(|blocks| (time / unit, blocks as f64)));
         }
@@ -140,7 +141,10 @@ pub(super) fn earnings_plot(
         y_label: "Blocks in the main chain".to_owned(),
         marks: vec![
             ("Honest mining with the first share".to_owned(), Mark::Reference(honest)),
-            ("With the strategy".to_owned(), Mark::Line(line(&|point| point.own as f64))),
+            (
+                "With the strategy".to_owned(),
+                Mark::Line(line(&|point| point.attacker_blocks as f64)),
+            ),
         ],
         ..Plot::default()
     })

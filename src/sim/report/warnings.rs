@@ -8,7 +8,7 @@ use super::highlights::Highlights;
 use super::traffic::TrafficPeriods;
 use crate::model::topology::Topology;
 use crate::scenario::Scenario;
-use crate::scenario::observations::Observations;
+use crate::scenario::observations::{BlockSize, Observations};
 
 /// A block with less free space than this is full: the largest background payment would not fit.
 const FULL_MARGIN: usize = 700;
@@ -58,7 +58,7 @@ pub fn warnings(
                 .to_owned(),
         );
     }
-    let Some((largest, transactions)) = seen.largest else {
+    let Some(BlockSize { bytes: largest, transactions }) = seen.largest else {
         return warnings;
     };
     let is_empty = transactions <= 1 && model.block_size.is_none();

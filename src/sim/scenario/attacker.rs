@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::observations::Observations;
-use super::strategy::{Cause, Clock, Kind, Move, Seat, Strategy, Trial};
+use super::strategy::{Cause, Clock, Kind, Move, NodeInfo, Strategy, Trial};
 use crate::error::LabError;
 use crate::model::backend::Backend;
 use crate::model::config::LabConfig;
@@ -16,7 +16,7 @@ use crate::model::window::BlockId;
 pub struct Role {
     pub node: usize,
     pub kind: Kind,
-    /// The nodes whose blocks it sees, and to which it hands its own, without a link's delay.
+    /// The nodes whose blocks it sees, and to which it hands its own blocks, without a link's delay.
     pub(super) peers: Arc<[usize]>,
     /// Whether it exchanges blocks over links instead.
     pub(crate) is_linked: bool,
@@ -53,7 +53,7 @@ pub(super) struct Attacker<'a> {
     role: &'a Role,
     /// `None` until the run has started.
     strategy: Option<Strategy>,
-    /// By the nodes' numbers.
+    /// Indexed by node number.
     contacts: Vec<Contact>,
     /// The last block that it has published, which a peer behind a partition has missed.
     published: Option<BlockId>,
@@ -63,8 +63,8 @@ pub(super) struct Attacker<'a> {
 
 impl<'a> Attacker<'a> {
     pub(super) fn new(role: &'a Role) -> Self {
-        let last = role.peers.iter().fold(role.node, |a, b| a.max(*b));
-        let mut contacts = vec![Contact::default(); last + 1];
+        let highest_node = role.peers.iter().copied().fold(role.node, usize::max);
+        let mut contacts = vec![Contact::default(); highest_node + 1];
         for peer in role.peers.iter() {
             contacts[*peer].is_peer = true;
         }
@@ -81,31 +81,34 @@ impl<'a> Attacker<'a> {
         let Some(strategy) = &mut self.strategy else {
             return Ok(None);
         };
-        let is_peer = |node: usize| (self.contacts.get(node)).is_some_and(|node| node.is_peer);
-        let (event, block, source) = match sighting {
+        let is_peer = |node: usize| self.contacts.get(node).is_some_and(|contact| contact.is_peer);
+        // `source` is the peer that is known to have the block.
+        let (cause, block, source) = match sighting {
             Sighting::Found { block, miner } if miner == self.role.node => {
                 (Cause::Found, block, None)
             }
             Sighting::Learned { block, node } if node == self.role.node => {
                 (Cause::Public, block, None)
             }
-            // No peer sends a block back, so an attacker with links counts its own as accepted.
+            // No peer sends a block back, so an attacker with links takes a peer's tip only as the
+            // sign that its published block was accepted.
             Sighting::Tip { block, .. } if self.role.is_linked && self.published != Some(block) => {
                 return Ok(None);
             }
             Sighting::Tip { block, node } if is_peer(node) => (Cause::Public, block, Some(node)),
             _ => return Ok(None),
         };
-        if !strategy.see(&seen.tree, event, block) {
+        if !strategy.see(&seen.tree, cause, block) {
             return Ok(None);
         }
+
         let clock = Clock {
             time: backend.now() - seen.started.unwrap_or_default(),
             is_stopping: &|| backend.is_stopping(),
         };
-        let next = strategy.decide(&seen.tree, event, clock)?;
+        let next_move = strategy.decide(&seen.tree, cause, clock)?;
         let trial = strategy.take_trial();
-        match next {
+        match next_move {
             Some(Move::Publish(block)) => self.publish(backend, block, seen)?,
             Some(Move::Answer { block, rival }) => {
                 self.publish(backend, block, seen)?;
@@ -128,12 +131,17 @@ impl<'a> Attacker<'a> {
         if role.is_linked {
             return Ok(None);
         }
-        let mut sides = seen.network.groups.iter();
-        let side = sides.find(|side| side.contains(&role.node));
-        let side: Option<BTreeSet<_>> = side.map(|side| side.iter().collect());
+
+        let side: Option<BTreeSet<_>> = seen
+            .network
+            .groups
+            .iter()
+            .find(|side| side.contains(&role.node))
+            .map(|side| side.iter().collect());
         for peer in role.peers.iter() {
             self.contacts[*peer].is_peer = side.as_ref().is_none_or(|side| side.contains(peer));
         }
+
         if let Some(block) = self.published.filter(|block| seen.tree.has(*block)) {
             self.publish(backend, block, seen)?;
         }
@@ -144,8 +152,7 @@ impl<'a> Attacker<'a> {
     }
 
     fn peers(&self) -> impl Iterator<Item = usize> {
-        let peers = self.role.peers.iter().copied();
-        peers.filter(|peer| self.contacts[*peer].is_peer)
+        self.role.peers.iter().copied().filter(|peer| self.contacts[*peer].is_peer)
     }
 
     /// The earliest of the peers' tips with the most work, and a peer that has it.
@@ -161,23 +168,24 @@ impl<'a> Attacker<'a> {
         backend: &mut dyn Backend,
         seen: &Observations,
     ) -> Result<(), LabError> {
-        let tip = self.best_public(seen);
-        let (tip, _) =
-            tip.ok_or_else(|| LabError::invalid("the attacker's peers have reported no tip"))?;
+        let Some((tip, _)) = self.best_public(seen) else {
+            return Err(LabError::invalid("the attacker's peers have reported no tip"));
+        };
         let node = &config.nodes[self.role.node - 1];
-        let seat = Seat {
+        let info = NodeInfo {
             name: node.name.clone(),
             share: node.share,
             gamma: config.model.known_gamma(),
             seed: config.seed,
             backend: config.backend,
         };
-        self.strategy = Some(Strategy::new(&self.role.kind, &seat, tip)?);
+        self.strategy = Some(Strategy::new(&self.role.kind, &info, tip)?);
         self.adopt(backend, tip, None, seen)
     }
 
     /// The block that the strategy would publish if the run ended now.
     pub(super) fn last_block(&self, seen: &Observations) -> Option<BlockId> {
+        // Without a peer, there is nobody to publish to.
         self.peers().next()?;
         self.strategy.as_ref()?.finish(&seen.tree)
     }
@@ -226,7 +234,7 @@ impl<'a> Attacker<'a> {
             return backend.carry(seen.hash(block), self.role.node, self.role.node);
         }
         let has_block =
-            |peer: &usize| (seen.tip(*peer)).is_some_and(|tip| seen.tree.contains(tip, block));
+            |peer: &usize| seen.tip(*peer).is_some_and(|tip| seen.tree.contains(tip, block));
         match source.or_else(|| self.peers().find(has_block)) {
             Some(peer) => {
                 tolerate_outage(self.carry(backend, block, peer, self.role.node, seen), peer)
@@ -245,10 +253,10 @@ impl<'a> Attacker<'a> {
         seen: &Observations,
     ) -> Result<(), LabError> {
         let tree = &seen.tree;
-        let known = seen.tip(to).into_iter().chain(self.contacts[to].carried);
-        let lengths = known.map(|known| tree.branch_length(block, known));
+        let known_blocks = seen.tip(to).into_iter().chain(self.contacts[to].carried);
+        let missing_count = known_blocks.map(|known| tree.branch_length(block, known)).min();
         self.missing.clear();
-        (self.missing).extend(tree.chain(block).take(lengths.min().unwrap_or(0)));
+        self.missing.extend(tree.chain(block).take(missing_count.unwrap_or(0)));
         for missing in self.missing.iter().rev() {
             backend.carry(seen.hash(*missing), from, to)?;
         }

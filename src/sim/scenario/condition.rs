@@ -6,7 +6,8 @@ use quarry_core::primitives::COIN;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::observations::{Observations, Receipt};
+use super::observations::{Observations, Revision};
+use super::payments::Receipt;
 
 /// A number that describes the run so far.
 #[derive(
@@ -70,6 +71,15 @@ pub(crate) enum Metric {
     Rejections,
 }
 
+/// What a metric is measured for. Validation has checked these against the metric's [`Need`]s.
+#[derive(Debug, Clone, Copy, Default)]
+struct Arguments<'a> {
+    node: Option<usize>,
+    peer: Option<usize>,
+    /// A payment's label.
+    payment: Option<&'a str>,
+}
+
 /// Whether a metric takes an argument.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Need {
@@ -79,13 +89,18 @@ pub(super) enum Need {
 }
 
 impl Metric {
-    pub(super) const fn node(self) -> Need {
+    pub(super) const fn needs_node(self) -> Need {
         match self {
-            Self::Share | Self::Revenue | Self::Confirmations | Self::Peers | Self::Reachable => {
-                Need::Always
-            }
-            Self::Balance | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Always,
-            Self::BranchBlocks => Need::Always,
+            Self::Share
+            | Self::Revenue
+            | Self::BranchBlocks
+            | Self::Confirmations
+            | Self::Peers
+            | Self::Reachable
+            | Self::Balance
+            | Self::Paid
+            | Self::PaidConfirmed
+            | Self::Reversed => Need::Always,
             Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
                 Need::Optional
             }
@@ -93,7 +108,7 @@ impl Metric {
         }
     }
 
-    pub(super) const fn peer(self) -> Need {
+    pub(super) const fn needs_peer(self) -> Need {
         match self {
             Self::Reachable | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Optional,
             Self::BranchBlocks => Need::Always,
@@ -101,76 +116,97 @@ impl Metric {
         }
     }
 
-    pub(super) const fn payment(self) -> Need {
+    pub(super) const fn needs_payment(self) -> Need {
         match self {
             Self::Confirmations | Self::Seen => Need::Always,
             _ => Need::Never,
         }
     }
 
+    /// The current value for the whole network, or `None` if there is no data for it.
+    pub(super) fn measure_network(self, seen: &Observations) -> Option<f64> {
+        self.measure(seen, Arguments::default())
+    }
+
     /// The current value, or `None` if there is no data for it.
-    pub(super) fn measure(
-        self,
-        seen: &Observations,
-        node: Option<usize>,
-        payment: Option<&str>,
-    ) -> Option<f64> {
-        let ratio = |part: usize, whole: usize| (whole > 0).then(|| part as f64 / whole as f64);
-        let own = |node| seen.node(node);
-        let reorgs = || node.map_or(Some(seen.reorgs), |node| Some(own(node)?.reorgs));
-        let count = match self {
-            Self::StaleRate => return ratio(seen.stale_blocks(), seen.found),
-            Self::MeanInterval => return seen.mean_interval(),
-            Self::MedianDelay => return seen.arrival_delays.quantile(0.5),
-            Self::Share => return seen.share(node?).value(),
-            Self::Revenue => {
-                return ratio(seen.main_chain_blocks(Some(node?)), seen.main_chain_blocks(None));
-            }
-            Self::Difficulty => return Some(seen.tip_difficulty()),
-            Self::Balance => return Some(coins(seen.network.node(node?)?.balance?.units())),
-            Self::Paid | Self::PaidConfirmed | Self::Reversed => {
-                return Some(self.paid(seen, node?, None));
-            }
-            // Only a condition has the peer.
-            Self::BranchBlocks => return None,
-            Self::Rejections => seen.rejections,
-            Self::SuccessRate => return seen.success_rate().value(),
+    fn measure(self, seen: &Observations, arguments: Arguments<'_>) -> Option<f64> {
+        let Arguments { node, peer, payment } = arguments;
+        let reorgs = || match node {
+            Some(node) => seen.node(node).map(|node| node.reorgs),
+            None => Some(seen.reorgs),
+        };
+        let value = match self {
             Self::Height => {
                 let height = match node {
                     Some(node) => seen.tree.height(seen.tip(node)?),
                     None => seen.tips.best_height(&seen.tree)?,
                 };
-                height.saturating_sub(seen.base_height) as usize
+                height.saturating_sub(seen.base_height).into()
             }
-            Self::Blocks => node.map_or(Some(seen.found), |node| Some(own(node)?.found))?,
-            Self::StaleBlocks => seen.stale_blocks(),
-            Self::Reorgs => reorgs()?.count,
-            Self::DeepestReorg => reorgs()?.deepest as usize,
-            Self::Tips => seen.tips.running().count(),
-            Self::ForkDepth => seen.fork_depth(),
-            Self::Confirmations => seen.confirmations(payment?, node?)? as usize,
+            Self::Blocks => match node {
+                Some(node) => seen.node(node)?.found as f64,
+                None => seen.found as f64,
+            },
+            Self::StaleBlocks => seen.stale_blocks() as f64,
+            Self::StaleRate => ratio(seen.stale_blocks(), seen.found)?,
+            Self::MeanInterval => seen.mean_interval()?,
+            Self::MedianDelay => seen.arrival_delays.quantile(0.5)?,
+            Self::Share => seen.share(node?).value()?,
+            Self::Revenue => {
+                ratio(seen.main_chain_blocks(Some(node?)), seen.main_chain_blocks(None))?
+            }
+            Self::Reorgs => reorgs()?.count as f64,
+            Self::DeepestReorg => reorgs()?.deepest.into(),
+            Self::Tips => seen.tips.running().count() as f64,
+            Self::ForkDepth => seen.fork_depth() as f64,
+            Self::BranchBlocks => seen.branch_blocks(node?, peer?)? as f64,
+            Self::Confirmations => {
+                seen.payments.labelled(payment?)?.confirmations(&seen.tree, seen.tip(node?)?).into()
+            }
             Self::Seen => {
-                let seen_by = &seen.payment(payment?)?.seen_by;
-                node.map_or(seen_by.len(), |node| seen_by.contains(&node).into())
+                let seen_by = &seen.payments.labelled(payment?)?.seen_by;
+                match node {
+                    Some(node) => seen_by.contains(&node).into(),
+                    None => seen_by.len() as f64,
+                }
             }
-            Self::Trials => seen.trials,
-            Self::Peers => seen.network.node(node?)?.peers.len(),
-            Self::Reachable => reachable(seen, node?).len(),
+            Self::Trials => seen.trials as f64,
+            Self::SuccessRate => seen.success_rate().value()?,
+            Self::Peers => seen.network.node(node?)?.peers.len() as f64,
+            Self::Reachable => {
+                let nodes = reachable(seen, node?);
+                match peer {
+                    Some(peer) => nodes.contains(&peer).into(),
+                    None => nodes.len() as f64,
+                }
+            }
+            Self::Difficulty => seen.tip_difficulty(),
+            Self::Balance => coins(seen.network.node(node?)?.balance?.units()),
+            Self::Paid | Self::PaidConfirmed | Self::Reversed => self.paid(seen, node?, peer),
+            Self::Rejections => seen.rejections as f64,
         };
-        Some(count as f64)
+        Some(value)
     }
 
     /// The coins that this metric counts of the payments from one node to another, or to any other.
     fn paid(self, seen: &Observations, from: usize, to: Option<usize>) -> f64 {
-        let counts = |receipt: Receipt| match self {
+        let is_counted = |receipt: Receipt| match self {
             Self::PaidConfirmed => receipt == Receipt::Chain,
             Self::Reversed => receipt == Receipt::Lost,
             _ => matches!(receipt, Receipt::Mempool | Receipt::Chain),
         };
-        let payments = seen.payments_of(from, to);
-        let counted = payments.filter_map(|(units, receipt)| counts(receipt).then_some(units));
-        coins(counted.fold(0, u64::saturating_add))
+        let satoshis = seen
+            .payments
+            .sent(from, to, &seen.tree, &seen.tips)
+            .filter(|(_, receipt)| is_counted(*receipt))
+            .map(|(satoshis, _)| satoshis)
+            .fold(0, u64::saturating_add);
+        coins(satoshis)
     }
+}
+
+fn ratio(part: usize, whole: usize) -> Option<f64> {
+    (whole > 0).then(|| part as f64 / whole as f64)
 }
 
 fn coins(satoshis: u64) -> f64 {
@@ -179,18 +215,23 @@ fn coins(satoshis: u64) -> f64 {
 
 /// The running nodes that `node` can reach, with itself. A node that is down reaches none.
 fn reachable(seen: &Observations, node: usize) -> Vec<usize> {
-    let mut parts = seen.network.components().into_iter();
-    parts.find(|part| part.contains(&node)).unwrap_or_default()
+    seen.network.components().into_iter().find(|part| part.contains(&node)).unwrap_or_default()
+}
+
+/// A node that a condition refers to.
+#[derive(Debug, Clone)]
+pub(super) struct NamedNode {
+    pub(super) number: usize,
+    pub(super) name: String,
 }
 
 /// Bounds on a metric, both inclusive.
 #[derive(Debug, Clone)]
 pub(super) struct Condition {
     pub(super) metric: Metric,
-    /// A node's number and name.
-    pub(super) node: Option<(usize, String)>,
-    /// The only node that the metric counts, with its name.
-    pub(super) peer: Option<(usize, String)>,
+    pub(super) node: Option<NamedNode>,
+    /// The only other node that the metric counts.
+    pub(super) peer: Option<NamedNode>,
     /// A payment's label.
     pub(super) payment: Option<String>,
     pub(super) min: Option<f64>,
@@ -203,25 +244,26 @@ impl Condition {
     }
 
     pub(super) fn measure(&self, seen: &Observations) -> Option<f64> {
-        let node = self.node.as_ref().map(|(number, _)| *number);
-        match (self.metric, &self.peer) {
-            (Metric::Reachable, Some((peer, _))) => {
-                Some(reachable(seen, node?).contains(peer).into())
-            }
-            (Metric::BranchBlocks, Some((peer, _))) => {
-                Some(seen.branch_blocks(node?, *peer)? as f64)
-            }
-            (metric, Some((peer, _))) => Some(metric.paid(seen, node?, Some(*peer))),
-            (metric, None) => metric.measure(seen, node, self.payment.as_deref()),
-        }
+        let arguments = Arguments {
+            node: self.node.as_ref().map(|node| node.number),
+            peer: self.peer.as_ref().map(|peer| peer.number),
+            payment: self.payment.as_deref(),
+        };
+        self.metric.measure(seen, arguments)
     }
 
-    /// The same condition with `node` in place of `written`.
-    pub(super) fn for_node(&self, written: usize, node: usize) -> Self {
+    /// The node and the peer, as far as they are given.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &NamedNode> {
+        self.node.iter().chain(&self.peer)
+    }
+
+    /// Returns a copy that measures the node `new` wherever this condition measures `old`.
+    pub(super) fn replacing_node(&self, old: usize, new: usize) -> Self {
         let mut copy = self.clone();
-        let named = copy.node.iter_mut().chain(&mut copy.peer);
-        for (number, _) in named.filter(|(number, _)| *number == written) {
-            *number = node;
+        for node in copy.node.iter_mut().chain(&mut copy.peer) {
+            if node.number == old {
+                node.number = new;
+            }
         }
         copy
     }
@@ -247,7 +289,7 @@ impl Condition {
 
     /// Whether it can change only together with [`Observations::revision`]. These conditions include
     /// all that are slow to measure.
-    pub(super) const fn follows_revision(&self) -> bool {
+    const fn follows_revision(&self) -> bool {
         match self.metric {
             Metric::Height => self.node.is_none(),
             Metric::StaleBlocks | Metric::StaleRate | Metric::Revenue => true,
@@ -278,13 +320,15 @@ impl Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.metric)?;
         match (&self.payment, &self.node) {
-            (Some(payment), Some((_, node))) => write!(f, " of '{payment}' at {node}")?,
+            (Some(payment), Some(NamedNode { name: node, .. })) => {
+                write!(f, " of '{payment}' at {node}")?
+            }
             (Some(payment), None) => write!(f, " of '{payment}'")?,
-            (None, Some((_, node))) => write!(f, " of {node}")?,
+            (None, Some(NamedNode { name: node, .. })) => write!(f, " of {node}")?,
             (None, None) => {}
         }
-        if let Some((_, peer)) = &self.peer {
-            write!(f, " to {peer}")?;
+        if let Some(peer) = &self.peer {
+            write!(f, " to {}", peer.name)?;
         }
         match (self.min, self.max) {
             (Some(min), Some(max)) if min == max => write!(f, " = {min}"),
@@ -293,6 +337,36 @@ impl Display for Condition {
             (None, Some(max)) => write!(f, " <= {max}"),
             (None, None) => Ok(()),
         }
+    }
+}
+
+/// The conditions for which a step waits.
+pub(super) struct PendingConditions<'a> {
+    conditions: &'a [Condition],
+    /// Whether they can change only together with [`Observations::revision`].
+    follows_revision: bool,
+    checked_at: Option<Revision>,
+    /// The first condition that did not hold at the last update.
+    pub(super) unmet: Option<&'a Condition>,
+}
+
+impl<'a> PendingConditions<'a> {
+    pub(super) fn new(conditions: &'a [Condition]) -> Self {
+        let follows_revision =
+            !conditions.is_empty() && conditions.iter().all(Condition::follows_revision);
+        Self { conditions, follows_revision, checked_at: None, unmet: conditions.first() }
+    }
+
+    /// Measures the conditions again, unless they cannot have changed.
+    pub(super) fn update(&mut self, seen: &Observations) {
+        if self.follows_revision {
+            let revision = Some(seen.revision());
+            if revision == self.checked_at {
+                return;
+            }
+            self.checked_at = revision;
+        }
+        self.unmet = self.conditions.iter().find(|condition| !condition.holds(seen));
     }
 }
 
@@ -312,7 +386,8 @@ impl Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.value {
             Some(value) => {
-                write!(f, "{} (measured {})", self.condition, (value * 1e6).round() / 1e6)
+                let rounded = (value * 1e6).round() / 1e6;
+                write!(f, "{} (measured {rounded})", self.condition)
             }
             None => write!(f, "{} (not measured)", self.condition),
         }

@@ -9,20 +9,21 @@ use crate::statistics::Sample;
 #[derive(Debug, Clone, Copy, Default)]
 struct AtHeight {
     has_honest: bool,
-    /// The attacker's latest block.
-    own: Option<BlockId>,
+    /// The selfish miner's latest block.
+    selfish: Option<BlockId>,
 }
 
 /// How the blocks of a selfish miner met those of the honest miners.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Contests {
-    /// Heights at which both had a block, and an honest miner found the next.
+    /// The heights at which both sides had a block, and an honest miner found the next block.
     pub(crate) ties: usize,
-    /// The ties in which that block built on the selfish miner's.
+    /// The ties in which that next block built on the selfish miner's.
     pub(crate) ties_won: usize,
-    /// Blocks found at a height that already had an honest block.
+    /// The honest blocks that were found at a height that already had an honest block.
     pub(crate) late_honest: usize,
-    pub(crate) late_own: usize,
+    /// The selfish miner's blocks that were found at such a height.
+    pub(crate) late_selfish: usize,
     /// Kept between cycles only to save its allocation.
     heights: Vec<AtHeight>,
 }
@@ -40,17 +41,18 @@ impl Contests {
             if index >= self.heights.len() {
                 self.heights.resize(index + 1, AtHeight::default());
             }
-            let (below, here) = (self.heights[index - 1], &mut self.heights[index]);
+            let below = self.heights[index - 1];
+            let here = &mut self.heights[index];
             if roster.is_attacker(block.miner) {
-                self.late_own += usize::from(here.has_honest);
-                here.own = Some(block.block);
+                self.late_selfish += usize::from(here.has_honest);
+                here.selfish = Some(block.block);
                 continue;
             }
             self.late_honest += usize::from(here.has_honest);
-            let is_first = !here.has_honest && here.own.is_none();
-            if is_first && below.has_honest && below.own.is_some() {
+            let is_first = !here.has_honest && here.selfish.is_none();
+            if is_first && below.has_honest && below.selfish.is_some() {
                 self.ties += 1;
-                self.ties_won += usize::from(block.parent == below.own);
+                self.ties_won += usize::from(block.parent == below.selfish);
             }
             here.has_honest = true;
         }

@@ -1,7 +1,7 @@
 //! Splits a run into cycles, each of which ends at a moment when all miners agree on the tip.
 //!
 //! The blocks of one fork share their fate, so they are not independent samples. What follows a
-//! moment of agreement does not depend on what came before it, so the cycles are.
+//! moment of agreement does not depend on what came before it, so the cycles are independent.
 
 use std::cmp::Ordering;
 
@@ -38,54 +38,67 @@ impl Mined {
     }
 }
 
-/// Returns the finds as they stand if `best` is the best tip. A cycle ends after a find if one block
-/// of the main chain is then higher than all others, and every later block descends from it.
+/// Returns the finds as they stand if `best` is the best tip.
 pub(crate) fn classify(
     tree: &Tree,
     finds: &[Find],
     best: Option<BlockId>,
     roster: &Roster,
 ) -> Vec<Mined> {
-    let mut depths = tree.each(1);
+    // Every block counts as stale until it is seen in the main chain.
+    let mut stale_depths = tree.each(1);
     for block in best.into_iter().flat_map(|tip| tree.chain(tip)) {
-        depths[block] = 0;
+        stale_depths[block] = 0;
     }
-    let mined = finds.iter().map(|&Find { block, miner, time }| {
+
+    let mut mined = Vec::with_capacity(finds.len());
+    for &Find { block, miner, time } in finds {
         let parent = tree.parent(block);
-        if depths[block] > 0 {
-            depths[block] = parent.map_or(0, |parent| depths[parent]) + 1;
+        if stale_depths[block] > 0 {
+            stale_depths[block] = parent.map_or(0, |parent| stale_depths[parent]) + 1;
         }
-        Mined {
+        mined.push(Mined {
             block,
             miner,
             time,
             parent,
             height: tree.height(block),
             work: parent.map_or(0, |parent| tree.work(block) - tree.work(parent)),
-            stale_depth: depths[block],
+            stale_depth: stale_depths[block],
             ends_cycle: false,
-        }
-    });
-    let mut mined = Vec::from_iter(mined);
+        });
+    }
+    mark_cycle_ends(&mut mined, roster);
+    mined
+}
+
+/// A cycle ends after a find if one block of the main chain is then higher than all others, and every
+/// later block descends from it.
+fn mark_cycle_ends(mined: &mut [Mined], roster: &Roster) {
     // For each find, the lowest height at which the ancestors of a later one join the main chain.
     let mut lowest_later = vec![u32::MAX; mined.len()];
     for (index, block) in mined.iter().enumerate().skip(1).rev() {
         let join = block.height.saturating_sub(block.stale_depth.max(1));
         lowest_later[index - 1] = lowest_later[index].min(join);
     }
+
     // From the last public find on, nothing shows whether an attacker's blocks were private.
-    let last_public = finds.iter().rposition(|find| !roster.is_attacker(find.miner));
-    let (mut highest, mut is_contested) = (0, true);
+    let last_public = mined.iter().rposition(|block| !roster.is_attacker(block.miner));
     let decided = &mut mined[..last_public.unwrap_or(0)];
+
+    let mut highest = 0;
+    let mut is_contested = true;
     for (block, lowest_later) in decided.iter_mut().zip(lowest_later) {
         match block.height.cmp(&highest) {
-            Ordering::Greater => (highest, is_contested) = (block.height, block.is_stale()),
+            Ordering::Greater => {
+                highest = block.height;
+                is_contested = block.is_stale();
+            }
             Ordering::Equal => is_contested = true,
             Ordering::Less => {}
         }
         block.ends_cycle = !is_contested && lowest_later >= highest;
     }
-    mined
 }
 
 /// Returns the cycles of `mined`. The last one may be unfinished.

@@ -1,5 +1,7 @@
 //! A scenario that has been loaded and validated.
 
+use std::iter::zip;
+
 use quarry_core::consensus::{ChainSpec, Retarget};
 
 use super::attacker::Role;
@@ -9,7 +11,7 @@ use super::file::{GivenProgram, Inputs};
 use super::roster::Roster;
 use super::source::Source;
 use super::strategy::Kind;
-use super::timeline::{End, Step};
+use super::timeline::{Caption, End, Step};
 use crate::error::LabError;
 use crate::model::action::Action;
 use crate::model::caption::Panel;
@@ -42,7 +44,7 @@ pub struct Scenario {
 
 impl Scenario {
     /// Loads a built-in scenario or a file. `overrides` holds the keys and values of `--set`, and
-    /// `programs` those of `--strategy`.
+    /// `programs` holds the values of `--strategy`.
     pub fn load(
         name_or_path: &str,
         overrides: &[(String, String)],
@@ -58,7 +60,8 @@ impl Scenario {
         programs: &[GivenProgram],
         backend: BackendKind,
     ) -> Result<Self, ScenarioError> {
-        Self::for_repeat(source, overrides, programs, backend, 0)
+        let repeat = 0;
+        Self::for_repeat(source, overrides, programs, backend, repeat)
     }
 
     /// The parameters as `KEY=VALUE`, the form that `--set` takes.
@@ -81,6 +84,26 @@ impl Scenario {
 
     /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
     pub fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+        if let Some(reason) = self.obstacle_to_attaching(chain) {
+            return Err(LabError::invalid(format!(
+                "the scenario cannot run on attached nodes: {reason}"
+            )));
+        }
+        self.config.chain = chain.clone();
+        Ok(())
+    }
+
+    /// Returns the first reason why the scenario cannot run on attached nodes of `chain`.
+    fn obstacle_to_attaching(&self, chain: &ChainSpec) -> Option<String> {
+        for (number, step) in (1_usize..).zip(&self.steps) {
+            if let Some(verb) = step.action.as_ref().and_then(Action::process_verb) {
+                return Some(format!(
+                    "step {number} is '{verb}', which needs control of a node's process"
+                ));
+            }
+        }
+
+        let name = &chain.name;
         let parameters = |spec: &ChainSpec| {
             [
                 ("subsidy", spec.subsidy.to_string()),
@@ -89,34 +112,36 @@ impl Scenario {
                 ("max_block_size", spec.max_block_size.to_string()),
             ]
         };
-        let mut pairs = parameters(&self.config.chain).into_iter().zip(parameters(chain));
-        let verb = (1..).zip(&self.steps).find_map(|(number, step): (usize, _)| {
-            Some((number, step.action.as_ref()?.process_verb()?))
-        });
-        let name = &chain.name;
-        let reason = if let Some((number, verb)) = verb {
-            format!("step {number} is '{verb}', which needs control of a node's process")
-        } else if let Some(((key, wanted), (_, actual))) = pairs.find(|(a, b)| a != b) {
-            format!("it needs a new chain with {key} = {wanted}, and '{name}' has {actual}")
-        } else if self.config.retargeting != Retargeting::None {
-            "it needs a new chain with its own `retarget`".to_owned()
-        } else if self.config.block_time.is_some() && chain.retarget != Retarget::Fixed {
-            format!("its block time needs a chain with a fixed difficulty, and '{name}' retargets")
-        } else {
-            self.config.chain = chain.clone();
-            return Ok(());
-        };
-        Err(LabError::invalid(format!("the scenario cannot run on attached nodes: {reason}")))
+        for ((key, wanted), (_, actual)) in zip(parameters(&self.config.chain), parameters(chain)) {
+            if wanted != actual {
+                return Some(format!(
+                    "it needs a new chain with {key} = {wanted}, and '{name}' has {actual}"
+                ));
+            }
+        }
+
+        if self.config.retargeting != Retargeting::None {
+            return Some("it needs a new chain with its own `retarget`".to_owned());
+        }
+        if self.config.block_time.is_some() && chain.retarget != Retarget::Fixed {
+            return Some(format!(
+                "its block time needs a chain with a fixed difficulty, and '{name}' retargets"
+            ));
+        }
+        None
+    }
+
+    fn captions(&self) -> impl Iterator<Item = &Caption> {
+        self.steps.iter().filter_map(|step| step.caption.as_ref())
     }
 
     pub fn has_captions(&self) -> bool {
-        self.steps.iter().any(|step| step.caption.is_some())
+        self.captions().next().is_some()
     }
 
     /// The numbers of the captions that have a task, as an audience counts them.
     pub fn task_steps(&self) -> Vec<usize> {
-        let captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
-        let tasks = (1..).zip(captions).filter(|(_, caption)| caption.task.is_some());
+        let tasks = (1..).zip(self.captions()).filter(|(_, caption)| caption.task.is_some());
         tasks.map(|(step, _)| step).collect()
     }
 
@@ -125,7 +150,7 @@ impl Scenario {
         let mut texts = vec![&self.title, &self.description];
         texts.extend(self.config.nodes.iter().map(|node| &node.name));
         let mut actions: Vec<_> = self.actions().collect();
-        for caption in self.steps.iter().flat_map(|step| &step.caption) {
+        for caption in self.captions() {
             texts.extend([&caption.title, &caption.text]);
             if let Some(question) = &caption.question {
                 texts.push(&question.text);
@@ -147,19 +172,18 @@ impl Scenario {
 
     /// Whether the dashboard shows the balances beside one of its captions.
     pub(super) fn shows_balances(&self) -> bool {
-        let mut captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
-        captions.any(|caption| {
+        self.captions().any(|caption| {
             matches!(caption.show, Some(Panel::Balances | Panel::Branches | Panel::Network))
         })
     }
 
     /// Whether one of its conditions has this metric.
-    pub(crate) fn tests(&self, metric: Metric) -> bool {
-        let of_steps = self.steps.iter().flat_map(|step| {
+    pub(crate) fn uses_metric(&self, metric: Metric) -> bool {
+        let step_conditions = self.steps.iter().flat_map(|step| {
             let claims = step.caption.iter().flat_map(|caption| &caption.claims);
             step.until.iter().chain(&step.assert).chain(claims)
         });
-        (of_steps.chain(&self.assertions)).any(|condition| condition.metric == metric)
+        step_conditions.chain(&self.assertions).any(|condition| condition.metric == metric)
     }
 
     pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {
@@ -177,11 +201,13 @@ impl Scenario {
         self.config.model.gamma.is_some() && self.attackers.iter().any(|role| !role.kind.is_race())
     }
 
-    /// The depth from which given ties leave the reorg events as they are. A single selfish miner goes on
-    /// to win every tie of several blocks, so only its ties of one block add events.
+    /// The least depth of the reorg events that a given `gamma` does not distort. A single selfish miner
+    /// goes on to win every tie of several blocks, so only its ties of one block add events.
     pub(crate) fn least_reorg_depth(&self) -> u32 {
+        if !self.has_given_ties() {
+            return 0;
+        }
         match &self.attackers[..] {
-            _ if !self.has_given_ties() => 0,
             [role] if matches!(role.kind, Kind::Selfish) => 2,
             _ => u32::MAX,
         }

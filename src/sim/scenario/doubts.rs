@@ -1,4 +1,4 @@
-//! What a valid scenario leaves open, or asks for in vain. An experiment rejects such a scenario.
+//! Finds what is ambiguous or ineffective in a valid scenario. An experiment rejects such a scenario.
 
 use super::condition::Metric;
 use super::definition::Scenario;
@@ -8,35 +8,47 @@ use crate::model::chain::Retargeting;
 impl Scenario {
     /// Says why the results would not be those that the scenario asks for, with the remedy.
     pub fn doubt(&self) -> Option<String> {
-        let of_file = self.inputs.doubts.first().cloned();
-        of_file
+        self.inputs
+            .doubts
+            .first()
+            .cloned()
             .or_else(|| self.distorted_reorgs())
             .or_else(|| self.step_after_end())
             .or_else(|| self.earlier_limit())
     }
 
     fn distorted_reorgs(&self) -> Option<String> {
-        (self.has_given_ties() && self.tests(Metric::Reorgs)).then(|| {
+        (self.has_given_ties() && self.uses_metric(Metric::Reorgs)).then(|| {
             "a condition counts reorgs, but a given `gamma` causes other reorgs than a network \
              with that γ has; remove `gamma` or the condition"
                 .to_owned()
         })
     }
 
+    /// Finds a step that waits for more than `[end]` allows.
     fn step_after_end(&self) -> Option<String> {
-        let mut conditions = (1..).zip(&self.steps).flat_map(|(number, step): (usize, _)| {
-            step.until.iter().map(move |until| (number, until))
-        });
-        conditions.find_map(|(number, until)| {
-            let (metric, least) = (until.metric, until.min?);
-            let (key, limit) = self.end.counts.iter().find(|(key, limit)| {
-                let is_bound = *key == metric || (*key, metric) == (Metric::Blocks, Metric::Height);
-                is_bound && least > f64::from(*limit)
-            })?;
-            Some(format!(
-                "step {number} waits for {metric} = {least}, but the run ends at {key} = {limit}; \
-                 let the step wait less, or the run last longer"
-            ))
+        for (number, step) in (1_usize..).zip(&self.steps) {
+            for until in &step.until {
+                let metric = until.metric;
+                if let Some(least) = until.min
+                    && let Some((key, limit)) = self.limit_below(metric, least)
+                {
+                    return Some(format!(
+                        "step {number} waits for {metric} = {least}, but the run ends at \
+                         {key} = {limit}; let the step wait less, or the run last longer"
+                    ));
+                }
+            }
+        }
+        None
+    }
+
+    /// Finds a limit of `[end]` that keeps `metric` below `value`.
+    fn limit_below(&self, metric: Metric, value: f64) -> Option<(Metric, u32)> {
+        self.end.counts.iter().copied().find(|&(key, limit)| {
+            // The height cannot exceed the number of blocks.
+            let is_bound = key == metric || (key == Metric::Blocks && metric == Metric::Height);
+            is_bound && value > f64::from(limit)
         })
     }
 
@@ -44,28 +56,30 @@ impl Scenario {
     fn earlier_limit(&self) -> Option<String> {
         let limits = self.limits_in_blocks();
         let is_flag = |key: &String| self.inputs.limits_from_flags.contains(key);
-        let (first, _) = limits.iter().min_by(|a, b| {
+        let (first, _) = limits.iter().min_by(|(key, blocks), (other_key, other_blocks)| {
             // Of two equal limits, the flag ends the run.
-            (a.1.total_cmp(&b.1)).then(is_flag(&b.0).cmp(&is_flag(&a.0)))
+            blocks.total_cmp(other_blocks).then(is_flag(other_key).cmp(&is_flag(key)))
         })?;
+        if is_flag(first) {
+            return None;
+        }
         let (wanted, _) = limits.iter().find(|(key, _)| is_flag(key))?;
-        (!is_flag(first)).then(|| {
-            format!(
-                "a run ends at the first limit of [end], and the scenario's `{first}` would come \
-                 before the `{wanted}` of --set; raise it with --set end.{first}=VALUE"
-            )
-        })
+        Some(format!(
+            "a run ends at the first limit of [end], and the scenario's `{first}` would come \
+             before the `{wanted}` of --set; raise it with --set end.{first}=VALUE"
+        ))
     }
 
-    /// Whether given finds would replace a difference from the block time of `other`.
+    /// Whether `other` has another block time, which would have no effect if the finds were given.
     pub fn finds_hide_block_time(&self, other: &Self) -> bool {
         self.config.block_time != other.config.block_time
             && self.config.retargeting == Retargeting::None
     }
 
-    /// The same for the shares.
+    /// Whether `other` has other shares, which would have no effect if the finds were given.
     pub fn finds_hide_shares(&self, other: &Self) -> bool {
-        let (nodes, others) = (&self.config.nodes, &other.config.nodes);
+        let nodes = &self.config.nodes;
+        let others = &other.config.nodes;
         let reads_share = |kind: &Kind| matches!(kind, Kind::Optimal { .. } | Kind::External(_));
         nodes.len() == others.len()
             && nodes.iter().zip(others).any(|(a, b)| a.name == b.name && a.share != b.share)

@@ -1,6 +1,7 @@
 //! What each miner has earned and lost, with the cycles as independent samples.
 
 use std::collections::BTreeMap;
+use std::mem::take;
 
 use super::cycles::Mined;
 use super::roster::Roster;
@@ -14,26 +15,49 @@ pub(crate) enum Phase {
     AfterRetarget,
 }
 
+impl Phase {
+    const fn at(height: u32) -> Self {
+        if height < BITCOIN_PERIOD { Self::BeforeRetarget } else { Self::AfterRetarget }
+    }
+}
+
+/// The blocks of one cycle, from one miner's point of view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct CycleBlocks {
+    miner_stale: usize,
+    miner_main: usize,
+    /// The main-chain blocks of all miners.
+    all_main: usize,
+}
+
+impl CycleBlocks {
+    /// A cycle that consists of one main-chain block of the miner, as most of its cycles do.
+    const SINGLE: Self = Self { miner_stale: 0, miner_main: 1, all_main: 1 };
+}
+
+/// The cycles in which one miner has a block.
 #[derive(Debug, Clone, Default)]
 struct Account {
-    /// The cycles that consist of one main-chain block of this miner, which most cycles are.
-    single: u64,
-    /// The other cycles with a block of this miner, by its stale blocks, its main-chain blocks, and
-    /// all main-chain blocks.
-    others: BTreeMap<[usize; 3], u64>,
+    /// The number of cycles like [`CycleBlocks::SINGLE`].
+    single_cycles: u64,
+    /// How often each other kind of cycle has occurred.
+    other_cycles: BTreeMap<CycleBlocks, u64>,
+    /// The miner's main-chain blocks over time, indexed by [`Phase`].
     flows: [Flow; 2],
-    /// Its stale and its main-chain blocks in the cycle that is being added.
-    pending: [usize; 2],
+    /// The miner's stale and main-chain blocks in the cycle that is being added.
+    pending_stale: usize,
+    pending_main: usize,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Earnings {
-    /// By [`Roster::miner`].
+    /// Indexed by [`Roster::miner`].
     accounts: Vec<Account>,
-    single: u64,
+    /// The number of cycles that consist of one main-chain block.
+    single_cycles: u64,
     /// The number of the other cycles, by their main-chain blocks.
-    others: BTreeMap<usize, u64>,
-    /// The seconds that the cycles of each phase took.
+    other_cycles: BTreeMap<usize, u64>,
+    /// The seconds that the cycles took, indexed by [`Phase`].
     durations: [Moments; 2],
 }
 
@@ -48,66 +72,86 @@ impl Earnings {
     /// Adds a cycle that has `main` blocks in the main chain.
     #[inline]
     pub(super) fn add(&mut self, cycle: &[Mined], main: usize, seconds: f64, roster: &Roster) {
-        let phase = usize::from(cycle[0].height >= BITCOIN_PERIOD);
+        let phase = Phase::at(cycle[0].height) as usize;
         self.durations[phase].add(seconds);
-        if let ([block], 1) = (cycle, main) {
-            self.single += 1;
+        if let [block] = cycle
+            && main == 1
+        {
+            self.single_cycles += 1;
             let account = self.account(roster.miner(block.miner));
-            account.single += 1;
-            return account.flows[phase].add(1, seconds);
+            account.single_cycles += 1;
+            account.flows[phase].add(1, seconds);
+            return;
         }
-        *self.others.entry(main).or_default() += 1;
-        for block in cycle {
-            self.account(roster.miner(block.miner)).pending[usize::from(!block.is_stale())] += 1;
-        }
+
+        *self.other_cycles.entry(main).or_default() += 1;
         for block in cycle {
             let account = self.account(roster.miner(block.miner));
-            let [stale, own] = std::mem::take(&mut account.pending);
-            if stale + own > 0 {
-                *account.others.entry([stale, own, main]).or_default() += 1;
-                account.flows[phase].add(own, seconds);
+            if block.is_stale() {
+                account.pending_stale += 1;
+            } else {
+                account.pending_main += 1;
+            }
+        }
+        // A miner's first block takes its pending counts, so the cycle counts once for each miner.
+        for block in cycle {
+            let account = self.account(roster.miner(block.miner));
+            let blocks = CycleBlocks {
+                miner_stale: take(&mut account.pending_stale),
+                miner_main: take(&mut account.pending_main),
+                all_main: main,
+            };
+            if blocks.miner_stale + blocks.miner_main > 0 {
+                *account.other_cycles.entry(blocks).or_default() += 1;
+                account.flows[phase].add(blocks.miner_main, seconds);
             }
         }
     }
 
     /// Adds a time without a find to the last phase.
     pub(super) fn add_unfinished(&mut self, seconds: f64) {
-        let phase = usize::from(self.durations[1].mean().is_some());
-        self.durations[phase].add_unfinished(seconds);
+        let has_retargeted = self.durations[Phase::AfterRetarget as usize].mean().is_some();
+        let phase = if has_retargeted { Phase::AfterRetarget } else { Phase::BeforeRetarget };
+        self.durations[phase as usize].add_unfinished(seconds);
     }
 
-    /// The cycles with a block of the miner, as in [`Account::others`].
-    fn cycles(&self, miner: usize) -> impl Iterator<Item = ([usize; 3], u64)> {
+    /// Each kind of cycle with a block of the miner, and how often it has occurred.
+    fn cycles(&self, miner: usize) -> impl Iterator<Item = (CycleBlocks, u64)> {
         self.accounts.get(miner).into_iter().flat_map(|account| {
-            let others = account.others.iter().map(|(cycle, times)| (*cycle, *times));
-            others.chain([([0, 1, 1], account.single)])
+            let others = account.other_cycles.iter().map(|(blocks, times)| (*blocks, *times));
+            others.chain([(CycleBlocks::SINGLE, account.single_cycles)])
         })
     }
 
     /// The fraction of the miner's blocks that are stale.
     pub(super) fn stale_rate(&self, miner: usize) -> Sample {
-        let mut sample = Sample::proportion(0, 0);
-        for ([stale, own, _], times) in self.cycles(miner) {
-            sample.add_cycles(stale, stale + own, times);
+        let mut sample = Sample::default();
+        for (blocks, times) in self.cycles(miner) {
+            sample.add_cycles(blocks.miner_stale, blocks.miner_stale + blocks.miner_main, times);
         }
         sample
     }
 
     /// The miner's fraction of the main chain.
     pub(super) fn revenue(&self, miner: usize) -> Sample {
-        self.per_main_block(self.cycles(miner).map(|([_, own, main], times)| ([own, main], times)))
+        let cycles = self.cycles(miner);
+        self.per_main_block(
+            cycles.map(|(blocks, times)| ([blocks.miner_main, blocks.all_main], times)),
+        )
     }
 
-    /// A proportion of the main chain. `cycles` counts those that have hits, by their hits and their
-    /// main-chain blocks.
+    /// Returns the hits per main-chain block. `cycles` has the hits and the main-chain blocks of each
+    /// kind of cycle, and how often it has occurred. All cycles that it omits have no hits.
     pub(super) fn per_main_block(&self, cycles: impl Iterator<Item = ([usize; 2], u64)>) -> Sample {
-        let (mut sample, mut without) = (Sample::proportion(0, 0), self.others.clone());
-        *without.entry(1).or_default() += self.single;
+        let mut omitted = self.other_cycles.clone();
+        *omitted.entry(1).or_default() += self.single_cycles;
+
+        let mut sample = Sample::default();
         for ([hits, main], times) in cycles {
             sample.add_cycles(hits, main, times);
-            *without.entry(main).or_default() -= times;
+            *omitted.entry(main).or_default() -= times;
         }
-        for (main, times) in without {
+        for (main, times) in omitted {
             sample.add_cycles(0, main, times);
         }
         sample
@@ -115,18 +159,16 @@ impl Earnings {
 
     /// The miner's main-chain blocks per hour, in one phase or in the whole run.
     pub(super) fn per_hour(&self, miner: usize, phase: Option<Phase>) -> Sample {
-        let of_phase = |phase: Phase| Sample::PerHour {
-            flow: (self.accounts.get(miner))
-                .map_or_else(Flow::default, |account| account.flows[phase as usize]),
+        let flows = self.accounts.get(miner).map(|account| account.flows).unwrap_or_default();
+        let in_phase = |phase: Phase| Sample::PerHour {
+            flow: flows[phase as usize],
             durations: self.durations[phase as usize],
         };
-        phase.map_or_else(
-            || {
-                let mut all = of_phase(Phase::BeforeRetarget);
-                all.merge(&of_phase(Phase::AfterRetarget));
-                all
-            },
-            of_phase,
-        )
+        if let Some(phase) = phase {
+            return in_phase(phase);
+        }
+        let mut whole_run = in_phase(Phase::BeforeRetarget);
+        whole_run.merge(&in_phase(Phase::AfterRetarget));
+        whole_run
     }
 }

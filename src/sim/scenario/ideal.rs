@@ -4,36 +4,65 @@
 /// Eyal and Sirer's state machine of a selfish miner.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IdealSelfish {
+    /// The attacker's private blocks. It is 0 during a tie.
     lead: u32,
     is_tie: bool,
     /// The blocks of the main chain, without the attacker's lead.
-    blocks: u64,
-    /// Those that are the attacker's for certain, and those that are with probability γ.
-    own: u64,
-    tied: u64,
+    main_blocks: u64,
+    /// The main-chain blocks that are the attacker's for certain.
+    attacker_blocks: u64,
+    /// The main-chain blocks that are the attacker's with probability γ.
+    tied_blocks: u64,
 }
 
 impl IdealSelfish {
     pub(super) const fn add(&mut self, is_attacker: bool) {
-        let (own, blocks);
-        self.tied += (!is_attacker && self.is_tie) as u64;
-        (self.lead, self.is_tie, own, blocks) = match (is_attacker, self.is_tie, self.lead) {
-            (true, true, _) | (false, false, 2) => (0, false, 2, 2),
-            (true, false, lead) => (lead + 1, false, 0, 0),
-            (false, true, _) => (0, false, 0, 2),
-            (false, false, 0) => (0, false, 0, 1),
-            (false, false, 1) => (0, true, 0, 0),
-            (false, false, lead) => (lead - 1, false, 1, 1),
-        };
-        self.own += own;
-        self.blocks += blocks;
+        match (is_attacker, self.is_tie) {
+            (true, false) => self.lead += 1,
+            (true, true) => {
+                self.is_tie = false;
+                self.win(2);
+            }
+            (false, false) => self.answer_honest_block(),
+            (false, true) => {
+                self.is_tie = false;
+                self.tied_blocks += 1;
+                self.main_blocks += 2;
+            }
+        }
+    }
+
+    /// Publishes private blocks in response to an honest block that is found outside a tie.
+    const fn answer_honest_block(&mut self) {
+        match self.lead {
+            0 => self.main_blocks += 1,
+            1 => {
+                self.lead = 0;
+                self.is_tie = true;
+            }
+            2 => {
+                self.lead = 0;
+                self.win(2);
+            }
+            _ => {
+                self.lead -= 1;
+                self.win(1);
+            }
+        }
+    }
+
+    /// Adds blocks of the attacker to the main chain.
+    const fn win(&mut self, blocks: u64) {
+        self.attacker_blocks += blocks;
+        self.main_blocks += blocks;
     }
 
     /// The attacker's fraction of the main chain, if it wins the fraction `gamma` of the ties.
     pub(crate) fn revenue(&self, gamma: f64) -> Option<f64> {
         let lead = u64::from(self.lead);
-        let own = (self.own + lead) as f64 + gamma * self.tied as f64;
-        (self.blocks + lead > 0).then(|| own / (self.blocks + lead) as f64)
+        let earned = (self.attacker_blocks + lead) as f64 + gamma * self.tied_blocks as f64;
+        let total = self.main_blocks + lead;
+        (total > 0).then(|| earned / total as f64)
     }
 }
 
@@ -42,9 +71,9 @@ impl IdealSelfish {
 pub(crate) struct IdealRace {
     confirmations: u32,
     give_up: u32,
-    /// The blocks of the current trial. There is none until the attacker has one block.
-    own: u32,
-    honest: u32,
+    /// Each side's blocks in the current trial, which begins with the attacker's first block.
+    attacker_blocks: u32,
+    honest_blocks: u32,
     trials: usize,
     won: usize,
 }
@@ -55,13 +84,17 @@ impl IdealRace {
     }
 
     pub(super) fn add(&mut self, is_attacker: bool) {
-        self.own += u32::from(is_attacker);
-        self.honest += u32::from(!is_attacker && self.own > 0);
-        let is_won = self.own > self.honest;
-        if self.honest >= self.confirmations && (is_won || self.honest - self.own >= self.give_up) {
+        self.attacker_blocks += u32::from(is_attacker);
+        self.honest_blocks += u32::from(!is_attacker && self.attacker_blocks > 0);
+        if self.honest_blocks < self.confirmations {
+            return;
+        }
+        let is_won = self.attacker_blocks > self.honest_blocks;
+        if is_won || self.honest_blocks - self.attacker_blocks >= self.give_up {
             self.trials += 1;
             self.won += usize::from(is_won);
-            (self.own, self.honest) = (0, 0);
+            self.attacker_blocks = 0;
+            self.honest_blocks = 0;
         }
     }
 

@@ -13,12 +13,12 @@ use crate::model::event::Event;
 
 /// The seconds that a wait or a false assertion lasts before the audience is informed, and between
 /// two such messages. A block on its way makes many assertions false for a moment.
-const GRACE: f64 = 1.0;
+const GRACE_PERIOD: f64 = 1.0;
 
 /// What the player is doing between two captions.
 #[derive(Clone, Copy)]
 pub(super) enum Activity<'a> {
-    /// It lets this many seconds pass.
+    /// The player lets this many seconds pass.
     Pause(u64),
     Until(&'a Condition),
     Action(&'a Action),
@@ -33,6 +33,15 @@ struct Shown<'a> {
     claims: &'a [Condition],
 }
 
+/// A message that the audience sees in place of a caption.
+struct Report {
+    status: LessonStatus,
+    title: &'static str,
+    text: String,
+    /// Whether the lesson waits for Next.
+    waiting: bool,
+}
+
 /// The captions of a scenario that is played for an audience.
 #[derive(Default)]
 pub(super) struct Lesson<'a> {
@@ -40,7 +49,7 @@ pub(super) struct Lesson<'a> {
     step: usize,
     steps: usize,
     shown: Option<Shown<'a>>,
-    /// That of the previous caption's question.
+    /// The previous caption's question with its answer, which the current caption reveals.
     resolution: Option<Box<Resolution>>,
     /// The latest caption event.
     logged: Option<Event>,
@@ -74,8 +83,8 @@ impl<'a> Lesson<'a> {
         self.since = backend.now();
     }
 
-    /// Logs the current caption if its claims hold, and otherwise, after a moment, the one that
-    /// does not. Returns true if they hold.
+    /// Logs the current caption if its claims hold. Otherwise, after a moment, it reports the first
+    /// false claim. `waiting` says whether the lesson waits for Next. Returns true if the claims hold.
     pub(super) fn present(
         &mut self,
         backend: &mut dyn Backend,
@@ -86,34 +95,32 @@ impl<'a> Lesson<'a> {
             return true;
         };
         let Some(broken) = claims.iter().find(|claim| !claim.holds(seen)) else {
-            let label = caption.focus.as_ref();
-            self.publish(
-                backend,
-                Event::Caption {
-                    title: caption.title.clone(),
-                    text: caption.text.clone(),
-                    step: self.step,
-                    steps: self.steps,
-                    waiting,
-                    focus: label.and_then(|label| seen.labels.get(label).copied()),
-                    status: None,
-                    show: caption.show,
-                    task: (caption.task.as_ref()).map(|task| Box::new(task.terms.clone())),
-                    question: caption.question.clone().map(Box::new),
-                    resolution: self.resolution.clone(),
-                },
-            );
+            let event = Event::Caption {
+                title: caption.title.clone(),
+                text: caption.text.clone(),
+                step: self.step,
+                steps: self.steps,
+                waiting,
+                focus: caption.focus.as_ref().and_then(|label| seen.payments.txid(label)),
+                status: None,
+                show: caption.show,
+                task: caption.task.as_ref().map(|task| Box::new(task.terms.clone())),
+                question: caption.question.clone().map(Box::new),
+                resolution: self.resolution.clone(),
+            };
+            self.publish(backend, event);
             self.since = backend.now();
             return true;
         };
-        if backend.now() - self.since >= GRACE {
+        if backend.now() - self.since >= GRACE_PERIOD {
             let text = format!(
                 "This step assumes that {}. {} You can change the network by hand, or restart \
                  the lesson.",
                 wanted(broken),
                 actual(broken, seen)
             );
-            self.report(backend, LessonStatus::Differs, "This went differently", text, waiting);
+            let title = "This went differently";
+            self.report(backend, Report { status: LessonStatus::Differs, title, text, waiting });
         }
         false
     }
@@ -141,7 +148,7 @@ impl<'a> Lesson<'a> {
         activity: Activity<'_>,
         seen: &Observations,
     ) {
-        if backend.now() - self.since < GRACE || self.step == self.steps {
+        if backend.now() - self.since < GRACE_PERIOD || self.step == self.steps {
             return;
         }
         let text = match activity {
@@ -154,7 +161,8 @@ impl<'a> Lesson<'a> {
                 } else {
                     "This usually takes seconds. If it takes minutes, restart the lesson."
                 };
-                let (wanted, actual) = (wanted(condition), actual(condition, seen));
+                let wanted = wanted(condition);
+                let actual = actual(condition, seen);
                 format!("The lesson waits until {wanted}. {actual} {advice}")
             }
             Activity::Node(node) => {
@@ -162,7 +170,8 @@ impl<'a> Lesson<'a> {
             }
             Activity::Action(action) => format!("The lesson is {}.", doing(action)),
         };
-        self.report(backend, LessonStatus::Pending, "Waiting for the next step", text, false);
+        let title = "Waiting for the next step";
+        self.report(backend, Report { status: LessonStatus::Pending, title, text, waiting: false });
     }
 
     /// Says why the lesson has ended early. Returns false if it was complete, and so says nothing.
@@ -172,40 +181,34 @@ impl<'a> Lesson<'a> {
         }
         let text =
             format!("The next step is impossible: {error}. Restart the lesson to try again.");
-        self.report(backend, LessonStatus::Stopped, "The lesson cannot go on", text, false);
+        let title = "The lesson cannot go on";
+        self.report(backend, Report { status: LessonStatus::Stopped, title, text, waiting: false });
         true
     }
 
-    fn report(
-        &mut self,
-        backend: &mut dyn Backend,
-        status: LessonStatus,
-        title: &str,
-        text: String,
-        waiting: bool,
-    ) {
-        self.publish(
-            backend,
-            Event::Caption {
-                title: title.to_owned(),
-                text,
-                step: self.step,
-                steps: self.steps,
-                waiting,
-                focus: None,
-                status: Some(status),
-                show: None,
-                task: None,
-                question: None,
-                resolution: None,
-            },
-        );
+    fn report(&mut self, backend: &mut dyn Backend, report: Report) {
+        let event = Event::Caption {
+            title: report.title.to_owned(),
+            text: report.text,
+            step: self.step,
+            steps: self.steps,
+            waiting: report.waiting,
+            focus: None,
+            status: Some(report.status),
+            show: None,
+            task: None,
+            question: None,
+            resolution: None,
+        };
+        self.publish(backend, event);
     }
 
+    /// Logs a caption event, unless it repeats the latest one.
     fn publish(&mut self, backend: &mut dyn Backend, event: Event) {
         if self.logged.as_ref() != Some(&event) {
             backend.emit(event.clone());
-            (self.logged, self.since) = (Some(event), backend.now());
+            self.logged = Some(event);
+            self.since = backend.now();
         }
     }
 }

@@ -9,7 +9,7 @@
 //! | `player` | plays the timeline on a back end |
 //! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
 //! | `task` | a step that waits for the learner, and each learner's progress |
-//! | `observations`, `tips`, `condition` | what has happened so far, and conditions on it |
+//! | `observations`, `tips`, `payments`, `condition` | what has happened so far, and conditions on it |
 //! | `cycles`, `tally`, `earnings`, `contests`, `reorg_events`, `ideal`, `excerpt` | the statistics of the blocks, in bounded memory |
 //! | `forecast`, `replay` | how many blocks a scenario needs; a scenario that repeats a run |
 //! | `strategy`, `attacker`, `roster` | mining strategies, the transfer of their blocks, and who has one |
@@ -30,6 +30,7 @@ mod ideal;
 mod lesson;
 pub mod next_button;
 pub mod observations;
+mod payments;
 pub mod player;
 mod reorg_events;
 pub(super) mod replay;

@@ -4,12 +4,13 @@
 //! then go into a `Tally`. Arrivals, of which there is one per block and node, are reduced to
 //! their distribution.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
-use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::primitives::BlockHash;
 
 use super::cycles::{Find, Mined, classify, cycles};
 use super::ideal::IdealRace;
+use super::payments::Payments;
 use super::roster::Roster;
 use super::tally::Tally;
 use super::tips::Tips;
@@ -30,6 +31,21 @@ enum Reached {
     BecameTip,
 }
 
+/// A block has reached a node.
+#[derive(Debug, Clone, Copy)]
+struct Arrival {
+    node: usize,
+    how: Reached,
+    time: f64,
+}
+
+/// The size of a block. Sizes are ordered by their bytes first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BlockSize {
+    pub(crate) bytes: usize,
+    pub(crate) transactions: usize,
+}
+
 #[derive(Debug)]
 pub struct Block {
     pub transactions: usize,
@@ -42,22 +58,28 @@ pub struct Block {
     find: Option<Find>,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Hashes {
+    block: BlockHash,
+    parent: BlockHash,
+}
+
 /// The blocks that records have described. Real nodes report in no fixed order.
 #[derive(Debug, Default)]
 struct Reported {
-    /// The hashes of each block and of its parent.
-    hashes: Vec<[BlockHash; 2]>,
+    /// Indexed by [`BlockId`].
+    hashes: Vec<Hashes>,
     ids: HashMap<BlockHash, BlockId>,
     /// The blocks that wait for their parent, by its hash.
     orphans: HashMap<BlockHash, Vec<BlockId>>,
-    /// The nodes' reports that overtook the miner's own, with their times.
-    early: HashMap<BlockId, Vec<(usize, Reached, f64)>>,
+    /// The arrivals that nodes reported before the miner reported its find.
+    early_arrivals: HashMap<BlockId, Vec<Arrival>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Reorgs {
     pub count: usize,
-    /// The most blocks that one of them disconnected.
+    /// The most blocks that one reorg disconnected.
     pub(crate) deepest: u32,
 }
 
@@ -76,43 +98,13 @@ pub struct Node {
     pub reorgs: Reorgs,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Payment {
-    /// The blocks that contain it, on any branch.
-    blocks: Vec<BlockId>,
-    /// The height of the final block that contains it.
-    final_height: Option<u32>,
-    /// The nodes that have had it in their mempool or in a block.
-    pub(super) seen_by: BTreeSet<usize>,
-    /// Its rivals have the same.
-    first_input: Option<String>,
-    /// The nodes that have it in their mempool.
-    mempools: BTreeSet<usize>,
-    /// The nodes that have removed it from there for a block, whose `tip` record may follow later.
-    confirming: BTreeSet<usize>,
-}
-
-/// A payment that a `pay` action has made.
-#[derive(Debug)]
-struct Transfer {
-    txid: Txid,
-    to: usize,
-    satoshis: u64,
-}
-
-/// Where the recipient of a payment has it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Receipt {
-    Unseen,
-    Mempool,
-    Chain,
-    Lost,
-    /// It is lost, but the recipient has a payment from the same coins that pays as much.
-    Bumped,
-}
-
 /// Changes whenever a record arrives, a block is found or the best tip changes.
-pub(super) type Revision = (usize, usize, Option<BlockId>);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Revision {
+    records: usize,
+    found: usize,
+    best_tip: Option<BlockId>,
+}
 
 #[derive(Debug, Default)]
 pub struct Observations {
@@ -127,18 +119,18 @@ pub struct Observations {
     settled: Tally,
     /// The number of blocks found during the run.
     pub found: usize,
-    /// The size and the transactions of the largest of them.
-    pub(crate) largest: Option<(usize, usize)>,
+    /// The largest block found during the run.
+    pub(crate) largest: Option<BlockSize>,
     /// Node 1 comes first.
     nodes: Vec<Node>,
     pub(super) tips: Tips,
-    /// Those of the public nodes.
+    /// The reorgs of the public nodes.
     pub(crate) reorgs: Reorgs,
-    /// Their number, by the blocks that they disconnected.
+    /// The number of those reorgs, by the blocks that they disconnected.
     pub(crate) reorg_depths: BTreeMap<u32, usize>,
     /// Which nodes are running and connected now.
     pub(super) network: ObservedState,
-    /// What an attacker withholds says nothing about the network.
+    /// Identifies the attackers, whose withheld blocks say nothing about the network.
     roster: Roster,
     /// The expected hashes for a block at the start, if the chain retargets.
     first_work: Option<u64>,
@@ -150,14 +142,9 @@ pub struct Observations {
     pub(super) timed_end: Option<f64>,
     /// The height that conditions count from: 0, unless the nodes are attached or the chain retargets.
     pub(super) base_height: u32,
-    payments: HashMap<Txid, Payment>,
-    /// The payments of each sender.
-    transfers: HashMap<usize, Vec<Transfer>>,
+    pub(super) payments: Payments,
     /// The falsified copies that nodes have rejected.
     pub(super) rejections: usize,
-    /// The payments of each block that has any.
-    included: HashMap<BlockId, Vec<Txid>>,
-    pub(super) labels: HashMap<String, Txid>,
     /// From a block's find to its arrival at each other node.
     pub(crate) arrival_delays: Histogram,
     /// From a block's find until each other node had validated it and mined on it.
@@ -184,10 +171,14 @@ impl Observations {
     pub fn apply(&mut self, record: &Record) {
         self.records += 1;
         self.network.apply(&record.event);
+        self.payments.apply(&record.event);
         match &record.event {
             Event::Lab { seed, .. } => self.seed = *seed,
             Event::Difficulty { work } => self.first_work = Some(*work),
-            Event::Started => (self.started, self.settled.last_time) = (Some(record.t), record.t),
+            Event::Started => {
+                self.started = Some(record.t);
+                self.settled.last_time = record.t;
+            }
             Event::Node { node, name, color, state, .. } => {
                 self.tips.set_up(*node, *state == NodeState::Up);
                 let node = self.node_mut(*node);
@@ -197,13 +188,23 @@ impl Observations {
             Event::Block { hash, parent, height, transactions, size, payments, chain_work }
                 if self.id(hash).is_none() =>
             {
-                let block = self.add_reported([*hash, *parent], *height, *chain_work);
-                self.add_block(*transactions, *size, true);
-                payments.iter().for_each(|txid| self.include(block, *txid));
+                let hashes = Hashes { block: *hash, parent: *parent };
+                let block = self.add_reported(hashes, *height, *chain_work);
+                // Every block that a record describes belongs to the sample of delays.
+                let is_sampled = true;
+                self.add_block(*transactions, *size, is_sampled);
+                for txid in payments {
+                    self.payments.include(block, *txid);
+                }
             }
-            Event::BlockSeen { hash, node, mined } => {
+            Event::BlockSeen { hash, node, mined: true } => {
                 if let Some(block) = self.id(hash) {
-                    self.on_seen(block, *node, *mined, record.t);
+                    self.on_mined(Find { block, miner: *node, time: record.t });
+                }
+            }
+            Event::BlockSeen { hash, node, mined: false } => {
+                if let Some(block) = self.id(hash) {
+                    self.on_received(block, *node, record.t);
                 }
             }
             Event::Tip { node, hash, .. } => {
@@ -214,31 +215,10 @@ impl Observations {
             Event::Reorg { node, fork_height, disconnected, .. } if self.started.is_some() => {
                 self.on_reorg(*node, *fork_height, *disconnected)
             }
-            Event::Payment { txid, from, to, amount, label, .. } => {
-                self.labels.extend(label.clone().zip(Some(*txid)));
-                self.payments.entry(*txid).or_default();
-                self.transfers.entry(*from).or_default().push(Transfer {
-                    txid: *txid,
-                    to: *to,
-                    satoshis: amount.parse().map_or(0, Amount::units),
-                });
-            }
-            Event::Mempool { txid, node, state } => {
-                let payment = self.payments.entry(*txid).or_default();
-                payment.seen_by.insert(*node);
-                payment.mempools.remove(node);
-                match state.as_str() {
-                    "added" => payment.mempools.insert(*node),
-                    "confirmed" => payment.confirming.insert(*node),
-                    _ => payment.confirming.remove(node),
-                };
-            }
-            Event::Transaction { txid, inputs, .. } => {
-                self.payments.entry(*txid).or_default().first_input = inputs.first().cloned();
-            }
             Event::Inspection(inspection) => {
-                let response = inspection.response.as_ref();
-                self.rejections += usize::from(response.is_some_and(|own| !own.accepted));
+                let is_rejected =
+                    inspection.response.as_ref().is_some_and(|response| !response.accepted);
+                self.rejections += usize::from(is_rejected);
             }
             _ => {}
         }
@@ -253,20 +233,21 @@ impl Observations {
                 self.on_found(Find { block, miner, time });
             }
             ChainEvent::Includes { block, payment } => {
-                self.include(block, simulated_txid(self.seed, payment));
+                self.payments.include(block, simulated_txid(self.seed, payment));
                 if let Some(find) = self.blocks[block].find {
-                    self.on_seen(block, find.miner, false, time);
+                    self.on_received(block, find.miner, time);
                 }
             }
-            ChainEvent::Received { block, node } => self.on_seen(block, node, false, time),
+            ChainEvent::Received { block, node } => self.on_received(block, node, time),
             ChainEvent::Tip { block, node, disconnected } => {
                 if disconnected > 0
                     && let Some(old) = self.tip(node)
                 {
                     self.on_reorg(node, self.tree.height(old) - disconnected, disconnected);
-                    // Chance has moved the node to the other side of a tie, which is no delay.
+                    // A random choice has moved the node to the other side of a tie. That is no delay.
                     if self.tree.work(old) == self.tree.work(block) {
-                        return self.tips.set_tip(node, block);
+                        self.tips.set_tip(node, block);
+                        return;
                     }
                 }
                 self.on_tip(block, node, time);
@@ -283,22 +264,17 @@ impl Observations {
         &mut self.nodes[number - 1]
     }
 
-    fn add_reported(
-        &mut self,
-        hashes @ [hash, parent_hash]: [BlockHash; 2],
-        height: u32,
-        work: u64,
-    ) -> BlockId {
-        let parent = self.id(&parent_hash);
-        let (block, reported) = (self.tree.add(parent, height, work), &mut self.reported);
+    fn add_reported(&mut self, hashes: Hashes, height: u32, work: u64) -> BlockId {
+        let parent = self.id(&hashes.parent);
+        let block = self.tree.add(parent, height, work);
         if parent.is_none() {
-            reported.orphans.entry(parent_hash).or_default().push(block);
+            self.reported.orphans.entry(hashes.parent).or_default().push(block);
         }
-        for child in reported.orphans.remove(&hash).unwrap_or_default() {
+        for child in self.reported.orphans.remove(&hashes.block).unwrap_or_default() {
             self.tree.set_parent(child, block);
         }
-        reported.ids.insert(hash, block);
-        reported.hashes.push(hashes);
+        self.reported.ids.insert(hashes.block, block);
+        self.reported.hashes.push(hashes);
         block
     }
 
@@ -312,23 +288,23 @@ impl Observations {
         });
     }
 
-    fn include(&mut self, block: BlockId, txid: Txid) {
-        self.payments.entry(txid).or_default().blocks.push(block);
-        self.included.entry(block).or_default().push(txid);
+    fn on_received(&mut self, block: BlockId, node: usize, time: f64) {
+        self.payments.on_block_seen(block, node);
+        self.on_arrival(block, Arrival { node, how: Reached::Received, time });
     }
 
-    fn on_seen(&mut self, block: BlockId, node: usize, mined: bool, time: f64) {
-        for txid in self.included.get(&block).into_iter().flatten() {
-            self.payments.entry(*txid).or_default().seen_by.insert(node);
+    /// Handles a node's record that it has mined a block. Only the first such record of a block that
+    /// belongs to the run is a find.
+    fn on_mined(&mut self, find: Find) {
+        let block = &self.blocks[find.block];
+        if block.is_setup || block.find.is_some() {
+            self.on_received(find.block, find.miner, find.time);
+            return;
         }
-        let entry = &self.blocks[block];
-        if !mined || entry.is_setup || entry.find.is_some() {
-            return self.on_reached(block, node, Reached::Received, time);
-        }
-        let miner = node;
-        self.on_found(Find { block, miner, time });
-        for (node, how, time) in self.reported.early.remove(&block).unwrap_or_default() {
-            self.on_reached(block, node, how, time);
+        self.payments.on_block_seen(find.block, find.miner);
+        self.on_found(find);
+        for arrival in self.reported.early_arrivals.remove(&find.block).unwrap_or_default() {
+            self.on_arrival(find.block, arrival);
         }
     }
 
@@ -336,25 +312,24 @@ impl Observations {
     fn on_found(&mut self, find: Find) {
         let block = &mut self.blocks[find.block];
         block.find = Some(find);
-        if self.largest < Some((block.size, block.transactions)) {
-            self.largest = Some((block.size, block.transactions));
+        let size = Some(BlockSize { bytes: block.size, transactions: block.transactions });
+        if self.largest < size {
+            self.largest = size;
         }
-        let earlier = self.finds.iter().rposition(|other| other.time <= find.time);
-        self.finds.insert(earlier.map_or(0, |at| at + 1), find);
+        let previous = self.finds.iter().rposition(|other| other.time <= find.time);
+        self.finds.insert(previous.map_or(0, |index| index + 1), find);
         self.found += 1;
         self.node_mut(find.miner).found += 1;
     }
 
     fn on_tip(&mut self, block: BlockId, node: usize, time: f64) {
         self.tips.set_tip(node, block);
-        self.on_reached(block, node, Reached::BecameTip, time);
+        self.on_arrival(block, Arrival { node, how: Reached::BecameTip, time });
     }
 
     fn on_reorg(&mut self, node: usize, fork_height: u32, disconnected: u32) {
         self.node_mut(node).reorgs.add(disconnected);
-        for payment in self.payments.values_mut() {
-            payment.confirming.remove(&node);
-        }
+        self.payments.on_reorg(node);
         if self.is_public(node) {
             self.reorgs.add(disconnected);
             self.settled.reorg_events.add(fork_height, disconnected);
@@ -362,16 +337,23 @@ impl Observations {
         }
     }
 
-    fn on_reached(&mut self, block: BlockId, node: usize, how: Reached, time: f64) {
+    /// Measures the delay of a block between two public nodes.
+    fn on_arrival(&mut self, block: BlockId, arrival: Arrival) {
         let entry = &self.blocks[block];
-        if !entry.is_sampled || entry.is_setup || !self.is_public(node) {
+        if !entry.is_sampled || entry.is_setup || !self.is_public(arrival.node) {
             return;
         }
-        match (entry.find, how) {
-            (None, _) => (self.reported.early.entry(block).or_default()).push((node, how, time)),
-            (Some(find), _) if find.miner == node || !self.is_public(find.miner) => {}
-            (Some(find), Reached::Received) => self.arrival_delays.add(time - find.time),
-            (Some(find), Reached::BecameTip) => self.switch_delays.add(time - find.time),
+        let Some(find) = entry.find else {
+            self.reported.early_arrivals.entry(block).or_default().push(arrival);
+            return;
+        };
+        if find.miner == arrival.node || !self.is_public(find.miner) {
+            return;
+        }
+        let delay = arrival.time - find.time;
+        match arrival.how {
+            Reached::Received => self.arrival_delays.add(delay),
+            Reached::BecameTip => self.switch_delays.add(delay),
         }
     }
 
@@ -382,12 +364,13 @@ impl Observations {
 
     /// The whole cycles that cannot change any more, now that `block` is final.
     pub(super) fn final_cycles(&self, block: BlockId) -> Vec<Mined> {
-        let (mut mined, height) = (self.unsettled(), self.tree.height(block));
+        let mut mined = self.unsettled();
+        let height = self.tree.height(block);
         let is_final = |cycle: &&[Mined]| {
             cycle.last().is_some_and(|last| last.ends_cycle)
                 && cycle.iter().all(|block| block.height <= height)
         };
-        let count = cycles(&mined).take_while(is_final).map(<[_]>::len).sum();
+        let count = cycles(&mined).take_while(is_final).map(<[Mined]>::len).sum();
         mined.truncate(count);
         mined
     }
@@ -399,18 +382,7 @@ impl Observations {
         };
         self.settled.add(mined);
         self.finds.drain(..mined.len());
-        for block in mined {
-            if self.included.is_empty() {
-                break;
-            }
-            for txid in self.included.remove(&block.block).unwrap_or_default() {
-                let payment = self.payments.entry(txid).or_default();
-                payment.blocks.retain(|other| *other != block.block);
-                if !block.is_stale() {
-                    payment.final_height = Some(block.height);
-                }
-            }
-        }
+        self.payments.settle(mined);
         self.tree.drop_before(top.block);
         self.blocks.drop_before(top.block);
     }
@@ -426,7 +398,7 @@ impl Observations {
     }
 
     pub(super) fn revision(&self) -> Revision {
-        (self.records, self.found, self.best_tip())
+        Revision { records: self.records, found: self.found, best_tip: self.best_tip() }
     }
 
     /// The number of a block that a record has described.
@@ -442,14 +414,14 @@ impl Observations {
 
     pub fn hash(&self, block: BlockId) -> BlockHash {
         match self.reported.hashes.get(block) {
-            Some([hash, _]) => *hash,
+            Some(hashes) => hashes.block,
             None => simulated_hash(self.seed, block),
         }
     }
 
     pub(crate) fn parent_hash(&self, mined: &Mined) -> BlockHash {
         match self.reported.hashes.get(mined.block) {
-            Some([_, parent]) => *parent,
+            Some(hashes) => hashes.parent,
             None => mined.parent.map_or(BlockHash::ZERO, |parent| self.hash(parent)),
         }
     }
@@ -482,7 +454,8 @@ impl Observations {
     /// Makes an attacker's private tip the best tip of a run that has ended early, if it has the
     /// most work. All of a lead would be stale otherwise, however long it is.
     pub(super) fn count_as_published(&mut self, block: BlockId) {
-        if Some(self.tree.work(block)) > self.best_tip().map(|tip| self.tree.work(tip)) {
+        let work = self.tree.work(block);
+        if self.best_tip().is_none_or(|tip| work > self.tree.work(tip)) {
             self.unpublished = Some(block);
         }
     }
@@ -493,19 +466,21 @@ impl Observations {
 
     /// The difficulty of a block that takes `work` hashes, as a multiple of that at the start.
     pub(crate) fn difficulty(&self, work: u64) -> f64 {
-        (self.first_work).map_or(1.0, |first| work as f64 / first.max(1) as f64)
+        self.first_work.map_or(1.0, |first| work as f64 / first.max(1) as f64)
     }
 
     /// The difficulty of the best tip. It is 1 until the run has found a block.
     pub(crate) fn tip_difficulty(&self) -> f64 {
         // A peer's report of a block can overtake its miner's, so the tip may have no find yet.
         let is_found = |block: &BlockId| self.blocks[*block].find.is_some();
-        let tip = self.best_tip().and_then(|tip| self.tree.chain(tip).find(is_found));
-        let work = |tip| match self.tree.parent(tip) {
+        let Some(tip) = self.best_tip().and_then(|tip| self.tree.chain(tip).find(is_found)) else {
+            return 1.0;
+        };
+        let work = match self.tree.parent(tip) {
             Some(parent) => self.tree.work(tip) - self.tree.work(parent),
             None => self.settled.growth.points().last().map_or(0, |last| last.work),
         };
-        tip.map_or(1.0, |tip| self.difficulty(work(tip)))
+        self.difficulty(work)
     }
 
     /// Whether the best chain includes blocks that the attacker had no time to publish.
@@ -515,29 +490,32 @@ impl Observations {
 
     /// The most blocks that a node would lose by switching to the best tip.
     pub(super) fn fork_depth(&self) -> usize {
-        let best = self.best_tip();
-        let depth = |tip| Some(self.tree.branch_length(tip, best?));
-        self.tips.running().filter_map(depth).max().unwrap_or(0)
+        let Some(best) = self.best_tip() else {
+            return 0;
+        };
+        self.tips.running().map(|tip| self.tree.branch_length(tip, best)).max().unwrap_or(0)
     }
 
     /// The blocks found by `miner` that are in its chain, but not in that of `peer`.
     pub(super) fn branch_blocks(&self, miner: usize, peer: usize) -> Option<usize> {
         let tip = self.tip(miner)?;
         let length = self.tree.branch_length(tip, self.tip(peer)?);
-        let branch = self.tree.chain(tip).take(length);
-        let finds = branch.filter_map(|block| self.blocks[block].find);
+        let finds = self.tree.chain(tip).take(length).filter_map(|block| self.blocks[block].find);
         Some(finds.filter(|find| find.miner == miner).count())
     }
 
     /// The blocks of the best chain that were found during the run: by `miner`, or by any node.
     pub(super) fn main_chain_blocks(&self, miner: Option<usize>) -> usize {
-        let first = self.finds.iter().map(|find| find.block).min();
-        let chain = self.best_tip().into_iter();
-        let unsettled = (chain.flat_map(|tip| self.tree.chain(tip)))
-            .filter(|block| first.is_some_and(|first| *block >= first))
-            .filter_map(|block| self.blocks[block].find);
-        let own = unsettled.filter(|find| miner.is_none_or(|miner| miner == find.miner));
-        self.settled.main_chain_blocks(miner) + own.count()
+        let first_unsettled = self.finds.iter().map(|find| find.block).min();
+        let unsettled = self
+            .best_tip()
+            .into_iter()
+            .flat_map(|tip| self.tree.chain(tip))
+            .filter(|block| first_unsettled.is_some_and(|first| *block >= first))
+            .filter_map(|block| self.blocks[block].find)
+            .filter(|find| miner.is_none_or(|miner| miner == find.miner))
+            .count();
+        self.settled.main_chain_blocks(miner) + unsettled
     }
 
     pub(crate) fn stale_blocks(&self) -> usize {
@@ -546,10 +524,12 @@ impl Observations {
 
     /// The mean time before a find, from the previous find or the start.
     pub(super) fn mean_interval(&self) -> Option<f64> {
-        let last = (self.finds.last()).map_or(self.settled.last_time, |find| find.time);
-        let started = self.started.filter(|_| self.found > 0)?;
-        let last = last.max(self.timed_end.unwrap_or(last));
-        Some((last - started).max(0.0) / self.found as f64)
+        if self.found == 0 {
+            return None;
+        }
+        let last_find = self.finds.last().map_or(self.settled.last_time, |find| find.time);
+        let end = last_find.max(self.timed_end.unwrap_or(last_find));
+        Some((end - self.started?).max(0.0) / self.found as f64)
     }
 
     /// A node's fraction of the blocks found.
@@ -559,60 +539,5 @@ impl Observations {
 
     pub(crate) fn success_rate(&self) -> Sample {
         Sample::proportion(self.trials_won, self.trials)
-    }
-
-    pub(super) fn payment(&self, label: &str) -> Option<&Payment> {
-        self.payments.get(self.labels.get(label)?)
-    }
-
-    pub(super) fn confirmations(&self, label: &str, node: usize) -> Option<u32> {
-        self.confirmations_of(self.payment(label)?, node)
-    }
-
-    /// The satoshis of each payment from one node to another, or to any other, and where the
-    /// recipient has it.
-    pub(super) fn payments_of(
-        &self,
-        from: usize,
-        to: Option<usize>,
-    ) -> impl Iterator<Item = (u64, Receipt)> {
-        let transfers = self.transfers.get(&from).into_iter().flatten();
-        let is_meant = move |own: &&Transfer| own.to != from && to.is_none_or(|to| to == own.to);
-        transfers.clone().filter(is_meant).map(move |transfer| {
-            let coin = |own: &Transfer| self.payments.get(&own.txid).map(|own| &own.first_input);
-            let replaces = |other: &Transfer| {
-                (other.to, coin(other)) == (transfer.to, coin(transfer))
-                    && other.satoshis >= transfer.satoshis
-                    && matches!(self.receipt(other), Receipt::Mempool | Receipt::Chain)
-            };
-            let receipt = match self.receipt(transfer) {
-                Receipt::Lost if transfers.clone().any(replaces) => Receipt::Bumped,
-                receipt => receipt,
-            };
-            (transfer.satoshis, receipt)
-        })
-    }
-
-    fn receipt(&self, transfer: &Transfer) -> Receipt {
-        let (Some(payment), node) = (self.payments.get(&transfer.txid), transfer.to) else {
-            return Receipt::Unseen;
-        };
-        if self.confirmations_of(payment, node) > Some(0) {
-            Receipt::Chain
-        } else if payment.mempools.contains(&node) || payment.confirming.contains(&node) {
-            Receipt::Mempool
-        } else if payment.seen_by.contains(&node) {
-            Receipt::Lost
-        } else {
-            Receipt::Unseen
-        }
-    }
-
-    fn confirmations_of(&self, payment: &Payment, node: usize) -> Option<u32> {
-        let tip = self.tip(node)?;
-        let mut blocks = payment.blocks.iter();
-        let block = blocks.find(|block| self.tree.contains(tip, **block));
-        let height = (payment.final_height).or(block.map(|block| self.tree.height(*block)));
-        Some(height.map_or(0, |height| self.tree.height(tip) - height + 1))
     }
 }

@@ -1,4 +1,4 @@
-//! Scenarios whose blocks come from a list of finds, and not from chance.
+//! Scenarios whose blocks come from a list of finds, and are not found at random.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ impl Scenario {
                 index + 1
             )));
         }
-        (self.config.mining, self.given_finds) = (true, Some(finds));
+        self.config.mining = true;
+        self.given_finds = Some(finds);
         self.end = End { time: None, counts: vec![(Metric::Blocks, finds)] };
         Ok(())
     }

@@ -6,21 +6,28 @@ use crate::model::config::NodeGroup;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Roster {
-    /// By the nodes' numbers, up to the last attacker.
+    /// Indexed by node number, up to the last attacker.
     is_attacker: Arc<[bool]>,
-    /// By the nodes' numbers, up to the end of the last group.
+    /// The result of [`Self::miner`], indexed by node number, up to the end of the last group.
     miners: Arc<[u32]>,
 }
 
 impl Roster {
     pub(crate) fn new(attackers: &[usize], groups: &[NodeGroup]) -> Self {
         let mut is_attacker = vec![false; attackers.iter().max().map_or(0, |last| last + 1)];
-        attackers.iter().for_each(|node| is_attacker[*node] = true);
+        for node in attackers {
+            is_attacker[*node] = true;
+        }
+
         let mut miners: Vec<u32> = Vec::new();
         for group in groups {
-            let next = miners.last().map_or(0, |last| last + 1);
-            miners.extend((next..).take(group.nodes.start() + 1 - miners.len()));
-            miners.resize(group.nodes.end() + 1, miners[miners.len() - 1]);
+            // Each node up to the group's first member is a new miner.
+            let next_miner = miners.last().map_or(0, |last| last + 1);
+            let new_miners = group.nodes.start() + 1 - miners.len();
+            miners.extend((next_miner..).take(new_miners));
+
+            let group_miner = miners[*group.nodes.start()];
+            miners.resize(group.nodes.end() + 1, group_miner);
         }
         Self { is_attacker: is_attacker.into(), miners: miners.into() }
     }

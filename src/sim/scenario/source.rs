@@ -9,7 +9,7 @@ use quarry_core::util::input;
 use super::builtin::BUILT_IN;
 use super::error::ScenarioError;
 
-/// Maximum size of a scenario file: room for a thousand steps.
+/// Maximum size of a scenario file: enough for a thousand steps.
 const MAX_BYTES: u64 = 256 << 10;
 
 /// The text of a scenario.

@@ -12,18 +12,20 @@ use crate::statistics::{Histogram, Moments, Sample};
 /// Maximum number of points of a [`Growth`]. It is even.
 const GROWTH_POINTS: usize = 400;
 /// After this many finds, the histogram of the intervals takes one in [`INTERVAL_STRIDE`], because the
-/// logarithm is slow. Only a plot uses it.
-const ALL_INTERVALS: u64 = 1 << 16;
+/// logarithm is slow. Only a plot uses the histogram.
+const UNSAMPLED_INTERVALS: u64 = 1 << 16;
 const INTERVAL_STRIDE: u64 = 16;
+/// 2^64 divided by the golden ratio, which mixes the bits of the checksum.
+const CHECKSUM_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The blocks that had been found at some time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct GrowthPoint {
     pub(crate) time: f64,
-    /// Those of the main chain, and the stale ones.
-    pub(crate) counts: [u64; 2],
+    pub(crate) main_blocks: u64,
+    pub(crate) stale_blocks: u64,
     /// The attackers' blocks in the main chain.
-    pub(crate) own: u64,
+    pub(crate) attacker_blocks: u64,
     /// The expected hashes for the latest block of the main chain.
     pub(crate) work: u64,
 }
@@ -33,33 +35,55 @@ pub(crate) struct GrowthPoint {
 pub(crate) struct Growth {
     points: Vec<GrowthPoint>,
     last: GrowthPoint,
-    /// One less than the finds from one point to the next, which are a power of two.
-    mask: u64,
+    /// The number of finds from one point to the next, minus one. That number is a power of two.
+    stride_mask: u64,
 }
 
 impl Growth {
-    fn add(&mut self, block: &Mined, is_own: bool) {
-        let last = &mut self.last;
-        last.time = block.time;
-        if !block.is_stale() {
-            last.own += u64::from(is_own);
-            last.work = block.work;
+    fn add(&mut self, block: &Mined, is_attacker: bool) {
+        self.last.time = block.time;
+        if block.is_stale() {
+            self.last.stale_blocks += 1;
+        } else {
+            self.last.main_blocks += 1;
+            self.last.attacker_blocks += u64::from(is_attacker);
+            self.last.work = block.work;
         }
-        last.counts[usize::from(block.is_stale())] += 1;
-        if (last.counts[0] + last.counts[1]) & self.mask != 0 {
+        if self.found() & self.stride_mask != 0 {
             return;
         }
+
         self.points.push(self.last);
         if self.points.len() == GROWTH_POINTS {
+            // Drop every other point, and double the stride.
             self.points = self.points.iter().copied().skip(1).step_by(2).collect();
-            self.mask = 2 * self.mask + 1;
+            self.stride_mask = 2 * self.stride_mask + 1;
         }
     }
 
-    pub(crate) fn points(&self) -> impl Iterator<Item = GrowthPoint> {
-        let last = Some(self.last).filter(|last| self.points.last().is_some_and(|at| at != last));
-        self.points.iter().copied().chain(last)
+    const fn found(&self) -> u64 {
+        self.last.main_blocks + self.last.stale_blocks
     }
+
+    /// The evenly spaced points, followed by the last find if that is not one of them.
+    pub(crate) fn points(&self) -> impl Iterator<Item = GrowthPoint> {
+        let lacks_last = self.points.last().is_some_and(|point| *point != self.last);
+        self.points.iter().copied().chain(lacks_last.then_some(self.last))
+    }
+}
+
+/// The numbers of blocks in one cycle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct CycleSummary {
+    found: usize,
+    main: usize,
+    /// The attackers' blocks in the main chain.
+    attacker_main: usize,
+}
+
+impl CycleSummary {
+    /// One honest block in the main chain.
+    const PLAIN: Self = Self { found: 1, main: 1, attacker_main: 0 };
 }
 
 #[derive(Debug, Clone, Default)]
@@ -95,15 +119,17 @@ impl Tally {
 
     /// Adds whole cycles. Only the last call may end with an unfinished one.
     pub(super) fn add(&mut self, mined: &[Mined]) {
-        // Most cycles are one honest block of the main chain, and these are added to the samples at once.
-        let mut plain = 0;
+        // Most cycles are plain, and it is faster to add them to the samples together.
+        let mut plain_cycles = 0;
         for cycle in cycles(mined) {
-            match self.add_cycle(cycle) {
-                (1, 0) if cycle.len() == 1 => plain += 1,
-                (main, own) => self.add_to_samples(cycle.len(), main, own, 1),
+            let summary = self.add_cycle(cycle);
+            if summary == CycleSummary::PLAIN {
+                plain_cycles += 1;
+            } else {
+                self.add_to_samples(summary, 1);
             }
         }
-        self.add_to_samples(1, 1, 0, plain);
+        self.add_to_samples(CycleSummary::PLAIN, plain_cycles);
     }
 
     /// Adds the time from the last find to the end of mining. Without it, runs that end by time would
@@ -114,55 +140,72 @@ impl Tally {
         self.earnings.add_unfinished(seconds);
     }
 
-    fn add_to_samples(&mut self, found: usize, main: usize, own: usize, times: u64) {
-        self.stale_rate.add_cycles(found - main, found, times);
+    fn add_to_samples(&mut self, cycle: CycleSummary, times: u64) {
+        self.stale_rate.add_cycles(cycle.found - cycle.main, cycle.found, times);
         if self.roster.has_attackers() {
-            self.revenue.add_cycles(own, main, times);
+            self.revenue.add_cycles(cycle.attacker_main, cycle.main, times);
         }
     }
 
-    /// Returns the blocks that the cycle has in the main chain, and the attackers' among them.
-    fn add_cycle(&mut self, cycle: &[Mined]) -> (usize, usize) {
-        let (mut main, mut own, began) = (0, 0, self.last_time);
+    /// Adds a cycle to everything except `stale_rate` and `revenue`.
+    fn add_cycle(&mut self, cycle: &[Mined]) -> CycleSummary {
+        let began = self.last_time;
+        let mut summary = CycleSummary { found: cycle.len(), main: 0, attacker_main: 0 };
         for block in cycle {
-            let is_own = self.roster.is_attacker(block.miner);
+            let is_attacker = self.roster.is_attacker(block.miner);
             if !block.is_stale() {
-                if block.miner >= self.by_miner.len() {
-                    self.by_miner.resize(block.miner + 1, 0);
-                }
-                self.by_miner[block.miner] += 1;
-                main += 1;
-                own += usize::from(is_own);
+                self.credit(block.miner);
+                summary.main += 1;
+                summary.attacker_main += usize::from(is_attacker);
             }
-            let origin = (block.miner as u64) << 32 | block.parent.unwrap_or(0) as u64;
-            let bits = self.checksum.rotate_left(23) ^ block.time.to_bits() ^ origin;
-            self.checksum = bits.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            let interval = (block.time - self.last_time).max(0.0);
-            self.last_time = block.time;
-            self.intervals.add(interval);
-            match self.growth.last.counts.iter().sum() {
-                ..ALL_INTERVALS => self.interval_distribution.add(interval),
-                found if found % INTERVAL_STRIDE == 0 => {
-                    self.interval_distribution.add_times(interval, INTERVAL_STRIDE)
-                }
-                _ => {}
-            }
+            self.update_checksum(block);
+            self.add_interval(block.time);
             match &mut self.ideal_race {
-                Some(race) => race.add(is_own),
-                None => self.ideal_selfish.add(is_own),
+                Some(race) => race.add(is_attacker),
+                None => self.ideal_selfish.add(is_attacker),
             }
-            self.growth.add(block, is_own);
+            self.growth.add(block, is_attacker);
         }
-        if main < cycle.len() {
+
+        if summary.main < summary.found {
             let top = cycle.iter().map(|block| block.height).max();
-            self.reorg_events.end_cycle(top.unwrap_or(0), main);
+            self.reorg_events.end_cycle(top.unwrap_or(0), summary.main);
         }
         self.excerpt.add(cycle);
-        (self.earnings).add(cycle, main, (self.last_time - began).max(0.0), &self.roster);
+        let duration = (self.last_time - began).max(0.0);
+        self.earnings.add(cycle, summary.main, duration, &self.roster);
         if self.roster.has_attackers() {
             self.contests.add(cycle, &self.roster);
         }
-        (main, own)
+        summary
+    }
+
+    /// Counts a main-chain block for its miner.
+    fn credit(&mut self, miner: usize) {
+        if miner >= self.by_miner.len() {
+            self.by_miner.resize(miner + 1, 0);
+        }
+        self.by_miner[miner] += 1;
+    }
+
+    fn update_checksum(&mut self, block: &Mined) {
+        let origin = ((block.miner as u64) << 32) | block.parent.unwrap_or(0) as u64;
+        let bits = self.checksum.rotate_left(23) ^ block.time.to_bits() ^ origin;
+        self.checksum = bits.wrapping_mul(CHECKSUM_MULTIPLIER);
+    }
+
+    /// Adds the interval before a find at `time`, which `growth` does not include yet.
+    fn add_interval(&mut self, time: f64) {
+        let interval = (time - self.last_time).max(0.0);
+        self.last_time = time;
+        self.intervals.add(interval);
+
+        let found = self.growth.found();
+        if found < UNSAMPLED_INTERVALS {
+            self.interval_distribution.add(interval);
+        } else if found.is_multiple_of(INTERVAL_STRIDE) {
+            self.interval_distribution.add_times(interval, INTERVAL_STRIDE);
+        }
     }
 
     /// The fraction of the blocks that are stale, of a node or of the group that it belongs to.
@@ -170,17 +213,17 @@ impl Tally {
         self.earnings.stale_rate(self.roster.miner(node))
     }
 
-    /// The fraction of the main chain that such a miner has found.
+    /// The fraction of the main chain that a node, or the group that it belongs to, has found.
     pub(crate) fn revenue_of(&self, node: usize) -> Sample {
         self.earnings.revenue(self.roster.miner(node))
     }
 
-    /// The main-chain blocks per hour of such a miner, in one phase or in the whole run.
+    /// The main-chain blocks per hour of a node or its group, in one phase or in the whole run.
     pub(crate) fn revenue_per_hour(&self, node: usize, phase: Option<Phase>) -> Sample {
         self.earnings.per_hour(self.roster.miner(node), phase)
     }
 
-    /// The reorg events per main-chain block, from each of some depths on.
+    /// The reorg events per main-chain block, for each of several minimum depths.
     pub(crate) fn reorg_rates(&self) -> impl Iterator<Item = (u32, Sample)> {
         self.reorg_events.cycles().map(|(depth, cycles)| {
             let cycles = cycles.iter().map(|(cycle, times)| (*cycle, *times));
@@ -192,7 +235,7 @@ impl Tally {
     pub(crate) fn main_chain_blocks(&self, miner: Option<usize>) -> usize {
         match miner {
             Some(miner) => self.by_miner.get(miner).copied().unwrap_or(0),
-            None => self.growth.last.counts[0] as usize,
+            None => self.growth.last.main_blocks as usize,
         }
     }
 }

@@ -7,6 +7,7 @@ use super::observations::Observations;
 use crate::model::backend::Backend;
 use crate::model::caption::{Control, Goal, TaskTerms};
 use crate::model::event::Event;
+use crate::model::observed::ObservedState;
 
 /// Seconds between two checks of all learners.
 const CHECK_INTERVAL: f64 = 0.1;
@@ -16,7 +17,7 @@ const SETTLING_TIME: f64 = 1.0;
 
 #[derive(Debug, Clone)]
 pub(super) struct Task {
-    /// They must be met one after the other.
+    /// The goals must be met one after the other.
     pub(super) goals: Vec<Condition>,
     pub(super) terms: TaskTerms,
 }
@@ -27,31 +28,40 @@ pub(super) fn describe_goal(
     name: Option<String>,
     learner: Option<usize>,
 ) -> Goal {
-    let [node, peer] = [&condition.node, &condition.peer].map(|node| Some(node.as_ref()?.0));
-    let least = condition.min.filter(|min| *min > 0.0);
-    let alone = if peer.is_some() { 0.0 } else { 1.0 };
-    let control = match condition.metric {
-        _ if learner.is_none() || node != learner => None,
-        Metric::Reachable if condition.max == Some(alone) => Some(Control::Leave),
-        Metric::Reachable if least > Some(alone) => Some(Control::Return),
-        _ if least.is_none() => None,
+    let node = condition.node.as_ref().map(|node| node.number);
+    let is_about_learner = learner.is_some() && node == learner;
+    let control = if is_about_learner { control_for(condition) } else { None };
+    if !matches!(control, Some(Control::Pay | Control::Confirm | Control::TakeBack)) {
+        return Goal { name, control, to: None, amount: None };
+    }
+    Goal {
+        name,
+        control,
+        to: condition.peer.as_ref().map(|peer| peer.number),
+        amount: condition.min.map(|coins| format!("{coins:.8}")),
+    }
+}
+
+/// The control with which a student can meet a condition on the student's node.
+fn control_for(condition: &Condition) -> Option<Control> {
+    let min = condition.min.unwrap_or(0.0);
+    // A node that has left the network reaches only itself, and no peer.
+    let reachable_alone = if condition.peer.is_some() { 0.0 } else { 1.0 };
+    match condition.metric {
+        Metric::Reachable if condition.max == Some(reachable_alone) => Some(Control::Leave),
+        Metric::Reachable if min > reachable_alone => Some(Control::Return),
+        _ if min <= 0.0 => None,
         Metric::Blocks | Metric::BranchBlocks => Some(Control::Mine),
         Metric::Paid => Some(Control::Pay),
         Metric::PaidConfirmed => Some(Control::Confirm),
         Metric::Reversed => Some(Control::TakeBack),
         _ => None,
-    };
-    let pays = matches!(control, Some(Control::Pay | Control::Confirm | Control::TakeBack));
-    Goal {
-        name,
-        control,
-        to: peer.filter(|_| pays),
-        amount: least.filter(|_| pays).map(|coins| format!("{coins:.8}")),
     }
 }
 
 #[derive(Debug, Default)]
 struct Learner {
+    /// The number of goals that the learner has met.
     met: usize,
     /// Since when the next goal has held.
     holds_since: Option<f64>,
@@ -62,7 +72,7 @@ pub(super) struct Progress<'a> {
     task: &'a Task,
     title: &'a str,
     step: usize,
-    /// By their nodes. The only learner of a task without a `learner` has none.
+    /// Keyed by the learner's node. A task without a `learner` has one entry, with the key `None`.
     learners: BTreeMap<Option<usize>, Learner>,
     next_check: f64,
 }
@@ -80,34 +90,47 @@ impl<'a> Progress<'a> {
 
     /// Whether every learner has met all goals.
     pub(super) fn is_done(&self) -> bool {
-        (self.learners.values()).all(|learner| learner.met == self.task.goals.len())
+        self.learners.values().all(|learner| learner.met == self.task.goals.len())
     }
 
-    /// Checks the next goal of each learner, and logs those that are met.
+    /// Makes each connected student a learner.
+    fn add_students(&mut self, network: &ObservedState) {
+        for student in &network.students {
+            // A node that is still starting would meet a goal such as "leave the network".
+            if network.node(*student).is_some_and(|node| !node.peers.is_empty()) {
+                self.learners.entry(Some(*student)).or_default();
+            }
+        }
+    }
+
+    /// Checks the next goal of each learner, and logs the goals that are met.
     pub(super) fn check(&mut self, backend: &mut dyn Backend, seen: &Observations) {
-        let (now, Task { goals, terms }) = (backend.now(), self.task);
+        let now = backend.now();
         if now < self.next_check {
             return;
         }
         self.next_check = now + CHECK_INTERVAL;
-        let network = &seen.network;
-        for student in network.students.iter().filter(|_| terms.learner.is_some()) {
-            // A node that is still starting would meet a goal such as "leave the network".
-            if network.node(*student).is_some_and(|own| !own.peers.is_empty()) {
-                self.learners.entry(Some(*student)).or_default();
-            }
+
+        let Task { goals, terms } = self.task;
+        if terms.learner.is_some() {
+            self.add_students(&seen.network);
         }
         for (node, learner) in &mut self.learners {
             let Some(goal) = goals.get(learner.met) else {
                 continue;
             };
             let holds = match terms.learner.zip(*node) {
-                Some((written, node)) => goal.for_node(written, node).holds(seen),
+                Some((placeholder, node)) => goal.replacing_node(placeholder, node).holds(seen),
                 None => goal.holds(seen),
             };
-            learner.holds_since = holds.then(|| learner.holds_since.unwrap_or(now));
-            let wait = if goal.is_transient() { SETTLING_TIME } else { 0.0 };
-            if (learner.holds_since.take_if(|since| now - *since >= wait)).is_some() {
+            if !holds {
+                learner.holds_since = None;
+                continue;
+            }
+            let since = *learner.holds_since.get_or_insert(now);
+            let settling_time = if goal.is_transient() { SETTLING_TIME } else { 0.0 };
+            if now - since >= settling_time {
+                learner.holds_since = None;
                 learner.met += 1;
                 backend.emit(Event::Task {
                     step: self.step,

@@ -25,11 +25,16 @@ pub struct Step {
 impl Step {
     /// Whether its action, or a button of its task, needs the bytes or the fee of a payment.
     pub(super) fn needs_transactions(&self) -> bool {
-        let task = self.caption.iter().flat_map(|caption| &caption.task);
-        let buttons = task.flat_map(|task| &task.terms.buttons);
-        buttons.map(|button| &button.action).chain(&self.action).any(|action| match action {
+        let button_actions = self
+            .caption
+            .iter()
+            .flat_map(|caption| &caption.task)
+            .flat_map(|task| &task.terms.buttons)
+            .map(|button| &button.action);
+        button_actions.chain(&self.action).any(|action| match action {
             Action::Pay(payment) => payment.fee.is_some(),
-            other => matches!(other, Action::Inspect { .. } | Action::Tamper { .. }),
+            Action::Inspect { .. } | Action::Tamper { .. } => true,
+            _ => false,
         })
     }
 }
@@ -71,10 +76,10 @@ pub(super) struct Timeline {
 impl Timeline {
     /// Warns of the first picture that has no payment to show. In a task, the learner can make one.
     pub(super) fn empty_picture(&self) -> Option<String> {
-        let early = self.steps.iter().take_while(|step| {
+        let before_inspection = self.steps.iter().take_while(|step| {
             !matches!(step.action, Some(Action::Inspect { .. } | Action::Tamper { .. }))
         });
-        let caption = early.flat_map(|step| &step.caption).find(|caption| {
+        let caption = before_inspection.flat_map(|step| &step.caption).find(|caption| {
             caption.task.is_none() && caption.show.is_some_and(Panel::needs_inspection)
         })?;
         Some(format!(

@@ -1,5 +1,5 @@
-//! The tip of each node, and how many public nodes have each tip. No change and few queries take
-//! longer in a larger network.
+//! The tip of each node, and how many public nodes have each tip. The cost of an update, and of most
+//! queries, does not grow with the size of the network.
 
 use std::cmp::Reverse;
 
@@ -25,7 +25,7 @@ struct Holders {
 
 #[derive(Debug, Default)]
 pub(super) struct Tips {
-    /// By the nodes' numbers.
+    /// Indexed by node number.
     nodes: Vec<NodeTip>,
     holders: Vec<Holders>,
     /// The last block that all running nodes got at once.
@@ -56,7 +56,7 @@ impl Tips {
         self.change(node, self.is_up(node), Some(tip));
     }
 
-    /// Gives all running nodes the same tip. There is no attacker.
+    /// Gives all running nodes the same tip. Only a network without attackers does this.
     pub(super) fn spread(&mut self, tip: BlockId) {
         let mut running = 0;
         self.holders.retain_mut(|holders| {
@@ -73,46 +73,47 @@ impl Tips {
         }
         if !self.roster.is_attacker(node) {
             if let Some(old) = self.of(node) {
-                self.count(old, self.nodes[node].is_up, -1);
+                self.adjust_holders(old, self.nodes[node].is_up, -1);
             }
             if let Some(tip) = tip {
-                self.count(tip, is_up, 1);
+                self.adjust_holders(tip, is_up, 1);
             }
         }
-        let spread = self.spread;
-        self.nodes[node] = NodeTip { is_up, tip, spread };
+        self.nodes[node] = NodeTip { is_up, tip, spread: self.spread };
     }
 
-    fn count(&mut self, tip: BlockId, is_up: bool, change: isize) {
-        let known = self.holders.iter().position(|holders| holders.tip == tip);
-        let index = known.unwrap_or_else(|| {
-            self.holders.push(Holders { tip, running: 0, stopped: 0 });
-            self.holders.len() - 1
-        });
-        let Holders { running, stopped, .. } = &mut self.holders[index];
-        let count = if is_up { &mut *running } else { &mut *stopped };
+    /// Adds `change` to the number of running, or of stopped, nodes that have `tip`.
+    fn adjust_holders(&mut self, tip: BlockId, is_up: bool, change: isize) {
+        let index = match self.holders.iter().position(|holders| holders.tip == tip) {
+            Some(index) => index,
+            None => {
+                self.holders.push(Holders { tip, running: 0, stopped: 0 });
+                self.holders.len() - 1
+            }
+        };
+        let holders = &mut self.holders[index];
+        let count = if is_up { &mut holders.running } else { &mut holders.stopped };
         *count = count.wrapping_add_signed(change);
-        if *running + *stopped == 0 {
+        if holders.running + holders.stopped == 0 {
             self.holders.swap_remove(index);
         }
     }
 
     /// The distinct tips of the running public nodes.
     pub(super) fn running(&self) -> impl Iterator<Item = BlockId> {
-        let held = self.holders.iter().filter(|holders| holders.running > 0);
-        held.map(|holders| holders.tip)
+        self.holders.iter().filter(|holders| holders.running > 0).map(|holders| holders.tip)
     }
 
     /// The height of the highest public tip.
     pub(super) fn best_height(&self, tree: &Tree) -> Option<u32> {
-        let heights = self.holders.iter().map(|holders| tree.height(holders.tip));
-        heights.max()
+        self.holders.iter().map(|holders| tree.height(holders.tip)).max()
     }
 
     /// The public tip with the most work. In a tie, the one that most running nodes have, and then the
     /// earliest.
     pub(super) fn best(&self, tree: &Tree) -> Option<BlockId> {
-        let rank = |held: &&Holders| (tree.work(held.tip), held.running, Reverse(held.tip));
+        let rank =
+            |holders: &&Holders| (tree.work(holders.tip), holders.running, Reverse(holders.tip));
         Some(self.holders.iter().max_by_key(rank)?.tip)
     }
 }

@@ -23,56 +23,57 @@ pub(super) const fn doing(action: &Action) -> &'static str {
 
 /// Names what a condition measures, as the subject of a sentence.
 fn subject(condition: &Condition) -> String {
-    let node = condition.node.as_ref().map(|(_, name)| name.as_str());
-    let with = |word: &str| node.map_or_else(String::new, |node| format!(" {word} {node}"));
+    let node = condition.node.as_ref().map(|node| node.name.as_str());
+    let node_after = |word: &str| node.map_or_else(String::new, |node| format!(" {word} {node}"));
     let payment = condition.payment.as_deref().unwrap_or_default();
-    let to_peer = (condition.peer.as_ref()).map_or_else(String::new, |(_, to)| format!(" to {to}"));
+    let to_peer =
+        condition.peer.as_ref().map_or_else(String::new, |peer| format!(" to {}", peer.name));
     match condition.metric {
-        Metric::Height => format!("the height{}", with("of")),
-        Metric::Blocks => format!("the number of blocks found{}", with("by")),
+        Metric::Height => format!("the height{}", node_after("of")),
+        Metric::Blocks => format!("the number of blocks found{}", node_after("by")),
         Metric::StaleBlocks => "the number of stale blocks".to_owned(),
         Metric::StaleRate => "the stale rate".to_owned(),
         Metric::MeanInterval => "the mean block interval in seconds".to_owned(),
         Metric::MedianDelay => "the median delay in seconds".to_owned(),
-        Metric::Share => format!("the share of the blocks found{}", with("by")),
-        Metric::Revenue => format!("the share of the best chain mined{}", with("by")),
-        Metric::Reorgs => format!("the number of reorgs{}", with("at")),
-        Metric::DeepestReorg => format!("the depth of the deepest reorg{}", with("at")),
+        Metric::Share => format!("the share of the blocks found{}", node_after("by")),
+        Metric::Revenue => format!("the share of the best chain mined{}", node_after("by")),
+        Metric::Reorgs => format!("the number of reorgs{}", node_after("at")),
+        Metric::DeepestReorg => format!("the depth of the deepest reorg{}", node_after("at")),
         Metric::Tips => "the number of different tips".to_owned(),
         Metric::ForkDepth => "the length of the losing branch".to_owned(),
-        Metric::BranchBlocks => format!("the number of unshared blocks found{}", with("by")),
+        Metric::BranchBlocks => format!("the number of unshared blocks found{}", node_after("by")),
         Metric::Confirmations => {
-            format!("the number of confirmations of the payment '{payment}'{}", with("at"))
+            format!("the number of confirmations of the payment '{payment}'{}", node_after("at"))
         }
         Metric::Seen => format!("the number of nodes that have seen the payment '{payment}'"),
         Metric::Trials => "the number of trials".to_owned(),
         Metric::SuccessRate => "the attacker's success rate".to_owned(),
         Metric::Difficulty => "the difficulty".to_owned(),
-        Metric::Balance => format!("the balance{}", with("of")),
-        Metric::Paid => format!("the amount paid{}{to_peer}", with("by")),
-        Metric::PaidConfirmed => format!("the confirmed amount paid{}{to_peer}", with("by")),
-        Metric::Reversed => format!("the reversed amount paid{}{to_peer}", with("by")),
+        Metric::Balance => format!("the balance{}", node_after("of")),
+        Metric::Paid => format!("the amount paid{}{to_peer}", node_after("by")),
+        Metric::PaidConfirmed => format!("the confirmed amount paid{}{to_peer}", node_after("by")),
+        Metric::Reversed => format!("the reversed amount paid{}{to_peer}", node_after("by")),
         Metric::Rejections => "the number of rejected copies".to_owned(),
-        Metric::Peers => format!("the number of peers{}", with("of")),
-        Metric::Reachable => format!("the number of nodes in the network{}", with("of")),
+        Metric::Peers => format!("the number of peers{}", node_after("of")),
+        Metric::Reachable => format!("the number of nodes in the network{}", node_after("of")),
     }
 }
 
-/// States a condition that can only be met or not met, for the value 1 or else 0.
-fn statement(condition: &Condition, is_one: bool) -> Option<String> {
-    let (_, node) = condition.node.as_ref()?;
+/// States a yes-or-no condition, as true or as false. Returns `None` for any other condition.
+fn statement(condition: &Condition, is_true: bool) -> Option<String> {
+    let node = &condition.node.as_ref()?.name;
     match (condition.metric, &condition.peer, &condition.payment) {
-        (Metric::Reachable, Some((_, peer)), _) => {
-            let verb = if is_one { "can" } else { "cannot" };
-            Some(format!("{node} {verb} reach {peer}"))
+        (Metric::Reachable, Some(peer), _) => {
+            let verb = if is_true { "can" } else { "cannot" };
+            Some(format!("{node} {verb} reach {}", peer.name))
         }
         // A running node always reaches itself.
-        (Metric::Reachable, None, _) if (condition.min, condition.max) == (Some(1.0), None) => {
-            let verb = if is_one { "is" } else { "is not" };
+        (Metric::Reachable, None, _) if condition.min == Some(1.0) && condition.max.is_none() => {
+            let verb = if is_true { "is" } else { "is not" };
             Some(format!("{node} {verb} running"))
         }
         (Metric::Seen, _, Some(payment)) => {
-            let verb = if is_one { "has" } else { "has not" };
+            let verb = if is_true { "has" } else { "has not" };
             Some(format!("{node} {verb} seen the payment '{payment}'"))
         }
         _ => None,
@@ -81,22 +82,23 @@ fn statement(condition: &Condition, is_one: bool) -> Option<String> {
 
 /// States a condition as a clause.
 pub(super) fn wanted(condition: &Condition) -> String {
+    let wants_true = condition.min.is_some_and(|min| min > 0.0);
+    if let Some(statement) = statement(condition, wants_true) {
+        return statement;
+    }
     let bound = match (condition.min, condition.max) {
         (Some(min), Some(max)) if min == max => min.to_string(),
         (Some(min), Some(max)) => format!("from {min} to {max}"),
         (Some(min), None) => format!("at least {min}"),
         (None, max) => format!("at most {}", max.unwrap_or(f64::INFINITY)),
     };
-    statement(condition, condition.min > Some(0.0))
-        .unwrap_or_else(|| format!("{} is {bound}", subject(condition)))
+    format!("{} is {bound}", subject(condition))
 }
 
 /// States what a condition measures now, as a sentence.
 pub(super) fn actual(condition: &Condition, seen: &Observations) -> String {
-    let down = (condition.node.iter().chain(&condition.peer))
-        .find(|(number, _)| !seen.tips.is_up(*number));
-    if let Some((_, name)) = down {
-        return format!("But {name} is not running.");
+    if let Some(stopped) = condition.nodes().find(|node| !seen.tips.is_up(node.number)) {
+        return format!("But {} is not running.", stopped.name);
     }
     let Some(value) = condition.measure(seen) else {
         return "There is nothing to measure yet.".to_owned();

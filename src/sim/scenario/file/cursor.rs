@@ -2,11 +2,12 @@
 
 use std::fmt::Display;
 
+use itertools::Itertools;
+use quarry_core::util::input::excerpt;
 use toml::Spanned;
 use toml::de::{DeInteger, DeValue};
 
 use crate::model::names::NodeNames;
-use quarry_core::util::input::excerpt;
 
 /// The reason why a scenario is rejected.
 #[derive(Debug)]
@@ -62,7 +63,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The same table without its other keys.
+    /// Returns a cursor at this table that hides all entries except those of `keys`.
     pub(super) const fn with_only(mut self, keys: &'a [String]) -> Self {
         self.visible = Some(keys);
         self
@@ -75,20 +76,22 @@ impl<'a> Cursor<'a> {
 
     /// The entries of a table, in the order of the file. Other values have none.
     pub(super) fn entries(self) -> Vec<Self> {
-        let table = self.value.get_ref().as_table().into_iter().flatten();
-        let entries = table.map(|(key, value)| Self {
-            key: key.get_ref(),
-            key_offset: key.span().start,
-            value,
-            parent: match self.parent {
-                Parent::None => Parent::File,
-                _ => Parent::Table,
-            },
-            visible: None,
-            ..self
-        });
-        let is_visible = |entry: &Self| self.visible.is_none_or(|keys| entry.is_one_of(keys));
-        let mut entries: Vec<_> = entries.filter(is_visible).collect();
+        let Some(table) = self.value.get_ref().as_table() else {
+            return Vec::new();
+        };
+        let parent = if self.parent == Parent::None { Parent::File } else { Parent::Table };
+        let mut entries: Vec<_> = table
+            .iter()
+            .map(|(key, value)| Self {
+                key: key.get_ref(),
+                key_offset: key.span().start,
+                value,
+                parent,
+                visible: None,
+                ..self
+            })
+            .filter(|entry| self.visible.is_none_or(|keys| entry.is_one_of(keys)))
+            .collect();
         entries.sort_by_key(|entry| entry.key_offset);
         entries
     }
@@ -96,8 +99,7 @@ impl<'a> Cursor<'a> {
     /// The elements of a list. Other values have none.
     pub(super) fn items(self) -> Vec<Self> {
         let list = self.value.get_ref().as_array().into_iter().flatten();
-        let item = |value| Self { value, parent: Parent::List, ..self };
-        list.map(item).collect()
+        list.map(|value| Self { value, parent: Parent::List, ..self }).collect()
     }
 
     pub(super) fn get(self, key: &str) -> Option<Self> {
@@ -114,8 +116,10 @@ impl<'a> Cursor<'a> {
     }
 
     pub(super) fn check_table(self) -> Parsed<()> {
-        let is_table = self.value.get_ref().is_table();
-        is_table.then_some(()).ok_or_else(|| self.expected("a table"))
+        if !self.value.get_ref().is_table() {
+            return Err(self.expected("a table"));
+        }
+        Ok(())
     }
 
     /// Rejects anything but a table that has no keys besides `keys`.
@@ -125,17 +129,16 @@ impl<'a> Cursor<'a> {
         let Some(unknown) = entries.iter().find(|entry| !entry.is_one_of(keys)) else {
             return Ok(());
         };
-        let keys = Vec::from_iter(keys.iter().map(AsRef::<str>::as_ref)).join(", ");
+        let keys = keys.iter().map(AsRef::<str>::as_ref).join(", ");
         let key = unknown.key;
         Err(unknown.key_problem(format!("unknown key `{key}`; expected one of: {keys}")))
     }
 
-    /// Returns the index of the name that this string is. Case and surrounding space do not matter.
+    /// Returns the index of this string in `names`. Case and surrounding space do not matter.
     pub(super) fn keyword(self, names: &[&str]) -> Parsed<usize> {
         let text = self.value.get_ref().as_str().unwrap_or_default();
         let text = text.trim().to_lowercase();
-        let found = names.iter().position(|name| *name == text);
-        found.ok_or_else(|| match names {
+        names.iter().position(|name| *name == text).ok_or_else(|| match names {
             [a, b, c] => self.expected(format!("{a:?}, {b:?} or {c:?}")),
             _ => self.expected(format!("one of {}", names.join(", "))),
         })
@@ -159,7 +162,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub(super) fn expected(self, what: impl Display) -> Problem {
-        let found = match self.value.get_ref() {
+        let actual = match self.value.get_ref() {
             DeValue::String(text) => format!("{:?}", excerpt(text)),
             DeValue::Integer(number) => number.to_string(),
             DeValue::Float(number) => number.to_string(),
@@ -168,7 +171,7 @@ impl<'a> Cursor<'a> {
             DeValue::Array(_) => "a list".to_owned(),
             DeValue::Table(_) => "a table".to_owned(),
         };
-        self.problem(format!("`{}` must be {what}, not {found}", self.key))
+        self.problem(format!("`{}` must be {what}, not {actual}", self.key))
     }
 
     /// Converts the integer at this cursor, which TOML keeps as text.

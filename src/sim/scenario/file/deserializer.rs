@@ -80,16 +80,21 @@ pub(super) fn variant<'de>(
     EnumAccessDeserializer::new(Variant { name, content })
 }
 
-/// Returns a string or a number as text. A reference to a node becomes its number, and one to a
-/// group its range of numbers, if the cursor knows the nodes.
-fn text(cursor: Cursor<'_>, newtype: &str) -> Parsed<String> {
-    let text = match cursor.value.get_ref() {
-        DeValue::String(text) => text.to_string(),
-        DeValue::Integer(number) => cursor.integer(number)?.to_string(),
-        DeValue::Float(_) => deserialize::<f64>(cursor)?.to_string(),
-        _ => return Err(cursor.expected("a string or a number")),
-    };
-    let Some(names) = cursor.node_names.filter(|_| newtype == NODE_NEWTYPE) else {
+/// Returns a string or a number as text.
+fn text(cursor: Cursor<'_>) -> Parsed<String> {
+    match cursor.value.get_ref() {
+        DeValue::String(text) => Ok(text.to_string()),
+        DeValue::Integer(number) => Ok(cursor.integer(number)?.to_string()),
+        DeValue::Float(_) => Ok(deserialize::<f64>(cursor)?.to_string()),
+        _ => Err(cursor.expected("a string or a number")),
+    }
+}
+
+/// Returns a reference to a node as text. If the cursor knows the nodes, a node becomes its number, and
+/// a group on one side of a cut becomes its range of numbers.
+fn node_text(cursor: Cursor<'_>) -> Parsed<String> {
+    let text = text(cursor)?;
+    let Some(names) = cursor.node_names else {
         return Ok(text);
     };
     let node: NodeRef = text.parse().map_err(|error| cursor.invalid(error))?;
@@ -128,19 +133,20 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
             DeValue::String(text) => visitor.visit_str(text),
             DeValue::Integer(number) => visitor.visit_i64(self.integer(number)?),
             DeValue::Float(number) => {
-                visitor.visit_f64(number.as_str().parse().map_err(|error| self.invalid(error))?)
+                let number = number.as_str().parse().map_err(|error| self.invalid(error))?;
+                visitor.visit_f64(number)
             }
             DeValue::Boolean(flag) => visitor.visit_bool(*flag),
             DeValue::Datetime(_) => Err(self.expected("a duration").into()),
             DeValue::Array(_) => {
-                let mut items = Children(self.items().into_iter());
+                let mut items = Children { unread: self.items().into_iter() };
                 let list = visitor.visit_seq(&mut items)?;
-                match items.0.next() {
+                match items.unread.next() {
                     Some(extra) => Err(extra.invalid("the list is too long").into()),
                     None => Ok(list),
                 }
             }
-            DeValue::Table(_) => visitor.visit_map(Children(self.entries().into_iter())),
+            DeValue::Table(_) => visitor.visit_map(Children { unread: self.entries().into_iter() }),
         }
     }
 
@@ -167,12 +173,12 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
         name: &'static str,
         visitor: V,
     ) -> Read<V::Value> {
-        match name {
-            TEXT_NEWTYPE | NODE_NEWTYPE => {
-                visitor.visit_newtype_struct(StrDeserializer::new(&text(self, name)?))
-            }
-            _ => visitor.visit_newtype_struct(self),
-        }
+        let text = match name {
+            TEXT_NEWTYPE => text(self)?,
+            NODE_NEWTYPE => node_text(self)?,
+            _ => return visitor.visit_newtype_struct(self),
+        };
+        visitor.visit_newtype_struct(StrDeserializer::new(&text))
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -226,15 +232,20 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
     }
 }
 
-/// The elements of a list, or the entries of a table, that have not been read yet.
-struct Children<'a>(vec::IntoIter<Cursor<'a>>);
+/// The elements of a list, or the entries of a table.
+struct Children<'a> {
+    unread: vec::IntoIter<Cursor<'a>>,
+}
 
 impl<'de> de::SeqAccess<'de> for Children<'_> {
     type Error = ReadError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        let read = |cursor: Cursor<'_>| seed.deserialize(cursor).map_err(|error| error.at(cursor));
-        Ok(self.0.next().map(read).transpose()?)
+        let Some(cursor) = self.unread.next() else {
+            return Ok(None);
+        };
+        let element = seed.deserialize(cursor).map_err(|error| error.at(cursor))?;
+        Ok(Some(element))
     }
 }
 
@@ -242,8 +253,10 @@ impl<'de> de::MapAccess<'de> for Children<'_> {
     type Error = ReadError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        let next = self.0.as_slice().first();
-        next.map(|entry| seed.deserialize(StrDeserializer::new(entry.key))).transpose()
+        let Some(entry) = self.unread.as_slice().first() else {
+            return Ok(None);
+        };
+        seed.deserialize(StrDeserializer::new(entry.key)).map(Some)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {

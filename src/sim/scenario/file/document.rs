@@ -12,19 +12,23 @@ const MAX_DEPTH: usize = 16;
 const MAX_KEY_BYTES: usize = 200;
 
 pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
-    let table = DeTable::parse(text).map_err(|error| {
-        let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
-        // A no-break space or a curly quotation mark looks like no mistake at all.
-        let start = text[..offset].rfind('\n').map_or(0, |end| end + 1);
-        let mut line = text[start..].chars().take_while(|c| *c != '\n');
-        let hint = line
-            .find(|c| !c.is_ascii() && !c.is_alphanumeric())
-            .map(|c| format!("; the line has the character U+{:04X}", u32::from(c)));
-        Problem::new(offset, error.message().to_owned() + &hint.unwrap_or_default())
-    })?;
+    let table = DeTable::parse(text).map_err(|error| syntax_problem(text, &error))?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
     check(Cursor::root(&root), 0)?;
     Ok(root)
+}
+
+fn syntax_problem(text: &str, error: &toml::de::Error) -> Problem {
+    let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
+    let line_start = text[..offset].rfind('\n').map_or(0, |end| end + 1);
+    let mut line = text[line_start..].chars().take_while(|c| *c != '\n');
+
+    // A no-break space or a curly quotation mark looks like no mistake at all.
+    let hint = match line.find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
+        Some(c) => format!("; the line has the character U+{:04X}", u32::from(c)),
+        None => String::new(),
+    };
+    Problem::new(offset, format!("{}{hint}", error.message()))
 }
 
 /// Rejects what is valid TOML, but is wrong under any key of a scenario.

@@ -6,13 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quarry_core::util::input::quoted;
+
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::ReadError;
 use super::links::{Names, check_link_values};
 use super::network::DEFAULT_BLOCK_TIME;
 use super::step;
 use super::tables::{ConditionTable, EndTable, File, MAX_CHOICES, StepTable};
-use super::values::{OneOrList, Quantity};
+use super::values::{OneOrList, Quantity, Time, Whole};
 use crate::error::LabError;
 use crate::model::action::{Action, Payment, check_label};
 use crate::model::caption::{Question, TaskTerms};
@@ -20,19 +22,20 @@ use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, LabConfig, MAX_LISTED_NODES};
 use crate::model::desired::DesiredState;
 use crate::model::limits::{NOT_WITH_TRANSACTIONS, check_traffic};
-use crate::model::values::{NodeRef, Percent};
+use crate::model::values::{Coins, NodeRef, Percent};
 use crate::scenario::attacker::Role;
-use crate::scenario::condition::{Condition, Metric, Need};
+use crate::scenario::condition::{Condition, Metric, NamedNode, Need};
 use crate::scenario::task::{Task, describe_goal};
 use crate::scenario::timeline::{Caption, End, Step, Timeline};
-use quarry_core::util::input::quoted;
 
 /// Maximum blocks of one `mine` step.
 const MAX_MINED: u32 = 1_000;
-/// The same with Quarry's retargeting, in which they multiply the difficulty by 16.
+/// Maximum blocks of one `mine` step with Quarry's retargeting. So many multiply the difficulty by 16.
 const MAX_MINED_WITH_RETARGETING: u32 = 48;
 /// Maximum number of shares that all steps together give to members of groups. They take 80 MB.
 const MAX_SPLIT_SHARES: usize = 10_000_000;
+/// A step with any of these keys has a caption.
+const CAPTION_KEYS: [&str; 7] = ["title", "text", "focus", "holds", "show", "task", "question"];
 
 /// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
 pub(super) fn validate(
@@ -54,55 +57,77 @@ pub(super) fn validate(
     };
     let end = dry_run.end(&file.end, root.at("end"))?;
     let cursors = root.at("step").items();
-    let steps = cursors.iter().map(|step| dry_run.step(*step, &end));
-    let steps: Vec<_> = steps.collect::<Parsed<_>>()?;
-    let mut asked = BTreeSet::new();
-    for (step, cursor) in steps.iter().zip(&cursors) {
-        let question = step.caption.as_ref().and_then(|it| it.question.as_ref());
-        if question.is_some_and(|question| !asked.insert(&question.text)) {
-            let reason = "an earlier step asks it too; reword it, so that both answers are kept";
-            return Err(cursor.at("question").invalid(reason));
-        }
-    }
-    let last = cursors.iter().rfind(|step| step.get("title").is_some());
-    if let Some(answer) = last.and_then(|step| step.get("answer")) {
-        return Err(
-            answer.invalid("the next caption reveals the answer, so add a step with a `title`")
-        );
-    }
+    let steps: Vec<_> =
+        cursors.iter().map(|step| dry_run.step(*step, &end)).collect::<Parsed<_>>()?;
+    check_questions(&steps, &cursors)?;
     let assertions = dry_run.conditions(&file.assert, root.at("assert"))?;
-    let has = |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
-    if has(|action| {
+
+    let controls_miners = has_action(&steps, |action| {
         matches!(action, Action::Mining { .. } | Action::Shares { .. } | Action::HashRate { .. })
-    }) {
+    });
+    if controls_miners {
         config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
     }
     if config.backend == BackendKind::Simulator
         && let Some(first) = steps.iter().position(Step::needs_transactions)
     {
-        let has_traffic =
-            config.traffic > 0.0 || has(|action| matches!(action, Action::Traffic { .. }));
-        if has_traffic
-            || config.model.block_size.is_some()
-            || config.retargeting != Retargeting::None
-        {
+        if !can_sign_payments(config, &steps) {
             return Err(cursors[first].problem(NOT_WITH_TRANSACTIONS));
         }
         config.model.signs_payments = true;
     }
+    check_end(&end, &steps, config, root.at("end"))?;
+    Ok(Timeline { steps, end, assertions })
+}
+
+fn has_action(steps: &[Step], is_wanted: fn(&Action) -> bool) -> bool {
+    steps.iter().flat_map(|step| &step.action).any(is_wanted)
+}
+
+/// Rejects a question that is asked twice, and an answer that no later caption reveals.
+fn check_questions(steps: &[Step], cursors: &[Cursor<'_>]) -> Parsed<()> {
+    let mut asked = BTreeSet::new();
+    for (step, cursor) in steps.iter().zip(cursors) {
+        if let Some(caption) = &step.caption
+            && let Some(question) = &caption.question
+            && !asked.insert(&question.text)
+        {
+            let reason = "an earlier step asks it too; reword it, so that both answers are kept";
+            return Err(cursor.at("question").invalid(reason));
+        }
+    }
+
+    let last_caption = cursors.iter().rfind(|step| step.get("title").is_some());
+    if let Some(answer) = last_caption.and_then(|step| step.get("answer")) {
+        let reason = "the next caption reveals the answer, so add a step with a `title`";
+        return Err(answer.invalid(reason));
+    }
+    Ok(())
+}
+
+/// Whether the simulator can give this scenario real, signed transactions.
+fn can_sign_payments(config: &LabConfig, steps: &[Step]) -> bool {
+    let has_traffic = config.traffic > 0.0
+        || has_action(steps, |action| matches!(action, Action::Traffic { .. }));
+    !has_traffic && config.model.block_size.is_none() && config.retargeting == Retargeting::None
+}
+
+/// Rejects a scenario that has nothing to do, or that can never reach its end.
+fn check_end(end: &End, steps: &[Step], config: &LabConfig, cursor: Cursor<'_>) -> Parsed<()> {
     if !end.is_set() && steps.is_empty() {
-        return Err(root.at("end").problem(
+        return Err(cursor.problem(
             "the scenario has nothing to do; \
              add a [[step]], or an [end] with a time, height, blocks or trials",
         ));
     }
     let mines = config.mining
-        || has(|action| matches!(action, Action::Mining { on: true } | Action::Mine { .. }));
+        || has_action(steps, |action| {
+            matches!(action, Action::Mining { on: true } | Action::Mine { .. })
+        });
     if end.time.is_none() && end.is_set() && !mines {
-        let reason = "the end is never reached, because mining is off";
-        return Err(root.at("end").problem(reason));
+        return Err(cursor.problem("the end is never reached, because mining is off"));
     }
-    Ok(Timeline { steps, end, assertions })
+    Ok(())
 }
 
 /// The state of the lab after the steps read so far.
@@ -127,7 +152,7 @@ impl DryRun<'_> {
     }
 
     fn end(&self, table: &EndTable, cursor: Cursor<'_>) -> Parsed<End> {
-        let time = table.time.map(|time| time.0);
+        let time = table.time.map(|Time(time)| time);
         if time == Some(Duration::ZERO) {
             return Err(cursor.at("time").invalid("a run must last longer than 0"));
         }
@@ -148,7 +173,8 @@ impl DryRun<'_> {
 
     fn step(&mut self, cursor: Cursor<'_>, end: &End) -> Parsed<Step> {
         let (table, mut action) = step::read(cursor, &self.desired.names)?;
-        let [at, after] = [table.at, table.after].map(|time| time.unwrap_or_default().0);
+        let Time(at) = table.at.unwrap_or_default();
+        let Time(after) = table.after.unwrap_or_default();
         if table.at.is_some() && at < self.time {
             return Err(cursor.at("at").invalid(
                 "steps run in the order of the file, and an earlier step is later than this",
@@ -159,19 +185,23 @@ impl DryRun<'_> {
             let late = cursor.get("at").unwrap_or(cursor.at("after"));
             return Err(late.invalid("the run ends before this step"));
         }
-        let height = (table.height.as_ref())
-            .map(|height| height.read(cursor.at("height"), self.backend))
-            .transpose()?;
-        let mut until = Vec::from_iter(height.map(|at| Condition::at_least(Metric::Height, at)));
+
+        let mut until = Vec::new();
+        if let Some(height) = &table.height {
+            let height = height.read(cursor.at("height"), self.backend)?;
+            until.push(Condition::at_least(Metric::Height, height));
+        }
         if let Some(condition) = &table.until {
             until.push(self.condition(condition, cursor.at("until"))?);
         }
+
         if let Some(action) = &mut action {
             self.apply(action, cursor)?;
         }
-        let assert = table.assert.as_ref();
-        let assert = assert.map(|assert| self.condition(assert, cursor.at("assert")));
-        let assert = assert.transpose()?;
+        let assert = match &table.assert {
+            Some(assert) => Some(self.condition(assert, cursor.at("assert"))?),
+            None => None,
+        };
         Ok(Step {
             delays_audience: table.audience.unwrap_or(true),
             at,
@@ -190,9 +220,9 @@ impl DryRun<'_> {
         cursor: Cursor<'_>,
     ) -> Parsed<Option<Caption>> {
         check_dependent_keys(cursor)?;
-        let (task, question) = (self.task(&step, cursor)?, question(&step, cursor)?);
-        let keys = ["title", "text", "focus", "holds", "show", "task", "question"];
-        if keys.iter().all(|key| cursor.get(key).is_none()) {
+        let task = self.task(&step, cursor)?;
+        let question = question(&step, cursor)?;
+        if CAPTION_KEYS.iter().all(|key| cursor.get(key).is_none()) {
             return Ok(None);
         }
         let mut claims = self.one_or_more(step.holds.as_ref(), cursor.at("holds"))?;
@@ -215,15 +245,18 @@ impl DryRun<'_> {
     fn task(&self, step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Task>> {
         let goals = self.one_or_more(step.task.as_ref(), cursor.at("task"))?;
         if goals.is_empty() {
-            let empty = cursor.get("task");
-            return empty.map_or(Ok(None), |list| Err(list.invalid("it needs a condition")));
+            return match cursor.get("task") {
+                Some(empty_list) => Err(empty_list.invalid("it needs a condition")),
+                None => Ok(None),
+            };
         }
-        let learner = (step.learner.as_ref())
-            .map(|node| self.running(node, cursor.at("learner")))
-            .transpose()?;
-        let is_about = |wanted: usize| {
-            let mut named = goals.iter().flat_map(|goal| goal.node.iter().chain(&goal.peer));
-            named.any(|(node, _)| *node == wanted)
+
+        let learner = match &step.learner {
+            Some(node) => Some(self.running(node, cursor.at("learner"))?),
+            None => None,
+        };
+        let is_about = |number: usize| {
+            goals.iter().flat_map(Condition::nodes).any(|node| node.number == number)
         };
         if learner.is_some_and(|learner| !is_about(learner)) {
             let reason = "no condition of the task names this node";
@@ -236,20 +269,26 @@ impl DryRun<'_> {
             );
             return Err(cursor.at("goals").invalid(reason));
         }
+
         let mut names = step.goals.iter().flatten().cloned();
-        let buttons = cursor.at("buttons").items().into_iter();
+        let plan = goals.iter().map(|goal| describe_goal(goal, names.next(), learner)).collect();
+        let buttons = cursor
+            .at("buttons")
+            .items()
+            .into_iter()
+            .map(|table| step::read_button(table, &self.desired.names))
+            .collect::<Parsed<_>>()?;
+        let payer = (1..=self.desired.names.len())
+            .find(|node| !is_about(*node) && !self.names().is_attacker(*node));
         let terms = TaskTerms {
-            plan: goals.iter().map(|goal| describe_goal(goal, names.next(), learner)).collect(),
-            buttons: buttons
-                .map(|table| step::read_button(table, &self.desired.names))
-                .collect::<Parsed<_>>()?,
+            plan,
+            buttons,
             hint: step.hint.clone(),
             learner,
             goals: goals.len(),
-            payer: (1..=self.desired.names.len())
-                .find(|node| !is_about(*node) && !self.names().is_attacker(*node)),
+            payer,
             attacks: step.attacks.unwrap_or(false),
-            coins: step.coins.map(|coins| coins.0.to_decimal_string8()),
+            coins: step.coins.map(|Coins(coins)| coins.to_decimal_string8()),
         };
         Ok(Some(Task { goals, terms }))
     }
@@ -268,34 +307,34 @@ impl DryRun<'_> {
 
     /// The sender of the earlier payment that has this label.
     fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
-        let unknown =
-            || cursor.invalid(format!("no earlier payment has the label {}", quoted(label)));
-        self.labels.get(label).copied().ok_or_else(unknown)
+        self.labels.get(label).copied().ok_or_else(|| {
+            cursor.invalid(format!("no earlier payment has the label {}", quoted(label)))
+        })
     }
 
+    /// Returns the number of a node, which must be running.
     fn running(&self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
-        match self.names().node(node, cursor)? {
-            node if self.down.contains(&node) => {
-                Err(cursor.invalid(format!("an earlier step has stopped node {node}")))
-            }
-            node => Ok(node),
+        let node = self.names().node(node, cursor)?;
+        if self.down.contains(&node) {
+            return Err(cursor.invalid(format!("an earlier step has stopped node {node}")));
         }
+        Ok(node)
     }
 
     /// Rejects an action that cannot work after the earlier steps, and records what it changes.
     /// Replaces the shares of groups with those of their nodes.
     fn apply(&mut self, action: &mut Action, step: Cursor<'_>) -> Parsed<()> {
-        let name = step.at(step::TAG);
-        let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
+        let tag = step.at(step::TAG);
+        let failed = |key| move |error: LabError| step.get(key).unwrap_or(tag).invalid(error);
         match action {
             Action::Cut { groups, .. } => {
-                let first = [vec![NodeRef::from(1)]];
-                let groups = if groups.is_empty() { &first[..] } else { &groups[..] };
+                // A cut without groups depends on the running nodes, so cutting off node 1 stands in.
+                let stand_in = [vec![NodeRef::from(1)]];
+                let groups = if groups.is_empty() { &stand_in[..] } else { &groups[..] };
                 self.desired.cut(groups).map_err(failed("groups"))?;
             }
             Action::Link(change) => {
-                let delays = [change.latency, change.jitter];
-                check_link_values(delays, change.bandwidth, step, self.backend)?;
+                check_link_values(change.settings(), step, self.backend)?;
                 let change = self.names().link(change, step)?;
                 self.desired.change_link(&change).map_err(failed("b"))?;
             }
@@ -307,32 +346,22 @@ impl DryRun<'_> {
                 if fractions.len() != shares.len() {
                     self.split_shares += fractions.len();
                     if self.split_shares > MAX_SPLIT_SHARES {
-                        return Err(name.invalid(format!(
+                        return Err(tag.invalid(format!(
                             "the steps can set at most {MAX_SPLIT_SHARES} shares of nodes in all; \
                              use fewer steps or fewer nodes"
                         )));
                     }
-                    *shares = Vec::from_iter(fractions.iter().map(|share| Percent(share * 100.0)));
+                    *shares = fractions.iter().map(|share| Percent(share * 100.0)).collect();
                 }
             }
-            Action::Mine { count, .. } if count.get() > MAX_MINED => {
-                let range = format!("a whole number from 1 to {MAX_MINED}");
-                return Err(step.at("count").expected(range));
-            }
-            Action::Mine { count, .. }
-                if count.get() > MAX_MINED_WITH_RETARGETING
-                    && self.retargeting == Retargeting::Quarry =>
-            {
-                return Err(step.at("count").expected(format!(
-                    "at most {MAX_MINED_WITH_RETARGETING}, because each of these blocks \
-                     raises the difficulty"
-                )));
-            }
             Action::HashRate { factor, node } => {
-                let scaled = self.desired.scale_hash_rate(factor.0, node.as_ref());
-                scaled.map_err(failed("factor"))?;
+                self.desired.scale_hash_rate(factor.0, node.as_ref()).map_err(failed("factor"))?;
             }
-            Action::Mine { node, .. } | Action::Fund { node } => {
+            Action::Mine { node, count, .. } => {
+                self.check_mined_count(count.get(), step.at("count"))?;
+                self.running(node, step.at("node"))?;
+            }
+            Action::Fund { node } => {
                 self.running(node, step.at("node"))?;
             }
             Action::Pay(payment) => self.pay(payment, step)?,
@@ -345,7 +374,7 @@ impl DryRun<'_> {
             }
             Action::Add {} => {
                 if self.names().check_linked(1).is_err() {
-                    return Err(name.invalid(
+                    return Err(tag.invalid(
                         "a new node is linked to node 1, so list the node with the strategy later",
                     ));
                 }
@@ -368,6 +397,19 @@ impl DryRun<'_> {
             }
             // Reading the step has checked the action's values, and that its nodes exist.
             _ => {}
+        }
+        Ok(())
+    }
+
+    fn check_mined_count(&self, count: u32, cursor: Cursor<'_>) -> Parsed<()> {
+        if count > MAX_MINED {
+            return Err(cursor.expected(format!("a whole number from 1 to {MAX_MINED}")));
+        }
+        if count > MAX_MINED_WITH_RETARGETING && self.retargeting == Retargeting::Quarry {
+            return Err(cursor.expected(format!(
+                "at most {MAX_MINED_WITH_RETARGETING}, because each of these blocks \
+                 raises the difficulty"
+            )));
         }
         Ok(())
     }
@@ -405,24 +447,29 @@ impl DryRun<'_> {
                 Err(cursor.invalid("no node has strategy = \"race\""))
             }
             Metric::Balance if self.desired.names.len() > MAX_LISTED_NODES => {
-                let most = MAX_LISTED_NODES;
-                Err(cursor.invalid(format!("balances are followed for at most {most} nodes")))
+                let reason = format!("balances are followed for at most {MAX_LISTED_NODES} nodes");
+                Err(cursor.invalid(reason))
             }
             _ => Ok(()),
         }
     }
 
     fn conditions(&self, tables: &[ConditionTable], list: Cursor<'_>) -> Parsed<Vec<Condition>> {
-        let tables = tables.iter().zip(list.items());
-        tables.map(|(table, cursor)| self.condition(table, cursor)).collect()
+        tables
+            .iter()
+            .zip(list.items())
+            .map(|(table, cursor)| self.condition(table, cursor))
+            .collect()
     }
 
     fn condition(&self, table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<Condition> {
         let metric = table.metric;
         self.check_metric(metric, cursor.at("metric"))?;
-        for (key, need) in
-            [("node", metric.node()), ("peer", metric.peer()), ("payment", metric.payment())]
-        {
+        for (key, need) in [
+            ("node", metric.needs_node()),
+            ("peer", metric.needs_peer()),
+            ("payment", metric.needs_payment()),
+        ] {
             match (need, cursor.get(key)) {
                 (Need::Always, None) => return Err(cursor.missing(key)),
                 (Need::Never, Some(given)) => {
@@ -432,16 +479,20 @@ impl DryRun<'_> {
             }
         }
         let (min, max) = bounds(table, cursor)?;
-        let named = |node: &Option<NodeRef>, key| -> Parsed<_> {
-            let number = node.as_ref().map(|node| self.names().node(node, cursor.at(key)));
-            let with_name = |number: usize| (number, self.desired.names[number - 1].clone());
-            Ok(number.transpose()?.map(with_name))
-        };
-        let (node, peer) = (named(&table.node, "node")?, named(&table.peer, "peer")?);
+        let node = self.named_node(table.node.as_ref(), cursor.at("node"))?;
+        let peer = self.named_node(table.peer.as_ref(), cursor.at("peer"))?;
         if let Some(label) = &table.payment {
             self.sender(label, cursor.at("payment"))?;
         }
         Ok(Condition { metric, node, peer, payment: table.payment.clone(), min, max })
+    }
+
+    fn named_node(&self, node: Option<&NodeRef>, cursor: Cursor<'_>) -> Parsed<Option<NamedNode>> {
+        let Some(node) = node else {
+            return Ok(None);
+        };
+        let number = self.names().node(node, cursor)?;
+        Ok(Some(NamedNode { number, name: self.desired.names[number - 1].clone() }))
     }
 }
 
@@ -457,7 +508,9 @@ fn check_dependent_keys(step: Cursor<'_>) -> Parsed<()> {
         ("choices", "question"),
         ("answer", "question"),
     ] {
-        if let Some(given) = step.get(key).filter(|_| step.get(needed).is_none()) {
+        if let Some(given) = step.get(key)
+            && step.get(needed).is_none()
+        {
             return Err(given.invalid(format!("only a step with a `{needed}` can have this")));
         }
     }
@@ -469,9 +522,8 @@ fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
         return Ok(None);
     };
     if step.task.is_some() {
-        return Err(cursor
-            .at("question")
-            .invalid("a task cannot have one; ask it in a step of its own"));
+        let reason = "a task cannot have one; ask it in a step of its own";
+        return Err(cursor.at("question").invalid(reason));
     }
     let choices = step.choices.clone().ok_or_else(|| cursor.missing("choices"))?;
     let different: BTreeSet<_> = choices.iter().map(|choice| choice.trim()).collect();
@@ -482,8 +534,8 @@ fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
         let reason = format!("it needs 2 to {MAX_CHOICES} different texts");
         return Err(cursor.at("choices").invalid(reason));
     }
-    let answer = step.answer.map(|number| number.0 as usize);
-    if answer > Some(choices.len()) {
+    let answer = step.answer.map(|Whole(number)| number as usize);
+    if answer.is_some_and(|answer| answer > choices.len()) {
         let range = format!("the number of a choice, from 1 to {}", choices.len());
         return Err(cursor.at("answer").expected(range));
     }
@@ -493,20 +545,27 @@ fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
 /// The least and the greatest value of a condition, in the unit of its metric.
 fn bounds(table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<(Option<f64>, Option<f64>)> {
     let convert = |bound: &Quantity| match table.metric {
-        Metric::MeanInterval | Metric::MedianDelay => bound.duration().map(|t| t.as_secs_f64()),
+        Metric::MeanInterval | Metric::MedianDelay => {
+            bound.duration().map(|time| time.as_secs_f64())
+        }
         Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate => {
             bound.fraction()
         }
-        Metric::Difficulty => bound.number(),
-        Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => bound.number(),
+        Metric::Difficulty
+        | Metric::Balance
+        | Metric::Paid
+        | Metric::PaidConfirmed
+        | Metric::Reversed => bound.number(),
         _ => bound.whole::<u32, _>(0, u32::MAX.into()).map(f64::from),
     };
     let read = |bound: &Option<Quantity>, key| {
         let bound = bound.as_ref().map(convert).transpose();
         bound.map_err(|error: ReadError| error.at(cursor.at(key)))
     };
-    let (min, max) = (read(&table.min, "min")?, read(&table.max, "max")?);
-    match (min, max, read(&table.equals, "equals")?) {
+    let min = read(&table.min, "min")?;
+    let max = read(&table.max, "max")?;
+    let equals = read(&table.equals, "equals")?;
+    match (min, max, equals) {
         (None, None, Some(exact)) => Ok((Some(exact), Some(exact))),
         (None, None, None) | (_, _, Some(_)) => {
             Err(cursor.problem("give `min`, `max` or both, or else `equals`"))

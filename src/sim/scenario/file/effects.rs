@@ -31,12 +31,17 @@ pub struct Effect {
 impl Effect {
     /// Says why the setting has no effect, if it has none.
     pub fn absence(&self) -> Option<String> {
-        (self.lacks).map(|lacks| format!("`{}` has no effect unless {lacks}", self.key))
+        self.lacks.map(|lacks| format!("`{}` has no effect unless {lacks}", self.key))
     }
 }
 
-/// Whether a requirement of a setting is met, and its text.
-type Need = (bool, &'static str);
+/// Something that a setting needs in order to have an effect.
+#[derive(Clone, Copy)]
+struct Requirement {
+    is_met: bool,
+    /// The text follows "unless".
+    text: &'static str,
+}
 
 /// What the links are like at the start.
 pub(super) struct Links {
@@ -48,7 +53,7 @@ impl Links {
     pub(super) fn of(desired: &DesiredState) -> Self {
         Self {
             count: desired.links.len(),
-            has_bandwidth: (desired.links.values()).any(|link| link.shape.bandwidth.is_some()),
+            has_bandwidth: desired.links.values().any(|link| link.shape.bandwidth.is_some()),
         }
     }
 }
@@ -61,127 +66,204 @@ pub(super) struct Parts<'a> {
     pub(super) attackers: &'a [Role],
     pub(super) steps: &'a [Step],
     pub(super) links: Links,
+    /// Whether a seed decides on links or regions.
     pub(super) is_random: bool,
+    /// See `Inputs::names_regions`.
     pub(super) names_regions: bool,
+    /// Says whether a value comes from `--set`.
+    pub(super) is_from_flag: &'a dyn Fn(Cursor<'_>) -> bool,
 }
 
 impl Parts<'_> {
-    fn has_action(&self, wanted: impl Fn(&Action) -> bool) -> bool {
-        self.steps.iter().flat_map(|step| &step.action).any(wanted)
+    /// Returns each setting of the scenario that depends on others.
+    pub(super) fn effects(&self) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        self.add_link_effects(&mut effects);
+        self.add_flag_effects(&mut effects);
+        self.add_model_effects(&mut effects);
+        self.add_delay_effects(&mut effects);
+        effects
+    }
+
+    /// Adds the settings that give all links their values.
+    fn add_link_effects(&self, effects: &mut Vec<Effect>) {
+        let network = &self.file.network;
+        let links = self.needs_links();
+        let needs_default = |key, has_value| Requirement {
+            is_met: self.uses_default(key, has_value),
+            text: "some link gets no such value from the file of links or from a [[link]] table",
+        };
+
+        if is_positive(network.latency) {
+            let default = needs_default("latency", |link| link.latency.is_some());
+            effects.push(self.effect("latency", &[links, default]));
+        }
+        if is_positive(network.jitter) {
+            let default = needs_default("jitter", |link| link.jitter.is_some());
+            effects.push(self.effect("jitter", &[links, default]));
+        }
+        if is_limited(network.bandwidth) {
+            let default = needs_default("bandwidth", |link| link.bandwidth.is_some());
+            effects.push(self.effect("bandwidth", &[links, default, self.needs_contents()]));
+        }
+        if network.regions.is_some() {
+            let gives_latency = self.uses_default("regions", |link| link.latency.is_some());
+            let usage = Requirement {
+                is_met: gives_latency || self.names_regions,
+                text: "some link gets no latency from the file of links or from a [[link]] table",
+            };
+            effects.push(self.effect("regions", &[links, usage]));
+        }
+    }
+
+    /// Adds the settings that are checked only if they come from `--set`.
+    fn add_flag_effects(&self, effects: &mut Vec<Effect>) {
+        if self.is_flag("topology_seed") {
+            let randomness = Requirement {
+                is_met: self.is_random || self.adds_links(),
+                text: "the topology or the regions of the nodes are random",
+            };
+            effects.push(self.effect("topology_seed", &[randomness]));
+        }
+        if self.is_flag("max_block_size") {
+            let payments = Requirement {
+                is_met: self.has_payments() && self.config.model.block_size.is_none(),
+                text: "`traffic` or a payment fills the blocks, and `block_size` is not set",
+            };
+            effects.push(self.effect("max_block_size", &[payments]));
+        }
+        let table = &self.file.model;
+        for (key, rate) in [("upload", table.upload), ("download", table.download)] {
+            if self.is_flag(key) && is_limited(rate) {
+                effects.push(self.effect(key, &[self.needs_links(), self.needs_contents()]));
+            }
+        }
+    }
+
+    /// Adds the settings of `[model]` for ties, block sizes and compact relay.
+    fn add_model_effects(&self, effects: &mut Vec<Effect>) {
+        let model = &self.config.model;
+        let has_misses = model.relay == Relay::Compact && model.miss_rate > 0.0;
+        let bandwidth =
+            Requirement { is_met: self.has_bandwidth(), text: "a link or a node has a bandwidth" };
+
+        if model.gamma.is_some() {
+            let ties = Requirement {
+                is_met: self.attackers.iter().any(|role| !role.kind.is_race()),
+                text: "a node has a strategy that forces ties",
+            };
+            effects.push(self.effect("gamma", &[ties]));
+        }
+        if model.block_size.is_some_and(|size| size > EMPTY_BLOCK_SIZE) {
+            let cost = Requirement { is_met: bandwidth.is_met || has_misses, ..bandwidth };
+            effects.push(self.effect("block_size", &[cost]));
+        }
+        if model.miss_rate > 0.0 {
+            let relay = Requirement { is_met: has_misses, text: "`relay` is \"compact\"" };
+            effects.push(self.effect("miss_rate", &[relay, self.needs_contents()]));
+        }
+        if model.miss_size != Model::default().miss_size {
+            let misses =
+                Requirement { is_met: has_misses, text: "compact relay has a `miss_rate` above 0" };
+            effects.push(self.effect("miss_size", &[misses, bandwidth]));
+        }
+    }
+
+    /// Adds the delays of `[model]`.
+    fn add_delay_effects(&self, effects: &mut Vec<Effect>) {
+        let model = &self.config.model;
+        let is_set = |key, delay| self.is_flag(key) || delay > MAX_REAL_DELAY;
+        let simulator = Requirement {
+            is_met: self.config.backend == BackendKind::Simulator,
+            text: "the simulator runs the scenario, because real nodes have delays of their own",
+        };
+
+        for (key, delay) in [("hop_delay", model.hop), ("validation_delay", model.validation)] {
+            if is_set(key, delay) {
+                effects.push(self.effect(key, &[simulator]));
+            }
+        }
+        if is_set("reaction_delay", model.reaction) {
+            let attacker =
+                Requirement { is_met: !self.attackers.is_empty(), text: "a node has a strategy" };
+            effects.push(self.effect("reaction_delay", &[simulator, attacker]));
+        }
+    }
+
+    /// Describes the setting `key`, with the first of its requirements that is not met.
+    fn effect(&self, key: &'static str, requirements: &[Requirement]) -> Effect {
+        let unmet = requirements.iter().find(|requirement| !requirement.is_met);
+        Effect { key, is_flag: self.is_flag(key), lacks: unmet.map(|requirement| requirement.text) }
+    }
+
+    /// Whether the value of `key` comes from `--set`.
+    fn is_flag(&self, key: &str) -> bool {
+        ["network", "chain", "model"]
+            .into_iter()
+            .find_map(|section| self.root.get(section)?.get(key))
+            .is_some_and(self.is_from_flag)
+    }
+
+    fn needs_links(&self) -> Requirement {
+        Requirement {
+            is_met: self.links.count > 0 || self.adds_links() || self.attackers.is_empty(),
+            text: "there are two honest nodes, or the attacker has `linked = true`",
+        }
+    }
+
+    fn needs_contents(&self) -> Requirement {
+        Requirement {
+            is_met: self.has_payments() || self.config.model.block_size.is_some(),
+            text: "`traffic`, a payment or the simulator's `block_size` fills the blocks",
+        }
+    }
+
+    /// Whether the default that `key` gives the links counts as used. `has_value` says whether a link
+    /// replaces that default.
+    fn uses_default(&self, key: &str, has_value: fn(&LinkSettings) -> bool) -> bool {
+        // A file may state a default that its own tables replace everywhere.
+        let must_be_used = self.file.network.links.is_some() || self.is_flag(key);
+        !must_be_used || !self.all_links_have(has_value)
+    }
+
+    /// Whether each link has a value of its own.
+    fn all_links_have(&self, has_value: fn(&LinkSettings) -> bool) -> bool {
+        let edges =
+            self.config.links.iter().filter(|(_, link)| has_value(link)).map(|(edge, _)| edge);
+        self.links.count > 0 && !self.adds_links() && edges.unique().count() == self.links.count
+    }
+
+    fn has_action(&self, is_wanted: impl Fn(&Action) -> bool) -> bool {
+        self.steps.iter().flat_map(|step| &step.action).any(is_wanted)
     }
 
     fn adds_links(&self) -> bool {
         self.has_action(|action| match action {
             Action::Link(change) => change.up == Some(true),
-            other => matches!(other, Action::Add { .. }),
+            Action::Add { .. } => true,
+            _ => false,
         })
     }
 
-    /// Whether each link has a value of its own.
-    fn all_links_have(&self, has: fn(&LinkSettings) -> bool) -> bool {
-        let edges = self.config.links.iter().filter(|(_, link)| has(link));
-        let edges = edges.map(|(edge, _)| edge);
-        self.links.count > 0 && !self.adds_links() && edges.unique().count() == self.links.count
+    fn has_payments(&self) -> bool {
+        self.config.traffic > 0.0
+            || self.has_action(|action| matches!(action, Action::Traffic { .. } | Action::Pay(_)))
     }
 
-    /// `is_from_flag` says whether a value comes from `--set`.
-    pub(super) fn effects(&self, is_from_flag: impl Fn(Cursor<'_>) -> bool) -> Vec<Effect> {
-        let Self { file, config, .. } = *self;
-        let (network, model) = (&file.network, &config.model);
-        let is_flag = |key: &str| {
-            let mut sections = ["network", "chain", "model"].into_iter();
-            let value = sections.find_map(|section| self.root.get(section)?.get(key));
-            value.is_some_and(&is_from_flag)
-        };
-        let is_long = |delay: Option<Delay>| delay.is_some_and(|delay| !delay.0.is_zero());
-        let is_limited = |rate: Option<Bandwidth>| rate.is_some_and(|bits| bits.0.is_some());
-        let has_payments = config.traffic > 0.0
-            || self.has_action(|action| matches!(action, Action::Traffic { .. } | Action::Pay(_)));
-        let has_bandwidth = self.links.has_bandwidth
-            || !model.bandwidths.is_empty()
-            || self.has_action(|it| matches!(it, Action::Link(link) if is_limited(link.bandwidth)));
-        let has_misses = model.relay == Relay::Compact && model.miss_rate > 0.0;
-
-        let links = (
-            self.links.count > 0 || self.adds_links() || self.attackers.is_empty(),
-            "there are two honest nodes, or the attacker has `linked = true`",
-        );
-        // A file may state a default that its own tables replace everywhere.
-        let default = |key, has| {
-            let matters = network.links.is_some() || is_flag(key);
-            (
-                !(matters && self.all_links_have(has)),
-                "some link gets no such value from the file of links or from a [[link]] table",
+    /// Whether a link or a node has a limited bandwidth at some time.
+    fn has_bandwidth(&self) -> bool {
+        self.links.has_bandwidth
+            || !self.config.model.bandwidths.is_empty()
+            || self.has_action(
+                |action| matches!(action, Action::Link(link) if is_limited(link.bandwidth)),
             )
-        };
-        let contents = (
-            has_payments || model.block_size.is_some(),
-            "`traffic`, a payment or the simulator's `block_size` fills the blocks",
-        );
-        let mut effects = Vec::new();
-        let mut add = |key, is_set: bool, needs: &dyn Fn() -> Vec<Need>| {
-            effects.extend(is_set.then(|| Effect {
-                key,
-                is_flag: is_flag(key),
-                lacks: (needs().into_iter()).find_map(|(is_met, text)| (!is_met).then_some(text)),
-            }));
-        };
-        add("latency", is_long(network.latency), &|| {
-            vec![links, default("latency", |link| link.latency.is_some())]
-        });
-        add("jitter", is_long(network.jitter), &|| {
-            vec![links, default("jitter", |link| link.jitter.is_some())]
-        });
-        add("bandwidth", is_limited(network.bandwidth), &|| {
-            let default = default("bandwidth", |link| link.bandwidth.is_some());
-            vec![links, default, contents]
-        });
-        add("regions", network.regions.is_some(), &|| {
-            let is_used = default("regions", |link| link.latency.is_some()).0;
-            let text = "some link gets no latency from the file of links or from a [[link]] table";
-            vec![links, (is_used || self.names_regions, text)]
-        });
-        add("topology_seed", is_flag("topology_seed"), &|| {
-            let text = "the topology or the regions of the nodes are random";
-            vec![(self.is_random || self.adds_links(), text)]
-        });
-        add("max_block_size", is_flag("max_block_size"), &|| {
-            let text = "`traffic` or a payment fills the blocks, and `block_size` is not set";
-            vec![(has_payments && model.block_size.is_none(), text)]
-        });
-        for (key, rate) in [("upload", file.model.upload), ("download", file.model.download)] {
-            add(key, is_flag(key) && is_limited(rate), &|| vec![links, contents]);
-        }
-        add("gamma", model.gamma.is_some(), &|| {
-            let forces_ties = self.attackers.iter().any(|role| !role.kind.is_race());
-            vec![(forces_ties, "a node has a strategy that forces ties")]
-        });
-        let has_size = model.block_size.is_some_and(|size| size > EMPTY_BLOCK_SIZE);
-        add("block_size", has_size, &|| {
-            let text = "a link or a node has a bandwidth";
-            vec![(has_bandwidth || has_misses, text)]
-        });
-        add("miss_rate", model.miss_rate > 0.0, &|| {
-            vec![(has_misses, "`relay` is \"compact\""), contents]
-        });
-        let has_miss_size = model.miss_size != Model::default().miss_size;
-        add("miss_size", has_miss_size, &|| {
-            vec![
-                (has_misses, "compact relay has a `miss_rate` above 0"),
-                (has_bandwidth, "a link or a node has a bandwidth"),
-            ]
-        });
-        let simulator = (
-            config.backend == BackendKind::Simulator,
-            "the simulator runs the scenario, because real nodes have delays of their own",
-        );
-        for (key, delay) in [("hop_delay", model.hop), ("validation_delay", model.validation)] {
-            add(key, is_flag(key) || delay > MAX_REAL_DELAY, &|| vec![simulator]);
-        }
-        let has_reaction = is_flag("reaction_delay") || model.reaction > MAX_REAL_DELAY;
-        add("reaction_delay", has_reaction, &|| {
-            vec![simulator, (!self.attackers.is_empty(), "a node has a strategy")]
-        });
-        effects
     }
+}
+
+fn is_positive(delay: Option<Delay>) -> bool {
+    delay.is_some_and(|Delay(delay)| !delay.is_zero())
+}
+
+fn is_limited(rate: Option<Bandwidth>) -> bool {
+    rate.is_some_and(|Bandwidth(bits)| bits.is_some())
 }

@@ -19,8 +19,8 @@ pub struct Inputs {
     pub files: Vec<(PathBuf, u64)>,
     /// What a reader of the results should know about the scenario and its files.
     pub warnings: Vec<String>,
-    /// What they leave open, each with its remedy. An experiment does not guess, but a live lab
-    /// plays the scenario, so that a stored lesson still opens.
+    /// The ambiguities in the scenario and its files, each with its remedy. An experiment does not
+    /// guess, but a live lab plays the scenario, so that a stored lesson still opens.
     pub(crate) doubts: Vec<String>,
     /// The settings that depend on others.
     pub effects: Vec<Effect>,
@@ -39,8 +39,7 @@ impl Inputs {
     /// What a live lab says about the scenario before it plays it.
     pub fn notes(&self) -> Vec<String> {
         let absences = self.effects.iter().filter_map(Effect::absence);
-        let texts = self.warnings.iter().chain(&self.doubts).cloned();
-        texts.chain(absences).collect()
+        self.warnings.iter().chain(&self.doubts).cloned().chain(absences).collect()
     }
 }
 
@@ -50,7 +49,7 @@ pub(super) struct InputReader<'a> {
 }
 
 impl InputReader<'_> {
-    /// Whether a value comes from `--set`.
+    /// Whether a value comes from `--set`. Such a value has a position past the end of the file.
     pub(super) fn is_flag(&self, cursor: Cursor<'_>) -> bool {
         cursor.value.span().start > self.source.text.len()
     }
@@ -63,19 +62,21 @@ impl InputReader<'_> {
         cursor: Cursor<'_>,
         max_bytes: u64,
     ) -> Result<(String, String), String> {
-        let [scenario, path] =
-            [&self.source.name, name].map(|name| expand_home(Path::new(name), Path::new("")));
-        let base = scenario.parent().filter(|_| !self.is_flag(cursor));
-        let path = base.unwrap_or(Path::new("")).join(path);
+        let expand = |name: &str| expand_home(Path::new(name), Path::new(""));
+        let scenario = expand(&self.source.name);
+        let base = if self.is_flag(cursor) { None } else { scenario.parent() };
+        let path = base.unwrap_or(Path::new("")).join(expand(name));
         let shown = escape_controls(&path.display().to_string());
-        // The reader allocates as many bytes as it may read.
-        let text = fs::metadata(&path).and_then(|file| read_text(&path, file.len().min(max_bytes)));
-        let text = text.map_err(|error| format!("cannot read {shown}: {error}"))?;
+
+        // `read_text` allocates as many bytes as it may read.
+        let text = fs::metadata(&path)
+            .and_then(|file| read_text(&path, file.len().min(max_bytes)))
+            .map_err(|error| format!("cannot read {shown}: {error}"))?;
         self.inputs.files.push((path, SipHasher13::new().hash(text.as_bytes())));
+
         // macOS can store an accent as a character of its own.
-        match text.is_ascii() || is_nfc(&text) {
-            true => Ok((shown, text)),
-            false => Ok((shown, text.nfc().collect())),
-        }
+        let is_composed = text.is_ascii() || is_nfc(&text);
+        let text = if is_composed { text } else { text.nfc().collect() };
+        Ok((shown, text))
     }
 }

@@ -20,40 +20,65 @@ const LAYOUT: &str = "expected a header such as `region,north,south`, and then o
 
 /// A line and a column, both counted from 1.
 type Position = (u64, usize);
-pub(super) type Fault = (Position, String);
+pub(super) type MatrixError = (Position, String);
+/// A row with its line.
+type Row = (u64, StringRecord);
+
+struct Header {
+    delimiter: u8,
+    line: u64,
+    cells: StringRecord,
+}
+
+/// A cell that names a region, or the column below such a cell.
+#[derive(Clone, Copy)]
+struct Label<'a> {
+    /// The index of the cell in the rows below the header.
+    index: usize,
+    name: &'a str,
+}
+
+/// The latencies as the file gives them. Regions are indexed in the order of their columns.
+struct Cells {
+    /// The line of each region's row, if it has one.
+    lines: Vec<Option<u64>>,
+    /// The microseconds from each region to each other, unless the cell is blank.
+    micros: Vec<Vec<Option<f64>>>,
+}
 
 /// The cells of a row that are not blank, with their indices.
 fn filled(row: &StringRecord) -> impl Iterator<Item = (usize, &str)> {
-    let cells = row.iter().map(clean).enumerate();
-    cells.filter(|(_, cell)| !cell.is_empty())
+    row.iter().map(clean).enumerate().filter(|(_, cell)| !cell.is_empty())
 }
 
-/// The rows without the comments. A header can begin with `#` too.
-fn table(text: &str, delimiter: u8, header: u64) -> impl Iterator<Item = (u64, StringRecord)> {
-    let is_data = move |line, row: &StringRecord| line > header && !is_comment(row);
-    rows(text, delimiter).filter(move |(line, row)| is_data(*line, row))
+/// The rows below a header, without the comments. The header itself can begin with `#`.
+fn rows_below(text: &str, header: &Header) -> impl Iterator<Item = Row> {
+    rows(text, header.delimiter).filter(move |(line, row)| *line > header.line && !is_comment(row))
 }
 
-/// Returns the delimiter and the header: the first row that names the region of the row below it or,
-/// in a broken file, the first row with several cells.
-fn find_header(text: &str) -> Option<(u8, u64, StringRecord)> {
+/// Finds the first row that names the region of the row below it or, in a broken file, the first row
+/// with several cells.
+fn find_header(text: &str) -> Option<Header> {
     let candidates = delimiters(text).flat_map(|delimiter| {
-        let first = rows(text, delimiter).take(MAX_HEADER_ROW);
-        let wide = first.filter(|(_, row)| row.len() > 1 && !row[0].starts_with("sep="));
-        wide.map(move |(line, row)| (delimiter, line, row))
+        rows(text, delimiter)
+            .take(MAX_HEADER_ROW)
+            .filter(|(_, cells)| cells.len() > 1 && !cells[0].starts_with("sep="))
+            .map(move |(line, cells)| Header { delimiter, line, cells })
     });
-    candidates.min_by_key(|(delimiter, line, header)| {
-        let below = table(text, *delimiter, *line).next();
-        let is_named = below.is_some_and(|(_, row)| label(header, &row).is_some());
-        (!is_named || is_latency(&header[0]), *line)
+    candidates.min_by_key(|header| {
+        let below = rows_below(text, header).next();
+        let names_next_row = below.is_some_and(|(_, row)| row_label(header, &row).is_some());
+        let is_unlikely = !names_next_row || is_latency(&header.cells[0]);
+        (is_unlikely, header.line)
     })
 }
 
 /// The first or the last cell of a row, if it names a region of the header.
-fn label<'a>(header: &StringRecord, row: &'a StringRecord) -> Option<(usize, &'a str)> {
+fn row_label<'a>(header: &Header, row: &'a StringRecord) -> Option<(usize, &'a str)> {
+    let first = filled(row).next();
     let last = filled(row).last().filter(|(_, cell)| !is_latency(cell));
-    let mut ends = filled(row).next().into_iter().chain(last);
-    ends.find(|(_, label)| filled(header).any(|(_, name)| is_same_name(name, label)))
+    let is_region = |cell: &str| filled(&header.cells).any(|(_, name)| is_same_name(name, cell));
+    first.into_iter().chain(last).find(|(_, cell)| is_region(cell))
 }
 
 /// Splits a cell into its number and the microseconds of its unit. Without one, that is milliseconds.
@@ -83,108 +108,153 @@ fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
     }
 }
 
-/// The regions of a header, each with the index of its column in the rows below. A column
+/// The regions of a header, each with its column. `first_label` is the name of the first row. A column
 /// that has only text, and no row of its name, has remarks.
-fn columns(
-    header: &StringRecord,
-    line: u64,
-    label: (usize, &str),
-    body: &[(u64, StringRecord)],
-) -> Result<Vec<(usize, String)>, Fault> {
-    // R writes no cell above the names of the rows.
+fn region_columns<'a>(
+    header: &'a Header,
+    first_label: Label<'_>,
+    body: &[Row],
+) -> Result<Vec<Label<'a>>, MatrixError> {
+    // R writes no cell above the names of the rows, which shifts the header to the left.
+    let above_labels = header.cells.get(first_label.index);
     let shift =
-        usize::from(header.get(label.0).is_some_and(|cell| is_same_name(clean(cell), label.1)));
-    let mut columns: Vec<(usize, String)> = Vec::new();
-    let column = |index| body.iter().filter_map(move |(_, row)| row.get(index));
-    let is_region = |(index, name): &(usize, &str)| {
-        let cells = || column(index + shift).map(clean);
-        let has_row = || column(label.0).any(|row| is_same_name(clean(row), name));
-        index + shift != label.0
-            && (cells().any(is_latency) || cells().all(is_missing) || has_row())
+        usize::from(above_labels.is_some_and(|cell| is_same_name(clean(cell), first_label.name)));
+
+    let cells_at = |index| body.iter().filter_map(move |(_, row)| row.get(index)).map(clean);
+    let is_region = |column: Label<'_>| {
+        column.index != first_label.index
+            && (cells_at(column.index).any(is_latency)
+                || cells_at(column.index).all(is_missing)
+                || cells_at(first_label.index).any(|name| is_same_name(name, column.name)))
     };
-    for (index, name) in filled(header).take(2 * MAX_REGIONS).filter(is_region) {
-        let fault = |message| Err(((line, index + 1), message));
-        if columns.iter().any(|(_, other)| is_same_name(name, other)) {
-            return fault(format!("the header has the region {} twice", shown(name)));
-        } else if columns.len() == MAX_REGIONS {
-            return fault(format!("a matrix has at most {MAX_REGIONS} regions"));
+
+    let mut columns: Vec<Label<'_>> = Vec::new();
+    for (index, name) in filled(&header.cells).take(2 * MAX_REGIONS) {
+        let column = Label { index: index + shift, name };
+        if !is_region(column) {
+            continue;
         }
-        columns.push((index + shift, name.to_owned()));
+        let position = (header.line, index + 1);
+        if columns.iter().any(|other| is_same_name(name, other.name)) {
+            return Err((position, format!("the header has the region {} twice", shown(name))));
+        }
+        if columns.len() == MAX_REGIONS {
+            return Err((position, format!("a matrix has at most {MAX_REGIONS} regions")));
+        }
+        columns.push(column);
     }
     Ok(columns)
 }
 
-/// Returns the regions in the order of the header, starting beside the names of the rows. The latency of a
-/// pair is the mean of the directions that the matrix has, and a blank cell on the diagonal is 0.
-pub(super) fn parse(text: &str) -> Result<Vec<Region>, Fault> {
-    let no_layout = |line| ((line, 1), LAYOUT.to_owned());
-    let (delimiter, header_line, header) = find_header(text).ok_or(no_layout(1))?;
-    let body = Vec::from_iter(table(text, delimiter, header_line).take(MAX_REGIONS + 1));
-    let (_, first) = body.first().ok_or(no_layout(header_line))?;
-    let label = label(&header, first).or(filled(first).next());
-    let label = label.ok_or(no_layout(header_line))?;
-    // Without names, the first row and the first column of a symmetric matrix would pass for them.
-    if is_latency(header.get(label.0).unwrap_or_default()) {
-        return Err(((header_line, label.0 + 1), format!("the regions need names; {LAYOUT}")));
-    }
-    let mut columns = columns(&header, header_line, label, &body)?;
-    columns.sort_by_key(|(index, _)| index.abs_diff(label.0));
-    let regions: HashMap<_, _> = columns.iter().map(|(index, _)| *index).zip(0..).collect();
+/// Parses the cells below the header. The names of the rows are at `label_index`.
+fn parse_cells(
+    body: &[Row],
+    columns: &[Label<'_>],
+    label_index: usize,
+    delimiter: u8,
+) -> Result<Cells, MatrixError> {
+    let region_at: HashMap<usize, usize> =
+        columns.iter().map(|column| column.index).zip(0..).collect();
     let is_value = |(index, cell): &(usize, &str)| {
-        *index != label.0 && (regions.contains_key(index) || is_latency(cell))
+        *index != label_index && (region_at.contains_key(index) || is_latency(cell))
     };
     let values = |row| filled(row).filter(is_value);
     let numbers = body.iter().flat_map(|(line, row)| {
-        values(row).map(|(index, cell)| ((*line, index + 1), split_unit(cell).0.to_owned()))
+        values(row).map(|(index, cell)| {
+            let (digits, _) = split_unit(cell);
+            ((*line, index + 1), digits.to_owned())
+        })
     });
     let mark = decimal_mark(numbers, delimiter)?;
+
     let mut lines = vec![None; columns.len()];
-    let mut given = vec![vec![None; columns.len()]; columns.len()];
-    for (line, row) in &body {
-        let name = clean(row.get(label.0).unwrap_or_default());
-        let fault = |message| ((*line, label.0 + 1), message);
-        let from = columns.iter().position(|(_, other)| is_same_name(name, other));
-        let from = from
-            .ok_or_else(|| fault(format!("the header has no region {}; {LAYOUT}", shown(name))))?;
-        if lines[from].replace(*line).is_some() {
-            return Err(fault(format!("the region {} has two rows", shown(name))));
+    let mut micros = vec![vec![None; columns.len()]; columns.len()];
+    for (line, row) in body {
+        let name = clean(row.get(label_index).unwrap_or_default());
+        let position = (*line, label_index + 1);
+        let Some(from) = columns.iter().position(|column| is_same_name(name, column.name)) else {
+            return Err((position, format!("the header has no region {}; {LAYOUT}", shown(name))));
+        };
+        if lines[from].is_some() {
+            return Err((position, format!("the region {} has two rows", shown(name))));
         }
+        lines[from] = Some(*line);
+
         for (index, cell) in values(row) {
-            let at = (*line, index + 1);
-            let no_region = || (at, "the header has no region above this cell".to_owned());
-            let to: usize = *regions.get(&index).ok_or_else(no_region)?;
-            given[from][to] = latency(cell, mark).map_err(|message| (at, message))?;
+            let position = (*line, index + 1);
+            let Some(&to) = region_at.get(&index) else {
+                return Err((position, "the header has no region above this cell".to_owned()));
+            };
+            micros[from][to] = latency(cell, mark).map_err(|message| (position, message))?;
         }
     }
-    let region = |(from, (column, name)): (usize, &(usize, String))| {
-        let no_row =
-            || ((header_line, column + 1), format!("the region {} has no row", shown(name)));
-        let line = lines[from].ok_or_else(no_row)?;
-        let latencies = columns.iter().enumerate().map(|(to, (column, other))| {
-            let micros = match (given[from][to], given[to][from]) {
-                // Many programs fill the unused half with zeros.
-                (Some(0.0), Some(only)) | (Some(only), Some(0.0)) => only,
-                (Some(there), Some(back)) => f64::midpoint(there, back),
-                (Some(only), None) | (None, Some(only)) => only,
-                (None, None) if from == to => 0.0,
-                (None, None) => {
-                    let [a, b] = [name, other].map(|name| shown(name));
-                    return Err((
-                        (line, column + 1),
-                        format!("the latency between {a} and {b} is missing"),
-                    ));
-                }
+    Ok(Cells { lines, micros })
+}
+
+impl Cells {
+    /// The mean of the directions that the matrix has. A blank cell on the diagonal is 0.
+    fn latency(&self, from: usize, to: usize) -> Option<Duration> {
+        let micros = match (self.micros[from][to], self.micros[to][from]) {
+            // Many programs fill the unused half with zeros.
+            (Some(0.0), Some(only)) | (Some(only), Some(0.0)) => only,
+            (Some(there), Some(back)) => f64::midpoint(there, back),
+            (Some(only), None) | (None, Some(only)) => only,
+            (None, None) if from == to => 0.0,
+            (None, None) => return None,
+        };
+        Some(Duration::from_micros(micros.round() as u64))
+    }
+
+    /// Returns the region of `columns[from]`, which needs a row and a latency to every region.
+    fn region(
+        &self,
+        columns: &[Label<'_>],
+        from: usize,
+        header_line: u64,
+    ) -> Result<Region, MatrixError> {
+        let Label { index, name } = columns[from];
+        let Some(line) = self.lines[from] else {
+            return Err((
+                (header_line, index + 1),
+                format!("the region {} has no row", shown(name)),
+            ));
+        };
+        let mut latencies = Vec::with_capacity(columns.len());
+        for (to, other) in columns.iter().enumerate() {
+            let Some(latency) = self.latency(from, to) else {
+                let [a, b] = [name, other.name].map(shown);
+                let message = format!("the latency between {a} and {b} is missing");
+                return Err(((line, other.index + 1), message));
             };
-            Ok(Duration::from_micros(micros.round() as u64))
-        });
+            latencies.push(latency);
+        }
         Ok(Region {
-            name: name.clone(),
-            latencies: latencies.collect::<Result<_, _>>()?,
+            name: name.to_owned(),
+            latencies,
             bandwidth: NodeBandwidth::default(),
             weight: 1.0,
         })
-    };
-    columns.iter().enumerate().map(region).collect()
+    }
+}
+
+/// Returns the regions in the order of the header, starting beside the names of the rows.
+pub(super) fn parse(text: &str) -> Result<Vec<Region>, MatrixError> {
+    let no_layout = |line| ((line, 1), LAYOUT.to_owned());
+    let header = find_header(text).ok_or(no_layout(1))?;
+    let body: Vec<_> = rows_below(text, &header).take(MAX_REGIONS + 1).collect();
+
+    let (_, first_row) = body.first().ok_or(no_layout(header.line))?;
+    let (label_index, name) =
+        row_label(&header, first_row).or(filled(first_row).next()).ok_or(no_layout(header.line))?;
+    // Without names, the first row and the first column of a symmetric matrix would pass for them.
+    if is_latency(header.cells.get(label_index).unwrap_or_default()) {
+        return Err(((header.line, label_index + 1), format!("the regions need names; {LAYOUT}")));
+    }
+
+    let mut columns = region_columns(&header, Label { index: label_index, name }, &body)?;
+    columns.sort_by_key(|column| column.index.abs_diff(label_index));
+    let cells = parse_cells(&body, &columns, label_index, header.delimiter)?;
+    (0..columns.len()).map(|from| cells.region(&columns, from, header.line)).collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use super::cursor::{Cursor, Parsed};
 use super::graph::{LinkFile, NodeFile};
 use super::inputs::InputReader;
 use super::tables::{File, NetworkTable, NodeTable};
+use super::values::Fraction;
 use crate::model::config::{
     BackendKind, LabNodeConfig, NodeGroup, SHARES_TOLERANCE, remaining_group,
 };
@@ -26,22 +27,38 @@ impl Described<'_> {
         *self.nodes.end() + 1 - *self.nodes.start()
     }
 
+    /// Whether the table has `linked = true`.
+    pub(super) fn is_linked(&self) -> bool {
+        self.table.linked == Some(true)
+    }
+
     /// Where its nodes are in a list that begins with node 1.
     pub(super) const fn indices(&self) -> Range<usize> {
         *self.nodes.start() - 1..*self.nodes.end()
     }
 }
 
+/// Finds the table that describes a node. `tables` are in the order of their nodes.
+pub(super) fn table_of<'t, 'a>(
+    tables: &'t [Described<'a>],
+    node: usize,
+) -> Option<&'t Described<'a>> {
+    tables.get(tables.partition_point(|described| *described.nodes.end() < node))
+}
+
 /// Gives each table the numbers of its nodes.
-pub(super) fn number<'a>(
+pub(super) fn assign_numbers<'a>(
     tables: &'a [NodeTable],
     list: Cursor<'a>,
     backend: BackendKind,
 ) -> Parsed<Vec<Described<'a>>> {
-    let (mut described, mut last) = (Vec::new(), 0_usize);
+    let mut described = Vec::new();
+    let mut last = 0_usize;
     for (table, cursor) in tables.iter().zip(list.items()) {
-        let count = table.count.as_ref();
-        let count = count.map_or(Ok(1), |count| count.read(cursor.at("count"), backend))?;
+        let count = match &table.count {
+            Some(count) => count.read(cursor.at("count"), backend)?,
+            None => 1,
+        };
         let first = last + 1;
         last = last.saturating_add(count);
         described.push(Described { table, cursor, nodes: first..=last });
@@ -59,58 +76,69 @@ pub(super) struct Nodes<'a> {
 
 /// The nodes of the tables come first. A file of nodes or of links can name the others.
 pub(super) fn build<'a>(
-    (scenario, cursor): (&File, Cursor<'a>),
+    scenario: &File,
+    cursor: Cursor<'a>,
     tables: Vec<Described<'a>>,
-    links: Option<&mut LinkFile<'_>>,
+    link_file: Option<&mut LinkFile<'_>>,
     reader: &mut InputReader<'_>,
     backend: BackendKind,
 ) -> Parsed<Nodes<'a>> {
     let network = &scenario.network;
-    let path = network.nodes.as_ref().and_then(|nodes| nodes.as_path());
-    let count = node_count(network, cursor, &tables, backend)?;
+    let stated_count = stated_count(network, cursor, &tables, backend)?;
     let mut names = described_names(&tables)?;
-    let file = path.map(|path| NodeFile::read(reader, (path, cursor.at("nodes")), &mut names));
-    let (file, described) = (file.transpose()?, names.len());
+    let file = match network.nodes.as_ref().and_then(|nodes| nodes.as_path()) {
+        Some(path) => Some(NodeFile::read(reader, path, cursor.at("nodes"), &mut names)?),
+        None => None,
+    };
+    let described_count = names.len();
+
     if file.is_none() {
-        let is_outside = |node| {
-            let found =
-                tables.get(tables.partition_point(|described| *described.nodes.end() < node));
-            found.is_some_and(|Described { table, .. }| {
-                table.strategy.is_some() && table.linked != Some(true)
-            })
-        };
-        // `--set links` replaces the whole network of a scenario that describes no node and no link.
-        let is_default = links.is_some()
-            && tables.is_empty()
-            && scenario.link.is_empty()
-            && reader.is_flag(cursor.at("links"))
-            && !reader.is_flag(cursor.at("nodes"));
-        let labels = links
-            .map(|links| links.other_names(&names, count, is_default, is_outside))
-            .transpose()?;
-        let count = count
-            .filter(|_| !is_default)
-            .or(labels.as_ref().map(Vec::len))
-            .unwrap_or(DEFAULT_NODES);
-        let mut labels = labels.into_iter().flatten();
-        for number in described + 1..=count {
-            let added = names.push(labels.next().unwrap_or_else(|| default_name(number)));
-            added.map_err(|error| cursor.problem(error))?;
+        let mut count = stated_count.unwrap_or(DEFAULT_NODES);
+        let mut other_names = Vec::new();
+        if let Some(link_file) = link_file {
+            // `--set links` replaces the whole network of a scenario that describes no node and no link.
+            let replaces_network = tables.is_empty()
+                && scenario.link.is_empty()
+                && reader.is_flag(cursor.at("links"))
+                && !reader.is_flag(cursor.at("nodes"));
+            let is_outside = |node| is_unlinked_attacker(&tables, node);
+            other_names =
+                link_file.other_names(&names, stated_count, replaces_network, is_outside)?;
+            count = match stated_count {
+                Some(count) if !replaces_network => count,
+                _ => other_names.len(),
+            };
+        }
+        let mut other_names = other_names.into_iter();
+        for number in described_count + 1..=count {
+            let name = other_names.next().unwrap_or_else(|| default_name(number));
+            names.push(name).map_err(|error| cursor.problem(error))?;
         }
     }
     let key = cursor.get("nodes").unwrap_or(cursor.at("links"));
     check_node_count(names.len(), backend).map_err(|error| key.invalid(error))?;
-    let named = names.iter().cloned().zip(shares(names.len(), &tables, file.as_ref())?);
-    let configs: Vec<_> = named.map(|(name, share)| LabNodeConfig { name, share }).collect();
-    if let Some(group) = remaining_group(&configs, names.groups(), described) {
-        let added = names.push_group(group);
-        added.map_err(|error| cursor.problem(error))?;
+
+    let shares = shares(names.len(), &tables, file.as_ref())?;
+    let configs: Vec<_> = names
+        .iter()
+        .cloned()
+        .zip(shares)
+        .map(|(name, share)| LabNodeConfig { name, share })
+        .collect();
+    if let Some(group) = remaining_group(&configs, names.groups(), described_count) {
+        names.push_group(group).map_err(|error| cursor.problem(error))?;
     }
     Ok(Nodes { configs, names, tables, file })
 }
 
+/// Whether a node's table gives it a strategy, but no links.
+fn is_unlinked_attacker(tables: &[Described<'_>], node: usize) -> bool {
+    table_of(tables, node)
+        .is_some_and(|described| described.table.strategy.is_some() && !described.is_linked())
+}
+
 /// The number of nodes that `nodes` or the tables state.
-fn node_count(
+fn stated_count(
     network: &NetworkTable,
     cursor: Cursor<'_>,
     tables: &[Described<'_>],
@@ -118,12 +146,11 @@ fn node_count(
 ) -> Parsed<Option<usize>> {
     let listed = tables.last().map_or(0, |last| *last.nodes.end());
     let cursor = cursor.at("nodes");
-    let given = network
-        .nodes
-        .as_ref()
-        .filter(|nodes| nodes.as_path().is_none())
-        .map(|count| count.read::<usize>(cursor, backend));
-    match (given.transpose()?, tables.last()) {
+    let given = match &network.nodes {
+        Some(nodes) if nodes.as_path().is_none() => Some(nodes.read::<usize>(cursor, backend)?),
+        _ => None,
+    };
+    match (given, tables.last()) {
         (Some(count), _) if count < tables.len() => Err(cursor.invalid(format!(
             "the file has {} [[node]] tables, which is more than {count}",
             tables.len()
@@ -133,8 +160,8 @@ fn node_count(
         ))),
         (Some(count), _) => Ok(Some(count)),
         (None, Some(last)) => {
-            let checked = check_node_count(listed, backend);
-            checked.map_err(|error| last.cursor.at("count").problem(error))?;
+            check_node_count(listed, backend)
+                .map_err(|error| last.cursor.at("count").problem(error))?;
             Ok(Some(listed))
         }
         (None, None) => Ok(None),
@@ -152,16 +179,19 @@ fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
             names.push(name).map_err(invalid)?;
             continue;
         }
-        let mut push = |name: String| {
-            let nodes = described.nodes.clone();
-            let group = NodeGroup { name: name.clone(), nodes };
-            names.push_group(group).map(|()| name)
-        };
+
+        let group =
+            |name: &str| NodeGroup { name: name.to_owned(), nodes: described.nodes.clone() };
         // A group is named after its region, unless that name is invalid or in use.
-        let region = described.table.region.clone().filter(|_| given.is_none());
-        let name = match region.and_then(|region| push(region).ok()) {
-            Some(name) => name,
-            None => push(given.unwrap_or_else(|| format!("group{position}"))).map_err(invalid)?,
+        let name = if given.is_none()
+            && let Some(region) = &described.table.region
+            && names.push_group(group(region)).is_ok()
+        {
+            region.clone()
+        } else {
+            let name = given.unwrap_or_else(|| format!("group{position}"));
+            names.push_group(group(&name)).map_err(invalid)?;
+            name
         };
         for member in 1..=described.count() {
             names.push(format!("{name}-{member}")).map_err(invalid)?;
@@ -173,17 +203,24 @@ fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
 /// The members of a group split its share. The nodes without a share split what the others leave.
 fn shares(count: usize, tables: &[Described<'_>], file: Option<&NodeFile<'_>>) -> Parsed<Vec<f64>> {
     let mut given = vec![None; count];
-    let (mut sum, mut open, mut last_share) = (0.0, count, None);
+    let mut sum = 0.0;
+    let mut without_share = count;
+    let mut last_share = None;
     for described in tables {
-        if let Some(share) = described.table.share {
+        if let Some(Fraction(share)) = described.table.share {
             let members = described.count();
-            given[described.indices()].fill(Some(share.0 / members as f64));
-            (sum, open) = (sum + share.0, open - members);
+            given[described.indices()].fill(Some(share / members as f64));
+            sum += share;
+            without_share -= members;
             last_share = described.cursor.get("share");
         }
     }
-    let is_wrong = sum > 1.0 + SHARES_TOLERANCE || open == 0 && sum < 1.0 - SHARES_TOLERANCE;
-    if let Some(last) = last_share.filter(|_| is_wrong) {
+
+    let is_too_much = sum > 1.0 + SHARES_TOLERANCE;
+    let is_too_little = without_share == 0 && sum < 1.0 - SHARES_TOLERANCE;
+    if let Some(last) = last_share
+        && (is_too_much || is_too_little)
+    {
         let sum = (sum * 1e4_f64).round() / 1e4;
         return Err(last.problem(format!("the shares add up to {sum}, not 1")));
     }
@@ -192,8 +229,9 @@ fn shares(count: usize, tables: &[Described<'_>], file: Option<&NodeFile<'_>>) -
     {
         return Ok(shares);
     }
-    let rest = (1.0 - sum).max(0.0) / open.max(1) as f64;
-    let total = if open == 0 || sum > 1.0 { sum } else { 1.0 };
-    let share = |given: Option<f64>| given.unwrap_or(rest) / total;
-    Ok(given.into_iter().map(share).collect())
+
+    let rest = (1.0 - sum).max(0.0) / without_share.max(1) as f64;
+    // Shares that miss 1 within the tolerance are scaled to add up to it.
+    let total = if without_share == 0 || sum > 1.0 { sum } else { 1.0 };
+    Ok(given.into_iter().map(|share| share.unwrap_or(rest) / total).collect())
 }

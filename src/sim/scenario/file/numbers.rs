@@ -1,5 +1,7 @@
 //! What a whole number means as a node in the CSV files of a run.
 
+use toml::de::DeValue;
+
 use super::cursor::Cursor;
 use crate::model::names::NodeNames;
 use crate::model::values::NodeRef;
@@ -31,43 +33,53 @@ impl Numbers {
         }
     }
 
-    /// Finds a number in the scenario that is another node in its graph files.
+    /// Finds a number that means one node in the scenario, and another in its graph files.
+    /// `program_nodes` are the nodes that `--strategy` names.
     pub(super) fn doubt<'a>(
         self,
         root: Cursor<'_>,
-        of_flags: impl Iterator<Item = &'a NodeRef>,
+        program_nodes: impl Iterator<Item = &'a NodeRef>,
         names: &NodeNames,
     ) -> Option<String> {
         if self == Self::default() {
             return None;
         }
-        let mut references: Vec<_> = of_flags.map(|node| node.0.clone()).collect();
-        let mut open = root.entries();
-        open.retain(|table| table.key != "parameters");
-        while let Some(cursor) = open.pop() {
-            open.extend(cursor.entries().into_iter().chain(cursor.items()));
-            if NODE_KEYS.contains(&cursor.key) {
-                let value = cursor.value.get_ref();
-                references.extend(
-                    value
-                        .as_str()
-                        .or(value.as_integer().map(|number| number.as_str()))
-                        .map(str::to_owned),
-                );
-            }
-        }
-        references.iter().find_map(|reference| {
-            let number = reference.split('-').next()?.trim().parse().ok()?;
-            let [position, label] =
-                [Self::default().node(number, names)?, self.node(number, names)?]
-                    .map(|node| &names[node - 1]);
-            (position != label).then(|| {
-                format!(
-                    "the number {number} means {position} in the scenario, where it is a \
-                     position from 1, but {label} in the graph's files; write the name of the \
-                     node instead"
-                )
-            })
+        program_nodes
+            .map(|NodeRef(reference)| reference.clone())
+            .chain(node_references(root))
+            .find_map(|reference| self.ambiguity(&reference, names))
+    }
+
+    /// Describes a reference whose number has two meanings. Of a range, only the start is checked.
+    fn ambiguity(self, reference: &str, names: &NodeNames) -> Option<String> {
+        let number = reference.split('-').next()?.trim().parse().ok()?;
+        let in_scenario = &names[Self::default().node(number, names)? - 1];
+        let in_files = &names[self.node(number, names)? - 1];
+        (in_scenario != in_files).then(|| {
+            format!(
+                "the number {number} means {in_scenario} in the scenario, where it is a \
+                 position from 1, but {in_files} in the graph's files; write the name of the \
+                 node instead"
+            )
         })
     }
+}
+
+/// Returns the text of each value in the scenario that can be a node.
+fn node_references(root: Cursor<'_>) -> Vec<String> {
+    let mut references = Vec::new();
+    let mut unvisited = root.entries();
+    unvisited.retain(|table| table.key != "parameters");
+    while let Some(cursor) = unvisited.pop() {
+        unvisited.extend(cursor.entries());
+        unvisited.extend(cursor.items());
+        if NODE_KEYS.contains(&cursor.key) {
+            match cursor.value.get_ref() {
+                DeValue::String(text) => references.push(text.to_string()),
+                DeValue::Integer(number) => references.push(number.as_str().to_owned()),
+                _ => {}
+            }
+        }
+    }
+    references
 }

@@ -42,24 +42,20 @@ pub(super) struct Override<'a> {
 
 impl<'a> Override<'a> {
     pub(super) fn new(key: &'a str, text: &'a str, offset: usize) -> Self {
-        let float = text.parse().ok().filter(|number: &f64| number.is_finite());
-        let whole = text.parse().ok().or_else(|| whole_with_exponent(text));
-        let literal = (whole.map(|number: i64| number.to_string()))
-            .or(float.map(|number| format!("{number:?}")))
-            .or(text.parse().ok().map(|flag: bool| flag.to_string()));
-        Self { key, text, offset, literal }
+        Self { key, text, offset, literal: literal(text) }
     }
 
     /// Returns the `KEY=TEXT` of the flag to which a position belongs.
     pub(super) fn at(overrides: &[Self], offset: usize) -> Option<String> {
-        let found = overrides.iter().find(|found| found.offset == offset)?;
-        Some(format!("{}={}", found.key, found.text))
+        let flag = overrides.iter().find(|flag| flag.offset == offset)?;
+        Some(format!("{}={}", flag.key, flag.text))
     }
 
     fn value(&self) -> Tree<'_> {
-        let literal = self.literal.as_deref().map(DeValue::parse);
-        let literal = literal.and_then(Result::ok).map(Spanned::into_inner);
-        let value = literal.unwrap_or_else(|| DeValue::String(self.text.into()));
+        let value = match self.literal.as_deref().map(DeValue::parse) {
+            Some(Ok(literal)) => literal.into_inner(),
+            _ => DeValue::String(self.text.into()),
+        };
         Spanned::new(self.offset..self.offset, value)
     }
 
@@ -68,22 +64,35 @@ impl<'a> Override<'a> {
         if parameters.iter().any(|name| name == self.key) {
             return Ok((PARAMETERS, self.key));
         }
-        let found = SETTABLE.iter().find_map(|(section, keys)| {
-            let bare = self.key.strip_prefix(&format!("{section}."));
-            let key = bare.unwrap_or(self.key);
-            keys.iter().any(|known| known == key).then_some((*section, key))
-        });
-        found.ok_or_else(|| {
-            let parameters = match parameters {
-                [] => String::new(),
-                names => format!("a parameter ({}) or ", names.join(", ")),
-            };
-            let [others @ .., last] = SETTABLE.each_ref().map(|(name, _)| format!("[{name}]"));
-            let sections = format!("{} or {last}", others.join(", "));
-            let message = format!("unknown key; expected {parameters}a key of {sections}");
-            Problem::new(self.offset, message)
-        })
+        for (section, keys) in SETTABLE.iter() {
+            let key = self.key.strip_prefix(&format!("{section}.")).unwrap_or(self.key);
+            if keys.iter().any(|known| known == key) {
+                return Ok((section, key));
+            }
+        }
+
+        let parameters = match parameters {
+            [] => String::new(),
+            names => format!("a parameter ({}) or ", names.join(", ")),
+        };
+        let [others @ .., last] = SETTABLE.each_ref().map(|(name, _)| format!("[{name}]"));
+        let sections = format!("{} or {last}", others.join(", "));
+        let message = format!("unknown key; expected {parameters}a key of {sections}");
+        Err(Problem::new(self.offset, message))
     }
+}
+
+/// Writes a number or a boolean in TOML's syntax. Returns `None` for any other text.
+fn literal(text: &str) -> Option<String> {
+    if let Some(whole) = text.parse::<i64>().ok().or_else(|| whole_with_exponent(text)) {
+        return Some(whole.to_string());
+    }
+    if let Ok(float) = text.parse::<f64>()
+        && float.is_finite()
+    {
+        return Some(format!("{float:?}"));
+    }
+    text.parse::<bool>().ok().map(|flag| flag.to_string())
 }
 
 /// Applies the overrides and replaces each `"$name"`. Returns the values to report.
@@ -91,22 +100,9 @@ pub(super) fn resolve<'a>(
     tree: &mut Tree<'a>,
     overrides: &'a [Override<'a>],
 ) -> Parsed<Map<String, Value>> {
-    let section = Cursor::root(tree).get(PARAMETERS);
-    section.map(Cursor::check_table).transpose()?;
-    let declared = declared(tree);
-    let mut reported = Map::new();
-    for parameter in &declared {
-        reported.insert(parameter.key.to_owned(), single_value(*parameter)?);
-    }
-    // A parameter that nothing uses would make a sweep silently measure the same thing again.
-    let used = substitute(&mut tree.clone())?;
-    if let Some(unused) = declared.iter().find(|found| !used.contains(found.key)) {
-        let key = unused.key;
-        return Err(unused.key_problem(format!(
-            "parameter `{key}` is not used; write \"${key}\" where its value belongs"
-        )));
-    }
-    let names = Vec::from_iter(reported.keys().cloned());
+    let mut reported = declared_parameters(tree)?;
+    let names: Vec<_> = reported.keys().cloned().collect();
+
     let mut targets: Vec<(&str, &str)> = Vec::new();
     for flag in overrides {
         let (section, key) = flag.target(&names)?;
@@ -118,10 +114,13 @@ pub(super) fn resolve<'a>(
             return Err(Problem::new(flag.offset, message));
         }
         targets.push((section, key));
-        let table = Cursor::root(tree).get(section);
-        table.map(Cursor::check_table).transpose()?;
-        *entry(entry(tree, section), key) = value;
+        if let Some(table) = Cursor::root(tree).get(section) {
+            table.check_table()?;
+        }
+        let table = entry(tree, section);
+        *entry(table, key) = value;
     }
+
     let used = substitute(tree)?;
     for (flag, (section, key)) in overrides.iter().zip(targets) {
         if section == PARAMETERS && !used.contains(key) {
@@ -132,9 +131,27 @@ pub(super) fn resolve<'a>(
     Ok(reported)
 }
 
-fn declared<'a>(tree: &'a Tree<'a>) -> Vec<Cursor<'a>> {
-    let section = Cursor::root(tree).get(PARAMETERS);
-    section.map(Cursor::entries).unwrap_or_default()
+/// Returns the values of `[parameters]`, each of which the file must use.
+fn declared_parameters(tree: &Tree<'_>) -> Parsed<Map<String, Value>> {
+    let mut declared = Vec::new();
+    if let Some(section) = Cursor::root(tree).get(PARAMETERS) {
+        section.check_table()?;
+        declared = section.entries();
+    }
+    let mut values = Map::new();
+    for parameter in &declared {
+        values.insert(parameter.key.to_owned(), single_value(*parameter)?);
+    }
+
+    // A parameter that nothing uses would make a sweep silently measure the same thing again.
+    let used = substitute(&mut tree.clone())?;
+    if let Some(unused) = declared.iter().find(|parameter| !used.contains(parameter.key)) {
+        let key = unused.key;
+        return Err(unused.key_problem(format!(
+            "parameter `{key}` is not used; write \"${key}\" where its value belongs"
+        )));
+    }
+    Ok(values)
 }
 
 /// Reads a count such as `1e7`, which is reported as a whole number. `1.0` is reported as it is.
@@ -168,13 +185,17 @@ fn entry<'t, 'a>(table: &'t mut Tree<'a>, key: &'a str) -> &'t mut Tree<'a> {
 fn substitute(tree: &mut Tree<'_>) -> Parsed<BTreeSet<String>> {
     let section = tree.get_ref().get(PARAMETERS);
     let table = section.and_then(|section| section.get_ref().as_table());
-    let parameters: BTreeMap<_, _> = (table.into_iter().flatten())
+    let parameters: BTreeMap<_, _> = table
+        .into_iter()
+        .flatten()
         .map(|(name, value)| (name.get_ref().to_string(), value.clone()))
         .collect();
     let mut references = Vec::new();
     find_references(tree, &mut references);
     references.sort_by_key(|(_, value)| value.span().start);
-    let (mut used, mut bytes) = (BTreeSet::new(), 0);
+
+    let mut used = BTreeSet::new();
+    let mut bytes = 0;
     for (name, value) in references {
         let problem = |message: String| Problem::new(value.span().start, message);
         let Some(parameter) = parameters.get(&name) else {
@@ -194,10 +215,14 @@ fn substitute(tree: &mut Tree<'_>) -> Parsed<BTreeSet<String>> {
 }
 
 /// Collects each `"$name"` with its name.
-fn find_references<'t, 'a>(value: &'t mut Tree<'a>, found: &mut Vec<(String, &'t mut Tree<'a>)>) {
+fn find_references<'t, 'a>(
+    value: &'t mut Tree<'a>,
+    references: &mut Vec<(String, &'t mut Tree<'a>)>,
+) {
     let name = value.get_ref().as_str().and_then(|text| text.strip_prefix('$'));
     if let Some(name) = name.filter(|name| is_identifier(name)) {
-        return found.push((name.to_owned(), value));
+        references.push((name.to_owned(), value));
+        return;
     }
     let children: Vec<_> = match value.get_mut() {
         DeValue::Array(items) => items.iter_mut().collect(),
@@ -205,7 +230,7 @@ fn find_references<'t, 'a>(value: &'t mut Tree<'a>, found: &mut Vec<(String, &'t
         _ => Vec::new(),
     };
     for child in children {
-        find_references(child, found);
+        find_references(child, references);
     }
 }
 

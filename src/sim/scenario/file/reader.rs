@@ -8,18 +8,31 @@ use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
 use super::effects::{Links, Parts};
 use super::inputs::{InputReader, Inputs};
+use super::links::Rotation;
+use super::network::Network;
 use super::parameters::{self, Override};
 use super::strategies::{GivenProgram, PROGRAM_OFFSET};
 use super::tables::{File, keys_of};
 use super::values::Whole;
 use super::{document, dry_run, links, network};
-use crate::model::config::BackendKind;
+use crate::model::config::{BackendKind, LabConfig};
 use crate::model::topology::Topology;
+use crate::scenario::attacker::Role;
 use crate::scenario::definition::Scenario;
 use crate::scenario::error::ScenarioError;
 use crate::scenario::source::Source;
+use crate::scenario::timeline::Timeline;
 
 static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<File>);
+
+/// What validation makes of a file.
+struct Validated<'a> {
+    config: LabConfig,
+    attackers: Vec<Role>,
+    timeline: Timeline,
+    initial_links: Links,
+    reader: InputReader<'a>,
+}
 
 impl Scenario {
     /// Loads a scenario as if its seed were higher by `repeat`. `overrides` holds the keys and
@@ -31,28 +44,60 @@ impl Scenario {
         backend: BackendKind,
         repeat: u64,
     ) -> Result<Self, ScenarioError> {
-        let text = &*source.text;
-        let overrides: Vec<_> = (overrides.iter().zip(text.len() + 1..))
+        // Each flag gets a position of its own past the end of the file.
+        let overrides: Vec<_> = overrides
+            .iter()
+            .zip(source.text.len() + 1..)
             .map(|((key, value), offset)| Override::new(key, value, offset))
             .collect();
-        parse(source, &overrides, programs, backend, repeat).map_err(
-            |Problem { offset, message }| {
-                if offset == PROGRAM_OFFSET {
-                    return ScenarioError::Program(message);
-                }
-                if let Some(setting) = Override::at(&overrides, offset) {
-                    return ScenarioError::Setting { setting, message };
-                }
-                let before = &text[..text.floor_char_boundary(offset)];
-                ScenarioError::Invalid {
-                    file: source.name.clone(),
-                    line: before.matches('\n').count() + 1,
-                    column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
-                    message,
-                }
-            },
-        )
+        parse(source, &overrides, programs, backend, repeat)
+            .map_err(|problem| locate(problem, source, &overrides))
     }
+}
+
+/// Turns the offset of a problem into its flag, or into its line and column.
+fn locate(problem: Problem, source: &Source, overrides: &[Override<'_>]) -> ScenarioError {
+    let Problem { offset, message } = problem;
+    if offset == PROGRAM_OFFSET {
+        return ScenarioError::Program(message);
+    }
+    if let Some(setting) = Override::at(overrides, offset) {
+        return ScenarioError::Setting { setting, message };
+    }
+    let before = &source.text[..source.text.floor_char_boundary(offset)];
+    ScenarioError::Invalid {
+        file: source.name.clone(),
+        line: before.matches('\n').count() + 1,
+        column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
+        message,
+    }
+}
+
+fn validate<'a>(
+    source: &'a Source,
+    file: &File,
+    root: Cursor<'_>,
+    programs: &[GivenProgram],
+    backend: BackendKind,
+    rotation: Rotation,
+) -> Parsed<Validated<'a>> {
+    let mut reader = InputReader { source, inputs: Inputs::default() };
+    let Network { mut config, desired, attackers } =
+        network::validate(file, root, &mut reader, programs, backend, rotation)?;
+    let initial_links = Links::of(&desired);
+    let timeline = dry_run::validate(file, root, &mut config, desired, &attackers)?;
+    reader.inputs.warnings.extend(timeline.empty_picture());
+    Ok(Validated { config, attackers, timeline, initial_links, reader })
+}
+
+/// Returns the keys of `[end]` whose values come from `--set`.
+fn limits_from_flags(root: Cursor<'_>, reader: &InputReader<'_>) -> Vec<String> {
+    let limits = root.get("end").map(Cursor::entries).unwrap_or_default();
+    limits
+        .into_iter()
+        .filter(|limit| reader.is_flag(*limit))
+        .map(|limit| limit.key.to_owned())
+        .collect()
 }
 
 fn parse(
@@ -69,20 +114,14 @@ fn parse(
     let root = Cursor::root(&tree);
     let mut file: File = deserialize(root)?;
     file.network.seed = Some(Whole(file.network.seed() + repeat));
-    let validate = |may_rotate| -> Parsed<_> {
-        let mut reader = InputReader { source, inputs: Inputs::default() };
-        let (mut config, desired, attackers) =
-            network::validate(&file, root, &mut reader, programs, backend, may_rotate)?;
-        let shapes = Links::of(&desired);
-        let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
-        reader.inputs.warnings.extend(timeline.empty_picture());
-        Ok((config, attackers, timeline, shapes, reader))
-    };
-    let (config, attackers, timeline, shapes, reader) = match validate(true) {
+
+    let mut validated = validate(source, &file, root, programs, backend, Rotation::BySeed);
+    if validated.is_err() && links::has_odd_degree(&file.network) {
         // A file for 0.3.0 can name a link that the topology has only without the rotation.
-        Err(_) if links::has_odd_degree(&file.network) => validate(false),
-        result => result,
-    }?;
+        validated = validate(source, &file, root, programs, backend, Rotation::None);
+    }
+    let Validated { config, attackers, timeline, initial_links, reader } = validated?;
+
     let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
     let is_random = links::is_random(&file.network, &config, linked);
     let parts = Parts {
@@ -91,18 +130,19 @@ fn parse(
         config: &config,
         attackers: &attackers,
         steps: &timeline.steps,
-        links: shapes,
+        links: initial_links,
         is_random,
         names_regions: reader.inputs.names_regions,
+        is_from_flag: &|value| reader.is_flag(value),
     };
-    let limits = root.get("end").map(Cursor::entries).unwrap_or_default();
-    let limits = limits.into_iter().filter(|limit| reader.is_flag(*limit));
-    let mut inputs = Inputs {
-        effects: parts.effects(|value| reader.is_flag(value)),
-        limits_from_flags: limits.map(|limit| limit.key.to_owned()).collect(),
+    let inputs = Inputs {
+        effects: parts.effects(),
+        limits_from_flags: limits_from_flags(root, &reader),
+        keeps_random_network: is_random && file.network.topology_seed.is_some(),
         ..reader.inputs
     };
-    inputs.keeps_random_network = is_random && file.network.topology_seed.is_some();
+
+    // The file of links can have another number of nodes than the parameter says.
     if file.network.links.is_some()
         && file.node.is_empty()
         && let Some(nodes @ Value::Number(_)) = parameters.get_mut("nodes")
@@ -110,11 +150,11 @@ fn parse(
         *nodes = config.nodes.len().into();
     }
     let title = file.title.filter(|title| !title.trim().is_empty());
+    let has_default_topology = file.network.topology.is_none() && file.network.links.is_none();
     Ok(Scenario {
         source: source.clone(),
         has_random_network: is_random && !inputs.keeps_random_network,
-        default_topology: (file.network.topology.is_none() && file.network.links.is_none())
-            .then(|| Topology::default_for(linked)),
+        default_topology: has_default_topology.then(|| Topology::default_for(linked)),
         inputs,
         title: title.unwrap_or_else(|| source.name.clone()),
         description: file.description.unwrap_or_default(),

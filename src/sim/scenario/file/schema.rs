@@ -37,7 +37,8 @@ fn add_actions(generator: &mut SchemaGenerator) {
         }
         table
     };
-    let (mut names, mut alternatives) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut alternatives = Vec::new();
     for (name, action) in action_schemas(generator) {
         names.push(json!({ "const": name, "description": action["description"] }));
         alternatives.push(with_step_keys(action));

@@ -22,10 +22,13 @@ static STEP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<StepTable>);
 
 /// The name and the keys of each action that a step can have.
 static ACTIONS: LazyLock<Vec<(String, Vec<String>)>> = LazyLock::new(|| {
-    let keys =
-        |schema: Value| Vec::from_iter(keys_in(&schema).into_iter().filter(|key| key != TAG));
-    let actions = action_schemas(&mut SchemaGenerator::default()).into_iter();
-    actions.map(|(name, schema)| (name, keys(schema))).collect()
+    let mut actions = Vec::new();
+    for (name, schema) in action_schemas(&mut SchemaGenerator::default()) {
+        let mut keys = keys_in(&schema);
+        keys.retain(|key| key != TAG);
+        actions.push((name, keys));
+    }
+    actions
 });
 
 /// Returns the name and the JSON Schema of each action that a step can have.
@@ -35,10 +38,15 @@ pub(super) fn action_schemas(generator: &mut SchemaGenerator) -> Vec<(String, Va
     let available = variants.filter_map(|mut variant| {
         let name = variant["properties"][TAG]["const"].as_str()?.to_owned();
         let keys = variant["properties"].as_object_mut()?;
-        keys.retain(|key, _| !NOT_IN_SCENARIOS.contains(&&*format!("{name}.{key}")));
-        (!NOT_IN_SCENARIOS.contains(&&*name)).then_some((name, variant))
+        keys.retain(|key, _| is_in_scenarios(&format!("{name}.{key}")));
+        is_in_scenarios(&name).then_some((name, variant))
     });
     available.collect()
+}
+
+/// Whether a step can have an action, or a key that is given as `action.key`.
+fn is_in_scenarios(name: &str) -> bool {
+    !NOT_IN_SCENARIOS.contains(&name)
 }
 
 /// Reads a step. Its action refers to nodes by number, because attached nodes have other names.
@@ -56,12 +64,12 @@ pub(super) fn read(
 /// Reads one of the `buttons` of a task.
 pub(super) fn read_button(table: Cursor<'_>, node_names: &NodeNames) -> Parsed<Button> {
     table.check_table()?;
-    Ok(Button {
-        action: read_action(table, &[TAG, "text"].map(str::to_owned), node_names)?,
-        text: deserialize(table.get("text").ok_or_else(|| table.missing("text"))?)?,
-    })
+    let action = read_action(table, &[TAG, "text"].map(str::to_owned), node_names)?;
+    let text = table.get("text").ok_or_else(|| table.missing("text"))?;
+    Ok(Button { action, text: deserialize(text)? })
 }
 
+/// Reads the action of a table that may also have `other_keys`.
 fn read_action(table: Cursor<'_>, other_keys: &[String], node_names: &NodeNames) -> Parsed<Action> {
     let tag = table.get(TAG).ok_or_else(|| table.missing(TAG))?;
     let names: Vec<_> = ACTIONS.iter().map(|(name, _)| name.as_str()).collect();

@@ -1,23 +1,23 @@
 //! Validates the strategies: those of the `[[node]]` tables, and the programs of `--strategy`.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
 
 use super::cursor::{Cursor, Parsed, Problem};
-use super::nodes::Described;
+use super::nodes::{Described, Nodes, table_of};
 use super::tables::{NodeTable, RuleTable, StrategyName};
+use super::values::{Bounds, Whole};
 use crate::model::config::LabNodeConfig;
 use crate::model::names::NodeNames;
 use crate::model::values::NodeRef;
 use crate::scenario::attacker::Role;
-use crate::scenario::strategy::rules::{self, ANY, Fault, Rule};
+use crate::scenario::strategy::rules::{self, ANY, Rule, TableError};
 use crate::scenario::strategy::{Kind, Program};
 
 /// The node, or group, and the program of one `--strategy`.
 pub type GivenProgram = (NodeRef, Arc<dyn Program>);
 
-/// The offset of a problem with such a flag.
+/// The offset of a problem with `--strategy`.
 pub(super) const PROGRAM_OFFSET: usize = usize::MAX;
 pub(super) const NO_LINKS: &str =
     "a node with a strategy has no links, unless it has `linked = true` in the simulator";
@@ -31,62 +31,82 @@ const MAX_CONTACTS: usize = 10_000_000;
 
 /// Returns the attackers in the order of their nodes.
 pub(super) fn validate(
-    tables: &[Described<'_>],
-    nodes: &[LabNodeConfig],
-    names: &NodeNames,
+    nodes: &Nodes<'_>,
     programs: &[GivenProgram],
     gamma: Option<f64>,
 ) -> Parsed<Vec<Role>> {
-    let mut kinds = given_programs(programs, names)?;
-    let problem = |node: usize, key, message: &str| {
-        let described = tables.iter().find(|table| table.nodes.contains(&node));
-        let cursor = described.map(|table| table.cursor);
-        match cursor.and_then(|table| table.get(key).or(table.get("strategy"))) {
-            Some(cursor) => cursor.invalid(message),
-            None => Problem::new(PROGRAM_OFFSET, message),
-        }
-    };
-    for described in tables {
-        let open = Vec::from_iter(described.nodes.clone().filter(|node| !kinds.contains_key(node)));
-        if let Some(&first) = open.first()
-            && let Some(kind) = kind(described.table, described.cursor, &nodes[first - 1], gamma)?
-        {
-            kinds.extend(open.into_iter().map(|node| (node, kind.clone())));
-        }
-    }
-    let honest = (1..=nodes.len()).filter(|node| !kinds.contains_key(node));
-    let honest: Arc<[usize]> = honest.collect();
-    let is_opposed = honest.iter().any(|node| nodes[node - 1].share > 0.0);
+    let kinds = kinds(nodes, programs, gamma)?;
+    let node_count = nodes.configs.len();
+    let has_share = |node: usize| nodes.configs[node - 1].share > 0.0;
+    let honest: Arc<[usize]> = (1..=node_count).filter(|node| !kinds.contains_key(node)).collect();
+    let is_opposed = honest.iter().any(|node| has_share(*node));
+
     let mut roles = Vec::new();
     for (&node, kind) in &kinds {
-        if nodes[node - 1].share <= 0.0 || !is_opposed {
+        let described = table_of(&nodes.tables, node);
+        if !has_share(node) || !is_opposed {
             let reason = "the attacker and the honest nodes both need some of the hash rate";
-            return Err(problem(node, "share", reason));
-        } else if (roles.len() + 1) * nodes.len() > MAX_CONTACTS {
-            let most = format!("at most {} of so many nodes can have a strategy", roles.len());
-            return Err(problem(node, "count", &most));
+            return Err(problem(described, "share", reason));
         }
-        let described = tables.iter().find(|table| table.nodes.contains(&node));
-        let listed = described.and_then(|table| Some((table.table.peers.as_ref()?, table.cursor)));
-        let is_linked = described.is_some_and(|table| table.table.linked == Some(true));
-        let peers = match listed {
-            Some(_) if is_linked => {
-                return Err(problem(node, "peers", "the links of this attacker give its peers"));
+        if (roles.len() + 1) * node_count > MAX_CONTACTS {
+            let reason = format!("at most {} of so many nodes can have a strategy", roles.len());
+            return Err(problem(described, "count", &reason));
+        }
+
+        let is_linked = described.is_some_and(Described::is_linked);
+        let peers = if let Some(Described { table, cursor, .. }) = described
+            && let Some(listed) = &table.peers
+        {
+            if is_linked {
+                return Err(problem(
+                    described,
+                    "peers",
+                    "the links of this attacker give its peers",
+                ));
             }
-            Some((list, table)) => peers(list, table.at("peers"), names, &kinds)?,
-            None => Arc::clone(&honest),
+            peers(listed, cursor.at("peers"), &nodes.names, &kinds)?
+        } else {
+            Arc::clone(&honest)
         };
-        let kind = kind.clone();
-        roles.push(Role { node, kind, peers, is_linked });
+        roles.push(Role { node, kind: kind.clone(), peers, is_linked });
     }
     Ok(roles)
+}
+
+/// Reports a problem with an attacker at `key` or at `strategy` in its table, or else at `--strategy`.
+fn problem(described: Option<&Described<'_>>, key: &str, message: &str) -> Problem {
+    let entry =
+        described.and_then(|Described { cursor, .. }| cursor.get(key).or(cursor.get("strategy")));
+    match entry {
+        Some(entry) => entry.invalid(message),
+        None => Problem::new(PROGRAM_OFFSET, message),
+    }
+}
+
+/// Returns the strategy of each attacker. A program takes precedence over the node's table.
+fn kinds(
+    nodes: &Nodes<'_>,
+    programs: &[GivenProgram],
+    gamma: Option<f64>,
+) -> Parsed<BTreeMap<usize, Kind>> {
+    let mut kinds = given_programs(programs, &nodes.names)?;
+    for Described { table, cursor, nodes: members } in &nodes.tables {
+        let without_program: Vec<_> =
+            members.clone().filter(|node| !kinds.contains_key(node)).collect();
+        if let Some(&first) = without_program.first()
+            && let Some(kind) = kind(table, *cursor, &nodes.configs[first - 1], gamma)?
+        {
+            kinds.extend(without_program.into_iter().map(|node| (node, kind.clone())));
+        }
+    }
+    Ok(kinds)
 }
 
 fn given_programs(programs: &[GivenProgram], names: &NodeNames) -> Parsed<BTreeMap<usize, Kind>> {
     let mut kinds = BTreeMap::new();
     for (nodes, program) in programs {
-        let nodes = names.nodes(nodes);
-        for node in nodes.map_err(|error| Problem::new(PROGRAM_OFFSET, error))? {
+        let nodes = names.nodes(nodes).map_err(|error| Problem::new(PROGRAM_OFFSET, error))?;
+        for node in nodes {
             if kinds.insert(node, Kind::External(Arc::clone(program))).is_some() {
                 let message = format!("node {node} ({}) is given two programs", names[node - 1]);
                 return Err(Problem::new(PROGRAM_OFFSET, message));
@@ -106,7 +126,8 @@ fn peers(
     if peers.is_empty() {
         return Err(list.invalid("the attacker needs at least one peer"));
     }
-    let (mut numbers, mut is_listed) = (Vec::new(), vec![false; names.len() + 1]);
+    let mut numbers = Vec::new();
+    let mut is_listed = vec![false; names.len() + 1];
     for (peer, cursor) in peers.iter().zip(list.items()) {
         let nodes = names.nodes(peer).map_err(|error| cursor.invalid(error))?;
         if attackers.range(nodes.clone()).next().is_some() {
@@ -114,7 +135,12 @@ fn peers(
                 "a node with a strategy has no links to other such nodes; list honest peers",
             ));
         }
-        numbers.extend(nodes.filter(|node| !mem::replace(&mut is_listed[*node], true)));
+        for node in nodes {
+            if !is_listed[node] {
+                is_listed[node] = true;
+                numbers.push(node);
+            }
+        }
     }
     Ok(numbers.into())
 }
@@ -130,17 +156,17 @@ fn kind(
         Some(entry) => Err(entry.key_problem(format!("`{}` needs {needs}", entry.key))),
         None => Ok(()),
     };
-    let give_up = |default| table.give_up.map_or(default, |depth| depth.0);
+    let give_up = |default| table.give_up.map_or(default, |Whole(depth)| depth);
     let kind = match table.strategy.unwrap_or(StrategyName::Honest) {
         StrategyName::Honest => {
             reject(&["peers", "confirmations", "give_up", "rules"], "a `strategy`")?;
             return Ok(None);
         }
-        StrategyName::Race => Kind::Race {
-            confirmations: (table.confirmations.map(|depth| depth.0))
-                .ok_or_else(|| cursor.missing("confirmations"))?,
-            give_up: give_up(DEFAULT_RACE_GIVE_UP),
-        },
+        StrategyName::Race => {
+            let Whole(confirmations) =
+                table.confirmations.ok_or_else(|| cursor.missing("confirmations"))?;
+            Kind::Race { confirmations, give_up: give_up(DEFAULT_RACE_GIVE_UP) }
+        }
         StrategyName::Selfish => Kind::Selfish,
         StrategyName::LeadStubborn => Kind::LeadStubborn,
         StrategyName::EqualForkStubborn => Kind::EqualForkStubborn,
@@ -164,6 +190,7 @@ fn kind(
             )));
         }
     };
+
     if !kind.is_race() {
         reject(&["confirmations"], "strategy = \"race\"")?;
     }
@@ -176,27 +203,38 @@ fn kind(
     Ok(Some(kind))
 }
 
+fn rule(table: &RuleTable) -> Rule {
+    let range =
+        |bounds: &Option<Bounds>| bounds.as_ref().map_or(ANY, |Bounds(range)| range.clone());
+    Rule {
+        event: table.event,
+        private: range(&table.private),
+        public: range(&table.public),
+        lead: range(&table.lead),
+        tie: table.tie,
+        choice: table.r#do,
+    }
+}
+
 fn rule_table(tables: &[RuleTable], list: Cursor<'_>) -> Parsed<Arc<[Rule]>> {
     if tables.len() > MAX_RULES {
         return Err(list.invalid(format!("a table has at most {MAX_RULES} rules")));
     }
-    let rule = |table: &RuleTable| {
-        let [private, public, lead] = [&table.private, &table.public, &table.lead]
-            .map(|bounds| bounds.as_ref().map_or(ANY, |bounds| bounds.0.clone()));
-        Rule { event: table.event, private, public, lead, tie: table.tie, choice: table.r#do }
-    };
-    let (table, items): (Arc<[Rule]>, _) = (tables.iter().map(rule).collect(), list.items());
-    rules::check(&table).map_err(|fault| match fault {
-        Fault::NoRule(now) => list.invalid(format!(
-            "no rule applies when {now}; add one, such as a last rule {{ do = \"wait\" }}"
+    let table: Arc<[Rule]> = tables.iter().map(rule).collect();
+    let items = list.items();
+    rules::check(&table).map_err(|error| match error {
+        TableError::NoRule(situation) => list.invalid(format!(
+            "no rule applies when {situation}; add one, such as a last rule {{ do = \"wait\" }}"
         )),
-        Fault::Impossible(index, now, need) => items[index].at("do").problem(format!(
-            "rule {} also applies when {now}, but \"{}\" needs {need}; add a condition, or an \
-             earlier rule for that case",
-            index + 1,
-            table[index].choice
-        )),
-        Fault::Unused(index) => items[index].problem(format!(
+        TableError::Impossible { index, situation, need } => {
+            items[index].at("do").problem(format!(
+                "rule {} also applies when {situation}, but \"{}\" needs {need}; add a condition, \
+             or an earlier rule for that case",
+                index + 1,
+                table[index].choice
+            ))
+        }
+        TableError::Unused { index } => items[index].problem(format!(
             "rule {} never applies: its conditions cannot hold together, or earlier rules take all \
              its cases",
             index + 1

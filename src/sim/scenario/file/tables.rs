@@ -14,10 +14,14 @@ use crate::model::chain::Retargeting;
 use crate::model::config::{NODES, Relay, TieRule};
 use crate::model::limits::MAX_SIMULATED_NODES;
 use crate::model::topology::Topology;
-use crate::model::values::{Bandwidth, Coins, Delay, NodeRef, NumberOrString, TrafficRate};
+use crate::model::values::{
+    Bandwidth, Coins, Delay, LinkSettings, NodeRef, NumberOrString, TrafficRate,
+};
 use crate::scenario::condition::Metric;
 use crate::scenario::observations::MAX_BLOCKS;
 use crate::scenario::strategy::{Cause, Choice};
+
+const DEFAULT_SEED: u64 = 1;
 
 /// The greatest height or number of blocks that a simulated run can wait for.
 const MAX_SIMULATED_COUNT: i64 = 1_000_000_000;
@@ -28,7 +32,7 @@ pub(super) const MAX_CHOICES: usize = 6;
 type NodeCount = Limited<1, { *NODES.end() as i64 }, { MAX_SIMULATED_NODES as i64 }>;
 /// A number of blocks in a race. Its maximum bounds the depth of the race's reorgs.
 type Depth = Whole<u32, 1, 100>;
-/// A limit of a run, which leaves room for as many blocks again.
+/// A limit of `[end]`. On real nodes, a run may then still find as many blocks again.
 type Limit = Limited<1, { MAX_BLOCKS as i64 / 2 }, MAX_SIMULATED_COUNT>;
 
 /// A Quarry scenario: a lab, what happens in the lab, and what must be true at the end.
@@ -117,11 +121,21 @@ pub(super) struct NetworkTable {
 
 impl NetworkTable {
     pub(super) fn seed(&self) -> u64 {
-        self.seed.map_or(1, |seed| seed.0)
+        self.seed.map_or(DEFAULT_SEED, |Whole(seed)| seed)
     }
 
     pub(super) fn topology_seed(&self) -> u64 {
-        self.topology_seed.map_or(self.seed(), |seed| seed.0)
+        self.topology_seed.map_or(self.seed(), |Whole(seed)| seed)
+    }
+
+    /// The values of each link that has none of its own.
+    pub(super) fn link_defaults(&self) -> LinkSettings {
+        LinkSettings {
+            latency: self.latency,
+            jitter: self.jitter,
+            bandwidth: self.bandwidth,
+            up: None,
+        }
     }
 }
 

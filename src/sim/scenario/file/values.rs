@@ -45,8 +45,8 @@ impl Quantity {
             Value::Float(number) => integral(*number),
             value => value.as_integer(),
         };
-        let number = number.filter(|number| (min..=max).contains(number));
         number
+            .filter(|number| (min..=max).contains(number))
             .and_then(|number| T::try_from(number).ok())
             .ok_or_else(|| expected(&format!("a whole number from {min} to {max}")))
     }
@@ -57,8 +57,9 @@ impl Quantity {
             Value::Integer(number) => Some(*number as f64),
             value => value.as_float(),
         };
-        let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
-        fraction.ok_or_else(|| expected("a fraction from 0 to 1, such as 0.3 or \"30%\""))
+        fraction
+            .filter(|fraction| (0.0..=1.0).contains(fraction))
+            .ok_or_else(|| expected("a fraction from 0 to 1, such as 0.3 or \"30%\""))
     }
 
     /// A number that is not negative.
@@ -68,8 +69,9 @@ impl Quantity {
             Value::Integer(number) => Some(*number as f64),
             value => value.as_float(),
         };
-        let number = number.filter(|number| (0.0..f64::INFINITY).contains(number));
-        number.ok_or_else(|| expected("a number that is not negative, such as 1.5"))
+        number
+            .filter(|number| (0.0..f64::INFINITY).contains(number))
+            .ok_or_else(|| expected("a number that is not negative, such as 1.5"))
     }
 
     pub(super) fn duration<E: Error>(&self) -> Result<Duration, E> {
@@ -124,12 +126,14 @@ impl Bounds {
         let text = text.replace('≤', "<=").replace('≥', ">=").replace(['−', '–'], "-");
         let number =
             |text| parse_whole(text).filter(|number| (-MAX_BOUND..=MAX_BOUND).contains(number));
-        let digits = text.trim_start_matches(['<', '>', '=', ' ']);
         if let Some((least, most)) = text.split_once("..") {
             return Some(number(least)?..=number(most.trim_start_matches('='))?);
         }
+
+        let digits = text.trim_start_matches(['<', '>', '=', ' ']);
+        let operator = text[..text.len() - digits.len()].trim();
         let bound = number(digits)?;
-        Some(match text[..text.len() - digits.len()].trim() {
+        Some(match operator {
             "" | "=" | "==" => bound..=bound,
             "<" => i64::MIN..=bound - 1,
             "<=" => i64::MIN..=bound,
@@ -163,11 +167,16 @@ pub(super) struct Size(#[schemars(with = "NumberOrString")] pub(super) u32);
 impl<'de> Deserialize<'de> for Size {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let quantity = Quantity::deserialize(deserializer)?;
-        let with_unit = quantity.0.as_str().and_then(units::parse_size);
-        let plain = || quantity.whole::<_, D::Error>(0, u32::MAX.into()).ok();
-        let bytes = with_unit.and_then(|bytes| bytes.try_into().ok());
-        let bytes = bytes.or_else(plain).map(Self);
-        bytes.ok_or_else(|| expected("a number of bytes, such as 1000000 or \"1MB\""))
+        let Quantity(value) = &quantity;
+        if let Some(bytes) = value.as_str().and_then(units::parse_size)
+            && let Ok(bytes) = u32::try_from(bytes)
+        {
+            return Ok(Self(bytes));
+        }
+        quantity
+            .whole::<_, D::Error>(0, u32::MAX.into())
+            .map(Self)
+            .map_err(|_| expected("a number of bytes, such as 1000000 or \"1MB\""))
     }
 }
 
@@ -203,8 +212,10 @@ pub(super) struct Limited<const MIN: i64, const REAL: i64, const SIMULATED: i64>
 impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> Limited<MIN, REAL, SIMULATED> {
     /// The text, if it is the name of a file with an extension instead of a number.
     pub(super) fn as_path(&self) -> Option<&str> {
-        let text = self.0.0.as_str()?;
-        text.rsplit_once('.')?.1.starts_with(char::is_alphabetic).then_some(text)
+        let Self(Quantity(value)) = self;
+        let text = value.as_str()?;
+        let (_, extension) = text.rsplit_once('.')?;
+        extension.starts_with(char::is_alphabetic).then_some(text)
     }
 
     pub(super) fn read<T: TryFrom<i64>>(

@@ -3,14 +3,14 @@
 //! The player reads one record after another and decides everything itself. It has no clock and no
 //! thread of its own, so the back end alone determines how time passes.
 
+mod recorder;
 #[cfg(test)]
 mod tests;
 
 use quarry_core::util::format;
 
 use super::attacker::{Attacker, Sighting};
-use super::condition::{Check, Condition, Metric};
-use super::cycles::Mined;
+use super::condition::{Check, Condition, Metric, PendingConditions};
 use super::definition::Scenario;
 use super::lesson::{Activity, Lesson};
 use super::next_button::NextButton;
@@ -26,39 +26,18 @@ use crate::model::config::MAX_LISTED_NODES;
 use crate::model::event::{Event, Level, NodeState, Record};
 use crate::model::polling::{complete, yield_now};
 
+pub use recorder::Recorder;
+
 /// Seconds between two checks of whether the audience has pressed Next or needs a message.
 const LESSON_INTERVAL: f64 = 0.01;
 /// Minimum seconds between two reports of progress.
 const PROGRESS_INTERVAL: f64 = 0.5;
 /// A run without an audience fails if it waits this many seconds while nothing is mined or received.
 const STALL_TIMEOUT: f64 = 60.0;
-
-/// Receives what happens in a run that has no audience.
-pub trait Recorder {
-    /// `seen` already includes the record.
-    fn record(&mut self, _record: &Record, _seen: &Observations) -> Result<(), LabError> {
-        Ok(())
-    }
-
-    /// The trial with this number, from 1, has ended.
-    fn trial(&mut self, _number: usize, _time: f64, _is_won: bool) -> Result<(), LabError> {
-        Ok(())
-    }
-
-    /// These whole cycles are final, and `seen` is about to drop their blocks.
-    /// [`Observations::unsettled`] has the rest at the end.
-    fn settled(&mut self, _blocks: &[Mined], _seen: &Observations) -> Result<(), LabError> {
-        Ok(())
-    }
-
-    /// Whether to call [`Self::progress`] now.
-    fn wants_progress(&mut self) -> bool {
-        true
-    }
-
-    /// `fraction` is the part of the run that is done.
-    fn progress(&mut self, _fraction: f64, _seen: &Observations) {}
-}
+/// A deadline that never comes.
+const NO_DEADLINE: f64 = f64::INFINITY;
+/// A deadline that has always passed, so that only the updates that are ready are read.
+const NO_WAIT: f64 = f64::NEG_INFINITY;
 
 /// For whom a scenario is played.
 pub enum Mode<'a> {
@@ -87,7 +66,7 @@ pub fn play<'a>(scenario: &'a Scenario, backend: &'a mut dyn Backend, mode: Mode
     complete(play_yielding(scenario, backend, mode))
 }
 
-/// The same on any back end. It yields whenever [`Backend::would_block`].
+/// Plays a scenario to its end, on any back end. It yields whenever [`Backend::would_block`].
 pub(crate) async fn play_yielding<'a>(
     scenario: &'a Scenario,
     backend: &'a mut dyn Backend,
@@ -95,18 +74,31 @@ pub(crate) async fn play_yielding<'a>(
 ) -> Played {
     let mut player = Player::new(scenario, backend, mode);
     let result = player.play().await;
-    for attacker in player.attackers.iter().filter(|_| result.is_err()) {
-        if let Some(block) = attacker.last_block(&player.seen) {
-            player.seen.count_as_published(block);
+    if let Err(error) = &result {
+        player.count_withheld_blocks();
+        if !player.is_headless() && !matches!(error, LabError::Stopping) {
+            player.report_failure(error).await;
         }
     }
-    if let Err(error) = &result
-        && !player.is_headless()
-        && !matches!(error, LabError::Stopping)
-    {
-        player.report_failure(error).await;
-    }
     Played { result, seen: player.seen, checks: player.checks }
+}
+
+/// What the player waits for. The end of the run cuts every wait short.
+#[derive(Clone, Copy)]
+enum WaitFor<'a> {
+    /// A step is ready once the scenario's time has reached `time` and all `conditions` hold.
+    Step {
+        time: f64,
+        conditions: &'a [Condition],
+    },
+    End,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RunState {
+    Running,
+    /// The run has reached a limit of `[end]`.
+    Ended,
 }
 
 struct Player<'a> {
@@ -120,25 +112,29 @@ struct Player<'a> {
     attackers: Vec<Attacker<'a>>,
     seen: Observations,
     checks: Vec<Check>,
-    /// The number of steps that are done.
-    done: usize,
+    steps_done: usize,
     /// Seconds spent waiting for Next, which do not count as the scenario's time.
     paused: f64,
     /// The back end's time at the last sign of life.
     last_change: f64,
     last_progress: f64,
-    /// Whether a running node has a share of the hash rate and mining is on, if that is known.
+    /// The cached result of [`Self::is_mining`], which each record clears.
     is_mining: Option<bool>,
 }
 
-fn count_captions(steps: &[Step], with_tasks: bool) -> usize {
-    let captions = steps.iter().filter_map(|step| step.caption.as_ref());
-    (captions.filter(|caption| with_tasks || caption.task.is_none())).count()
+/// The number of captions that an audience sees.
+fn count_captions(steps: &[Step]) -> usize {
+    steps.iter().filter(|step| step.caption.is_some()).count()
+}
+
+/// The number of captions that a run without an audience logs. It skips the tasks.
+fn count_logged_captions(steps: &[Step]) -> usize {
+    steps.iter().flat_map(|step| &step.caption).filter(|caption| caption.task.is_none()).count()
 }
 
 impl<'a> Player<'a> {
     fn new(scenario: &'a Scenario, backend: &'a mut dyn Backend, mode: Mode<'a>) -> Self {
-        let captions = count_captions(&scenario.steps, true);
+        let captions = count_captions(&scenario.steps);
         let has_lesson = matches!(mode, Mode::Audience(_)) && captions > 0;
         let now = backend.now();
         let mut seen = Observations::new(scenario.roster());
@@ -156,7 +152,7 @@ impl<'a> Player<'a> {
             attackers: scenario.attackers.iter().map(Attacker::new).collect(),
             seen,
             checks: Vec::new(),
-            done: 0,
+            steps_done: 0,
             paused: 0.0,
             last_change: now,
             last_progress: now,
@@ -169,59 +165,86 @@ impl<'a> Player<'a> {
     }
 
     async fn play(&mut self) -> Result<(), LabError> {
+        self.start().await?;
+        self.play_steps().await?;
+        if self.scenario.end.is_set() {
+            self.wait(WaitFor::End).await?;
+        }
+        self.report_skipped_steps();
+        self.finish().await?;
+        if !self.ends_with_caption() {
+            let checks = self.scenario.assertions.iter().map(|assert| assert.check(&self.seen));
+            self.checks.extend(checks);
+        }
+        Ok(())
+    }
+
+    /// Waits until the network has started, and prepares the back end for the first step.
+    async fn start(&mut self) -> Result<(), LabError> {
         let scenario = self.scenario;
         if !self.is_headless() && self.lesson.is_none() && !scenario.description.is_empty() {
             let text = format!("{}: {}", scenario.title, scenario.description);
             self.backend.note(Level::Info, text);
         }
         while self.seen.started.is_none() {
-            self.read_records(f64::INFINITY).await?;
+            self.read_records(NO_DEADLINE).await?;
         }
         self.backend.check()?;
         if !self.attackers.is_empty() {
             let nodes = scenario.attacker_nodes();
             self.backend.emit(Event::Attackers { nodes });
         }
+
         let shows_all_nodes = scenario.config.nodes.len() <= MAX_LISTED_NODES;
-        let shows_balances = self.lesson.is_some() || scenario.shows_balances();
-        if shows_balances && shows_all_nodes || scenario.tests(Metric::Balance) {
+        let shows_balances =
+            shows_all_nodes && (self.lesson.is_some() || scenario.shows_balances());
+        if shows_balances || scenario.uses_metric(Metric::Balance) {
             self.backend.follow_balances();
-            self.read_records(f64::NEG_INFINITY).await?;
+            self.read_records(NO_WAIT).await?;
         }
-        for step in &scenario.steps {
-            let number = self.done + 1;
-            match self.step(step).await {
-                Ok(true) => self.done = number,
-                Ok(false) => break,
+        Ok(())
+    }
+
+    /// Plays the steps in order, until all are done or the run ends.
+    async fn play_steps(&mut self) -> Result<(), LabError> {
+        let scenario = self.scenario;
+        for (number, step) in (1..).zip(&scenario.steps) {
+            match self.play_step(step).await {
+                Ok(RunState::Running) => self.steps_done = number,
+                Ok(RunState::Ended) => break,
                 Err(LabError::Stopping) => return Err(LabError::Stopping),
                 // An audience counts the captions, not the steps of the file.
                 Err(error) if self.lesson.is_some() => return Err(error),
                 Err(error) => return Err(LabError::invalid(format!("step {number}: {error}"))),
             }
         }
-        if scenario.end.is_set() {
-            self.wait(0.0, &[], true).await?;
+        Ok(())
+    }
+
+    /// Warns of the steps that the run did not reach, and fails their assertions.
+    fn report_skipped_steps(&mut self) {
+        let skipped = &self.scenario.steps[self.steps_done..];
+        if skipped.is_empty() {
+            return;
         }
-        let skipped = &scenario.steps[self.done..];
-        if let Some(lesson) = self.lesson.as_mut().filter(|_| !skipped.is_empty()) {
+        if let Some(lesson) = &mut self.lesson {
             lesson.stop(self.backend, &LabError::invalid("the scenario has reached its [end]"));
         }
-        if !skipped.is_empty() {
-            let text =
-                format!("the run ended before its last {}", format::count(skipped.len(), "step"));
-            self.backend.note(Level::Warning, text);
+        let text =
+            format!("the run ended before its last {}", format::count(skipped.len(), "step"));
+        self.backend.note(Level::Warning, text);
+        for assert in skipped.iter().flat_map(|step| &step.assert) {
+            self.checks.push(Check { condition: assert.to_string(), value: None, passed: false });
         }
-        self.checks.extend(skipped.iter().flat_map(|step| &step.assert).map(|assert| Check {
-            condition: assert.to_string(),
-            value: None,
-            passed: false,
-        }));
-        self.finish().await?;
-        if !self.ends_with_caption() {
-            let assertions = scenario.assertions.iter();
-            (self.checks).extend(assertions.map(|assert| assert.check(&self.seen)));
+    }
+
+    /// After an error, counts the blocks that the attackers would have published at a regular end.
+    fn count_withheld_blocks(&mut self) {
+        for attacker in &self.attackers {
+            if let Some(block) = attacker.last_block(&self.seen) {
+                self.seen.count_as_published(block);
+            }
         }
-        Ok(())
     }
 
     /// Returns true if an audience sees a caption last, which then says how the scenario has ended.
@@ -239,52 +262,65 @@ impl<'a> Player<'a> {
         let had_attackers = !std::mem::take(&mut self.attackers).is_empty();
         let pause = Operation::Apply(Action::Mining { on: false });
         let is_paused = had_attackers && self.run(pause).await.is_ok();
-        if !self.lesson.as_mut().is_some_and(|lesson| lesson.stop(self.backend, error)) {
-            let text = match is_paused {
-                true => format!("the scenario cannot go on, and mining is paused: {error}"),
-                false => format!("the scenario cannot go on: {error}"),
-            };
-            self.backend.note(Level::Warning, text);
+
+        if let Some(lesson) = &mut self.lesson
+            && lesson.stop(self.backend, error)
+        {
+            return;
         }
+        let text = if is_paused {
+            format!("the scenario cannot go on, and mining is paused: {error}")
+        } else {
+            format!("the scenario cannot go on: {error}")
+        };
+        self.backend.note(Level::Warning, text);
     }
 
-    /// Returns false if the run ended first.
-    async fn step(&mut self, step: &'a Step) -> Result<bool, LabError> {
-        let time = step.at.as_secs_f64().max(self.time() + step.after.as_secs_f64());
-        let waits = step.delays_audience || self.is_headless();
-        if waits && !self.wait(time, &step.until, false).await? {
-            return Ok(false);
+    /// Plays one step, unless the run ends while the step waits.
+    async fn play_step(&mut self, step: &'a Step) -> Result<RunState, LabError> {
+        if step.delays_audience || self.is_headless() {
+            let time = step.at.as_secs_f64().max(self.time() + step.after.as_secs_f64());
+            let state = self.wait(WaitFor::Step { time, conditions: &step.until }).await?;
+            if state == RunState::Ended {
+                return Ok(RunState::Ended);
+            }
         }
         if let Some(action) = &step.action {
             self.perform(action).await?;
         }
         self.activity = None;
-        match (&step.caption, &self.mode) {
-            (Some(caption), &Mode::Audience(next)) => self.teach(caption, next).await?,
-            (caption, _) => {
-                let checks = step.assert.iter().map(|assert| assert.check(&self.seen));
-                self.checks.extend(checks);
-                if let Some(caption) = caption.as_ref().filter(|own| own.task.is_none()) {
-                    self.log_caption(caption);
-                }
-            }
+
+        if let Some(caption) = &step.caption
+            && let Mode::Audience(next) = self.mode
+        {
+            // The caption's claims include the step's assertion.
+            self.teach(caption, next).await?;
+            return Ok(RunState::Running);
         }
-        Ok(true)
+        if let Some(assert) = &step.assert {
+            self.checks.push(assert.check(&self.seen));
+        }
+        if let Some(caption) = &step.caption
+            && caption.task.is_none()
+        {
+            self.log_caption(caption);
+        }
+        Ok(RunState::Running)
     }
 
     /// Applies the action of a step. A lesson waits for a node that its audience has stopped.
     async fn perform(&mut self, action: &'a Action) -> Result<(), LabError> {
+        let stops_node = matches!(action, Action::Stop { .. } | Action::Kill { .. });
         loop {
             self.activity = Some(Activity::Action(action));
             match self.run(Operation::Apply(action.clone())).await {
                 Err(LabError::NodeDown(node) | LabError::NodeUnresponsive(node))
-                    if self.lesson.is_some()
-                        && !matches!(action, Action::Stop { .. } | Action::Kill { .. }) =>
+                    if self.lesson.is_some() && !stops_node =>
                 {
                     self.activity = Some(Activity::Node(node));
-                    self.read_records(f64::INFINITY).await?;
+                    self.read_records(NO_DEADLINE).await?;
                     while !self.seen.tips.is_up(node) {
-                        self.read_records(f64::INFINITY).await?;
+                        self.read_records(NO_DEADLINE).await?;
                     }
                 }
                 result => return result,
@@ -295,25 +331,29 @@ impl<'a> Player<'a> {
     /// Begins an operation, and reads records until it has taken effect.
     async fn run(&mut self, operation: Operation) -> Result<(), LabError> {
         self.backend.begin(operation);
-        while !self.read_records(f64::INFINITY).await? {}
-        Ok(())
+        loop {
+            let is_finished = self.read_records(NO_DEADLINE).await?;
+            if is_finished {
+                return Ok(());
+            }
+        }
     }
 
     /// Logs the caption of a run without an audience.
     fn log_caption(&mut self, caption: &Caption) {
         if let Some(claim) = caption.claims.iter().find(|claim| !claim.holds(&self.seen)) {
-            let (title, check) = (&caption.title, claim.check(&self.seen));
+            let title = &caption.title;
+            let check = claim.check(&self.seen);
             let text = format!("the caption '{title}' is not true of this run: {check}");
             self.backend.note(Level::Warning, text);
         }
-        let label = caption.focus.as_ref();
         self.backend.emit(Event::Caption {
             title: caption.title.clone(),
             text: caption.text.clone(),
-            step: count_captions(&self.scenario.steps[..=self.done], false),
-            steps: count_captions(&self.scenario.steps, false),
+            step: count_logged_captions(&self.scenario.steps[..=self.steps_done]),
+            steps: count_logged_captions(&self.scenario.steps),
             waiting: false,
-            focus: label.and_then(|label| self.seen.labels.get(label).copied()),
+            focus: caption.focus.as_ref().and_then(|label| self.seen.payments.txid(label)),
             status: None,
             show: caption.show,
             task: None,
@@ -326,43 +366,51 @@ impl<'a> Player<'a> {
     /// when all learners have done it, unless it is the last step, to which more of them can come.
     async fn teach(&mut self, caption: &'a Caption, next: &NextButton) -> Result<(), LabError> {
         let scenario = self.scenario;
-        let is_last = self.done + 1 == scenario.steps.len();
+        let is_last = self.steps_done + 1 == scenario.steps.len();
         let is_ending = is_last && self.ends_with_caption();
+        // An ending without claims of its own stands for the scenario's assertions.
         let claims = if is_ending && caption.claims.is_empty() && caption.task.is_none() {
             &scenario.assertions
         } else {
             &caption.claims
         };
-        let before = self.backend.now();
-        if !is_last {
+
+        let shown_at = self.backend.now();
+        let waits_for_next = !is_last;
+        if waits_for_next {
             next.enable();
         }
         if let Some(lesson) = &mut self.lesson {
             lesson.advance(self.backend, caption, claims);
         }
-        let step = count_captions(&scenario.steps[..=self.done], true);
-        let task = caption.task.as_ref();
-        let mut progress = task.map(|task| Progress::new(task, &caption.title, step));
+        let step = count_captions(&scenario.steps[..=self.steps_done]);
+        let mut progress =
+            caption.task.as_ref().map(|task| Progress::new(task, &caption.title, step));
+
         while let Some(lesson) = &mut self.lesson {
-            if !is_last && !next.is_enabled() {
+            if waits_for_next && !next.is_enabled() {
                 lesson.leave(self.backend);
                 break;
             }
-            // The audience can still bring the ending about by hand, unless the run has to go on.
-            let holds = lesson.present(self.backend, &self.seen, !is_last);
+            let claims_hold = lesson.present(self.backend, &self.seen, waits_for_next);
             if let Some(progress) = &mut progress {
                 progress.check(self.backend, &self.seen);
-                if progress.is_done() && is_last && scenario.end.is_set() {
-                    break;
-                } else if progress.is_done() {
+                if progress.is_done() {
+                    if is_last && scenario.end.is_set() {
+                        break;
+                    }
                     next.press();
                 }
-            } else if is_last && (holds || !is_ending && lesson.has_reported()) {
-                break;
+            } else if is_last {
+                // The audience can still bring the ending about by hand, unless the run has to go on.
+                let must_go_on = !is_ending && lesson.has_reported();
+                if claims_hold || must_go_on {
+                    break;
+                }
             }
-            self.read_records(f64::INFINITY).await?;
+            self.read_records(NO_DEADLINE).await?;
         }
-        self.paused += self.backend.now() - before;
+        self.paused += self.backend.now() - shown_at;
         Ok(())
     }
 
@@ -402,28 +450,27 @@ impl<'a> Player<'a> {
     fn fraction(&self) -> f64 {
         let end = &self.scenario.end;
         if !end.is_set() {
-            return self.done as f64 / self.scenario.steps.len() as f64;
+            return self.steps_done as f64 / self.scenario.steps.len() as f64;
         }
         let time = end.time.map_or(0.0, |time| self.time() / time.as_secs_f64());
         self.counted_fraction().max(time)
     }
 
-    /// The same by the limits of `[end]` other than its time.
+    /// The part of the run that is done, by the limits of `[end]` other than its time.
     fn counted_fraction(&self) -> f64 {
-        let counts = self.scenario.end.counts.iter().map(|(metric, target)| {
-            metric.measure(&self.seen, None, None).unwrap_or(0.0) / f64::from(*target)
+        let fractions = self.scenario.end.counts.iter().map(|(metric, target)| {
+            metric.measure_network(&self.seen).unwrap_or(0.0) / f64::from(*target)
         });
-        counts.fold(0.0, f64::max)
+        fractions.fold(0.0, f64::max)
     }
 
-    /// Waits for `time` and `conditions` or, with `for_end`, only for the end of the run. Returns
-    /// false if the run has ended.
-    async fn wait(
-        &mut self,
-        time: f64,
-        conditions: &'a [Condition],
-        for_end: bool,
-    ) -> Result<bool, LabError> {
+    /// Reads records until a step is ready or the run has ended.
+    async fn wait(&mut self, target: WaitFor<'a>) -> Result<RunState, LabError> {
+        let (time, conditions) = match target {
+            WaitFor::Step { time, conditions } => (time, conditions),
+            WaitFor::End => (0.0, [].as_slice()),
+        };
+        let waits_for_step = matches!(target, WaitFor::Step { .. });
         let end = &self.scenario.end;
         self.last_change = self.backend.now();
         let pause = Activity::Pause((time - self.time()).ceil() as u64);
@@ -431,55 +478,58 @@ impl<'a> Player<'a> {
         let due_at = self.origin() + time;
         let ends_at = end.time.map(|time| self.origin() + time.as_secs_f64());
         let follows_arrivals = conditions.iter().any(Condition::follows_arrivals);
-        (self.backend).follow_arrivals(follows_arrivals || self.lesson.is_some());
-        let follows_revision =
-            !conditions.is_empty() && conditions.iter().all(Condition::follows_revision);
-        let (mut unmet, mut checked) = (conditions.first(), None);
+        self.backend.follow_arrivals(follows_arrivals || self.lesson.is_some());
+
+        let mut pending = PendingConditions::new(conditions);
         loop {
             let now = self.backend.now();
             let is_due = now >= due_at;
-            let revision = (is_due && follows_revision).then(|| self.seen.revision());
-            if is_due && (revision.is_none() || revision != checked) {
-                let mut conditions = conditions.iter();
-                unmet = conditions.find(|condition| !condition.holds(&self.seen));
-                checked = revision;
-            }
-            if is_due && unmet.is_none() && !for_end {
-                return Ok(true);
-            }
-            if ends_at.is_some_and(|at| now >= at) || end.is_set() && self.fraction() >= 1.0 {
-                return Ok(false);
-            }
-            self.activity = unmet.map(Activity::Until);
-            let deadline = if !is_due {
-                (self.last_change, self.activity) = (due_at, Some(pause));
-                due_at
-            } else if self.is_headless() && ends_at.is_none() && !self.is_mining() {
-                let stalls_at = self.last_change.max(self.backend.busy_until()) + STALL_TIMEOUT;
-                if now >= stalls_at {
-                    return Err(self.stall_error(unmet));
+            if is_due && waits_for_step {
+                pending.update(&self.seen);
+                if pending.unmet.is_none() {
+                    return Ok(RunState::Running);
                 }
-                stalls_at
+            }
+            let is_time_up = ends_at.is_some_and(|ends_at| now >= ends_at);
+            if is_time_up || (end.is_set() && self.fraction() >= 1.0) {
+                return Ok(RunState::Ended);
+            }
+
+            let deadline = if is_due {
+                self.activity = pending.unmet.map(Activity::Until);
+                let can_stall = self.is_headless() && ends_at.is_none() && !self.is_mining();
+                if can_stall { self.stall_deadline(now, pending.unmet)? } else { NO_DEADLINE }
             } else {
-                f64::INFINITY
+                self.activity = Some(pause);
+                self.last_change = due_at;
+                due_at
             };
-            self.read_records(ends_at.map_or(deadline, |at| at.min(deadline))).await?;
+            self.read_records(ends_at.map_or(deadline, |ends_at| ends_at.min(deadline))).await?;
         }
     }
 
     /// Returns true if a running node has a share of the hash rate, and mining is on.
     fn is_mining(&mut self) -> bool {
         let network = &self.seen.network;
-        let has_share = |(node, _): (usize, _)| network.shares.get(node - 1) > Some(&0.0);
-        *(self.is_mining).get_or_insert_with(|| network.mining && network.running().any(has_share))
+        let has_share =
+            |node: usize| network.shares.get(node - 1).is_some_and(|share| *share > 0.0);
+        *self.is_mining.get_or_insert_with(|| {
+            network.mining && network.running().any(|(node, _)| has_share(node))
+        })
     }
 
-    fn stall_error(&self, unmet: Option<&Condition>) -> LabError {
-        let what = unmet.map_or_else(
-            || "the end".to_owned(),
-            |condition| condition.check(&self.seen).to_string(),
-        );
-        LabError::Timeout(format!("{what}, while no node was mining"))
+    /// Returns the time at which a run in which no node mines has stalled, or fails if that time has
+    /// come. `unmet` is the condition for which the run waits.
+    fn stall_deadline(&self, now: f64, unmet: Option<&Condition>) -> Result<f64, LabError> {
+        let stalls_at = self.last_change.max(self.backend.busy_until()) + STALL_TIMEOUT;
+        if now < stalls_at {
+            return Ok(stalls_at);
+        }
+        let awaited = match unmet {
+            Some(condition) => condition.check(&self.seen).to_string(),
+            None => "the end".to_owned(),
+        };
+        Err(LabError::Timeout(format!("{awaited}, while no node was mining")))
     }
 
     /// Reads the records that are ready, after waiting for the first one until `deadline` at most.
@@ -498,15 +548,18 @@ impl<'a> Player<'a> {
         }
         let is_finished = loop {
             match self.backend.next(deadline)? {
-                Update::Record(record) => self.handle(&record)?,
+                Update::Record(record) => self.handle_record(&record)?,
                 Update::Chain(event) => self.handle_chain(event)?,
                 Update::Detail(record) => self.record(&record)?,
                 Update::Finished => break true,
                 Update::Idle => break false,
             }
-            deadline = f64::NEG_INFINITY;
+            deadline = NO_WAIT;
         };
-        if let (Some(lesson), Some(activity)) = (&mut self.lesson, self.activity) {
+
+        if let Some(lesson) = &mut self.lesson
+            && let Some(activity) = self.activity
+        {
             lesson.explain(self.backend, activity, &self.seen);
         }
         let now = self.backend.now();
@@ -585,32 +638,16 @@ impl<'a> Player<'a> {
         }
     }
 
-    fn handle(&mut self, record: &Record) -> Result<(), LabError> {
+    fn handle_record(&mut self, record: &Record) -> Result<(), LabError> {
         self.seen.apply(record);
         self.is_mining = None;
         match record.event {
-            Event::Started => {
-                if self.seen.network.attached || self.seen.retargets() {
-                    let height = self.seen.tips.best_height(&self.seen.tree);
-                    self.seen.base_height = height.unwrap_or(0);
-                }
-                for attacker in &mut self.attackers {
-                    attacker.start(&self.scenario.config, self.backend, &self.seen)?;
-                }
-            }
-            Event::Partition { .. } => {
-                for index in 0..self.attackers.len() {
-                    let attacker = &mut self.attackers[index];
-                    if let Some(trial) = attacker.follow_partition(self.backend, &self.seen)? {
-                        self.count_trial(trial, record.t)?;
-                    }
-                }
-            }
+            Event::Started => self.on_started()?,
+            Event::Partition { .. } => self.on_partition(record.t)?,
             Event::BlockSeen { hash, node, mined } => {
                 self.last_change = self.backend.now();
-                if let Some(block) = self.seen.id(&hash).filter(|_| mined) {
-                    let miner = node;
-                    self.show_attackers(Sighting::Found { block, miner }, record.t)?;
+                if mined && let Some(block) = self.seen.id(&hash) {
+                    self.show_attackers(Sighting::Found { block, miner: node }, record.t)?;
                 }
             }
             Event::Tip { hash, node, .. } => {
@@ -621,7 +658,31 @@ impl<'a> Player<'a> {
             _ => {}
         }
         self.record(record)?;
-        match &record.event {
+        self.check_event(&record.event)
+    }
+
+    fn on_started(&mut self) -> Result<(), LabError> {
+        if self.seen.network.attached || self.seen.retargets() {
+            self.seen.base_height = self.seen.tips.best_height(&self.seen.tree).unwrap_or(0);
+        }
+        for attacker in &mut self.attackers {
+            attacker.start(&self.scenario.config, self.backend, &self.seen)?;
+        }
+        Ok(())
+    }
+
+    fn on_partition(&mut self, time: f64) -> Result<(), LabError> {
+        for index in 0..self.attackers.len() {
+            if let Some(trial) = self.attackers[index].follow_partition(self.backend, &self.seen)? {
+                self.count_trial(trial, time)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the run cannot go on after this event.
+    fn check_event(&self, event: &Event) -> Result<(), LabError> {
+        match event {
             // The results would describe another network than the scenario does.
             Event::Node { node, state: NodeState::Failed, reason, .. } if self.is_headless() => {
                 let reason = reason.as_deref().unwrap_or("no reason is known");

@@ -1,4 +1,4 @@
-//! The interface to a strategy that is a program of the user's. `lab::program` runs such a program.
+//! The interface to a strategy that is an external program. The module `program` runs such a program.
 
 use std::fmt::Debug;
 
@@ -8,7 +8,7 @@ use crate::model::config::BackendKind;
 
 /// What a program learns about its node when it starts.
 #[derive(Debug, Clone)]
-pub struct Seat {
+pub struct NodeInfo {
     pub name: String,
     pub share: f64,
     pub gamma: Option<f64>,
@@ -30,11 +30,11 @@ pub trait Program: Debug + Send + Sync {
     fn command(&self) -> &str;
 
     /// Starts the program for one node in one run.
-    fn start(&self, seat: &Seat) -> Result<Box<dyn Session>, LabError>;
+    fn start(&self, node: &NodeInfo) -> Result<Box<dyn Session>, LabError>;
 }
 
 /// A running program, which ends when this is dropped.
 pub trait Session {
     /// Returns a choice that is possible.
-    fn choose(&mut self, now: Situation, clock: Clock<'_>) -> Result<Choice, LabError>;
+    fn choose(&mut self, situation: Situation, clock: Clock<'_>) -> Result<Choice, LabError>;
 }

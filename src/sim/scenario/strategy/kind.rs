@@ -33,7 +33,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its name in a scenario file.
+    /// The strategy's name in a scenario file.
     pub fn name(&self) -> &'static str {
         self.into()
     }
@@ -51,13 +51,15 @@ impl Kind {
     }
 
     /// Returns the choice of a strategy that needs neither a state nor a solution.
-    pub(crate) fn choose(&self, now: Situation) -> Option<Choice> {
+    pub(crate) fn choose(&self, situation: Situation) -> Option<Choice> {
         match self {
-            Self::Selfish => Some(selfish::selfish(now)),
-            Self::LeadStubborn => Some(selfish::lead_stubborn(now)),
-            Self::EqualForkStubborn => Some(selfish::equal_fork_stubborn(now)),
-            Self::TrailStubborn { give_up } => Some(selfish::trail_stubborn(now, *give_up)),
-            Self::Rules(rules) => rules::first_match(rules, now).map(|index| rules[index].choice),
+            Self::Selfish => Some(selfish::selfish(situation)),
+            Self::LeadStubborn => Some(selfish::lead_stubborn(situation)),
+            Self::EqualForkStubborn => Some(selfish::equal_fork_stubborn(situation)),
+            Self::TrailStubborn { give_up } => Some(selfish::trail_stubborn(situation, *give_up)),
+            Self::Rules(rules) => {
+                rules::first_match(rules, situation).map(|index| rules[index].choice)
+            }
             Self::Race { .. } | Self::Optimal { .. } | Self::External(_) => None,
         }
     }

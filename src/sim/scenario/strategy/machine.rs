@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::external::{Clock, Seat, Session};
+use super::external::{Clock, NodeInfo, Session};
 use super::kind::Kind;
 use super::moves::{Cause, Choice, Move, Tips};
 use super::optimal::{self, Solution};
@@ -13,7 +13,7 @@ use crate::model::window::BlockId;
 
 enum Chooser {
     Race(Race),
-    /// One for which [`Kind::choose`] works.
+    /// A strategy that [`Kind::choose`] implements.
     Fixed(Kind),
     Optimal(Arc<Solution>),
     External(Box<dyn Session>),
@@ -27,13 +27,13 @@ pub(crate) struct Strategy {
 
 impl Strategy {
     /// Starts with both the attacker and the public network at `tip`.
-    pub(crate) fn new(kind: &Kind, seat: &Seat, tip: BlockId) -> Result<Self, LabError> {
+    pub(crate) fn new(kind: &Kind, node: &NodeInfo, tip: BlockId) -> Result<Self, LabError> {
         let chooser = match *kind {
             Kind::Race { confirmations, give_up } => {
                 Chooser::Race(Race::new(confirmations, give_up))
             }
             Kind::Optimal { share, gamma } => Chooser::Optimal(optimal::best(share, gamma)),
-            Kind::External(ref program) => Chooser::External(program.start(seat)?),
+            Kind::External(ref program) => Chooser::External(program.start(node)?),
             _ => Chooser::Fixed(kind.clone()),
         };
         let tips = Tips { private: tip, public: tip, published: 0 };
@@ -43,9 +43,10 @@ impl Strategy {
     /// Notes a block that the attacker has found, or to which one of its peers has switched. Returns
     /// true if that changes one of the two chains, so that [`Self::decide`] must follow.
     #[inline]
-    pub(crate) fn see(&mut self, tree: &Tree, event: Cause, block: BlockId) -> bool {
-        let (tips, work) = (&mut self.tips, tree.work(block));
-        match event {
+    pub(crate) fn see(&mut self, tree: &Tree, cause: Cause, block: BlockId) -> bool {
+        let tips = &mut self.tips;
+        let work = tree.work(block);
+        match cause {
             // A block found just before a better chain was adopted is already lost. With equal work,
             // the miner stays on its own block, which it saw first.
             Cause::Found if work >= tree.work(tips.private) => tips.private = block,
@@ -58,22 +59,22 @@ impl Strategy {
     pub(crate) fn decide(
         &mut self,
         tree: &Tree,
-        event: Cause,
+        cause: Cause,
         clock: Clock<'_>,
     ) -> Result<Option<Move>, LabError> {
         if let Chooser::Race(race) = &mut self.chooser {
             return Ok(race.decide(tree, &mut self.tips));
         }
-        let now = self.tips.situation(tree, event);
+        let situation = self.tips.situation(tree, cause);
         let choice = match &mut self.chooser {
             // The public nodes have only followed the attacker's last move.
-            _ if now.public == 0 && event == Cause::Public => Choice::Wait,
+            _ if situation.public == 0 && cause == Cause::Public => Choice::Wait,
             Chooser::Race(_) => Choice::Wait,
-            Chooser::Fixed(kind) => kind.choose(now).unwrap_or(Choice::Wait),
-            Chooser::Optimal(solution) => solution.choose(now),
-            Chooser::External(session) => session.choose(now, clock)?,
+            Chooser::Fixed(kind) => kind.choose(situation).unwrap_or(Choice::Wait),
+            Chooser::Optimal(solution) => solution.choose(situation),
+            Chooser::External(session) => session.choose(situation, clock)?,
         };
-        Ok(self.tips.make(tree, choice, event))
+        Ok(self.tips.make_move(tree, choice, cause))
     }
 
     /// Returns the block to publish when the run ends. A miner that withholds blocks cashes in its

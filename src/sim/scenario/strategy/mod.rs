@@ -8,7 +8,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `moves` | the two chains, the situation that they amount to, and the four choices |
-//! | `kind`, `machine` | a strategy with its parameters; one that is running |
+//! | `kind`, `machine` | a strategy with its parameters; a running strategy |
 //! | `race`, `selfish`, `rules`, `optimal`, `external` | how each kind chooses |
 
 mod external;
@@ -23,7 +23,7 @@ mod selfish;
 mod tests;
 
 pub use external::Program;
-pub(crate) use external::{Clock, Seat};
+pub(crate) use external::{Clock, NodeInfo};
 pub(crate) use kind::Kind;
 pub(crate) use machine::Strategy;
 pub(crate) use moves::{Cause, Choice, Move};

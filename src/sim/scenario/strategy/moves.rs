@@ -1,5 +1,6 @@
 //! What every strategy works with: the two chains that it compares, and the moves that it can make.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -13,7 +14,7 @@ use crate::model::window::BlockId;
 pub(crate) enum Move {
     /// From the attacker's miner to the public network.
     Publish(BlockId),
-    /// The same, as the immediate answer to the public block `rival`, which has the same work.
+    /// Publishes `block` as the immediate answer to the public block `rival`, which has the same work.
     Answer { block: BlockId, rival: BlockId },
     /// From the public network to the attacker's miner.
     Adopt(BlockId),
@@ -103,62 +104,77 @@ impl Tips {
     /// The number of private blocks with more chain work than the public tip or, as a negative number,
     /// the reverse. At one difficulty, this is the difference of the heights.
     pub(super) fn lead(self, tree: &Tree) -> i64 {
-        let beyond = |tip, other| {
-            let level = tree.ancestor_with_work(tip, tree.work(other));
-            // Real nodes can report a block before its parent.
-            let level = tree.height(level.unwrap_or(other));
-            i64::from(tree.height(tip).saturating_sub(level).max(1))
+        let blocks_beyond = |tip, other| {
+            // Real nodes can report a block before its parent, so the ancestor may be unknown.
+            let level = tree.ancestor_with_work(tip, tree.work(other)).unwrap_or(other);
+            i64::from(tree.height(tip).saturating_sub(tree.height(level)).max(1))
         };
         match tree.work(self.private).cmp(&tree.work(self.public)) {
-            std::cmp::Ordering::Greater => beyond(self.private, self.public),
-            std::cmp::Ordering::Equal => 0,
-            std::cmp::Ordering::Less => -beyond(self.public, self.private),
+            Ordering::Greater => blocks_beyond(self.private, self.public),
+            Ordering::Equal => 0,
+            Ordering::Less => -blocks_beyond(self.public, self.private),
         }
     }
 
     pub(super) fn situation(self, tree: &Tree, event: Cause) -> Situation {
         let public = tree.branch_length(self.public, self.private) as u32;
-        let is_level = public > 0 && self.published == tree.work(self.public);
+        let has_matched = public > 0 && self.published == tree.work(self.public);
         Situation {
             event,
             private: (i64::from(public) + self.lead(tree)).max(0) as u32,
             public,
-            tie: is_level && event == Cause::Found,
+            tie: has_matched && event == Cause::Found,
         }
     }
 
     /// Returns the transfer for a possible choice, unless that has been made already.
-    pub(super) fn make(&mut self, tree: &Tree, choice: Choice, event: Cause) -> Option<Move> {
-        let (rival, work) = (self.public, tree.work(self.public));
+    pub(super) fn make_move(&mut self, tree: &Tree, choice: Choice, event: Cause) -> Option<Move> {
         match choice {
             Choice::Wait => None,
             Choice::Adopt => Some(self.adopt()),
-            Choice::Match => {
-                // At different difficulties, no block has exactly the public work.
-                let below = tree.ancestor_with_work(self.private, work)?;
-                let distance = |block: &BlockId| tree.work(*block).abs_diff(work);
-                let above = (distance(&below) > 0)
-                    .then(|| tree.ancestor(self.private, tree.height(below) + 1));
-                let block = [below].into_iter().chain(above.flatten()).min_by_key(distance)?;
-                if tree.work(block) != work && tree.contains(rival, block) {
-                    return None;
-                }
-                if tree.work(block) <= self.published {
-                    return None;
-                }
-                let publish = self.publish(tree, block);
-                let is_answer = event == Cause::Public && self.published == work;
-                Some(if is_answer { Move::Answer { block, rival } } else { publish })
-            }
-            Choice::Override => {
-                // The public nodes may not have switched to the last published block yet.
-                let level = tree.ancestor_with_work(self.private, work.max(self.published));
-                let height = level.map(|level| tree.height(level) + 1);
-                let block = height.and_then(|height| tree.ancestor(self.private, height));
-                let block = block.unwrap_or(self.private);
-                (tree.work(block) > self.published).then(|| self.publish(tree, block))
-            }
+            Choice::Match => self.match_public(tree, event),
+            Choice::Override => self.override_public(tree),
         }
+    }
+
+    fn match_public(&mut self, tree: &Tree, event: Cause) -> Option<Move> {
+        let rival = self.public;
+        let work = tree.work(rival);
+        let block = self.private_block_nearest(tree, work)?;
+        let is_below_fork = tree.work(block) != work && tree.contains(rival, block);
+        if is_below_fork || tree.work(block) <= self.published {
+            return None;
+        }
+        let publish = self.publish(tree, block);
+        let is_answer = event == Cause::Public && self.published == work;
+        Some(if is_answer { Move::Answer { block, rival } } else { publish })
+    }
+
+    /// The block of the private chain whose chain work is nearest to `work`, or the lower of two.
+    /// At different difficulties, no block has exactly the public work.
+    fn private_block_nearest(self, tree: &Tree, work: u64) -> Option<BlockId> {
+        let distance = |block| tree.work(block).abs_diff(work);
+        let below = tree.ancestor_with_work(self.private, work)?;
+        if distance(below) > 0
+            && let Some(above) = tree.ancestor(self.private, tree.height(below) + 1)
+            && distance(above) < distance(below)
+        {
+            return Some(above);
+        }
+        Some(below)
+    }
+
+    fn override_public(&mut self, tree: &Tree) -> Option<Move> {
+        // The public nodes may not have switched to the last published block yet.
+        let work = tree.work(self.public).max(self.published);
+        let block = tree
+            .ancestor_with_work(self.private, work)
+            .and_then(|level| tree.ancestor(self.private, tree.height(level) + 1))
+            .unwrap_or(self.private);
+        if tree.work(block) <= self.published {
+            return None;
+        }
+        Some(self.publish(tree, block))
     }
 
     pub(super) fn publish(&mut self, tree: &Tree, block: BlockId) -> Move {
@@ -167,7 +183,8 @@ impl Tips {
     }
 
     pub(super) const fn adopt(&mut self) -> Move {
-        (self.private, self.published) = (self.public, 0);
+        self.private = self.public;
+        self.published = 0;
         Move::Adopt(self.public)
     }
 }

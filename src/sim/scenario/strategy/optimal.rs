@@ -4,6 +4,9 @@
 //! A cycle begins and ends when both sides mine on the same block. If each of the attacker's blocks in
 //! the main chain is worth 1 − ρ and each other block −ρ, then the revenue is the ρ at which a cycle is
 //! worth 0.
+//!
+//! The solver uses the paper's notation: `alpha` is the attacker's share, `a` is the length of its chain
+//! since the fork, and `h` is the length of the honest chain.
 
 use std::sync::Arc;
 
@@ -13,8 +16,11 @@ use crate::model::memo::Memo;
 /// At this length of either chain, the attacker must adopt or override. A longer limit adds less than
 /// 0.00001 to the revenue at a share of 0.4.
 const MAX_LENGTH: usize = 128;
-/// The error in the value of a cycle at which an iteration ends, and the most steps of one.
+/// The secant method ends when the value of a cycle is this close to 0.
 const TOLERANCE: f64 = 1e-8;
+/// Value iteration ends when a sweep changes the value of a cycle by less than this.
+const SWEEP_TOLERANCE: f64 = TOLERANCE / 100.0;
+/// The most steps of value iteration, and of the secant method.
 const MAX_SWEEPS: usize = 2_000;
 const MAX_SECANTS: usize = 30;
 /// A revenue is not reported if halving [`MAX_LENGTH`] changes it by more than this.
@@ -34,45 +40,62 @@ enum Fork {
     LateTie,
 }
 
+impl Fork {
+    const COUNT: usize = 4;
+
+    /// The variants that can occur with `a` private and `h` public blocks.
+    const fn possible(a: usize, h: usize) -> &'static [Self] {
+        match (a, h) {
+            (0, 0) => &[],
+            (_, 0) => &[Self::Found],
+            _ if a > h => &[Self::Found, Self::Public, Self::Tie, Self::LateTie],
+            _ => &[Self::Found, Self::Public],
+        }
+    }
+}
+
 /// Chooses in a situation, or leaves the choice to the solver.
 type Policy<'a> = &'a dyn Fn(Situation) -> Option<Choice>;
 
 /// The choice in each state, and the revenue that follows.
 #[derive(Debug)]
 pub(crate) struct Solution {
+    /// The length of either chain at which the attacker must adopt or override.
     limit: usize,
     choices: Vec<Choice>,
     pub(crate) revenue: f64,
 }
 
-struct Solver {
-    alpha: f64,
-    gamma: f64,
-    values: Vec<f64>,
-    solution: Solution,
-}
-
 impl Solution {
     const fn index(&self, private: usize, public: usize, fork: Fork) -> usize {
-        (private * (self.limit + 1) + public) * 4 + fork as usize
+        (private * (self.limit + 1) + public) * Fork::COUNT + fork as usize
     }
 
-    pub(super) fn choose(&self, now: Situation) -> Choice {
-        let (private, public) = (now.private as usize, now.public as usize);
-        let fork = match (now.event, now.tie) {
+    pub(super) fn choose(&self, situation: Situation) -> Choice {
+        let private = situation.private as usize;
+        let public = situation.public as usize;
+        let fork = match (situation.event, situation.tie) {
             (Cause::Public, _) => Fork::Public,
             (Cause::Found, false) => Fork::Found,
             (Cause::Found, true) => Fork::Tie,
         };
-        match now.lead() {
-            _ if private.max(public) < self.limit => {
-                self.choices[self.index(private, public, fork)]
-            }
+        if private.max(public) < self.limit {
+            return self.choices[self.index(private, public, fork)];
+        }
+        match situation.lead() {
             ..0 => Choice::Adopt,
             0 => Choice::Wait,
             _ => Choice::Override,
         }
     }
+}
+
+struct Solver {
+    alpha: f64,
+    gamma: f64,
+    /// The value of each state, indexed by [`Solution::index`].
+    values: Vec<f64>,
+    solution: Solution,
 }
 
 impl Solver {
@@ -105,7 +128,7 @@ impl Solver {
 
     /// Returns the policy's choice or else the best one, with its value.
     fn choose(&self, a: usize, h: usize, fork: Fork, policy: Policy<'_>) -> (Choice, f64) {
-        let now = Situation {
+        let situation = Situation {
             event: if fork == Fork::Public { Cause::Public } else { Cause::Found },
             private: a as u32,
             public: h as u32,
@@ -114,17 +137,24 @@ impl Solver {
         let with_value = |choice| (choice, self.value(a, h, fork, choice));
         if a.max(h) == self.solution.limit {
             return with_value(if a > h { Choice::Override } else { Choice::Adopt });
-        } else if let Some(choice) = policy(now) {
+        }
+        if let Some(choice) = policy(situation) {
             return with_value(choice);
         }
-        let mut best = with_value(Choice::Wait);
+
+        let (mut best, mut best_value) = with_value(Choice::Wait);
         for choice in [Choice::Match, Choice::Override, Choice::Adopt] {
-            if now.forbids(choice).is_none() && (choice != Choice::Match || fork == Fork::Public) {
-                let other = with_value(choice);
-                best = if other.1 > best.1 { other } else { best };
+            let is_late_match = choice == Choice::Match && fork != Fork::Public;
+            if is_late_match || situation.forbids(choice).is_some() {
+                continue;
+            }
+            let value = self.value(a, h, fork, choice);
+            if value > best_value {
+                best = choice;
+                best_value = value;
             }
         }
-        best
+        (best, best_value)
     }
 
     /// The value of a cycle at `rho`, by value iteration. Most moves lead to longer chains, so each
@@ -135,22 +165,16 @@ impl Solver {
         let mut value = f64::INFINITY;
         for _ in 0..MAX_SWEEPS {
             for (a, h) in itertools::iproduct!(lengths.clone(), lengths.clone()) {
-                let forks = [Fork::Found, Fork::Public, Fork::Tie, Fork::LateTie];
-                let possible = if h == 0 {
-                    usize::from(a > 0)
-                } else if a > h {
-                    4
-                } else {
-                    2
-                };
-                for fork in forks.into_iter().take(possible) {
+                for &fork in Fork::possible(a, h) {
+                    let (choice, state_value) = self.choose(a, h, fork, policy);
                     let index = self.solution.index(a, h, fork);
-                    (self.solution.choices[index], self.values[index]) =
-                        self.choose(a, h, fork, policy);
+                    self.solution.choices[index] = choice;
+                    self.values[index] = state_value;
                 }
             }
-            let before = std::mem::replace(&mut value, self.wait(0, 0, Fork::Found));
-            if (value - before).abs() < TOLERANCE / 100.0 {
+            let previous = value;
+            value = self.wait(0, 0, Fork::Found);
+            if (value - previous).abs() < SWEEP_TOLERANCE {
                 break;
             }
         }
@@ -160,23 +184,27 @@ impl Solver {
 
 /// Finds the revenue by the secant method. `alpha` must be below one half.
 fn solve(alpha: f64, gamma: f64, limit: usize, policy: Policy<'_>) -> Solution {
-    let states = (limit + 1) * (limit + 1) * 4;
+    let states = (limit + 1) * (limit + 1) * Fork::COUNT;
     let mut solver = Solver {
         alpha,
         gamma,
         values: vec![0.0; states],
         solution: Solution { limit, choices: vec![Choice::Wait; states], revenue: 0.0 },
     };
-    let mut before = (1.0, solver.cycle(1.0, policy));
+
+    let mut previous_rho = 1.0;
+    let mut previous_value = solver.cycle(previous_rho, policy);
     // No strategy earns more than this.
     let mut rho = alpha / (1.0 - alpha);
     for _ in 0..MAX_SECANTS {
         let value = solver.cycle(rho, policy);
-        if value.abs() < TOLERANCE || value == before.1 {
+        if value.abs() < TOLERANCE || value == previous_value {
             break;
         }
-        let step = value * (rho - before.0) / (value - before.1);
-        (before, rho) = ((rho, value), rho - step);
+        let step = value * (rho - previous_rho) / (value - previous_value);
+        previous_rho = rho;
+        previous_value = value;
+        rho -= step;
     }
     solver.solution
 }
@@ -191,6 +219,7 @@ pub(crate) fn best(alpha: f64, gamma: f64) -> Arc<Solution> {
 /// Returns the revenue of a policy, unless its forks are too long to calculate it.
 pub(crate) fn revenue(alpha: f64, gamma: f64, policy: Policy<'_>) -> Option<f64> {
     let up_to = |limit| (alpha < 0.5).then(|| solve(alpha, gamma, limit, policy).revenue);
-    let (rough, fine) = (up_to(MAX_LENGTH / 2)?, up_to(MAX_LENGTH)?);
+    let rough = up_to(MAX_LENGTH / 2)?;
+    let fine = up_to(MAX_LENGTH)?;
     ((rough - fine).abs() < MAX_TRUNCATION_ERROR).then_some(fine.max(0.0))
 }

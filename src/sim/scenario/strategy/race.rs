@@ -23,6 +23,7 @@ pub(super) struct Race {
     give_up: u32,
     /// The pre-mined block of the current trial.
     premined: Option<BlockId>,
+    /// The trial that has ended, until the player counts it.
     pub(super) finished: Option<Trial>,
 }
 
@@ -32,13 +33,14 @@ impl Race {
     }
 
     pub(super) fn decide(&mut self, tree: &Tree, tips: &mut Tips) -> Option<Move> {
-        let (height, lead) = (tree.height(tips.public), tips.lead(tree));
+        let public_height = tree.height(tips.public);
+        let lead = tips.lead(tree);
         if tips.published > tree.work(tips.public) {
             // The public nodes have yet to answer the last move.
             return None;
         }
         if let Some(premined) = self.premined {
-            let is_confirmed = height + 1 >= tree.height(premined) + self.confirmations;
+            let is_confirmed = public_height + 1 >= tree.height(premined) + self.confirmations;
             let trial = if tree.contains(tips.public, premined) {
                 Trial::Won
             } else if is_confirmed && lead > 0 {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-use super::{Cause, Clock, Kind, Move, Seat, Strategy, Trial};
+use super::{Cause, Clock, Kind, Move, NodeInfo, Strategy, Trial};
 use crate::model::config::BackendKind;
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
@@ -39,7 +39,7 @@ impl Simulation {
     fn new(kind: Kind, seed: u64) -> Self {
         let mut tree = Tree::default();
         let root = tree.add(None, 0, 1);
-        let seat = Seat {
+        let seat = NodeInfo {
             name: String::new(),
             share: 0.0,
             gamma: None,

@@ -15,6 +15,8 @@ use crate::model::values::{Bandwidth, Delay};
 const DESCRIPTIVE: [&str; 7] = ["ignore", "id", "index", "key", "label", "name", "unnamed"];
 /// The keys of `[[node]]` and `[[link]]` that have no column, and whose values are not numbers.
 const TABLE_KEYS: [&str; 4] = ["strategy", "peers", "linked", "up"];
+/// The seconds of a day, an hour, a minute and a second.
+const TIMEDELTA_UNITS: [f64; 4] = [86_400.0, 3_600.0, 60.0, 1.0];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -50,7 +52,7 @@ pub(super) struct Column {
     kind: Kind,
     /// `None` if the file lacks the column.
     index: Option<usize>,
-    /// That of the heading, which can be empty.
+    /// The unit in the heading. It is empty if the heading has none.
     unit: String,
     decimal_mark: char,
 }
@@ -66,26 +68,29 @@ fn timedelta(cell: &str) -> Option<f64> {
     let (days, clock) = cell.split_once(" days")?;
     let parts = [days].into_iter().chain(clock.trim().split_terminator(':'));
     let seconds = |(part, unit): (&str, f64)| Some(part.parse::<f64>().ok()? * unit);
-    parts.zip([86_400.0, 3_600.0, 60.0, 1.0]).map(seconds).sum()
+    parts.zip(TIMEDELTA_UNITS).map(seconds).sum()
+}
+
+/// If a heading is that of the column `name`, returns its unit, which can be empty.
+fn unit_in_heading<'h>(heading: &'h str, name: &str, kind: Kind) -> Option<&'h str> {
+    let (start, rest) = heading.split_at_checked(name.len())?;
+    if !start.eq_ignore_ascii_case(name) {
+        return None;
+    }
+    let unit = rest.trim_matches(|c: char| c.is_whitespace() || "_-.()[]".contains(c));
+    let is_set_off = unit != rest;
+    (unit.is_empty() || (is_set_off && kind.has_unit(unit))).then_some(unit)
 }
 
 impl Column {
     /// Finds a heading such as `latency`, `latency_ms` or `Latency (ms)`.
     fn find(table: &Table<'_>, name: &'static str, kind: Kind) -> Result<Self, LineError> {
-        let found: Vec<_> = table
-            .headings
-            .iter()
-            .enumerate()
-            .filter_map(|(index, heading)| {
-                let (start, rest) = heading.split_at_checked(name.len())?;
-                let unit = rest.trim_matches(|c: char| c.is_whitespace() || "_-.()[]".contains(c));
-                let is_unit = unit != rest && kind.has_unit(unit);
-                (start.eq_ignore_ascii_case(name) && (unit.is_empty() || is_unit))
-                    .then_some((index, unit))
-            })
-            .collect();
-        let (index, unit) = found.first().copied().unzip();
-        if found.len() > 1 {
+        let mut matches =
+            table.headings.iter().enumerate().filter_map(|(index, heading)| {
+                Some((index, unit_in_heading(heading, name, kind)?))
+            });
+        let (index, unit) = matches.next().unzip();
+        if matches.next().is_some() {
             return Err((table.line, format!("the header has {name} twice; rename one column")));
         }
         Ok(Self { name, kind, index, unit: unit.unwrap_or_default().to_owned(), decimal_mark: '.' })
@@ -110,9 +115,10 @@ impl Column {
 
     /// Reads a delay or a bandwidth.
     pub(super) fn quantity<T: FromStr>(&self, row: &StringRecord) -> Result<Option<T>, String> {
-        let (name, Some(cell)) = (self.name, self.text(row)) else {
+        let Some(cell) = self.text(row) else {
             return Ok(None);
         };
+        let name = self.name;
         let usual = self.kind.usual_unit();
         let is_plain =
             self.decimal_mark == '.' && cell.bytes().all(|c| matches!(c, b'.' | b'0'..=b'9'));
@@ -127,27 +133,32 @@ impl Column {
                 ));
             }
             (Some(value), unit) if unit != "days" => format!("{value}{unit}"),
-            _ if ["inf", "unlimited"].contains(&&*cell.to_lowercase()) => "unlimited".to_owned(),
+            _ if matches!(cell.to_lowercase().as_str(), "inf" | "unlimited") => {
+                "unlimited".to_owned()
+            }
             _ => timedelta(cell).map(|seconds| format!("{seconds}s")).unwrap_or_default(),
         };
         text.parse().map(Some).map_err(|_| {
-            let (cell, mark) = (shown(cell), self.decimal_mark);
+            let cell = shown(cell);
+            let mark = self.decimal_mark;
             format!("invalid {name} {cell}: expected a value such as 12{mark}5{usual}")
         })
     }
 
     pub(super) fn fraction(&self, row: &StringRecord) -> Result<Option<f64>, String> {
-        let read = |cell| match self.split(cell) {
-            (Some(value @ ..=1.0), "") => Ok(value),
-            (Some(value @ ..=100.0), "%") => Ok(value / 100.0),
+        let Some(cell) = self.text(row) else {
+            return Ok(None);
+        };
+        match self.split(cell) {
+            (Some(value @ ..=1.0), "") => Ok(Some(value)),
+            (Some(value @ ..=100.0), "%") => Ok(Some(value / 100.0)),
             _ => Err(format!(
                 "invalid {} {}: expected a fraction from 0 to 1, such as 0{}3 or 30%",
                 self.name,
                 shown(cell),
                 self.decimal_mark
             )),
-        };
-        self.text(row).map(read).transpose()
+        }
     }
 }
 
@@ -155,39 +166,70 @@ impl Column {
 pub(super) fn has_unit(cell: &str) -> bool {
     let (digits, unit) = split_unit(cell);
     // An ID such as `02ab1d` is no number of days.
-    let is_numeric = !digits.is_empty() && !digits.contains(char::is_alphabetic);
-    is_numeric && (Kind::Delay.has_unit(unit) || Kind::Bandwidth.has_unit(unit))
+    let has_number = !digits.is_empty() && !digits.contains(char::is_alphabetic);
+    has_number && (Kind::Delay.has_unit(unit) || Kind::Bandwidth.has_unit(unit))
 }
 
-/// Whether a cell of an unknown column can be meant as a setting. Any other is a remark.
-fn is_setting(heading: &str, cell: &str, lacks_region: bool) -> bool {
+/// Whether a cell is a number, a quantity or a duration.
+fn is_numeric(cell: &str) -> bool {
     let (digits, unit) = split_unit(cell);
-    let is_key = |key: &&str| key.eq_ignore_ascii_case(heading);
-    let is_number = || digits.replace(',', "").parse::<f64>().is_ok() && !unit.contains(' ');
-    !digits.is_empty()
-        && (is_number()
-            || has_unit(cell)
-            || timedelta(cell).is_some()
-            || cell.starts_with("00:00:"))
-        || lacks_region && is_built_in(cell)
-        || TABLE_KEYS.iter().any(is_key) && !is_missing(cell)
+    if digits.is_empty() {
+        return false;
+    }
+    let is_number = digits.replace(',', "").parse::<f64>().is_ok() && !unit.contains(' ');
+    is_number || has_unit(cell) || timedelta(cell).is_some() || cell.starts_with("00:00:")
+}
+
+/// Whether a cell of an unknown column can be meant as a setting. Any other cell is a remark.
+fn is_setting(heading: &str, cell: &str, lacks_region: bool) -> bool {
+    let is_table_key = TABLE_KEYS.iter().any(|key| key.eq_ignore_ascii_case(heading));
+    is_numeric(cell) || (lacks_region && is_built_in(cell)) || (is_table_key && !is_missing(cell))
+}
+
+/// Whether a heading says that its column only identifies or describes the rows.
+fn is_descriptive(heading: &str) -> bool {
+    heading
+        .split(|c: char| !c.is_alphanumeric())
+        .any(|word| DESCRIPTIVE.contains(&word.to_lowercase().as_str()))
 }
 
 /// The heading of an absent column that fits an unknown one, preferably by its unit.
 fn likely_heading(columns: &[Column], heading: &str, cell: &str) -> Option<String> {
-    let unit = heading.rsplit(['_', ' ']).next()?;
-    let unit = unit.trim_matches(['(', ')', '[', ']']);
-    let is_absent = |column: &&Column| !column.exists() && column.kind != Kind::Text;
-    let mut absent = columns.iter().filter(is_absent);
-    match absent.clone().find(|column| column.kind.has_unit(unit)) {
-        Some(column) => Some(format!("{}_{unit}", column.name)),
-        None if is_built_in(cell) => Some("region".to_owned()),
-        None if !cell.contains(|c: char| c.is_ascii_digit()) => None,
-        None => absent.next().map(|column| match column.kind {
-            Kind::Share => column.name.to_owned(),
-            kind => format!("{}_{}", column.name, kind.usual_unit()),
-        }),
+    let unit = heading.rsplit(['_', ' ']).next()?.trim_matches(['(', ')', '[', ']']);
+    let absent = || columns.iter().filter(|column| !column.exists() && column.kind != Kind::Text);
+    if let Some(column) = absent().find(|column| column.kind.has_unit(unit)) {
+        return Some(format!("{}_{unit}", column.name));
     }
+    if is_built_in(cell) {
+        return Some("region".to_owned());
+    }
+    if !cell.contains(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    absent().next().map(|column| match column.kind {
+        Kind::Share => column.name.to_owned(),
+        kind => format!("{}_{}", column.name, kind.usual_unit()),
+    })
+}
+
+/// Describes a setting in the unknown column at `index`, with the headers that would give it a meaning.
+fn unknown_column_error(table: &Table<'_>, known: &[Column], index: usize, cell: &str) -> String {
+    let heading = &table.headings[index];
+    let header_with = |new_heading| {
+        let mut headings = table.headings.clone();
+        headings[index] = new_heading;
+        shown_header(&headings, table.delimiter)
+    };
+    let headers = likely_heading(known, heading, cell)
+        .into_iter()
+        .chain([format!("ignore_{heading}")])
+        .map(header_with)
+        .join(" or ");
+    format!(
+        "{} in the unknown column {} would have no effect; name the columns {headers}",
+        shown(cell),
+        shown(heading)
+    )
 }
 
 /// Returns a check of a row, which rejects anything but remarks in the columns that are neither `known`
@@ -197,31 +239,23 @@ pub(super) fn check_unknown(
     required: &[usize],
     known: &[Column],
 ) -> impl Fn(&StringRecord) -> Result<(), String> {
-    let is_unknown = |(index, heading): &(usize, &String)| {
-        let mut words = heading.split(|c: char| !c.is_alphanumeric());
-        !words.any(|word| DESCRIPTIVE.contains(&&*word.to_lowercase()))
-            && !required.contains(index)
-            && known.iter().all(|column| column.index != Some(*index))
-    };
-    // R and pandas write the names of the rows first, without a heading.
-    let headings = table.headings.iter().enumerate();
-    let named = headings.skip_while(|(_, heading)| heading.is_empty());
-    let unknown: Vec<_> = named.filter(is_unknown).collect();
-    let lacks_region = known.iter().any(|it| it.name == "region" && !it.exists());
+    let is_known =
+        |index| required.contains(&index) || known.iter().any(|column| column.index == Some(index));
+    let unknown: Vec<_> = table
+        .headings
+        .iter()
+        .enumerate()
+        // R and pandas write the names of the rows first, without a heading.
+        .skip_while(|(_, heading)| heading.is_empty())
+        .filter(|(index, heading)| !is_descriptive(heading) && !is_known(*index))
+        .collect();
+    let lacks_region = known.iter().any(|column| column.name == "region" && !column.exists());
+
     move |row| {
         for &(index, heading) in &unknown {
             let cell = clean(row.get(index).unwrap_or_default());
             if is_setting(heading, cell, lacks_region) {
-                let names = likely_heading(known, heading, cell).into_iter();
-                let mut headers = names.chain([format!("ignore_{heading}")]).map(|name| {
-                    let mut headings = table.headings.clone();
-                    headings[index] = name;
-                    shown_header(&headings, table.delimiter)
-                });
-                let (heading, cell, headers) = (shown(heading), shown(cell), headers.join(" or "));
-                let problem =
-                    format!("{cell} in the unknown column {heading} would have no effect");
-                return Err(format!("{problem}; name the columns {headers}"));
+                return Err(unknown_column_error(table, known, index, cell));
             }
         }
         Ok(())
@@ -233,16 +267,24 @@ pub(super) fn find<const N: usize>(
     table: &Table<'_>,
     wanted: [(&'static str, Kind); N],
 ) -> Result<[Column; N], LineError> {
-    let found = wanted.into_iter().map(|(name, kind)| Column::find(table, name, kind));
-    let mut columns = found.collect::<Result<Vec<_>, _>>()?;
-    let is_numeric = |column: &&Column| column.kind != Kind::Text && column.exists();
-    let numeric = || columns.iter().filter(is_numeric);
-    let rows = table.body(|_| false).flatten();
-    let rows = rows.take_while(|_| numeric().next().is_some());
-    let numbers = rows.flat_map(|(line, row)| {
-        numeric()
-            .filter_map(move |column| Some((line, split_unit(column.text(&row)?).0.to_owned())))
-    });
-    let decimal_mark = decimal_mark(numbers, table.delimiter)?;
+    let mut columns = Vec::with_capacity(N);
+    for (name, kind) in wanted {
+        columns.push(Column::find(table, name, kind)?);
+    }
+    let decimal_mark = find_decimal_mark(table, &columns)?;
     Ok(std::array::from_fn(|_| Column { decimal_mark, ..columns.remove(0) }))
+}
+
+fn find_decimal_mark(table: &Table<'_>, columns: &[Column]) -> Result<char, LineError> {
+    let numeric = || columns.iter().filter(|column| column.kind != Kind::Text && column.exists());
+    // A file without numeric columns need not be read. `each_row` reports the malformed rows.
+    let has_numbers = numeric().next().is_some();
+    let rows = table.body(|_| false).flatten().take_while(|_| has_numbers);
+    let numbers = rows.flat_map(|(line, row)| {
+        numeric().filter_map(move |column| {
+            let (digits, _) = split_unit(column.text(&row)?);
+            Some((line, digits.to_owned()))
+        })
+    });
+    decimal_mark(numbers, table.delimiter)
 }

@@ -6,7 +6,7 @@ use crate::model::table::LineError;
 use crate::scenario::file::cursor::{Cursor, Parsed, Problem};
 use crate::scenario::file::inputs::InputReader;
 
-/// Maximum size of a file: about 130 bytes for each of the most links.
+/// Maximum size of a file: about 130 bytes per link of the largest network.
 const MAX_BYTES: u64 = 256 << 20;
 
 pub(super) struct Origin<'a> {
@@ -18,7 +18,8 @@ pub(super) struct Origin<'a> {
 impl<'a> Origin<'a> {
     pub(super) fn read<T>(
         reader: &mut InputReader<'_>,
-        (name, cursor): (&str, Cursor<'a>),
+        name: &str,
+        cursor: Cursor<'a>,
         parse: impl FnOnce(&str) -> Result<T, LineError>,
     ) -> Parsed<(Self, T)> {
         let (path, text) =

@@ -15,15 +15,13 @@ use crate::model::table::{LineError, Table};
 use crate::model::values::{Bandwidth, LinkSettings};
 
 /// The headers of `--write-graph`. Its files mark no value as missing, so each word in them is a name.
-const WRITTEN: [&str; 2] = [
-    "source,target,latency_ms,jitter_ms,bandwidth_mbit\n",
-    "name,group,share,region,upload_mbit,download_mbit\n",
-];
+const WRITTEN_LINKS_HEADER: &str = "source,target,latency_ms,jitter_ms,bandwidth_mbit\n";
+const WRITTEN_NODES_HEADER: &str = "name,group,share,region,upload_mbit,download_mbit\n";
 
 /// What a file calls a node.
 #[derive(Debug)]
 pub(super) struct Label {
-    /// A valid name. That of the number 17 is `n17`, because a name cannot be a number.
+    /// A valid name. The number 17 gets the name `n17`, because a name cannot be a number.
     pub(super) name: String,
     pub(super) number: Option<usize>,
     /// Whether it can mark a missing value, as `NA` does.
@@ -41,13 +39,12 @@ fn unguarded(cell: &str) -> &str {
 
 impl Label {
     fn parse(cell: &str, line: u64, text: &str) -> Result<Self, String> {
-        if cell.is_empty() || cell.starts_with('#') {
-            let hint = if cell.is_empty() {
-                ""
-            } else {
-                "; start a comment with \"# \", and such a name with '#"
-            };
-            return Err(format!("expected a node, not {}{hint}", shown(cell)));
+        if cell.is_empty() {
+            return Err(format!("expected a node, not {}", shown(cell)));
+        }
+        if cell.starts_with('#') {
+            let hint = "start a comment with \"# \", and such a name with '#";
+            return Err(format!("expected a node, not {}; {hint}", shown(cell)));
         }
         // `clean` can take the outer backticks of a fence for quotation marks.
         if cell.ends_with("```") || cell.chars().all(|c| c == '`') || cell == "~~~" {
@@ -76,36 +73,39 @@ fn cell(row: &StringRecord, index: usize) -> &str {
 
 /// Whether a name in the file with this text can also mark a missing value.
 fn may_be_missing(cell: &str, text: &str) -> bool {
-    (is_missing(cell) || cell == "#N/A") && !WRITTEN.iter().any(|header| text.starts_with(header))
+    let is_written =
+        text.starts_with(WRITTEN_LINKS_HEADER) || text.starts_with(WRITTEN_NODES_HEADER);
+    !is_written && (is_missing(cell) || cell == "#N/A")
 }
 
 /// Whether two labels differ only in letter case, or in the format of a number. `007` can be a text.
 fn is_same_label(a: &str, b: &str) -> bool {
-    let is_number = |number| whole(b) == Some(number) && a.starts_with('0') == b.starts_with('0');
-    unguarded(a).eq_ignore_ascii_case(unguarded(b)) || whole(a).is_some_and(is_number)
+    let is_same_number =
+        |number| whole(b) == Some(number) && a.starts_with('0') == b.starts_with('0');
+    unguarded(a).eq_ignore_ascii_case(unguarded(b)) || whole(a).is_some_and(is_same_number)
 }
 
-/// Parses each row of a table, which must have from one to `most`.
+/// Parses each row of a table, which must have from one to `max_rows` rows.
 fn each_row<T>(
     table: &Table<'_>,
-    most: usize,
+    max_rows: usize,
     mut parse: impl FnMut(u64, &StringRecord) -> Result<T, String>,
 ) -> Result<Vec<T>, LineError> {
-    let mut all = Vec::new();
-    // `#1` could be a label, so it gets an error.
+    let mut parsed = Vec::new();
+    // `#1` could be a label, so it gets an error instead of passing for a comment.
     let is_data =
         |row: &StringRecord| cell(row, 0).chars().nth(1).is_some_and(char::is_alphanumeric);
     for row in table.body(is_data) {
         let (line, row) = row?;
-        if all.len() == most {
-            return Err((line, format!("the file can have at most {most} rows")));
+        if parsed.len() == max_rows {
+            return Err((line, format!("the file can have at most {max_rows} rows")));
         }
-        all.push(parse(line, &row).map_err(|message| (line, message))?);
+        parsed.push(parse(line, &row).map_err(|message| (line, message))?);
     }
-    if all.is_empty() {
+    if parsed.is_empty() {
         return Err((table.line, "there are no rows below the header".to_owned()));
     }
-    Ok(all)
+    Ok(parsed)
 }
 
 pub(super) struct LinkRow {
@@ -120,7 +120,57 @@ pub(super) struct LinkList {
     pub(super) labels: Vec<Label>,
     pub(super) rows: Vec<LinkRow>,
     /// The first line that has a weight other than 1.
-    pub(super) weighted: Option<u64>,
+    pub(super) first_weight_line: Option<u64>,
+}
+
+/// Gives each different label of a file an index.
+struct LabelIndex<'a> {
+    /// The whole file.
+    text: &'a str,
+    labels: Vec<Label>,
+    by_cell: HashMap<Box<str>, u32>,
+    /// The latest cell with each [`normalized`] name.
+    spellings: HashMap<String, String>,
+}
+
+impl<'a> LabelIndex<'a> {
+    fn new(text: &'a str) -> Self {
+        Self { text, labels: Vec::new(), by_cell: HashMap::new(), spellings: HashMap::new() }
+    }
+
+    /// Returns the index of a cell's label. Rejects a new label that looks like an earlier one.
+    fn index_of(&mut self, cell: &str, line: u64) -> Result<u32, String> {
+        if let Some(index) = self.by_cell.get(cell) {
+            return Ok(*index);
+        }
+        let label = Label::parse(cell, line, self.text)?;
+        if let Some(other) = self.spellings.insert(normalized(&label.name), cell.to_owned())
+            && !is_same_label(&other, cell)
+        {
+            let [a, b] = [&other, cell].map(shown);
+            return Err(format!("{a} and {b} can be one node or two; write them alike"));
+        }
+        let index = self.labels.len() as u32;
+        self.labels.push(label);
+        self.by_cell.insert(cell.into(), index);
+        Ok(index)
+    }
+
+    /// Whether two cells are labels of one kind, of which at least one is in the index.
+    fn can_be_link(&self, a: &str, b: &str) -> bool {
+        let is_pair = whole(a).is_some() == whole(b).is_some() && !a.is_empty() && !b.is_empty();
+        is_pair && (self.by_cell.contains_key(a) || self.by_cell.contains_key(b))
+    }
+}
+
+/// Returns the same text for names that look alike.
+fn normalized(name: &str) -> String {
+    let name = name.trim_end_matches('.');
+    if name.is_ascii() {
+        name.to_ascii_lowercase()
+    } else {
+        name.nfkc().flat_map(char::to_lowercase).collect()
+    }
 }
 
 pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
@@ -134,48 +184,30 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     let known = columns::find(&table, wanted)?;
     let check_unknown = columns::check_unknown(&table, &ends, &known);
     let [latency, jitter, bandwidth, weight] = &known;
-    let (mut labels, mut indexes) = (Vec::new(), HashMap::<Box<str>, u32>::new());
-    let mut spellings = HashMap::new();
-    let mut index_of = |cell: &str, line| {
-        if let Some(index) = indexes.get(cell) {
-            return Ok(*index);
-        }
-        let index = labels.len() as u32;
-        let label = Label::parse(cell, line, text)?;
-        let look = match label.name.trim_end_matches('.') {
-            name if name.is_ascii() => name.to_ascii_lowercase(),
-            name => name.nfkc().flat_map(char::to_lowercase).collect(),
-        };
-        let other = spellings.insert(look, cell.to_owned());
-        if let Some(other) = other.filter(|other| !is_same_label(other, cell)) {
-            let [a, b] = [&other, cell].map(shown);
-            return Err(format!("{a} and {b} can be one node or two; write them alike"));
-        }
-        labels.push(label);
-        indexes.insert(cell.into(), index);
-        Ok(index)
-    };
-    let mut weighted = None;
+
+    let mut index = LabelIndex::new(text);
+    let mut first_weight_line = None;
     let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
         check_unknown(row)?;
-        if let Some(cell) = weight.text(row).filter(|cell| columns::has_unit(cell)) {
-            return Err(format!(
-                "the weight {} would have no effect; name the column latency or bandwidth",
-                shown(cell)
-            ));
-        }
-        if weighted.is_none() && weight.text(row).is_some_and(|cell| whole(cell) != Some(1)) {
-            weighted = Some(line);
+        if let Some(weight) = weight.text(row) {
+            if columns::has_unit(weight) {
+                return Err(format!(
+                    "the weight {} would have no effect; name the column latency or bandwidth",
+                    shown(weight)
+                ));
+            }
+            if first_weight_line.is_none() && whole(weight) != Some(1) {
+                first_weight_line = Some(line);
+            }
         }
         let [a, b] = ends.map(|column| cell(row, column));
         // A loop carries nothing. This comes first, so that a node with only a loop does not exist.
         if !a.is_empty() && is_same_label(a, b) {
             return Ok(None);
         }
-        let [source, target] = [a, b].map(|label| index_of(label, line));
         Ok(Some(LinkRow {
             line,
-            ends: [source?, target?],
+            ends: [index.index_of(a, line)?, index.index_of(b, line)?],
             settings: LinkSettings {
                 latency: latency.quantity(row)?,
                 jitter: jitter.quantity(row)?,
@@ -185,21 +217,20 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
         }))
     })?;
     let rows: Vec<_> = rows.into_iter().flatten().collect();
-    let is_link = |(_, row): &(u64, StringRecord)| {
-        let [a, b] = ends.map(|column| cell(row, column));
-        let is_pair = whole(a).is_some() == whole(b).is_some() && !a.is_empty() && !b.is_empty();
-        is_pair && (indexes.contains_key(a) || indexes.contains_key(b))
-    };
-    let (line, problem) = if let Some((line, _)) = table.title().find(is_link) {
-        (line, "the row can be a link or a title above the header")
-    } else if rows.is_empty() {
-        (table.line + 1, "every row links a node to itself")
-    } else if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
-        (table.line, "the column latency has no value")
-    } else {
-        return Ok(LinkList { labels, rows, weighted });
-    };
-    Err((line, problem.to_owned()))
+
+    for (line, row) in table.title() {
+        let [a, b] = ends.map(|column| cell(&row, column));
+        if index.can_be_link(a, b) {
+            return Err((line, "the row can be a link or a title above the header".to_owned()));
+        }
+    }
+    if rows.is_empty() {
+        return Err((table.line + 1, "every row links a node to itself".to_owned()));
+    }
+    if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
+        return Err((table.line, "the column latency has no value".to_owned()));
+    }
+    Ok(LinkList { labels: index.labels, rows, first_weight_line })
 }
 
 pub(in crate::scenario::file) struct NodeRow {
@@ -231,10 +262,11 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
         )),
         None => Ok(unguarded(cell).to_owned()),
     };
+
     each_row(&table, MAX_SIMULATED_NODES, |line, row| {
         check_unknown(row)?;
         let label = cell(row, name);
-        if label.eq_ignore_ascii_case("total") && !text.starts_with(WRITTEN[1]) {
+        if label.eq_ignore_ascii_case("total") && !text.starts_with(WRITTEN_NODES_HEADER) {
             return Err("the row can be a node or a sum; remove or rename it".to_owned());
         }
         Ok(NodeRow {
