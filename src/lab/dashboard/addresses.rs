@@ -28,7 +28,7 @@ pub(super) struct AddressLimits {
     /// The students who may share one address.
     students: usize,
     /// This machine's addresses, from which a proxy or a script can act for a whole class.
-    own: Vec<IpAddr>,
+    local: Vec<IpAddr>,
     allowances: Mutex<HashMap<IpAddr, Allowance>>,
     started: Instant,
 }
@@ -39,14 +39,14 @@ impl AddressLimits {
         let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         Self {
             students,
-            own: (interfaces.iter().map(|own| own.ip()).chain(loopback)).collect(),
+            local: interfaces.iter().map(|interface| interface.ip()).chain(loopback).collect(),
             allowances: Mutex::default(),
             started: Instant::now(),
         }
     }
 
     pub(super) fn applies_to(&self, address: IpAddr) -> bool {
-        !self.own.contains(&address)
+        !self.local.contains(&address)
     }
 
     /// Returns a permit that the request holds until its response has ended, or `None` if the address
@@ -54,13 +54,13 @@ impl AddressLimits {
     pub(super) fn admit(&self, address: IpAddr) -> Option<OwnedSemaphorePermit> {
         let mut allowances = lock(&self.allowances);
         if allowances.len() >= MAX_ADDRESSES {
-            allowances.retain(|_, own| Arc::strong_count(&own.in_flight) > 1);
+            allowances.retain(|_, allowance| Arc::strong_count(&allowance.in_flight) > 1);
         }
-        let own = allowances.entry(address).or_insert_with(|| Allowance {
+        let allowance = allowances.entry(address).or_insert_with(|| Allowance {
             requests: TokenBucket::new(REQUESTS * self.students as u64, PERIOD),
             in_flight: Arc::new(Semaphore::new(CONCURRENT * self.students)),
         });
-        let permit = Arc::clone(&own.in_flight).try_acquire_owned().ok()?;
-        (own.requests.try_acquire(self.started.elapsed(), 1)).then_some(permit)
+        let permit = Arc::clone(&allowance.in_flight).try_acquire_owned().ok()?;
+        allowance.requests.try_acquire(self.started.elapsed(), 1).then_some(permit)
     }
 }

@@ -17,6 +17,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 const HIDDEN: &str = "[hidden]";
+/// A smaller number after a colon is not taken for a port, so that a time such as `1:30` stays.
+const MIN_PORT: u16 = 80;
 
 /// The reader of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,15 +41,16 @@ pub(super) enum Shown<'a> {
 }
 
 impl Audience {
-    /// Classifies a request without the token to the dashboard at `own_url`.
-    pub(super) fn of(request: &Request, own_url: &str, directory: &Path) -> Self {
+    /// Classifies a request without the token to the dashboard at `dashboard_url`.
+    pub(super) fn of(request: &Request, dashboard_url: &str, directory: &Path) -> Self {
         let url = requested_url(request);
-        let (_, port) = own_url.rsplit_once(':').unwrap_or_default();
-        let is_own_url = url == own_url
+        let (_, port) = dashboard_url.rsplit_once(':').unwrap_or_default();
+        let is_direct_url = url == dashboard_url
             || ["localhost", "127.0.0.1"].iter().any(|name| url == format!("http://{name}:{port}"));
         // A proxy on this machine that adds no header usually passes on the `Host` that its client
         // sent or, as nginx does by default, uses HTTP/1.0.
-        if quarry_http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
+        if quarry_http::is_local(request) && is_direct_url && request.version() != Version::HTTP_10
+        {
             return Self::Owner;
         }
         Self::guest(request, directory)
@@ -57,6 +60,7 @@ impl Audience {
         Self::Guest { url: requested_url(request), directory: directory.display().to_string() }
     }
 
+    /// Removes from a status what this audience may not see.
     pub(super) fn status(&self, mut status: Status) -> Status {
         let Self::Guest { url, .. } = self else {
             return status;
@@ -64,45 +68,59 @@ impl Audience {
         status.dashboard.clone_from(url);
         let has_explorers = status.simulation.is_none();
         for node in &mut status.nodes {
-            (node.datadir, node.pid, node.rpc) = (None, None, None);
+            node.datadir = None;
+            node.pid = None;
+            node.rpc = None;
             node.explorer = (node.up && has_explorers).then(|| explorer_url(url, node.node));
             node.reason = node.reason.as_deref().map(|reason| self.text(reason));
             hide_details(&mut node.conditions);
         }
         if let Some(class) = &mut status.class {
-            (class.code, class.join_url) = (None, None);
-            (class.url, class.limited_address) = (None, None);
+            class.code = None;
+            class.join_url = None;
+            class.url = None;
+            class.limited_address = None;
             class.students.clear();
         }
         status
     }
 
+    /// Returns a record as this audience may see it. `has_explorers` says whether the dashboard relays
+    /// the nodes' explorers.
     pub(super) fn record<'a>(&self, record: &'a Record, has_explorers: bool) -> Shown<'a> {
         let Self::Guest { url, .. } = self else {
             return Shown::Whole(record);
         };
-        if let Event::Diagnosis { conditions, .. } = &record.event {
-            let (mut value, mut conditions) = (json!(record), conditions.clone());
-            hide_details(&mut conditions);
-            value["conditions"] = json!(conditions);
-            return Shown::Redacted(value);
+        match &record.event {
+            Event::Diagnosis { conditions, .. } => {
+                let mut conditions = conditions.clone();
+                hide_details(&mut conditions);
+                let mut value = json!(record);
+                value["conditions"] = json!(conditions);
+                Shown::Redacted(value)
+            }
+            Event::Node { node, state, .. } => {
+                let mut value = self.redact(record, "reason");
+                let has_explorer = has_explorers && *state == NodeState::Up;
+                value["explorer"] = json!(has_explorer.then(|| explorer_url(url, *node)));
+                Shown::Redacted(value)
+            }
+            // A caption without a status is the scenario's own text. The others can quote an error.
+            Event::Caption { status: None, .. } => Shown::Redacted(json!(record)),
+            Event::Caption { .. } | Event::Note { .. } => {
+                Shown::Redacted(self.redact(record, "text"))
+            }
+            _ => Shown::Whole(record),
         }
-        let key = match record.event {
-            Event::Node { .. } => "reason",
-            Event::Note { .. } | Event::Caption { .. } => "text",
-            _ => return Shown::Whole(record),
-        };
+    }
+
+    /// Returns a record as JSON, with [`Self::text`] applied to the value of `key`.
+    fn redact(&self, record: &Record, key: &str) -> Value {
         let mut value = json!(record);
-        // A caption without a status is the scenario's own text. The others can quote an error.
-        let is_authored = value["type"] == "caption" && value["status"].is_null();
-        if let Some(text) = value[key].as_str().filter(|_| !is_authored) {
+        if let Some(text) = value[key].as_str() {
             value[key] = self.text(text).into();
         }
-        if let Event::Node { node, state, .. } = record.event {
-            let has_explorer = has_explorers && state == NodeState::Up;
-            value["explorer"] = json!(has_explorer.then(|| explorer_url(url, node)));
-        }
-        Shown::Redacted(value)
+        value
     }
 
     /// Returns an error message or a note, for a guest without paths, addresses and process IDs.
@@ -114,39 +132,42 @@ impl Audience {
             "" => text.to_owned(),
             directory => text.replace(directory, "/lab"),
         };
-        let mut previous = "";
-        let parts = text.split_inclusive(char::is_whitespace).map(|part| {
+
+        let mut redacted = String::new();
+        let mut previous_word = "";
+        for part in text.split_inclusive(char::is_whitespace) {
             let word = part.trim_matches(|c: char| c.is_whitespace() || "'\"`(),.:;".contains(c));
-            let is_pid = matches!(previous, "process" | "pid") && word.parse::<u32>().is_ok();
-            previous = word;
+            let is_pid = matches!(previous_word, "process" | "pid") && word.parse::<u32>().is_ok();
             if is_pid || is_location(word) {
-                part.replacen(word, HIDDEN, 1)
+                redacted += &part.replacen(word, HIDDEN, 1);
             } else {
-                part.to_owned()
+                redacted += part;
             }
-        });
-        parts.collect()
+            previous_word = word;
+        }
+        redacted
     }
 }
 
 /// Leaves only the name of each condition that can quote an address or a path.
 fn hide_details(conditions: &mut [NodeCondition]) {
-    for it in conditions.iter_mut().filter(|it| !Condition::is_public(&it.name)) {
-        HIDDEN.clone_into(&mut it.cause);
-        "the lab's owner can read the details".clone_into(&mut it.remedy);
+    for condition in
+        conditions.iter_mut().filter(|condition| !Condition::is_public(&condition.name))
+    {
+        HIDDEN.clone_into(&mut condition.cause);
+        "the lab's owner can read the details".clone_into(&mut condition.remedy);
     }
 }
 
 fn requested_url(request: &Request) -> String {
-    let host = request.headers().get(HOST);
-    let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     format!("http://{host}/")
 }
 
 /// Returns true for a path, a multiaddr, a URL, an IP address or `HOST:PORT`.
 fn is_location(word: &str) -> bool {
     let has_port = word.rsplit_once(':').is_some_and(|(host, port)| {
-        port.parse::<u16>().is_ok_and(|port| port >= 80) && host.parse::<u32>().is_err()
+        port.parse::<u16>().is_ok_and(|port| port >= MIN_PORT) && host.parse::<u32>().is_err()
     });
     (word.len() > 1 && word.starts_with('/'))
         || word.contains("://")

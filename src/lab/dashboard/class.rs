@@ -12,6 +12,7 @@ use qrcode::{Color, QrCode};
 use quarry_http::PermitPool;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::event::Event;
+use quarry_sim::model::status::ClassStatus;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -72,16 +73,17 @@ async fn checked<T>(
 
 fn class_of(site: &Site) -> Result<&Arc<Class>, Rejection> {
     let message = "This lab has no class. The teacher starts one with --class.";
-    (site.class.as_ref()).ok_or_else(|| Reason::NoClass.because(message))
+    site.class.as_ref().ok_or_else(|| Reason::NoClass.because(message))
 }
 
+/// Identifies the student by the request's token, and counts the request against the allowance.
 async fn student(
     site: &Site,
     audience: &Audience,
     headers: &HeaderMap,
 ) -> Result<Student, Response> {
-    let found = class_of(site).and_then(|class| Student::new(class, bearer_token(headers)));
-    checked(site, audience, found).await
+    let student = class_of(site).and_then(|class| Student::new(class, bearer_token(headers)));
+    checked(site, audience, student).await
 }
 
 /// Runs `work` on a blocking thread, and responds with its result.
@@ -124,9 +126,9 @@ pub(super) async fn me(
     let student = student(&site, &audience, &headers).await?;
     let mut page = checked(&site, &audience, student.page(after.as_deref()).await).await?;
     // The lab's own messages can quote an error.
-    let caption = page.lesson.as_mut().and_then(|own| own.view.caption.as_mut());
-    if let Some(Event::Caption { text, status: Some(_), .. }) =
-        caption.map(|record| &mut record.event)
+    let caption = page.lesson.as_mut().and_then(|lesson| lesson.view.caption.as_mut());
+    if let Some(record) = caption
+        && let Event::Caption { text, status: Some(_), .. } = &mut record.event
     {
         *text = audience.text(text);
     }
@@ -159,7 +161,8 @@ pub(super) async fn answer(
 ) -> Handled {
     let student = student(&site, &audience, &request.headers().clone()).await?;
     let choice: Choice = read_json(request).await?;
-    Ok(Json(checked(&site, &audience, student.answer(choice)).await?).into_response())
+    let recorded = checked(&site, &audience, student.answer(choice)).await?;
+    Ok(Json(recorded).into_response())
 }
 
 /// Handles `/api/action` for a student's token.
@@ -170,20 +173,28 @@ pub(super) async fn action(site: &Site, audience: &Audience, request: Request) -
     respond(site, audience, &site.student_actions, work).await
 }
 
+/// Returns the status of the class, if the request has the lab's token.
+async fn status_for_teacher(site: &Site, headers: &HeaderMap) -> Result<ClassStatus, Response> {
+    if let Some(rejection) = site.reject_without_token(headers) {
+        return Err(rejection);
+    }
+    let class = checked(site, &Audience::Owner, class_of(site)).await?;
+    Ok(class::status(class))
+}
+
+/// Responds with the QR code of the URL at which students join, as rows of `0` and `1`.
 pub(super) async fn qr(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
-    site.reject(&headers).map_or(Ok(()), Err)?;
-    let status = class::status(checked(&site, &Audience::Owner, class_of(&site)).await?);
-    let code = QrCode::new(status.join_url.unwrap_or_default());
-    let code = code.map_err(|failure| error(StatusCode::CONFLICT, failure))?;
+    let status = status_for_teacher(&site, &headers).await?;
+    let code = QrCode::new(status.join_url.unwrap_or_default())
+        .map_err(|failure| error(StatusCode::CONFLICT, failure))?;
     let digit = |color: &Color| color.select('1', '0');
-    let colors = code.to_colors();
-    let rows = (colors.chunks(code.width())).map(|row| String::from_iter(row.iter().map(digit)));
-    Ok(Json(json!({ "modules": Vec::from_iter(rows) })).into_response())
+    let rows: Vec<String> =
+        code.to_colors().chunks(code.width()).map(|row| row.iter().map(digit).collect()).collect();
+    Ok(Json(json!({ "modules": rows })).into_response())
 }
 
 pub(super) async fn export(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
-    site.reject(&headers).map_or(Ok(()), Err)?;
-    let status = class::status(checked(&site, &Audience::Owner, class_of(&site)).await?);
+    let status = status_for_teacher(&site, &headers).await?;
     let headers = [
         (CONTENT_TYPE, "text/csv; charset=utf-8"),
         (CONTENT_DISPOSITION, "attachment; filename=\"class.csv\""),

@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a response in bytes. A saved run can have tens of megabytes.
 const MAX_RESPONSE: u64 = 1 << 30;
 
-type Sent = Result<Response<ureq::Body>, ureq::Error>;
+type HttpResult = Result<Response<ureq::Body>, ureq::Error>;
 
 /// A connection to a running lab.
 pub struct Client {
@@ -26,14 +26,43 @@ pub struct Client {
 
 /// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
 fn agent() -> ureq::Agent {
-    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
-    config.max_redirects(0).timeout_connect(Some(TIMEOUT)).build().into()
+    ureq::Agent::config_builder()
+        .proxy(None)
+        .http_status_as_error(false)
+        .max_redirects(0)
+        .timeout_connect(Some(TIMEOUT))
+        .build()
+        .into()
 }
 
-fn get(endpoint: &Endpoint, name: &str, timeout: Option<Duration>) -> Sent {
-    let request = agent().get(format!("{}api/{name}", endpoint.url));
-    let request = request.header("Authorization", endpoint.bearer());
-    request.config().timeout_global(timeout).build().call()
+fn get(endpoint: &Endpoint, name: &str, timeout: Option<Duration>) -> HttpResult {
+    agent()
+        .get(format!("{}api/{name}", endpoint.url))
+        .header("Authorization", endpoint.bearer())
+        .config()
+        .timeout_global(timeout)
+        .build()
+        .call()
+}
+
+/// Returns true if the lab at `endpoint` accepts its token, and false if no such lab is there. Fails
+/// if something listens there, but does not respond.
+fn accepts_token(endpoint: &Endpoint) -> Result<bool, LabError> {
+    let cause = match get(endpoint, "access", Some(TIMEOUT)) {
+        Ok(response) if response.status() == StatusCode::NO_CONTENT => return Ok(true),
+        Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
+            "it has too many connections; try again".to_owned()
+        }
+        Err(ureq::Error::Timeout(_)) => "the request timed out".to_owned(),
+        Err(ureq::Error::Io(error)) if error.kind() != io::ErrorKind::ConnectionRefused => {
+            error.to_string()
+        }
+        Ok(_) | Err(_) => return Ok(false),
+    };
+    Err(LabError::Remote(format!(
+        "the network at {} (process {}) is running, but does not respond: {cause}",
+        endpoint.url, endpoint.pid
+    )))
 }
 
 impl Client {
@@ -47,27 +76,14 @@ impl Client {
             read => read.map_err(LabError::file("read", &path))?,
         };
         let endpoint: Endpoint = serde_json::from_slice(&bytes).map_err(|_| not_running())?;
+
         // A killed lab leaves its file, and a copied data directory has one. Neither is locked.
         if !lab.is_locked().unwrap_or(false) {
             return Err(not_running());
         }
-        let silent = |why: &str| {
-            LabError::Remote(format!(
-                "the network at {} (process {}) is running, but does not respond: {why}",
-                endpoint.url, endpoint.pid
-            ))
-        };
         // The process that holds the lock may not have replaced the file yet.
-        match get(&endpoint, "access", Some(TIMEOUT)) {
-            Ok(response) if response.status() == StatusCode::NO_CONTENT => {}
-            Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
-                return Err(silent("it has too many connections; try again"));
-            }
-            Err(ureq::Error::Timeout(_)) => return Err(silent("the request timed out")),
-            Err(ureq::Error::Io(error)) if error.kind() != io::ErrorKind::ConnectionRefused => {
-                return Err(silent(&error.to_string()));
-            }
-            Ok(_) | Err(_) => return Err(not_running()),
+        if !accepts_token(&endpoint)? {
+            return Err(not_running());
         }
         match chain {
             Some(chain) if chain != endpoint.chain => {
@@ -84,25 +100,25 @@ impl Client {
     /// Applies an action. The lab bounds the time that it takes.
     pub fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
         let body = serde_json::to_string(action).map_err(LabError::invalid)?;
-        let request = agent().post(format!("{}api/action", self.endpoint.url));
-        self.read(
-            request
-                .header("Authorization", self.endpoint.bearer())
-                .content_type("application/json")
-                .send(body),
-        )
+        let response = agent()
+            .post(format!("{}api/action", self.endpoint.url))
+            .header("Authorization", self.endpoint.bearer())
+            .content_type("application/json")
+            .send(body);
+        self.read(response)
     }
 
     /// Returns the saved run.
     pub fn replay(&self) -> Result<String, LabError> {
-        self.read_text(get(&self.endpoint, "replay", None))
+        let timeout = None;
+        self.read_text(get(&self.endpoint, "replay", timeout))
     }
 
-    fn failed(&self, error: io::Error) -> LabError {
-        LabError::io(format!("reach the network at {}", self.endpoint.url))(error)
+    fn transport_error(&self, error: ureq::Error) -> LabError {
+        LabError::io(format!("reach the network at {}", self.endpoint.url))(error.into_io())
     }
 
-    fn read<T: DeserializeOwned>(&self, response: Sent) -> Result<T, LabError> {
+    fn read<T: DeserializeOwned>(&self, response: HttpResult) -> Result<T, LabError> {
         serde_json::from_str(&self.read_text(response)?).map_err(|error| {
             LabError::Remote(format!(
                 "invalid response from the network at {}: {error}; if it runs another release of \
@@ -112,15 +128,17 @@ impl Client {
         })
     }
 
-    fn read_text(&self, response: Sent) -> Result<String, LabError> {
-        let mut response = response.map_err(|error| self.failed(error.into_io()))?;
+    fn read_text(&self, response: HttpResult) -> Result<String, LabError> {
+        let mut response = response.map_err(|error| self.transport_error(error))?;
         let body = response.body_mut().with_config().limit(MAX_RESPONSE);
-        let text = (body.read_to_string()).map_err(|error| self.failed(error.into_io()))?;
+        let text = body.read_to_string().map_err(|error| self.transport_error(error))?;
         if response.status().is_success() {
             return Ok(text);
         }
-        let body = serde_json::from_str::<ErrorBody>(&text);
-        let message = body.map_or_else(|_| text.trim().to_owned(), |body| body.error);
+        let message = match serde_json::from_str::<ErrorBody>(&text) {
+            Ok(body) => body.error,
+            Err(_) => text.trim().to_owned(),
+        };
         Err(match response.status() {
             StatusCode::BAD_REQUEST => LabError::Invalid(message),
             _ => LabError::Remote(message),

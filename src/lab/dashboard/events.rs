@@ -75,6 +75,7 @@ struct Viewer {
     reader: Reader,
     audience: Audience,
     has_ids: bool,
+    /// Whether the stream has caught up with the log at least once.
     is_live: bool,
     _permit: OwnedSemaphorePermit,
 }
@@ -91,13 +92,17 @@ impl Viewer {
         if self.is_live {
             batch.push(Arc::new(Record { t: self.log.now(), event: Event::Clock }));
         }
-        let (audience, has_explorers) = (&self.audience, !self.log.is_simulated());
-        let shown = Vec::from_iter(batch.iter().map(|own| audience.record(own, has_explorers)));
-        let message = Message::default().data(serde_json::to_string(&shown)?);
-        Ok(match self.reader.position().filter(|_| self.has_ids) {
-            Some(position) => message.id(format!("{}{position}", id_prefix(&self.log))),
-            None => message,
-        })
+
+        let has_explorers = !self.log.is_simulated();
+        let shown: Vec<_> =
+            batch.iter().map(|record| self.audience.record(record, has_explorers)).collect();
+        let mut message = Message::default().data(serde_json::to_string(&shown)?);
+        if self.has_ids
+            && let Some(position) = self.reader.position()
+        {
+            message = message.id(format!("{}{position}", id_prefix(&self.log)));
+        }
+        Ok(message)
     }
 }
 

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
+use axum::body::to_bytes;
 use axum::extract::State;
 use axum::http::header::{
     CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LOCATION, REFRESH, RETRY_AFTER,
@@ -19,7 +19,7 @@ use futures::StreamExt;
 use quarry_sim::error::LabError;
 use tokio::time::timeout;
 
-use super::response::error;
+use super::response::{body_with_permit, error};
 use super::site::Site;
 
 /// Time that a node has for a response. It exceeds the explorer's own timeouts.
@@ -37,13 +37,13 @@ pub(super) async fn explorer(
 ) -> Response {
     let rest = uri.path().strip_prefix("/explorer/").unwrap_or_default();
     let (number, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let found = number.parse().map(|number| (number, site.network.explorer(number)));
-    let (number, address) = match found {
-        Err(_) | Ok((_, Err(LabError::Invalid(_)))) => {
-            return error(StatusCode::NOT_FOUND, "no such node");
-        }
-        Ok(found) => found,
+    let Ok(number) = number.parse::<usize>() else {
+        return error(StatusCode::NOT_FOUND, "no such node");
     };
+    let address = site.network.explorer(number);
+    if matches!(address, Err(LabError::Invalid(_))) {
+        return error(StatusCode::NOT_FOUND, "no such node");
+    }
     if path.is_empty() {
         return Redirect::to(&format!("{number}/")).into_response();
     }
@@ -51,6 +51,7 @@ pub(super) async fn explorer(
     if path == "/ready" {
         return error(StatusCode::NOT_FOUND, "no such page");
     }
+
     let Ok(address) = address else {
         return unavailable(&format!("Node {number} is not running"));
     };
@@ -78,11 +79,12 @@ fn unavailable(reason: &str) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, headers, text).into_response()
 }
 
-fn select(headers: &HeaderMap, names: &[HeaderName]) -> HeaderMap {
+fn select_headers(headers: &HeaderMap, names: &[HeaderName]) -> HeaderMap {
     let pair = |name: &HeaderName| Some((name.clone(), headers.get(name)?.clone()));
     names.iter().filter_map(pair).collect()
 }
 
+/// Requests `path` from the explorer at `address`, and adapts the response to the dashboard's URLs.
 async fn relay(
     site: &Site,
     address: SocketAddr,
@@ -90,31 +92,35 @@ async fn relay(
     query: Option<&str>,
     headers: &HeaderMap,
 ) -> io::Result<Response> {
-    let mut headers = select(headers, &REQUEST_HEADERS);
+    let mut headers = select_headers(headers, &REQUEST_HEADERS);
     // The node must not take the viewer for a client on its own machine.
     headers.insert("forwarded", HeaderValue::from_static("for=unknown"));
-    let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    let target = match query {
+        Some(query) => format!("{path}?{query}"),
+        None => path.to_owned(),
+    };
     let (head, body) = quarry_http::get(address, &target, headers).await?.into_parts();
-    let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let mut headers = select(&head.headers, &RESPONSE_HEADERS);
+
+    let header_text =
+        |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let mut headers = select_headers(&head.headers, &RESPONSE_HEADERS);
     let root = root_of(path);
-    if let Some(location) = text(LOCATION).and_then(|location| location.strip_prefix('/')) {
+    if let Some(location) = header_text(LOCATION).and_then(|location| location.strip_prefix('/')) {
         let location = format!("{root}{location}").try_into();
         headers.insert(LOCATION, location.map_err(io::Error::other)?);
     }
-    let kind = text(CONTENT_TYPE).unwrap_or_default();
-    let body = if kind.starts_with("text/event-stream") {
+
+    let content_type = header_text(CONTENT_TYPE).unwrap_or_default();
+    let body = if content_type.starts_with("text/event-stream") {
         let Ok(permit) = Arc::clone(&site.viewers.streams).try_acquire_owned() else {
             return Ok(unavailable("The lab has too many viewers"));
         };
         let stopped = site.network.stop_token().clone().cancelled_owned();
         let chunks = body.into_data_stream().take_until(stopped);
-        Body::from_stream(chunks.inspect(move |_| {
-            let _held = &permit;
-        }))
+        body_with_permit(chunks, permit)
     } else {
         let bytes = to_bytes(body, MAX_BYTES).await.map_err(io::Error::other)?;
-        if kind.starts_with("text/html") {
+        if content_type.starts_with("text/html") {
             relink(&String::from_utf8_lossy(&bytes), &root).into()
         } else {
             bytes.into()
@@ -134,10 +140,11 @@ pub(super) fn root_of(path: &str) -> String {
 
 /// Makes the links of a page start at `root`. Text cannot match, because its quotes are escaped.
 fn relink(page: &str, root: &str) -> String {
-    let attributes = ["href", "src", "action"].into_iter();
-    attributes.fold(page.to_owned(), |page, name| {
-        page.replace(&format!(" {name}=\"/"), &format!(" {name}=\"{root}"))
-    })
+    let mut page = page.to_owned();
+    for attribute in ["href", "src", "action"] {
+        page = page.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
+    }
+    page
 }
 
 #[cfg(test)]

@@ -17,8 +17,7 @@ use super::response::{Handled, busy, run_blocking};
 use super::site::Site;
 
 pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
-    let waiting = &site.capacity(&headers).waiting;
-    let _waiting = waiting.try_acquire().map_err(|_| busy())?;
+    let _waiting = site.capacity(&headers).waiting.try_acquire().map_err(|_| busy())?;
     let network = Arc::clone(&site.network);
     let work = move || {
         let mut status = network.status("");
@@ -32,14 +31,18 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -
 
 fn render(status: &Status, log: &Log) -> MetricsPage {
     let running = status.nodes.iter().filter(|node| node.up);
-    let mut tips: BTreeSet<_> = running.clone().map(|it| (it.height, it.tip)).collect();
-    let (nodes, up, tip_count) = match status.census() {
-        Some(census) => {
-            tips.extend(census.tips.iter().map(|tip| (tip.height, tip.hash)));
-            (census.nodes, census.running, census.tip_count)
-        }
-        None => (status.nodes.len(), running.count(), tips.len()),
-    };
+    let mut tips: BTreeSet<_> = running.clone().map(|node| (node.height, node.tip)).collect();
+    let mut node_count = status.nodes.len();
+    let mut running_count = running.count();
+    let mut tip_count = tips.len();
+    // A large simulation lists only a sample of its nodes, and its census counts all of them.
+    if let Some(census) = status.census() {
+        tips.extend(census.tips.iter().map(|tip| (tip.height, tip.hash)));
+        node_count = census.nodes;
+        running_count = census.running;
+        tip_count = census.tip_count;
+    }
+
     let mut page = MetricsPage::default();
     page.labelled(
         "gauge",
@@ -53,11 +56,11 @@ fn render(status: &Status, log: &Log) -> MetricsPage {
         "1 once all nodes have been started and linked, otherwise 0.",
         u8::from(status.ready),
     );
-    page.gauge("quarry_lab_nodes", "Nodes of the lab.", nodes);
+    page.gauge("quarry_lab_nodes", "Nodes of the lab.", node_count);
     page.gauge(
         "quarry_lab_nodes_down",
         "Nodes that are starting, stopped, failed or unresponsive.",
-        nodes.saturating_sub(up),
+        node_count.saturating_sub(running_count),
     );
     page.gauge("quarry_lab_tips", "Different tips among the running nodes.", tip_count);
     page.gauge(
@@ -66,20 +69,21 @@ fn render(status: &Status, log: &Log) -> MetricsPage {
          chains.",
         fork_depth(tips, log),
     );
+
     let labels = |node: &NodeStatus| [node.node.to_string(), node.name.clone()];
     page.labelled(
         "gauge",
         "quarry_lab_node_up",
         "1 if the node with this `number` and `name` is running, otherwise 0.",
         ["number", "name"],
-        status.nodes.iter().map(|it| (labels(it), u8::from(it.up))),
+        status.nodes.iter().map(|node| (labels(node), u8::from(node.up))),
     );
     page.labelled(
         "gauge",
         "quarry_lab_node_height",
         "Height of the last known tip of the node with this `number` and `name`.",
         ["number", "name"],
-        status.nodes.iter().map(|it| (labels(it), it.height)),
+        status.nodes.iter().map(|node| (labels(node), node.height)),
     );
     page
 }
@@ -97,10 +101,16 @@ fn fork_depth(mut tips: BTreeSet<(u32, BlockHash)>, log: &Log) -> u32 {
         _ => None,
     });
     let parents: HashMap<_, _> = blocks.collect();
+
+    // Replace the highest block by its parent, until one block is left.
     while tips.len() > 1
         && let Some((height, hash)) = tips.pop_last()
     {
-        tips.extend(height.checked_sub(1).zip(parents.get(&hash).copied()));
+        if height > 0
+            && let Some(parent) = parents.get(&hash)
+        {
+            tips.insert((height - 1, *parent));
+        }
     }
     tips.first().map_or(0, |(common, _)| highest - common)
 }

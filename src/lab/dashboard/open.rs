@@ -17,7 +17,8 @@ pub(super) async fn open(
     ConnectInfo(client): ConnectInfo<SocketAddr>,
     Path(given): Path<String>,
 ) -> Response {
-    let (ticket, listen) = (site.ticket.clone(), site.endpoint.listen);
+    let ticket = site.ticket.clone();
+    let listen = site.endpoint.listen;
     let is_allowed = move || listen.is_some_and(|server| is_own_connection(client, server));
     let redeemed = spawn_blocking(move || ticket.redeem(&given, Instant::now(), is_allowed));
     if redeemed.await.unwrap_or(false) {

@@ -9,11 +9,11 @@ use quarry_http::unknown_parameter;
 use super::response::error;
 
 /// Returns the parameters of a route, or `None` if it accepts any.
-fn known(path: &str) -> Option<&'static [&'static str]> {
+fn known_parameters(path: &str) -> Option<&'static [&'static str]> {
     match path {
         // Mail programs and chats add parameters to the links that people open.
         "/" | "/join" => None,
-        // The node checks those of its explorer.
+        // The node checks the parameters of its explorer.
         _ if path.starts_with("/explorer/") => None,
         "/api/events" => Some(&["from", "recent"]),
         "/api/class/me" => Some(&["after"]),
@@ -23,7 +23,7 @@ fn known(path: &str) -> Option<&'static [&'static str]> {
 
 pub(super) async fn check(request: Request, next: Next) -> Response {
     let uri = request.uri();
-    match known(uri.path()).and_then(|known| unknown_parameter(uri, known)) {
+    match known_parameters(uri.path()).and_then(|known| unknown_parameter(uri, known)) {
         Some(message) => error(StatusCode::BAD_REQUEST, message),
         None => next.run(request).await,
     }

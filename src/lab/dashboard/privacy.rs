@@ -27,21 +27,24 @@ pub(super) async fn check(
     };
     // The port distinguishes two classes on one machine.
     let port = site.endpoint.listen.map_or(0, |listen| listen.port());
-    let (name, headers) = (format!("quarry-class-{port}"), request.headers());
+    let name = format!("quarry-class-{port}");
+    let headers = request.headers();
     if cookie(headers, &name).is_some_and(|code| class.check_viewer(code).is_ok()) {
         return next.run(request).await;
     }
+
     if !site.has_token(headers)
         && let Err(rejection) = class.check_viewer(bearer_token(headers))
     {
-        let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
-        let is_tab = accept.is_some_and(|it| it.starts_with("text/html"));
+        let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+        let is_navigation = accept.is_some_and(|accept| accept.starts_with("text/html"));
         // A proxy may serve the lab below a path.
         let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
         let rejected = reject(&site, &audience, rejection).await;
         // A browser forgets the cookie when it closes. The dashboard asks for the code.
-        return if is_tab { Redirect::to(&root).into_response() } else { rejected };
+        return if is_navigation { Redirect::to(&root).into_response() } else { rejected };
     }
+
     let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
     ([(SET_COOKIE, cookie)], next.run(request).await).into_response()
 }
@@ -49,9 +52,10 @@ pub(super) async fn check(
 /// Returns only the first cookie of this name, so that one request cannot try many codes.
 fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     // The cookies of other applications on the host need not be text.
-    let lines = headers.get_all(COOKIE).into_iter();
-    let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    pairs
+    headers
+        .get_all(COOKIE)
+        .into_iter()
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
         .filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
         .find_map(|(key, value)| (key == name).then_some(value))
 }

@@ -1,6 +1,7 @@
 //! The saved run of a lab, which reveals nothing about its machine.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use quarry_pages::saved_run;
 use quarry_sim::model::event::{Event, Record};
@@ -14,10 +15,15 @@ fn records(log: &Log, directory: Option<&Path>) -> String {
         url: String::new(),
         directory: directory.map(|path| path.display().to_string()).unwrap_or_default(),
     };
-    let (records, t, event) = (log.records(), log.now(), Event::Clock);
-    let end = Record { t, event };
-    let all = records.iter().map(|record| &**record).chain([&end]);
-    let shown = Vec::from_iter(all.map(|record| guest.record(record, false)));
+    let records = log.records();
+    let end = Record { t: log.now(), event: Event::Clock };
+    let has_explorers = false;
+    let shown: Vec<_> = records
+        .iter()
+        .map(Arc::as_ref)
+        .chain([&end])
+        .map(|record| guest.record(record, has_explorers))
+        .collect();
     serde_json::to_string(&shown).expect("a record has only text keys")
 }
 

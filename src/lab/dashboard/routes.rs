@@ -1,9 +1,9 @@
 //! The dashboard's routes, and the checks that every request passes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use axum::body::{Body, HttpBody};
+use axum::body::HttpBody;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Path, Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN,
@@ -14,20 +14,20 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
-use futures::StreamExt;
 use quarry_pages::assets;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::details::Query;
 
+use super::addresses::AddressLimits;
 use super::audience::Audience;
-use super::response::{Handled, busy, error, read_json, run_blocking};
+use super::response::{Handled, body_with_permit, busy, error, read_json, run_blocking};
 use super::site::Site;
 use super::{class, events, explorers, metrics, open, parameters, privacy, replay};
 use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
 const MAX_BODY: usize = 64 << 10;
-/// The same for a simulation, whose actions can list a number for each of 100,000 nodes.
+/// Maximum size of an action in a simulation, where it can list a number for each of 100,000 nodes.
 const MAX_SIMULATION_BODY: usize = 4 << 20;
 
 /// Headers added to every response that lacks them. An explorer's page has a policy of its own.
@@ -85,7 +85,8 @@ fn public_routes() -> Router<Arc<Site>> {
         .route("/open/{ticket}", get(open::open))
 }
 
-/// Leads to the students' page from its address as a phone's keyboard types it.
+/// Responds to an unknown path. A variant of `/join` that a phone's keyboard produces, such as
+/// `/Join.`, redirects to the students' page.
 async fn other_page(uri: Uri) -> Response {
     let path = uri.path().replace("%20", "");
     if !path.trim_matches(['/', '.']).eq_ignore_ascii_case("join") {
@@ -95,6 +96,8 @@ async fn other_page(uri: Uri) -> Response {
     Redirect::to(&format!("{}join{query}", explorers::root_of(&path))).into_response()
 }
 
+/// Determines the audience of a request, checks its `Host` and `Origin`, and adds [`HEADERS`] to the
+/// response.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
     let mut audience = if site.has_token(request.headers()) {
         Audience::Owner
@@ -113,6 +116,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
         }
     }
     request.extensions_mut().insert(audience.clone());
+
     let mut response = match site.hosts.check(request.headers()) {
         Ok(()) => limit_address(&site, &audience, request, next).await,
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
@@ -130,28 +134,36 @@ async fn limit_address(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let client = request.extensions().get::<ConnectInfo<SocketAddr>>();
-    let limiting = site.class.as_ref().filter(|class| !class.shares_addresses());
-    let limited = (limiting.and(site.addresses.as_ref()).zip(client))
-        .map(|(limits, client)| (limits, client.ip().to_canonical()))
-        .filter(|(limits, address)| {
-            limits.applies_to(*address) && !site.has_token(request.headers())
-        });
-    (request.extensions_mut()).insert(class::Device(limited.map(|(_, address)| address)));
+    let limited = limited_address(site, &request);
+    request.extensions_mut().insert(class::Device(limited.map(|(_, address)| address)));
     let Some((limits, address)) = limited else {
         return next.run(request).await;
     };
     let Some(permit) = limits.admit(address) else {
-        limiting.inspect(|class| class.report_limited(address));
+        if let Some(class) = &site.class {
+            class.report_limited(address);
+        }
         let message = "This device has sent too many requests. Try again in a moment.";
         return class::reject(site, audience, Reason::TooFast.because(message)).await;
     };
+
+    // A streamed response, whose size is unknown, counts as in flight until it ends.
     next.run(request).await.map(|body| match body.size_hint().exact() {
         Some(_) => body,
-        None => Body::from_stream(body.into_data_stream().inspect(move |_| {
-            let _held = &permit;
-        })),
+        None => body_with_permit(body.into_data_stream(), permit),
     })
+}
+
+/// Returns the client's IP address with its limits, if any apply to this request.
+fn limited_address<'a>(site: &'a Site, request: &Request) -> Option<(&'a AddressLimits, IpAddr)> {
+    if site.class.as_ref()?.shares_addresses() {
+        return None;
+    }
+    let limits = site.addresses.as_ref()?;
+    let client = request.extensions().get::<ConnectInfo<SocketAddr>>()?;
+    let address = client.ip().to_canonical();
+    let is_limited = limits.applies_to(address) && !site.has_token(request.headers());
+    is_limited.then_some((limits, address))
 }
 
 fn asset(headers: &HeaderMap, name: &str) -> Response {
@@ -170,7 +182,7 @@ async fn status(
 }
 
 async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
-    site.reject(&headers).unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
+    site.reject_without_token(&headers).unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
 }
 
 async fn action(
@@ -179,14 +191,14 @@ async fn action(
     request: Request,
 ) -> Response {
     // The token comes first, so that nobody else can hold a connection with an unfinished body.
-    if let Some(rejection) = site.reject(request.headers()) {
+    if let Some(rejection) = site.reject_without_token(request.headers()) {
         if site.has_student_token(request.headers()) {
             return class::action(&site, &audience, request).await.into_response();
         }
         return rejection;
     }
     match read_json::<Action>(request).await {
-        // This one ends the slow actions, so it must not wait behind them.
+        // `down` ends the slow actions, so it must not wait behind them.
         Ok(down @ Action::Down {}) => {
             Json(site.network.apply(&down).unwrap_or_default()).into_response()
         }
@@ -218,14 +230,14 @@ async fn language(State(site): State<Arc<Site>>, Path(code): Path<String>) -> Re
 }
 
 async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
-    let (permits, _waiting) = match site.has_token(&headers) {
-        true => (&site.actions, None),
-        false => match site.viewers.waiting.try_acquire() {
-            Ok(waiting) => (&site.replays, Some(waiting)),
-            Err(_) => return Err(busy()),
-        },
+    let (permits, _waiting) = if site.has_token(&headers) {
+        (&site.actions, None)
+    } else {
+        let waiting = site.viewers.waiting.try_acquire().map_err(|_| busy())?;
+        (&site.replays, Some(waiting))
     };
-    let (log, directory) = (site.network.log().clone(), site.lab.path());
+    let log = site.network.log().clone();
+    let directory = site.lab.path();
     let headers = [
         (CONTENT_TYPE, "text/html; charset=utf-8"),
         (CONTENT_DISPOSITION, "attachment; filename=\"quarry-run.html\""),

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::{fs, io, process};
 
+use quarry_core::os::pod::listen_ip;
 use quarry_core::util::log;
 use quarry_http::Limits;
 use quarry_node::ListenAt;
@@ -22,7 +23,7 @@ use crate::directory::{Endpoint, Lab, reachable};
 const DEFAULT_PORT: u16 = 7660;
 /// Maximum open connections.
 const MAX_CONNECTIONS: usize = 512;
-/// What each seat of a class adds to that: a page's requests in flight, and its join.
+/// Additional connections for each seat of a class: a page's requests in flight, and its join.
 const CONNECTIONS_PER_STUDENT: usize = 8;
 
 /// The running server. It stops with the lab.
@@ -35,15 +36,15 @@ pub(crate) struct Dashboard {
 impl Dashboard {
     /// Binds the dashboard's port. This comes first, so that a busy port changes nothing.
     pub(crate) async fn bind(at: ListenAt) -> Result<TcpListener, LabError> {
-        let ip = quarry_core::os::pod::listen_ip(at.ip.unwrap_or(Ipv4Addr::LOCALHOST.into()));
+        let ip = listen_ip(at.ip.unwrap_or(Ipv4Addr::LOCALHOST.into()));
         let address = SocketAddr::new(ip, at.port.unwrap_or(DEFAULT_PORT));
-        match TcpListener::bind(address).await {
+        let listener = match TcpListener::bind(address).await {
             Err(error) if at.port.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
                 TcpListener::bind((ip, 0)).await
             }
-            bound => bound,
-        }
-        .map_err(LabError::io(format!(
+            result => result,
+        };
+        listener.map_err(LabError::io(format!(
             "listen on {address} for the dashboard (--dashboard-listen)"
         )))
     }
@@ -66,9 +67,13 @@ impl Dashboard {
             url,
             listen: Some(address),
             is_token_given: access.token.is_some(),
-            token: access.token.clone().map_or_else(random_token, Ok)?,
+            token: match &access.token {
+                Some(token) => token.clone(),
+                None => random_token()?,
+            },
         };
         endpoint.publish(&lab.endpoint_file())?;
+
         let stop = network.stop_token().clone();
         let seats = class.as_ref().map_or(0, |class| class.settings.size);
         let limits = Limits { connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats };
@@ -76,13 +81,8 @@ impl Dashboard {
             class.set_endpoint(endpoint.clone());
         }
         let site = Site::new(lab.clone(), network, endpoint.clone(), access, class, languages);
-        let task = quarry_http::serve_browsers(
-            "dashboard",
-            listener,
-            router(Arc::new(site)),
-            limits,
-            stop,
-        );
+        let router = router(Arc::new(site));
+        let task = quarry_http::serve_browsers("dashboard", listener, router, limits, stop);
         Ok(Self { endpoint, lab: lab.clone(), task })
     }
 

@@ -30,12 +30,15 @@ const MAX_STREAMS: usize = 256;
 const MAX_WAITING: usize = 192;
 /// Maximum concurrent actions, and maximum concurrent queries that call the nodes.
 const MAX_RUNNING: u16 = 8;
+/// Maximum concurrent actions of students, and maximum concurrent requests of their miners.
+const MAX_RUNNING_FOR_STUDENTS: u16 = 4 * MAX_RUNNING;
 /// How long a request waits for its turn.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum students whose nodes start at the same time. With more, each takes longer.
 const MAX_STARTING: u16 = 8;
-/// How long a student waits for that. A class of 200 on a slow machine needs most of it.
+/// How long a student waits for a turn to start a node. A class of 200 on a slow machine needs most
+/// of this time.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum joins in flight, including those that wait.
 const MAX_JOINING: usize = 224;
@@ -68,7 +71,7 @@ pub struct Access {
     pub token: Option<String>,
     /// The host names that are accepted besides `localhost` and IP addresses.
     pub hosts: Vec<String>,
-    /// With this, a browser can fetch the token.
+    /// The ticket with which a browser can fetch the token.
     pub ticket: Ticket,
 }
 
@@ -79,17 +82,18 @@ pub(super) struct Site {
     pub(super) ticket: Ticket,
     pub(super) lab: Lab,
     pub(super) languages: Arc<Languages>,
-    /// Separate, so that viewers without the token cannot lock out or delay those who have it.
+    /// Viewers without the token have their own capacity, so that they cannot lock out or delay owners.
     pub(super) viewers: Capacity,
     owners: Capacity,
     pub(super) actions: PermitPool,
     /// A saved run takes up to a second and 100 MB, so guests get one at a time.
     pub(super) replays: PermitPool,
-    /// Separate, so that the metrics do not wait behind queries to a node that does not respond.
+    /// The metrics have their own pool, so that they do not wait behind queries to a frozen node.
     pub(super) scrapes: PermitPool,
     pub(super) class: Option<Arc<Class>>,
     /// Set if there is a class whose students have addresses of their own.
     pub(super) addresses: Option<AddressLimits>,
+    /// Limits the joins in flight, including those that wait for a permit of `joins`.
     pub(super) joining: Semaphore,
     pub(super) joins: PermitPool,
     pub(super) student_actions: PermitPool,
@@ -99,7 +103,7 @@ pub(super) struct Site {
 
 /// Returns the token of a request, or an empty one.
 pub(super) fn bearer_token(headers: &HeaderMap) -> &str {
-    let value = headers.get(AUTHORIZATION).and_then(|own| own.to_str().ok());
+    let value = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     // The scheme is case-insensitive (RFC 9110, section 11.1).
     match value.and_then(|value| value.split_once(' ')) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
@@ -116,7 +120,7 @@ impl Site {
         class: Option<Arc<Class>>,
         languages: Arc<Languages>,
     ) -> Self {
-        let per_address = class.as_ref().and_then(|own| own.settings.seats_per_address());
+        let per_address = class.as_ref().and_then(|class| class.settings.seats_per_address());
         Self {
             hosts: HostPolicy::new(access.hosts),
             ticket: access.ticket,
@@ -133,8 +137,8 @@ impl Site {
             addresses: per_address.map(AddressLimits::new),
             joining: Semaphore::new(MAX_JOINING),
             joins: PermitPool::new(MAX_STARTING, JOIN_TIMEOUT),
-            student_actions: PermitPool::new(4 * MAX_RUNNING, QUEUE_TIMEOUT),
-            mining: PermitPool::new(4 * MAX_RUNNING, QUEUE_TIMEOUT),
+            student_actions: PermitPool::new(MAX_RUNNING_FOR_STUDENTS, QUEUE_TIMEOUT),
+            mining: PermitPool::new(MAX_RUNNING_FOR_STUDENTS, QUEUE_TIMEOUT),
             penalties: Semaphore::new(MAX_PENALTIES),
         }
     }
@@ -149,7 +153,7 @@ impl Site {
     }
 
     /// Returns the response for a request without the right token.
-    pub(super) fn reject(&self, headers: &HeaderMap) -> Option<Response> {
+    pub(super) fn reject_without_token(&self, headers: &HeaderMap) -> Option<Response> {
         let message = "controls need the token: open the URL that `quarry network status` prints";
         (!self.has_token(headers)).then(|| error(StatusCode::FORBIDDEN, message))
     }

@@ -19,7 +19,7 @@ use crate::directory::Endpoint;
 /// How long a browser has to start. If it never does, the ticket ends after this time.
 const LIFETIME: Duration = Duration::from_secs(300);
 
-/// The ticket of a lab, if it has issued one. Clones share it.
+/// The ticket of a lab with its expiry, if the lab has issued one. Clones share it.
 #[derive(Clone, Default)]
 pub struct Ticket(Arc<Mutex<Option<(String, Instant)>>>);
 
@@ -32,15 +32,16 @@ impl Ticket {
         Ok(url)
     }
 
-    /// Uses the ticket up if it is `given`, and `is_allowed` agrees.
+    /// Consumes the ticket and returns true, if it equals `given`, has not expired, and `is_allowed`
+    /// agrees.
     pub(super) fn redeem(
         &self,
         given: &str,
         now: Instant,
         is_allowed: impl FnOnce() -> bool,
     ) -> bool {
-        let is_valid = |(ticket, end): &mut (String, Instant)| {
-            bool::from(ticket.as_bytes().ct_eq(given.as_bytes())) && now < *end && is_allowed()
+        let is_valid = |(ticket, expiry): &mut (String, Instant)| {
+            bool::from(ticket.as_bytes().ct_eq(given.as_bytes())) && now < *expiry && is_allowed()
         };
         lock(&self.0).take_if(is_valid).is_some()
     }

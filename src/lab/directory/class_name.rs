@@ -8,7 +8,7 @@ use unicode_normalization::UnicodeNormalization;
 
 const MAX_LENGTH: usize = 32;
 
-/// It is in lower case, because some file systems ignore case.
+/// The name of a class. It is in lower case, because some file systems ignore case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClassName(String);
 
@@ -26,9 +26,12 @@ impl FromStr for ClassName {
         let is_valid = name.starts_with(char::is_alphanumeric)
             && name.chars().count() <= MAX_LENGTH
             && name.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
-        is_valid.then_some(Self(name)).ok_or_else(|| {
-            format!("expected up to {MAX_LENGTH} letters, digits, '-' and '_', such as monday-9b")
-        })
+        if !is_valid {
+            return Err(format!(
+                "expected up to {MAX_LENGTH} letters, digits, '-' and '_', such as monday-9b"
+            ));
+        }
+        Ok(Self(name))
     }
 }
 

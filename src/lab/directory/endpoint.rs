@@ -36,7 +36,7 @@ pub(crate) fn reachable(mut address: SocketAddr) -> SocketAddr {
 }
 
 /// Returns the address at which other machines reach a wildcard listener, preferably with IPv4.
-fn own_address(listen: IpAddr) -> Option<IpAddr> {
+fn external_address(listen: IpAddr) -> Option<IpAddr> {
     let best = own_addresses().into_iter().min_by_key(IpAddr::is_ipv6);
     best.filter(|ip| ip.is_ipv4() || listen.is_ipv6())
 }
@@ -44,9 +44,10 @@ fn own_address(listen: IpAddr) -> Option<IpAddr> {
 impl Endpoint {
     /// Writes `lab.json`, which only the user can read because it holds the token.
     pub(crate) fn publish(&self, path: &Path) -> Result<(), LabError> {
-        let written = serde_json::to_vec_pretty(self).map_err(io::Error::other);
-        let written = written.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
-        written.map_err(LabError::file("write", path))
+        serde_json::to_vec_pretty(self)
+            .map_err(io::Error::other)
+            .and_then(|bytes| write_atomic(path, &bytes, Readers::Owner))
+            .map_err(LabError::file("write", path))
     }
 
     /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.
@@ -63,11 +64,11 @@ impl Endpoint {
     /// If this machine has no such address, the URL has a placeholder for the address.
     pub fn share_url(&self) -> Option<String> {
         let listen = self.listen.filter(|listen| !listen.ip().is_loopback())?;
-        let (ip, port) = (listen.ip(), listen.port());
-        if !ip.is_unspecified() {
+        if !listen.ip().is_unspecified() {
             return Some(self.url.clone());
         }
-        Some(match own_address(ip) {
+        let port = listen.port();
+        Some(match external_address(listen.ip()) {
             Some(ip) => format!("http://{}/", SocketAddr::new(ip, port)),
             None => format!("http://YOUR-IP:{port}/"),
         })

@@ -61,9 +61,11 @@ impl Lab {
     /// Returns the classes that have a roster, in the order of their names.
     pub fn stored_classes(&self) -> BTreeSet<ClassName> {
         let entries = self.path().join(CLASSES).read_dir().into_iter().flatten().flatten();
-        let named = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        let all = named.chain([ClassName::default()]);
-        all.filter(|name| self.with_class(name.clone()).roster_file().exists()).collect()
+        entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .chain([ClassName::default()])
+            .filter(|name| self.with_class(name.clone()).roster_file().exists())
+            .collect()
     }
 
     /// Returns the lab's directory.
@@ -73,9 +75,10 @@ impl Lab {
 
     /// Returns the directory that contains the lab's own nodes and its class.
     pub(crate) fn home(&self) -> PathBuf {
-        match self.class == ClassName::default() {
-            true => self.path(),
-            false => self.path().join(CLASSES).join(self.class.to_string()),
+        if self.class == ClassName::default() {
+            self.path()
+        } else {
+            self.path().join(CLASSES).join(self.class.to_string())
         }
     }
 
@@ -120,26 +123,38 @@ impl Lab {
     /// Creates the lab's directory and opens its lock file, unless the files that the lab would
     /// replace there are another program's.
     pub(crate) fn claim(&self) -> Result<File, LabError> {
-        let (dir, lock, endpoint, log) =
-            (self.path(), self.lock_file(), self.endpoint_file(), self.log_file());
+        self.check_files_are_ours()?;
+        let dir = self.path();
+        create_private_dir_all(&dir).map_err(LabError::file("create directory", &dir))?;
+        let lock = self.lock_file();
+        File::options()
+            .create(true)
+            .append(true)
+            .open(&lock)
+            .map_err(LabError::file("write", &lock))
+    }
+
+    /// Fails if the lock file, the endpoint or the log exists, and nothing shows that Quarry wrote it.
+    fn check_files_are_ours(&self) -> Result<(), LabError> {
+        let lock = self.lock_file();
+        let endpoint = self.endpoint_file();
+        let log = self.log_file();
+
         // Every lab leaves an empty lock file.
-        let has_own_lock =
-            (lock.symlink_metadata()).is_ok_and(|found| found.is_file() && found.len() == 0);
-        let has_own_endpoint = read_small_file(&endpoint)
+        let is_our_lock =
+            lock.symlink_metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0);
+        let is_valid_endpoint = read_small_file(&endpoint)
             .is_ok_and(|text| serde_json::from_str::<Endpoint>(&text).is_ok());
-        let has_own_log = has_own_lock || has_own_endpoint || fatal_error(&log).is_some();
-        for (path, is_own) in [
-            (&lock, has_own_lock),
-            (&endpoint, has_own_endpoint || has_own_lock),
-            (&log, has_own_log),
-        ] {
-            if path.symlink_metadata().is_ok() && !is_own {
-                return Err(LabError::Foreign(path.clone()));
+        let is_our_endpoint = is_our_lock || is_valid_endpoint;
+        let is_our_log = is_our_endpoint || fatal_error(&log).is_some();
+
+        for (path, is_ours) in [(lock, is_our_lock), (endpoint, is_our_endpoint), (log, is_our_log)]
+        {
+            if path.symlink_metadata().is_ok() && !is_ours {
+                return Err(LabError::Foreign(path));
             }
         }
-        create_private_dir_all(&dir).map_err(LabError::file("create directory", &dir))?;
-        let file = File::options().create(true).append(true).open(&lock);
-        file.map_err(LabError::file("write", &lock))
+        Ok(())
     }
 
     /// Locks the lab against a second process. The OS releases the lock when this process exits.
