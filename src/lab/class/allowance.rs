@@ -8,11 +8,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::rejection::{Reason, Rejection};
 
-/// A page makes about two requests per second, and more when blocks or payments arrive.
-const REQUESTS: (u64, Duration) = (40, Duration::from_secs(4));
-/// Each payment costs every node a signature check.
-const ACTIONS: (u64, Duration) = (10, Duration::from_secs(10));
-/// A page has at most three requests in flight, and a reload leaves one behind.
+/// Maximum requests within [`REQUEST_PERIOD`]. A page makes about two per second, and more when blocks
+/// or payments arrive.
+const REQUESTS: u64 = 40;
+const REQUEST_PERIOD: Duration = Duration::from_secs(4);
+/// Maximum actions within [`ACTION_PERIOD`]. Each payment costs every node a signature check.
+const ACTIONS: u64 = 10;
+const ACTION_PERIOD: Duration = Duration::from_secs(10);
+/// Maximum requests in flight. A page has at most three, and a reload leaves one behind.
 const CONCURRENT: usize = 6;
 
 pub(super) struct Allowance {
@@ -24,8 +27,8 @@ pub(super) struct Allowance {
 impl Default for Allowance {
     fn default() -> Self {
         Self {
-            requests: TokenBucket::new(REQUESTS.0, REQUESTS.1),
-            actions: TokenBucket::new(ACTIONS.0, ACTIONS.1),
+            requests: TokenBucket::new(REQUESTS, REQUEST_PERIOD),
+            actions: TokenBucket::new(ACTIONS, ACTION_PERIOD),
             in_flight: Arc::new(Semaphore::new(CONCURRENT)),
         }
     }
@@ -34,14 +37,19 @@ impl Default for Allowance {
 impl Allowance {
     /// Returns a permit that the request holds until it has ended.
     pub(super) fn request(&mut self, now: Duration) -> Result<OwnedSemaphorePermit, Rejection> {
-        let permit = Arc::clone(&self.in_flight).try_acquire_owned().ok();
-        (permit.filter(|_| self.requests.try_acquire(now, 1)))
-            .ok_or_else(|| Reason::TooFast.because("That was too fast. Try again in a moment."))
+        if let Ok(permit) = Arc::clone(&self.in_flight).try_acquire_owned()
+            && self.requests.try_acquire(now, 1)
+        {
+            return Ok(permit);
+        }
+        Err(Reason::TooFast.because("That was too fast. Try again in a moment."))
     }
 
+    /// Counts an action, or fails if the student has sent too many.
     pub(super) fn action(&mut self, now: Duration) -> Result<(), Rejection> {
-        let message = "You can do that about once a second. Try again in a moment.";
-        (self.actions.try_acquire(now, 1).then_some(()))
-            .ok_or_else(|| Reason::TooFast.because(message))
+        if self.actions.try_acquire(now, 1) {
+            return Ok(());
+        }
+        Err(Reason::TooFast.because("You can do that about once a second. Try again in a moment."))
     }
 }

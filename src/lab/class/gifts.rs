@@ -8,18 +8,19 @@ use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 
 use super::state::{Class, State};
-use crate::nodes::{Delivery, Signed, StudentNodes};
+use crate::nodes::{Delivery, SignedTransaction, StudentNodes};
 
-/// The label of such a payment.
+/// The label of a gift's payment.
 const WELCOME: &str = "welcome";
 
-/// The gifts of a student for the task at `step` or, without one, in the class network.
-fn records<'a>(
+/// Returns the gifts that were signed for a student: for the task at `step` or, without a step, in the
+/// class network.
+fn signed_gifts<'a>(
     state: &'a mut State,
     nodes: &StudentNodes,
     id: usize,
     step: Option<usize>,
-) -> Result<&'a mut Vec<Signed>, LabError> {
+) -> Result<&'a mut Vec<SignedTransaction>, LabError> {
     let Some(step) = step else {
         return Ok(&mut state.roster.seat_mut(id).gifts);
     };
@@ -27,6 +28,7 @@ fn records<'a>(
     Ok(member.gifts.entry(step).or_default())
 }
 
+/// Gives these students their coins, unless they have them or their nodes are not prepared yet.
 pub(super) fn give_coins(
     class: &Class,
     nodes: &StudentNodes,
@@ -35,21 +37,26 @@ pub(super) fn give_coins(
     let _giving = lock(&class.giving);
     let mut state = class.state();
     let network = state.network_of(nodes)?;
-    let (Some(gift), step) = (network.gift(), network.lesson.as_ref().map(|lesson| lesson.step))
-    else {
+    let Some(gift) = network.gift() else {
         return Ok(());
     };
-    let members =
-        network.members.iter().filter(|(id, member)| ids.contains(id) && member.payout.is_some());
-    let mut students: Vec<_> = members.map(|(id, member)| (*id, member.node)).collect();
-    // `counts` looks for a gift that the roster mentions, but does not hold.
+    let step = network.lesson.as_ref().map(|lesson| lesson.step);
+    let mut students: Vec<_> = network
+        .members
+        .iter()
+        .filter(|(id, member)| ids.contains(id) && member.payout.is_some())
+        .map(|(id, member)| (*id, member.node))
+        .collect();
+    // If the roster mentions a gift without holding it, the module `counts` first looks for it.
     students.retain(|(id, _)| step.is_some() || !state.roster.seat(*id).has_unknown_gift());
     drop(state);
 
-    let (mut unpaid, mut lost, mut sent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut unpaid = Vec::new();
+    let mut lost = Vec::new();
+    let mut sent = Vec::new();
     let tip = nodes.common_tip();
     for (id, node) in students {
-        let earlier = records(&mut class.state(), nodes, id, step)?.clone();
+        let earlier = signed_gifts(&mut class.state(), nodes, id, step)?.clone();
         match nodes.deliver(node, gift, &earlier)? {
             Delivery::Sent(txid) => sent.push(txid),
             Delivery::Invalid if earlier.is_empty() => unpaid.push((id, node)),
@@ -57,27 +64,34 @@ pub(super) fn give_coins(
             Delivery::Unchanged => {}
         }
     }
-    // A gift can spend the change of one that was only now sent again, or that has not been looked at.
+
+    // A gift may only seem lost, because it spends the change of another gift that was only now sent
+    // again, or that this call has not checked.
     let is_complete = sent.is_empty() && ids.len() == class.state().roster.present().count();
     if is_complete && tip.is_some() && tip == nodes.common_tip() {
         unpaid.append(&mut lost);
     }
+
     if unpaid.len() > 1 {
         nodes.reserve(gift, unpaid.len())?;
     }
-    let paid = unpaid.into_iter().try_for_each(|(id, node)| {
-        let record = |signed: &Signed| {
+    let result = unpaid.into_iter().try_for_each(|(id, node)| {
+        let record = |signed: &SignedTransaction| {
             let mut state = class.state();
-            records(&mut state, nodes, id, step)?.push(signed.clone());
+            signed_gifts(&mut state, nodes, id, step)?.push(signed.clone());
             state.roster.seat_mut(id).funded |= step.is_none();
             drop(state);
             class.save()
         };
-        nodes.give(node, gift, WELCOME, &record).map(|txid| sent.extend(txid))
+        let txid = nodes.give(node, gift, WELCOME, &record)?;
+        sent.extend(txid);
+        Ok(())
     });
-    // A lesson may have small blocks, or no miner.
+
+    // A lesson may have small blocks, or no miner, so the payer confirms the gifts. That also applies
+    // to those that were sent before a failure.
     if step.is_some() && !sent.is_empty() {
         nodes.confirm(gift, &sent)?;
     }
-    paid
+    result
 }

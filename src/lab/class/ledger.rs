@@ -21,7 +21,7 @@ pub(super) struct BlockEntry {
     pub(super) hash: BlockHash,
     parent: BlockHash,
     pub(super) height: u32,
-    /// It is unknown for a block of an earlier run.
+    /// The number of the node that has mined the block. It is unknown for a block of an earlier run.
     miner: Option<usize>,
     transactions: usize,
     #[serde(skip)]
@@ -43,19 +43,32 @@ pub(super) struct Terms {
 struct TransactionEntry {
     terms: Option<Terms>,
     inputs: Vec<String>,
-    /// The blocks that contain it, on any branch, with their heights.
+    /// The blocks that contain the transaction, on any branch, with their heights.
     blocks: Vec<(BlockHash, u32)>,
-    /// The nodes that have had it in their mempool or in a block.
+    /// The nodes that have had the transaction in their mempool or in a block.
     seen_by: BTreeSet<usize>,
 }
 
 impl TransactionEntry {
-    /// The txid of `other`, if one of the two is a fee bump of the other.
-    fn version(&self, other: &Self) -> Option<Txid> {
-        let (own, its) = (self.terms.as_ref()?, other.terms.as_ref()?);
-        let is_alike = own.txid != its.txid && (own.to, &own.amount) == (its.to, &its.amount);
-        (is_alike && self.inputs.iter().any(|input| other.inputs.contains(input)))
-            .then_some(its.txid)
+    /// Returns the txid of `other`, if one of the two transactions is a fee bump of the other.
+    fn fee_bump_txid(&self, other: &Self) -> Option<Txid> {
+        let terms = self.terms.as_ref()?;
+        let other_terms = other.terms.as_ref()?;
+        let is_fee_bump = terms.txid != other_terms.txid
+            && terms.to == other_terms.to
+            && terms.amount == other_terms.amount
+            && self.inputs.iter().any(|input| other.inputs.contains(input));
+        is_fee_bump.then_some(other_terms.txid)
+    }
+
+    /// Returns the confirmations in `chain`, which starts at its tip, if that has the transaction.
+    fn confirmations(&self, chain: &[&BlockEntry]) -> Option<u32> {
+        let tip = chain.first()?;
+        self.blocks.iter().find_map(|(hash, height)| {
+            let depth = tip.height.checked_sub(*height)?;
+            let block = chain.get(depth as usize)?;
+            (block.hash == *hash).then_some(depth + 1)
+        })
     }
 }
 
@@ -67,7 +80,7 @@ pub(super) struct Balance {
 }
 
 impl Balance {
-    /// In satoshis.
+    /// Returns the confirmed and the pending satoshis together.
     pub(super) fn total(&self) -> u64 {
         let units = |amount: &String| amount.parse().map_or(0, Amount::units);
         units(&self.confirmed) + units(&self.pending)
@@ -81,8 +94,31 @@ struct NodeEntry {
     mempool: IndexSet<Txid>,
     /// The transactions that have left the mempool for a block whose `tip` record is still to come.
     confirming: HashSet<Txid>,
-    /// Those that it has made or received, the newest first.
+    /// The payments that the node has made or received, the newest first.
     payments: VecDeque<Txid>,
+}
+
+impl NodeEntry {
+    fn add_payment(&mut self, txid: Txid) {
+        if !self.payments.contains(&txid) {
+            self.payments.truncate(OWN_PAYMENTS - 1);
+            self.payments.push_front(txid);
+        }
+    }
+
+    /// Applies the `state` of a `mempool` record.
+    fn update_mempool(&mut self, txid: Txid, state: &str) {
+        self.mempool.shift_remove(&txid);
+        if state == "added" {
+            self.mempool.insert(txid);
+        } else if state == "confirmed" {
+            self.confirming.insert(txid);
+        }
+    }
+
+    fn is_pending(&self, txid: Txid) -> bool {
+        self.mempool.contains(&txid) || self.confirming.contains(&txid)
+    }
 }
 
 /// Where a node has one of its own payments.
@@ -91,9 +127,9 @@ struct NodeEntry {
 enum PaymentState {
     Pending,
     Confirmed,
-    /// The node has had it, and has lost it.
+    /// The node has had the payment, and has lost it.
     Reversed,
-    /// The sender has handed it to another node, and its own has not received it.
+    /// The sender has handed the payment to another node, and the sender's node has not received it.
     Elsewhere,
 }
 
@@ -103,7 +139,7 @@ pub(super) struct OwnPayment {
     terms: Terms,
     state: PaymentState,
     confirmations: u32,
-    /// The same payment with other fees.
+    /// The txids of this payment with other fees.
     versions: Vec<Txid>,
 }
 
@@ -166,13 +202,10 @@ impl Ledger {
             Event::Mempool { txid, node, state } => {
                 self.transaction(*txid).seen_by.insert(*node);
                 let entry = self.nodes.entry(*node).or_default();
-                entry.mempool.shift_remove(txid);
-                match state.as_str() {
-                    "added" => entry.mempool.insert(*txid),
-                    "confirmed" => entry.confirming.insert(*txid),
-                    _ => false,
-                };
-                return Vec::from_iter(entry.payments.contains(txid).then_some(*node));
+                entry.update_mempool(*txid, state);
+                if entry.payments.contains(txid) {
+                    return vec![*node];
+                }
             }
             Event::Transaction { txid, inputs, .. } => {
                 self.transaction(*txid).inputs.clone_from(inputs);
@@ -187,11 +220,7 @@ impl Ledger {
                     label: label.clone(),
                 });
                 for node in [*from, *to] {
-                    let own = &mut self.nodes.entry(node).or_default().payments;
-                    if !own.contains(txid) {
-                        own.truncate(OWN_PAYMENTS - 1);
-                        own.push_front(*txid);
-                    }
+                    self.nodes.entry(node).or_default().add_payment(*txid);
                 }
                 return vec![*from, *to];
             }
@@ -213,7 +242,7 @@ impl Ledger {
 
     /// The number of transactions in a node's mempool, and the payments among them, the oldest first.
     pub(super) fn mempool(&self, node: usize) -> (usize, Vec<&Terms>) {
-        let txids = self.nodes.get(&node).into_iter().flat_map(|own| &own.mempool);
+        let txids = self.nodes.get(&node).into_iter().flat_map(|entry| &entry.mempool);
         let terms = |txid: &Txid| self.transactions.peek(txid)?.terms.as_ref();
         (txids.clone().count(), txids.filter_map(terms).collect())
     }
@@ -226,23 +255,26 @@ impl Ledger {
 
     /// The payments that a node has made or seen arrive, the newest first.
     pub(super) fn payments(&self, node: usize) -> Vec<OwnPayment> {
-        let Some(own) = self.nodes.get(&node) else {
+        let Some(node_entry) = self.nodes.get(&node) else {
             return Vec::new();
         };
-        let entries = (own.payments.iter()).filter_map(|txid| self.transactions.peek(txid));
-        let heights = entries.clone().flat_map(|entry| &entry.blocks);
-        let lowest = heights.map(|(_, height)| *height).min().unwrap_or(u32::MAX);
-        let chain = Vec::from_iter(self.chain(node).take_while(|block| block.height >= lowest));
-        let confirmations = |(hash, height): &(BlockHash, u32)| {
-            let depth = chain.first()?.height.checked_sub(*height)?;
-            (chain.get(depth as usize)?.hash == *hash).then_some(depth + 1)
-        };
+        let entries = node_entry.payments.iter().filter_map(|txid| self.transactions.peek(txid));
+        // The chain is needed only down to the lowest block that has one of these payments.
+        let lowest_height = entries
+            .clone()
+            .flat_map(|entry| &entry.blocks)
+            .map(|(_, height)| *height)
+            .min()
+            .unwrap_or(u32::MAX);
+        let chain: Vec<_> =
+            self.chain(node).take_while(|block| block.height >= lowest_height).collect();
+
         let describe = |entry: &TransactionEntry| {
             let terms = entry.terms.clone()?;
-            let confirmations = entry.blocks.iter().find_map(confirmations);
+            let confirmations = entry.confirmations(&chain);
             let state = if confirmations.is_some() {
                 PaymentState::Confirmed
-            } else if own.mempool.contains(&terms.txid) || own.confirming.contains(&terms.txid) {
+            } else if node_entry.is_pending(terms.txid) {
                 PaymentState::Pending
             } else if entry.seen_by.contains(&node) {
                 PaymentState::Reversed
@@ -255,7 +287,7 @@ impl Ledger {
                 terms,
                 state,
                 confirmations: confirmations.unwrap_or(0),
-                versions: entries.clone().filter_map(|other| entry.version(other)).collect(),
+                versions: entries.clone().filter_map(|other| entry.fee_bump_txid(other)).collect(),
             })
         };
         entries.clone().filter_map(describe).collect()

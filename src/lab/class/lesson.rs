@@ -22,7 +22,7 @@ pub(crate) struct StepView {
     mempool: Vec<Terms>,
 }
 
-/// `docs/reference/lab.md` describes the keys.
+/// What one student sees of the lesson. `docs/reference/lab.md` describes the keys.
 #[derive(Serialize)]
 pub(crate) struct LessonPage {
     name: String,
@@ -46,8 +46,9 @@ pub(super) struct Lesson {
     past: BTreeMap<usize, StepView>,
     /// The earlier step to which the teacher has gone back.
     reviewed: Option<usize>,
-    /// The steps that have a task, and the present step.
+    /// The steps that have a task.
     pub(super) task_steps: Vec<usize>,
+    /// The present step.
     pub(super) step: usize,
     /// The task of the present step.
     pub(super) task: Option<TaskTerms>,
@@ -55,7 +56,7 @@ pub(super) struct Lesson {
     met: HashMap<Option<usize>, usize>,
     /// Whether a task has given the students nodes, which they keep until the lesson ends.
     pub(super) has_students: bool,
-    /// By the step and the student's ID.
+    /// Each student's choice, by the step and the student's ID.
     choices: HashMap<(usize, usize), usize>,
     /// Each student's latest payment, by the ID.
     pub(super) payments: HashMap<usize, Inspection>,
@@ -73,16 +74,20 @@ impl Lesson {
             Event::Caption { status: Some(_), .. } => self.caption = Some(Arc::clone(record)),
             Event::Caption { task, step, .. } => {
                 self.caption = Some(Arc::clone(record));
-                self.past.insert(*step, self.present(ledger));
+                self.past.insert(*step, self.present_view(ledger));
                 if self.step != *step {
-                    (self.step, self.task, self.reviewed) = (*step, task.as_deref().cloned(), None);
+                    self.step = *step;
+                    self.task = task.as_deref().cloned();
+                    self.reviewed = None;
                     self.has_students |= task.as_ref().is_some_and(|task| task.learner.is_some());
                     self.met.clear();
                 }
             }
-            Event::Inspection(new) => {
-                self.inspections.truncate(usize::from(new.kind.is_some()));
-                self.inspections.push((**record).clone());
+            Event::Inspection(inspection) => {
+                // An original replaces everything, and a forgery replaces only an earlier forgery.
+                let is_forgery = inspection.kind.is_some();
+                self.inspections.truncate(if is_forgery { 1 } else { 0 });
+                self.inspections.push(Record::clone(record));
             }
             Event::Task { node, met, .. } => {
                 self.met.insert(*node, *met);
@@ -93,7 +98,7 @@ impl Lesson {
         true
     }
 
-    fn present(&self, ledger: &Ledger) -> StepView {
+    fn present_view(&self, ledger: &Ledger) -> StepView {
         StepView {
             caption: self.caption.as_deref().cloned(),
             inspections: self.inspections.clone(),
@@ -106,11 +111,13 @@ impl Lesson {
         if step != 0 && !self.past.contains_key(&step) {
             return Err(LabError::invalid(format!("the lesson has not shown step {step}")));
         }
-        self.reviewed = Some(step).filter(|step| (1..self.step).contains(step));
+        let is_earlier = (1..self.step).contains(&step);
+        self.reviewed = is_earlier.then_some(step);
         Ok(())
     }
 
-    /// The question that takes answers. Next closes it, before the network shows the answer.
+    /// Returns the question that accepts answers. The Next button closes a question, before the
+    /// network shows its answer.
     fn open_question(&self) -> Option<&Question> {
         match &self.caption.as_ref()?.event {
             Event::Caption { question, waiting, step, steps, .. } if *waiting || step == steps => {
@@ -127,13 +134,17 @@ impl Lesson {
         step: usize,
         choice: usize,
     ) -> Result<(Answer, Event), Rejection> {
-        let question = self.open_question().filter(|_| step == self.step).ok_or_else(closed)?;
+        if step != self.step {
+            return Err(closed());
+        }
+        let question = self.open_question().ok_or_else(closed)?;
         let mut counts = vec![0; question.choices.len()];
         if !(1..=counts.len()).contains(&choice) {
             return Err(
                 LabError::invalid(format!("`choice` must be from 1 to {}", counts.len())).into()
             );
         }
+
         let answer = Answer {
             lesson: self.entry.name.clone(),
             step,
@@ -142,8 +153,10 @@ impl Lesson {
             correct: question.answer.map(|right| right == choice),
         };
         self.choices.insert((step, id), choice);
-        for (_, choice) in self.choices.iter().filter(|((asked, _), _)| *asked == step) {
-            counts[choice - 1] += 1;
+        for (&(answered_step, _), &choice) in &self.choices {
+            if answered_step == step {
+                counts[choice - 1] += 1;
+            }
         }
         Ok((answer, Event::Tally { step, counts }))
     }
@@ -157,7 +170,7 @@ impl Lesson {
             title: self.entry.title.clone(),
             view: match self.reviewed {
                 Some(step) => self.past[&step].clone(),
-                None => self.present(ledger),
+                None => self.present_view(ledger),
             },
             met: self.met.get(&node).or(self.met.get(&None)).copied().unwrap_or(0),
             choice: choice(step),
@@ -169,6 +182,7 @@ impl Lesson {
     }
 }
 
+/// Returns the rejection of an answer to a question that is not open.
 pub(super) fn closed() -> Rejection {
     Reason::Closed.because("That question is closed.")
 }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::util::TokenBucket;
 
 use super::rejection::{Reason, Rejection};
@@ -18,8 +19,8 @@ const JOBS: usize = 8;
 const BLOCKS: u64 = 6;
 /// The number of finds from which a miner's speed is estimated.
 const FINDS: usize = 8;
-/// A miner is fast if it has made those finds in a time in which its rate explains fewer than this.
-/// An honest one does so for one find in 23,000.
+/// A miner counts as fast if its hash rate gives fewer than this many expected finds in the time that
+/// its last [`FINDS`] finds took. An honest miner meets that for one find in 23,000.
 const EXPLAINED_FINDS: f64 = 0.9;
 
 struct Job {
@@ -33,7 +34,7 @@ pub(super) struct Miner {
     jobs: VecDeque<Job>,
     lease_ends: Duration,
     blocks: TokenBucket,
-    /// The time and the job's pace of the latest finds.
+    /// The time and the job's pace of the latest finds, the newest first.
     finds: VecDeque<(Duration, f64)>,
 }
 
@@ -58,7 +59,7 @@ impl Miner {
         self.lease_ends = Duration::ZERO;
     }
 
-    /// `rate` is in hashes per second.
+    /// Adds a job, and renews the lease. `rate` is in hashes per second.
     pub(super) fn assign(&mut self, now: Duration, id: u64, template: Template, rate: f64) {
         let pace = rate / template.target.work().to_f64();
         self.jobs.truncate(JOBS - 1);
@@ -73,9 +74,10 @@ impl Miner {
         id: u64,
         nonce: u32,
     ) -> Result<Template, Rejection> {
-        let index = self.jobs.iter().position(|job| job.id == id);
-        let old = "That work is too old, or its block has been found already.";
-        let index = index.ok_or_else(|| Reason::BadWork.because(old))?;
+        let Some(index) = self.jobs.iter().position(|job| job.id == id) else {
+            let message = "That work is too old, or its block has been found already.";
+            return Err(Reason::BadWork.because(message));
+        };
         let Job { template, pace, .. } = &mut self.jobs[index];
         template.block.header.nonce = nonce;
         if !template.target.is_met_by(&template.block.hash()) {
@@ -86,10 +88,11 @@ impl Miner {
                 Reason::TooFast.because("You have submitted too many blocks. Wait a moment.")
             );
         }
+
         self.finds.truncate(FINDS - 1);
         self.finds.push_front((now, *pace));
-        let job = self.jobs.remove(index);
-        Ok(job.expect("the job was found at this index").template)
+        let job = self.jobs.remove(index).expect("the job was found at this index");
+        Ok(job.template)
     }
 
     /// Whether the latest finds came far faster than the given hash rate explains.
@@ -99,8 +102,7 @@ impl Miner {
 }
 
 fn is_fast(finds: &VecDeque<(Duration, f64)>) -> bool {
-    let intervals = finds.iter().zip(finds.iter().skip(1));
-    let explained = intervals.map(|((end, pace), (begin, earlier_pace))| {
+    let explained = finds.iter().tuple_windows().map(|((end, pace), (begin, earlier_pace))| {
         end.saturating_sub(*begin).as_secs_f64() * pace.max(*earlier_pace)
     });
     finds.len() == FINDS && explained.sum::<f64>() < EXPLAINED_FINDS

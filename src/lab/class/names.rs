@@ -11,11 +11,16 @@ use unicode_security::skeleton;
 
 use super::rejection::{Reason, Rejection};
 
-/// Unicode calls it a symbol, but it is drawn as a space.
+/// Unicode calls this character a symbol, but it is drawn as a space.
 const BRAILLE_BLANK: char = '\u{2800}';
 
 fn is_ignorable(c: char) -> bool {
     CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c)
+}
+
+/// Whether a character is drawn by itself, unlike a space or a combining mark.
+fn is_drawn(c: char) -> bool {
+    c != ' ' && CodePointSetData::new::<GraphemeBase>().contains(c)
 }
 
 /// Whether an invisible character changes how its neighbours are drawn, as in Persian and in emoji.
@@ -26,32 +31,36 @@ fn shapes_text(c: char) -> bool {
 
 /// Returns a name with single spaces and composed accents, and without needless invisible characters.
 pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
-    let kept: String =
+    let composed: String =
         name.chars().filter(|c| !is_ignorable(*c) || shapes_text(*c)).nfc().collect();
-    let words = kept.split(|c: char| c.is_whitespace() || c == BRAILLE_BLANK);
-    let name = words
+    let name = composed
+        .split(|c: char| c.is_whitespace() || c == BRAILLE_BLANK)
         .map(|word| word.trim_start_matches(is_ignorable))
         .filter(|word| !word.is_empty())
         .join(" ");
-    let bare = name.replace(is_ignorable, "");
-    let problem =
-        if !bare.contains(|c| c != ' ' && CodePointSetData::new::<GraphemeBase>().contains(c)) {
-            "Enter a name.".to_owned()
-        } else if name.chars().count() > MAX_STUDENT_NAME_LENGTH {
-            format!("A name can have at most {MAX_STUDENT_NAME_LENGTH} characters.")
-        } else if check_name(&bare).is_err() || bare.parse::<usize>().is_ok() {
-            "A name cannot be a number, and cannot have a comma or a control character.".to_owned()
-        } else {
-            return Ok(name);
-        };
-    Err(Reason::BadName.because(problem))
+
+    let visible = name.replace(is_ignorable, "");
+    if !visible.contains(is_drawn) {
+        return Err(Reason::BadName.because("Enter a name."));
+    }
+    if name.chars().count() > MAX_STUDENT_NAME_LENGTH {
+        let message = format!("A name can have at most {MAX_STUDENT_NAME_LENGTH} characters.");
+        return Err(Reason::BadName.because(message));
+    }
+    if check_name(&visible).is_err() || visible.parse::<usize>().is_ok() {
+        let message = "A name cannot be a number, and cannot have a comma or a control character.";
+        return Err(Reason::BadName.because(message));
+    }
+    Ok(name)
 }
 
 /// Whether two names differ only in case, in invisible characters, or in letters that can be confused
 /// (Unicode Technical Standard #39).
 pub(super) fn look_alike(a: &str, b: &str) -> bool {
-    let [a, b] =
-        [a, b].map(|name| name.chars().filter(|c| !is_ignorable(*c)).nfkc().collect::<String>());
+    let normalize =
+        |name: &str| -> String { name.chars().filter(|c| !is_ignorable(*c)).nfkc().collect() };
+    let a = normalize(a);
+    let b = normalize(b);
     a.to_lowercase() == b.to_lowercase() || skeleton(&a).eq(skeleton(&b))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use quarry_sim::error::LabError;
 use quarry_sim::model::spreadsheet::cell;
-use quarry_sim::model::status::{ClassStatus, StudentStatus};
+use quarry_sim::model::status::{Answer, ClassStatus, StudentStatus};
 
 use super::page::coins;
 use super::roster::{Roster, question_of};
@@ -21,17 +21,19 @@ pub const EXPORT_COLUMNS: &str =
     "name,node,blocks,payments_sent,payments_received,balance,tasks_completed,tasks";
 
 pub(crate) fn status(class: &Class) -> ClassStatus {
-    let url = format!("{}join", class.url());
-    describe(&class.lab, &class.state(), class.now(), Some(url), class.settings.size)
+    let join_page = format!("{}join", class.url());
+    describe(&class.lab, &class.state(), class.now(), Some(join_page), class.settings.size)
 }
 
 /// The status of a class that is not running, as it was last stored.
 pub fn stored_status(lab: &Lab) -> Result<ClassStatus, LabError> {
-    let (name, stored) = (lab.class_name(), lab.stored_classes());
+    let name = lab.class_name();
+    let stored = lab.stored_classes();
     if !stored.contains(name) {
-        let remedy = match stored.is_empty() {
-            true => "start one with --class".to_owned(),
-            false => format!("choose one with --class-name: {}", stored.iter().join(", ")),
+        let remedy = if stored.is_empty() {
+            "start one with --class".to_owned()
+        } else {
+            format!("choose one with --class-name: {}", stored.iter().join(", "))
         };
         return Err(LabError::invalid(format!(
             "{} has no class '{name}'; {remedy}",
@@ -39,14 +41,15 @@ pub fn stored_status(lab: &Lab) -> Result<ClassStatus, LabError> {
         )));
     }
     let state = State::new(Roster::load(&lab.roster_file())?);
-    Ok(describe(lab, &state, Duration::ZERO, None, DEFAULT_SIZE))
+    let join_page = None;
+    Ok(describe(lab, &state, Duration::ZERO, join_page, DEFAULT_SIZE))
 }
 
 fn describe(
     lab: &Lab,
     state: &State,
     now: Duration,
-    url: Option<String>,
+    join_page: Option<String>,
     size: usize,
 ) -> ClassStatus {
     let roster = &state.roster;
@@ -77,8 +80,8 @@ fn describe(
         state.limited.filter(|(_, time)| now < *time + LIMIT_NOTICE && !roster.shares_addresses);
     ClassStatus {
         code: Some(code.clone()),
-        join_url: url.as_ref().map(|url| format!("{url}?code={code}")),
-        url,
+        join_url: join_page.as_ref().map(|url| format!("{url}?code={code}")),
+        url: join_page,
         size,
         name: lab.class_name().to_string(),
         readmitting: state.is_readmitting(now),
@@ -93,41 +96,54 @@ fn describe(
 /// Returns a CSV file with one row for each student. The columns of the answers exist only if there
 /// are any.
 pub fn export(class: &ClassStatus) -> String {
-    let answers = class.students.iter().flat_map(|student| &student.answers);
-    let questions: Vec<_> = answers
+    // One answer to each question stands for that question.
+    let questions: Vec<_> = class
+        .students
+        .iter()
+        .flat_map(|student| &student.answers)
         .sorted_by_key(|&answer| (&answer.lesson, answer.step, &answer.question))
         .unique_by(|&answer| question_of(answer))
         .collect();
-    let mut csv = EXPORT_COLUMNS.to_owned();
-    if !questions.is_empty() {
-        csv += ",answers_given,answers_correct";
-    }
-    for asked in &questions {
-        let (lesson, step, text) = (&asked.lesson, asked.step, &asked.question);
-        csv += &format!(",{}", cell(&format!("{lesson} {step}: {text}")));
-    }
+    let mut csv = header_row(&questions);
     for student in &class.students {
-        let lessons = student.tasks.iter().map(|task| &task.lesson).join(" ");
-        csv += &format!(
-            "\n{},{},{},{},{},{},{},{}",
-            cell(&student.name),
-            student.node.iter().format(""),
-            student.blocks,
-            student.payments_sent,
-            student.payments_received,
-            student.balance,
-            student.tasks.len(),
-            cell(&lessons),
-        );
-        let answers = &student.answers;
-        if !questions.is_empty() {
-            let correct = answers.iter().filter(|answer| answer.correct == Some(true));
-            csv += &format!(",{},{}", answers.len(), correct.count());
-        }
-        for question in &questions {
-            let answer = answers.iter().find(|answer| question_of(answer) == question_of(question));
-            csv += &format!(",{}", cell(answer.map_or("", |answer| &answer.choice)));
-        }
+        csv += &student_row(student, &questions);
     }
-    csv + "\n"
+    csv
+}
+
+fn header_row(questions: &[&Answer]) -> String {
+    let mut row = EXPORT_COLUMNS.to_owned();
+    if !questions.is_empty() {
+        row += ",answers_given,answers_correct";
+    }
+    for Answer { lesson, step, question, .. } in questions {
+        row += &format!(",{}", cell(&format!("{lesson} {step}: {question}")));
+    }
+    row + "\n"
+}
+
+fn student_row(student: &StudentStatus, questions: &[&Answer]) -> String {
+    let lessons = student.tasks.iter().map(|task| &task.lesson).join(" ");
+    let mut row = format!(
+        "{},{},{},{},{},{},{},{}",
+        cell(&student.name),
+        student.node.map(|node| node.to_string()).unwrap_or_default(),
+        student.blocks,
+        student.payments_sent,
+        student.payments_received,
+        student.balance,
+        student.tasks.len(),
+        cell(&lessons),
+    );
+
+    let answers = &student.answers;
+    if !questions.is_empty() {
+        let correct = answers.iter().filter(|answer| answer.correct == Some(true)).count();
+        row += &format!(",{},{correct}", answers.len());
+    }
+    for question in questions {
+        let answer = answers.iter().find(|answer| question_of(answer) == question_of(question));
+        row += &format!(",{}", cell(answer.map_or("", |answer| &answer.choice)));
+    }
+    row + "\n"
 }

@@ -10,7 +10,7 @@ use quarry_sim::model::observed::{ObservedNode, ObservedState};
 use quarry_sim::model::status::CompletedTask;
 use serde::Serialize;
 
-use super::ledger::{Balance, BlockEntry, LISTED, OwnPayment, Terms};
+use super::ledger::{Balance, BlockEntry, LISTED, Ledger, OwnPayment, Terms};
 use super::lesson::LessonPage;
 use super::state::State;
 
@@ -18,6 +18,16 @@ use super::state::State;
 struct Mempool {
     count: usize,
     payments: Vec<Terms>,
+}
+
+impl Mempool {
+    /// Describes a node's mempool by the payments with the highest fees.
+    fn of(ledger: &Ledger, node: usize) -> Self {
+        let (count, mut payments) = ledger.mempool(node);
+        let fee = |terms: &Terms| terms.fee.as_ref()?.parse::<Amount>().ok();
+        payments.sort_by_cached_key(|terms| Reverse(fee(terms)));
+        Self { count, payments: payments.into_iter().take(LISTED).cloned().collect() }
+    }
 }
 
 #[derive(Serialize)]
@@ -31,7 +41,7 @@ struct OtherNode {
     reachable: bool,
 }
 
-/// `docs/reference/lab.md` describes the keys.
+/// One student's page. `docs/reference/lab.md` describes the keys.
 #[derive(Serialize)]
 pub(crate) struct Page {
     version: String,
@@ -58,51 +68,56 @@ pub(crate) struct Page {
     tasks: Vec<CompletedTask>,
 }
 
+/// Formats satoshis as coins with eight decimals.
 pub(super) fn coins(satoshis: u64) -> String {
-    (Amount::from_units(satoshis).unwrap_or(Amount::MAX)).to_decimal_string8()
+    Amount::from_units(satoshis).unwrap_or(Amount::MAX).to_decimal_string8()
 }
 
-/// Describes the nodes of the teacher and of the students who have not been removed.
-fn other_nodes(observed: &ObservedState, own: Option<usize>) -> Vec<OtherNode> {
-    let mut parts = observed.components().into_iter();
-    let side = own.and_then(|own| parts.find(|part| part.contains(&own)));
+/// Describes the nodes of the teacher and of the students who have not been removed. `viewer` is
+/// the node of the student who sees the page.
+fn other_nodes(observed: &ObservedState, viewer: Option<usize>) -> Vec<OtherNode> {
+    let side = viewer
+        .and_then(|viewer| observed.components().into_iter().find(|side| side.contains(&viewer)));
     let describe = |(number, node): (usize, &ObservedNode)| OtherNode {
         node: number,
         name: node.name.clone(),
         color: node.color,
         student: observed.students.contains(&number),
         up: node.state == NodeState::Up,
-        peer: own.is_some_and(|own| node.peers.contains(&own)),
+        peer: viewer.is_some_and(|viewer| node.peers.contains(&viewer)),
         reachable: side.as_ref().is_some_and(|side| side.contains(&number)),
     };
-    let nodes = (1..).zip(&observed.nodes);
-    let present = nodes.filter(|(number, _)| !observed.removed.contains(number));
-    present.map(describe).collect()
+    (1..)
+        .zip(&observed.nodes)
+        .filter(|(number, _)| !observed.removed.contains(number))
+        .map(describe)
+        .collect()
 }
 
 impl Page {
     pub(super) fn new(state: &State, id: usize, version: u64) -> Result<Self, LabError> {
-        let (network, seat, member) = (state.network()?, state.roster.seat(id), state.member(id));
-        let (ledger, node) = (&network.ledger, member.map(|member| member.node));
-        let (seen, nodes) = network.nodes.controller().log().observed(|observed| {
-            let seen = node.and_then(|node| observed.node(node)).cloned();
-            (seen, other_nodes(observed, node))
+        let network = state.network()?;
+        let ledger = &network.ledger;
+        let seat = state.roster.seat(id);
+        let member = state.member(id);
+        let node = member.map(|member| member.node);
+        let payout = member.and_then(|member| member.payout);
+        let (logged, nodes) = network.nodes.controller().log().observed(|observed| {
+            let logged = node.and_then(|node| observed.node(node)).cloned();
+            (logged, other_nodes(observed, node))
         });
-        let is_prepared = member.is_some_and(|member| member.payout.is_some());
         // No node has the number 0, so the lists are empty for a student without a node.
         let number = node.unwrap_or(0);
-        let (count, mut queue) = ledger.mempool(number);
-        let fee = |terms: &Terms| terms.fee.as_ref()?.parse::<Amount>().ok();
-        queue.sort_by_cached_key(|terms| Reverse(fee(terms)));
-        let blocks = Vec::from_iter(ledger.chain(number).take(LISTED).cloned());
+        let blocks: Vec<_> = ledger.chain(number).take(LISTED).cloned().collect();
+
         Ok(Self {
             version: version.to_string(),
             name: seat.name.clone(),
             node,
-            address: member
-                .and_then(|member| Some(network.nodes.address(member.payout?).to_string())),
-            state: seen.as_ref().map(|seen| match seen.state {
-                NodeState::Up if !is_prepared => NodeState::Starting,
+            address: payout.map(|payout| network.nodes.address(payout).to_string()),
+            state: logged.as_ref().map(|logged| match logged.state {
+                // The student can use the node only once it has synced and has a wallet.
+                NodeState::Up if payout.is_none() => NodeState::Starting,
                 state => state,
             }),
             paused: network.is_paused,
@@ -114,13 +129,13 @@ impl Page {
             balance: ledger.balance(number).cloned(),
             class_balance: coins(seat.balance),
             blocks_found: match network.lesson {
-                Some(_) => seen.map_or(0, |seen| seen.blocks_found),
+                Some(_) => logged.map_or(0, |logged| logged.blocks_found),
                 None => seat.blocks,
             },
             height: blocks.first().map(|tip| tip.height),
             tip: blocks.first().map(|tip| tip.hash),
             blocks,
-            mempool: Mempool { count, payments: queue.into_iter().take(LISTED).cloned().collect() },
+            mempool: Mempool::of(ledger, number),
             payments: ledger.payments(number),
             nodes,
             lesson: network.lesson.as_ref().map(|lesson| lesson.page(id, node, ledger)),

@@ -4,48 +4,60 @@ use quarry_sim::model::action::{Action, Payment};
 use quarry_sim::model::values::NodeRef;
 
 use super::rejection::{Reason, Rejection};
+use crate::nodes::Presence;
 
 /// An action that a student may send for the student's own node.
 #[derive(Debug, PartialEq)]
 pub(super) enum Permitted<'a> {
     Pay(&'a Payment),
-    SetAway(bool),
+    SetPresence(Presence),
 }
 
-/// `own` is the student's node, and `resolve` gives the number of a node that exists.
+/// Fails unless the student who has `student_node` may send `action`.
+///
+/// `resolve` gives the number of a node that exists.
 pub(super) fn check<'a>(
     action: &'a Action,
-    own: Option<usize>,
+    student_node: Option<usize>,
     allows_attacks: bool,
     is_fee_bump: impl Fn(&Payment) -> bool,
     resolve: impl Fn(&NodeRef) -> Option<usize>,
 ) -> Result<Permitted<'a>, Rejection> {
     let forbidden = |message: &str| Err(Reason::Forbidden.because(message));
-    let is_own = |node: &NodeRef| own.is_some() && resolve(node) == own;
-    let (node, permitted, is_attack) = match action {
-        Action::Leave { node } => (node, Permitted::SetAway(true), true),
-        Action::Return { node } => (node, Permitted::SetAway(false), true),
+    let is_own = |node: &NodeRef| student_node.is_some() && resolve(node) == student_node;
+
+    let (node, permitted) = match action {
+        Action::Leave { node } => (node, Permitted::SetPresence(Presence::Away)),
+        Action::Return { node } => (node, Permitted::SetPresence(Presence::Connected)),
         Action::Pay(payment) if payment.label.is_some() => {
             return forbidden("Only the teacher can label a payment.");
         }
         Action::Pay(payment) => {
-            let via = payment.via.as_ref().filter(|via| !is_own(via));
-            if via.is_some_and(|via| resolve(via) != resolve(&payment.to)) {
+            if let Some(via) = &payment.via
+                && !is_own(via)
+                && resolve(via) != resolve(&payment.to)
+            {
                 return forbidden("You can hand a payment only to its recipient.");
             }
-            let is_attack =
-                via.is_some() || payment.double_spend.is_some() && !is_fee_bump(payment);
-            (&payment.from, Permitted::Pay(payment), is_attack)
+            (&payment.from, Permitted::Pay(payment))
         }
         _ => return forbidden("Only the teacher can do that."),
     };
+    let is_attack = match permitted {
+        Permitted::SetPresence(_) => true,
+        Permitted::Pay(payment) => {
+            let bypasses_own_node = payment.via.as_ref().is_some_and(|via| !is_own(via));
+            bypasses_own_node || (payment.double_spend.is_some() && !is_fee_bump(payment))
+        }
+    };
+
     if !is_own(node) {
-        forbidden("You can control only your own node.")
-    } else if is_attack && !allows_attacks {
-        forbidden("The teacher has not allowed attacks.")
-    } else {
-        Ok(permitted)
+        return forbidden("You can control only your own node.");
     }
+    if is_attack && !allows_attacks {
+        return forbidden("The teacher has not allowed attacks.");
+    }
+    Ok(permitted)
 }
 
 #[cfg(test)]

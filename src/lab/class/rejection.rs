@@ -3,7 +3,7 @@
 use quarry_sim::error::LabError;
 use serde::Serialize;
 
-/// The reasons by which a page or a script can act.
+/// The machine-readable cause of a rejection, on which a page or a script can branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reason {

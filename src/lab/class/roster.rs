@@ -12,8 +12,9 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::names::look_alike;
 use crate::directory::Lab;
-use crate::nodes::Signed;
+use crate::nodes::SignedTransaction;
 
+/// The version of the file's format.
 const VERSION: u32 = 1;
 /// The characters of a code. They cannot be mistaken for each other, and spell no word.
 const ALPHABET: &[u8; 24] = b"34679BCDFGHJKMNPQRTVWXYZ";
@@ -25,7 +26,7 @@ pub(super) struct Seat {
     pub(super) name: String,
     /// The SHA-256 of the student's token, in hex. A released seat has none.
     pub(super) token_hash: Option<String>,
-    /// That of the token that a returning student has replaced.
+    /// The hash of the token that a returning student has replaced.
     pub(super) replaced_hash: Option<String>,
     pub(super) removed: bool,
     pub(super) may_mine: bool,
@@ -35,12 +36,13 @@ pub(super) struct Seat {
     pub(super) funded: bool,
     /// The transactions with the first coins. All but the last have become invalid.
     #[serde(default)]
-    pub(super) gifts: Vec<Signed>,
-    /// The counts and the balance follow the chain. They are stored for the time in which it is offline.
+    pub(super) gifts: Vec<SignedTransaction>,
+    /// The counts and the balance follow the chain. They are stored for the times when the class
+    /// network is not running.
     pub(super) blocks: u64,
     pub(super) payments_sent: u64,
     pub(super) payments_received: u64,
-    /// In satoshis, confirmed or not.
+    /// The balance in satoshis, confirmed or not.
     pub(super) balance: u64,
     pub(super) tasks: Vec<CompletedTask>,
     #[serde(default)]
@@ -64,8 +66,9 @@ pub(super) struct Roster {
 
 pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], LabError> {
     let mut bytes = [0; N];
-    let filled = getrandom::fill(&mut bytes).map_err(io::Error::other);
-    filled.map_err(LabError::io("generate a token"))?;
+    getrandom::fill(&mut bytes)
+        .map_err(io::Error::other)
+        .map_err(LabError::io("generate a token"))?;
     Ok(bytes)
 }
 
@@ -74,6 +77,7 @@ pub(crate) fn random_token() -> Result<String, LabError> {
     random_bytes::<16>().map(hex::encode)
 }
 
+/// Returns a token as the roster stores it.
 pub(super) fn hash(token: &str) -> String {
     hex::encode(sha256(token.as_bytes()))
 }
@@ -103,8 +107,8 @@ pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
     Ok(Some(backup))
 }
 
-/// The highest ID in any backup. A new seat lies above it, so that a restored student never gets the
-/// wallet of another.
+/// Returns the highest ID in any backup. A new seat gets a higher ID, so that a restored student never
+/// gets the wallet of another.
 pub(super) fn last_retired_id(lab: &Lab) -> usize {
     let entries = fs::read_dir(lab.home()).into_iter().flatten().flatten();
     entries
@@ -120,6 +124,15 @@ pub(super) fn question_of(answer: &Answer) -> (&str, &str) {
     (&answer.lesson, &answer.question)
 }
 
+/// Whether `task` is the one that `recorded` describes. A record without a number matches by the
+/// lesson's name and the task's title alone.
+fn is_same_task(recorded: &CompletedTask, task: &CompletedTask) -> bool {
+    let has_same_names = recorded.lesson == task.lesson && recorded.title == task.title;
+    let has_same_position =
+        recorded.number == task.number && recorded.lesson_title == task.lesson_title;
+    has_same_names && (recorded.number.is_none() || has_same_position)
+}
+
 impl Seat {
     /// Records an answer, in place of an earlier one to the same question.
     pub(super) fn answer(&mut self, answer: Answer) {
@@ -127,18 +140,24 @@ impl Seat {
         self.answers.push(answer);
     }
 
+    /// Records the address of the student's wallet. A wallet that replaces a lost one gets the first
+    /// coins again.
+    pub(super) fn set_address(&mut self, address: PubkeyHash) {
+        if self.address.is_some_and(|old| old != address) {
+            self.funded = false;
+            self.gifts.clear();
+        }
+        self.address = Some(address);
+    }
+
+    /// Whether the first coins have been signed, but the roster lacks their transaction.
     pub(super) const fn has_unknown_gift(&self) -> bool {
         self.funded && self.gifts.is_empty()
     }
 
     /// Records a task, unless the student has completed it before.
     pub(super) fn complete(&mut self, task: CompletedTask) {
-        let is_same = |old: &&mut CompletedTask| {
-            (&old.lesson, &old.title) == (&task.lesson, &task.title)
-                && (old.number.is_none()
-                    || (old.number, &old.lesson_title) == (task.number, &task.lesson_title))
-        };
-        match self.tasks.iter_mut().find(is_same) {
+        match self.tasks.iter_mut().find(|old| is_same_task(old, &task)) {
             Some(old) => *old = CompletedTask { done_at: old.done_at, ..task },
             None => self.tasks.push(task),
         }
@@ -168,7 +187,7 @@ impl Roster {
         let letter = |byte: u8| char::from(ALPHABET[usize::from(byte) % ALPHABET.len()]);
         Ok(Self {
             quarry_class: VERSION,
-            code: String::from_iter(random_bytes::<CODE_LENGTH>()?.map(letter)),
+            code: random_bytes::<CODE_LENGTH>()?.into_iter().map(letter).collect(),
             locked: false,
             attacks: false,
             shares_addresses: false,
@@ -178,12 +197,13 @@ impl Roster {
 
     /// Writes the file, which only the user can read because it holds the code.
     pub(super) fn save(&self, path: &Path) -> Result<(), LabError> {
-        let bytes = serde_json::to_vec(self).map_err(io::Error::other);
-        let written = bytes.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
-        written.map_err(LabError::file("write", path))
+        serde_json::to_vec(self)
+            .map_err(io::Error::other)
+            .and_then(|bytes| write_atomic(path, &bytes, Readers::Owner))
+            .map_err(LabError::file("write", path))
     }
 
-    /// Case, spaces and dashes do not matter.
+    /// Whether `typed` is the class's code. Case, spaces and dashes do not matter.
     pub(super) fn has_code(&self, typed: &str) -> bool {
         let letters = typed.nfkc().filter(|c| c.is_alphanumeric());
         letters.map(|c| c.to_ascii_uppercase()).eq(self.code.chars())
@@ -202,21 +222,24 @@ impl Roster {
         (1..).zip(&self.seats).filter(|(_, seat)| !seat.removed)
     }
 
+    /// Returns the ID of the student who has this name, or one that looks like it.
     pub(super) fn with_name(&self, name: &str) -> Option<usize> {
-        // Version 0.2.0 admitted names that look alike.
-        let alike = self.present().filter(|(_, seat)| look_alike(&seat.name, name));
-        alike.min_by_key(|(_, seat)| seat.name != name).map(|(id, _)| id)
+        // Version 0.2.0 admitted names that look alike, so an exact match has priority.
+        self.present()
+            .filter(|(_, seat)| look_alike(&seat.name, name))
+            .min_by_key(|(_, seat)| seat.name != name)
+            .map(|(id, _)| id)
     }
 
-    /// Also finds a student who has been removed.
+    /// Returns the ID of the student who has this token, even if that student has been removed.
     pub(super) fn with_token(&self, token: &str) -> Option<usize> {
         let hash = Some(hash(token));
-        let index = self.seats.iter().position(|seat| seat.token_hash == hash);
-        index.map(|index| index + 1)
+        let index = self.seats.iter().position(|seat| seat.token_hash == hash)?;
+        Some(index + 1)
     }
 
-    /// Adds a seat, and returns its ID. It skips each ID that `is_used` already, as after the roster was
-    /// lost or restored.
+    /// Adds a seat, and returns its ID. Skips each ID that `is_used` already, as happens after the
+    /// roster was lost or restored.
     pub(super) fn add(&mut self, name: String, is_used: impl Fn(usize) -> bool) -> usize {
         while is_used(self.seats.len() + 1) {
             self.seats.push(Seat { removed: true, ..Seat::default() });

@@ -6,8 +6,10 @@ use axum::http::Uri;
 
 use crate::directory::ClassName;
 
+/// The default number of seats.
 pub const DEFAULT_SIZE: usize = 80;
-/// With the teacher's nodes and some removed students, a lab then reaches its limit of nodes.
+/// The greatest number of seats. With the teacher's nodes and some removed students, a class of this
+/// size reaches a lab's limit of nodes.
 pub const MAX_SIZE: usize = 200;
 /// The seats that one device may take by default. A few allow for a shared laptop.
 const DEFAULT_PER_ADDRESS: usize = 4;
@@ -23,20 +25,23 @@ pub struct ClassSettings {
 }
 
 impl ClassSettings {
-    /// The greatest number of students from one IP address. There is none behind a public URL, where
-    /// a proxy or Docker may give all students the same address.
+    /// The greatest number of students from one IP address. A public URL has no default limit,
+    /// because a proxy or Docker may give all students the same address.
     pub(crate) fn seats_per_address(&self) -> Option<usize> {
-        (self.per_address).or(self.url.is_none().then_some(DEFAULT_PER_ADDRESS))
+        match self.per_address {
+            None if self.url.is_none() => Some(DEFAULT_PER_ADDRESS),
+            chosen => chosen,
+        }
     }
 }
 
 /// The URL at which students reach the dashboard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicUrl {
-    /// With a trailing slash.
+    /// The whole URL, with a trailing slash.
     pub(crate) base: String,
     pub host: String,
-    /// As a browser sends it in the `Origin` header.
+    /// The origin, as a browser sends it in the `Origin` header.
     pub(crate) origin: String,
 }
 
@@ -46,23 +51,23 @@ impl FromStr for PublicUrl {
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid = || "expected a URL such as http://192.0.2.7:7660".to_owned();
         let text = text.trim();
-        let scheme = if text.contains("://") { "" } else { "http://" };
-        let uri: Uri = format!("{scheme}{text}").parse().map_err(|_| invalid())?;
-        let (Some(scheme @ ("http" | "https")), Some(authority)) =
-            (uri.scheme_str(), uri.authority())
-        else {
+        let implied_scheme = if text.contains("://") { "" } else { "http://" };
+        let uri: Uri = format!("{implied_scheme}{text}").parse().map_err(|_| invalid())?;
+        let Some(scheme @ ("http" | "https")) = uri.scheme_str() else {
             return Err(invalid());
         };
+        let authority = uri.authority().ok_or_else(invalid)?;
         let has_bad_port = authority.port().is_none() && authority.as_str() != authority.host();
         if authority.host().is_empty() || has_bad_port || text.contains(['?', '#', '@']) {
             return Err(invalid());
         }
+
         let path = uri.path().trim_end_matches('/');
         let path = path.strip_suffix("/join").unwrap_or(path);
         let default_port = if scheme == "https" { ":443" } else { ":80" };
+        let origin_authority = authority.as_str().trim_end_matches(default_port);
         Ok(Self {
-            origin: format!("{scheme}://{}", authority.as_str().trim_end_matches(default_port))
-                .to_lowercase(),
+            origin: format!("{scheme}://{origin_authority}").to_lowercase(),
             base: format!("{scheme}://{authority}{path}/"),
             host: authority.host().to_owned(),
         })

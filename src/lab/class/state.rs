@@ -21,7 +21,7 @@ use super::rejection::{Reason, Rejection};
 use super::roster::{Roster, hash};
 use super::settings::ClassSettings;
 use crate::directory::{Endpoint, Lab};
-use crate::nodes::{Gift, Signed, StudentNodes};
+use crate::nodes::{Gift, SignedTransaction, StudentNodes};
 
 /// A browser is online for this long after a request. A page makes one every two seconds.
 const ONLINE: Duration = Duration::from_secs(10);
@@ -41,7 +41,7 @@ pub(super) struct Device {
     pub(super) last_request: Option<Duration>,
     /// When a browser without the token last asked for the seat.
     pub(super) last_claim: Option<Duration>,
-    /// Whether such a browser has got it.
+    /// Whether such a browser has taken the seat over.
     pub(super) has_returned: bool,
     /// Counts the changes of the student's page.
     pub(super) version: watch::Sender<u64>,
@@ -55,7 +55,7 @@ pub(super) struct Member {
     /// Held while the node is prepared.
     pub(super) preparing: Arc<Mutex<()>>,
     /// In a lesson, the transactions with the student's coins, by the step of their task.
-    pub(super) gifts: BTreeMap<usize, Vec<Signed>>,
+    pub(super) gifts: BTreeMap<usize, Vec<SignedTransaction>>,
     pub(super) is_away: bool,
     pub(super) miner: Miner,
 }
@@ -66,7 +66,7 @@ pub(super) struct Network {
     /// `None` for the class network.
     pub(super) lesson: Option<Lesson>,
     pub(super) ledger: Ledger,
-    /// By the students' IDs.
+    /// The students' nodes, by the students' IDs.
     pub(super) members: BTreeMap<usize, Member>,
     /// Whether the students who had joined before have their nodes.
     pub(super) is_ready: bool,
@@ -77,13 +77,12 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn has_students(&self) -> bool {
-        self.lesson.as_ref().is_none_or(|own| own.has_students)
+        self.lesson.as_ref().is_none_or(|lesson| lesson.has_students)
     }
 
     /// Returns the ID of the student who has this node.
     pub(super) fn student_at(&self, node: usize) -> Option<usize> {
-        let found = self.members.iter().find(|(_, member)| member.node == node);
-        found.map(|(id, _)| *id)
+        self.members.iter().find(|(_, member)| member.node == node).map(|(id, _)| *id)
     }
 
     /// The coins that each student gets in this network.
@@ -101,13 +100,13 @@ impl Network {
 
 pub(super) struct State {
     pub(super) roster: Roster,
-    /// By the students' IDs.
+    /// The students' devices, by the students' IDs.
     pub(super) devices: HashMap<usize, Device>,
-    /// It is set before the dashboard serves a request.
+    /// The present network, which is set before the dashboard serves a request.
     pub(super) network: Option<Network>,
     /// When the teacher last readmitted the class.
     pub(super) readmitted_at: Option<Duration>,
-    /// The last address that its limits have turned away, and when.
+    /// The last IP address that was rejected for exceeding its limits, and when.
     pub(super) limited: Option<(IpAddr, Duration)>,
     endpoint: Option<Endpoint>,
 }
@@ -146,8 +145,7 @@ impl State {
 
     /// Returns the present network if it is that of `nodes`. A request can outlast a network.
     pub(super) fn network_of(&mut self, nodes: &StudentNodes) -> Result<&mut Network, LabError> {
-        let current = self.network.as_mut().filter(|own| own.nodes == *nodes);
-        current.ok_or(LabError::Stopping)
+        self.network.as_mut().filter(|network| network.nodes == *nodes).ok_or(LabError::Stopping)
     }
 
     pub(super) fn member(&self, id: usize) -> Option<&Member> {
@@ -158,42 +156,47 @@ impl State {
         self.devices.entry(id).or_default()
     }
 
+    /// Returns the number of present students who have joined from this IP address.
+    pub(super) fn seats_at(&self, address: IpAddr) -> usize {
+        self.roster
+            .present()
+            .filter_map(|(id, _)| self.devices.get(&id))
+            .filter(|device| device.address == Some(address))
+            .count()
+    }
+
     pub(super) fn is_paused(&self) -> bool {
-        self.network.as_ref().is_some_and(|own| own.is_paused)
+        self.network.as_ref().is_some_and(|network| network.is_paused)
     }
 
     pub(super) fn allows_attacks(&self) -> bool {
-        let lesson = self.network.as_ref().and_then(|own| own.lesson.as_ref());
+        let lesson = self.network.as_ref().and_then(|network| network.lesson.as_ref());
         let task = lesson.and_then(|lesson| lesson.task.as_ref());
         self.roster.attacks || task.is_some_and(|task| task.attacks)
     }
 
     /// Returns the ID of the student who has this token.
     pub(super) fn identify(&self, token: &str) -> Result<usize, Rejection> {
-        match self.roster.with_token(token) {
-            Some(id) if self.roster.seat(id).removed => {
-                Err(Reason::Removed.because("The teacher has removed you from the class."))
+        if let Some(id) = self.roster.with_token(token) {
+            if self.roster.seat(id).removed {
+                return Err(Reason::Removed.because("The teacher has removed you from the class."));
             }
-            Some(id) => Ok(id),
-            None => {
-                let (mut seats, hash) = (self.roster.present(), Some(hash(token)));
-                Err(match seats.any(|(_, seat)| seat.replaced_hash == hash) {
-                    true => Reason::Replaced.because(
-                        "Another browser has signed in under your name. If that was not you, tell \
-                         the teacher.",
-                    ),
-                    false => {
-                        Reason::UnknownToken.because("This class does not know you. Join again.")
-                    }
-                })
-            }
+            return Ok(id);
         }
+
+        let hash = Some(hash(token));
+        if self.roster.present().any(|(_, seat)| seat.replaced_hash == hash) {
+            return Err(Reason::Replaced.because(
+                "Another browser has signed in under your name. If that was not you, tell the \
+                 teacher.",
+            ));
+        }
+        Err(Reason::UnknownToken.because("This class does not know you. Join again."))
     }
 
     /// Wakes the page of one student.
     pub(super) fn notify(&mut self, id: usize) {
-        let device = self.device(id);
-        device.version.send_modify(|version| *version += 1);
+        self.device(id).version.send_modify(|version| *version += 1);
     }
 
     pub(super) fn notify_all(&mut self) {
@@ -222,7 +225,7 @@ pub(crate) struct Class {
     pub(super) giving: Mutex<()>,
     /// The roster as the file has it. Held while the file is written.
     saved: Mutex<Option<Roster>>,
-    /// Those of the class network. Held while a node is asked for them.
+    /// The counts of the class network's chain. Held while they are updated from a node.
     pub(super) counts: Mutex<ChainCounts>,
     pub(super) lab: Lab,
     opened: Instant,
@@ -234,7 +237,10 @@ impl Class {
         let home = lab.home();
         create_private_dir_all(&home).map_err(LabError::file("create directory", &home))?;
         let mut roster = Roster::load(&lab.roster_file())?;
-        roster.shares_addresses &= settings.per_address.is_none();
+        // A limit that the teacher gives at the start ends an earlier lifting of the limits.
+        if settings.per_address.is_some() {
+            roster.shares_addresses = false;
+        }
         let class = Self {
             settings,
             state: Mutex::new(State::new(roster)),
@@ -267,7 +273,7 @@ impl Class {
     pub(super) fn url(&self) -> String {
         let endpoint = self.state().endpoint.clone();
         match (&self.settings.url, endpoint) {
-            (Some(given), _) => given.base.clone(),
+            (Some(public), _) => public.base.clone(),
             (None, Some(endpoint)) => endpoint.share_url().unwrap_or(endpoint.url),
             (None, None) => String::new(),
         }
@@ -275,7 +281,7 @@ impl Class {
 
     /// Whether the students who had joined before have their nodes.
     pub(crate) fn is_ready(&self) -> bool {
-        self.state().network().is_ok_and(|own| own.is_ready)
+        self.state().network().is_ok_and(|network| network.is_ready)
     }
 
     /// Whether this is the token of a student, also of one who has been removed.
@@ -306,7 +312,7 @@ impl Class {
         self.state().roster.shares_addresses
     }
 
-    /// Lets the teacher see that those limits have turned an address away.
+    /// Lets the teacher see that a request from this address has exceeded its limits.
     pub(crate) fn report_limited(&self, address: IpAddr) {
         self.state().limited = Some((address, self.now()));
     }

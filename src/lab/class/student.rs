@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
-use quarry_sim::model::action::{Action, Outcome, Payment};
+use quarry_sim::model::action::{Action, Outcome};
 use quarry_sim::model::backend::LiveNetwork;
 use quarry_sim::model::event::Level;
 use serde::{Deserialize, Serialize};
@@ -71,9 +71,9 @@ pub(crate) struct Student {
 }
 
 /// The node of a student who may use it now.
-struct OwnNode {
+struct UsableNode {
     nodes: StudentNodes,
-    node: usize,
+    number: usize,
     payout: PubkeyHash,
 }
 
@@ -83,11 +83,13 @@ fn no_node() -> Rejection {
 
 impl Student {
     pub(crate) fn new(class: &Arc<Class>, token: &str) -> Result<Self, Rejection> {
-        let (mut state, now) = (class.state(), class.now());
+        let mut state = class.state();
+        let now = class.now();
         let id = state.identify(token)?;
         let device = state.device(id);
         device.last_request = Some(now);
-        Ok(Self { class: Arc::clone(class), id, _in_flight: device.allowance.request(now)? })
+        let permit = device.allowance.request(now)?;
+        Ok(Self { class: Arc::clone(class), id, _in_flight: permit })
     }
 
     /// Returns the student's page. If its version is still `after`, first waits a moment for a change.
@@ -101,28 +103,34 @@ impl Student {
         Ok(Page::new(&state, self.id, version)?)
     }
 
-    fn own_node(&self, state: &State) -> Result<OwnNode, Rejection> {
+    /// Returns the student's node. Fails if the class is paused, or if the node is not prepared.
+    fn usable_node(&self, state: &State) -> Result<UsableNode, Rejection> {
         if state.is_paused() {
             return Err(Reason::Paused.because("The teacher has paused the class."));
         }
         let member = state.member(self.id).ok_or_else(no_node)?;
-        Ok(OwnNode {
+        Ok(UsableNode {
             nodes: state.network()?.nodes.clone(),
-            node: member.node,
+            number: member.node,
             payout: member.payout.ok_or_else(no_node)?,
         })
     }
 
-    fn own_miner(&self, state: &State) -> Result<OwnNode, Rejection> {
-        let own = self.own_node(state)?;
+    /// Like [`Self::usable_node`], but also fails if the student may not mine.
+    fn mining_node(&self, state: &State) -> Result<UsableNode, Rejection> {
+        let usable = self.usable_node(state)?;
         if !state.roster.seat(self.id).may_mine {
             return Err(Reason::MiningStopped.because("The teacher has stopped your mining."));
         }
-        Ok(own)
+        Ok(usable)
     }
 
-    fn member<'a>(&self, state: &'a mut State, own: &OwnNode) -> Result<&'a mut Member, Rejection> {
-        let members = &mut state.network_of(&own.nodes)?.members;
+    fn member<'a>(
+        &self,
+        state: &'a mut State,
+        usable: &UsableNode,
+    ) -> Result<&'a mut Member, Rejection> {
+        let members = &mut state.network_of(&usable.nodes)?.members;
         members.get_mut(&self.id).ok_or_else(no_node)
     }
 
@@ -130,33 +138,44 @@ impl Student {
     pub(crate) fn act(&self, action: &Action) -> Result<Outcome, Rejection> {
         let mut state = self.class.state();
         let nodes = state.network()?.nodes.clone();
-        let node = state.member(self.id).map(|member| member.node);
-        let resolve = |node: &_| nodes.resolve(node).ok();
-        let is_fee_bump = |own: &Payment| nodes.is_fee_bump(own);
-        let attacks = state.allows_attacks();
-        let permitted = permissions::check(action, node, attacks, is_fee_bump, resolve)?;
-        let is_fee_bump = matches!(permitted, Permitted::Pay(payment) if is_fee_bump(payment));
-        let own = self.own_node(&state)?;
+        let student_node = state.member(self.id).map(|member| member.node);
+        let permitted = permissions::check(
+            action,
+            student_node,
+            state.allows_attacks(),
+            |payment| nodes.is_fee_bump(payment),
+            |node| nodes.resolve(node).ok(),
+        )?;
+        let is_fee_bump =
+            matches!(permitted, Permitted::Pay(payment) if nodes.is_fee_bump(payment));
+        let usable = self.usable_node(&state)?;
         state.device(self.id).allowance.action(self.class.now())?;
         drop(state);
+
         let outcome = match permitted {
-            Permitted::Pay(payment) => own.nodes.pay(payment, is_fee_bump)?,
-            Permitted::SetAway(is_away) => own.nodes.set_away(own.node, is_away)?,
+            Permitted::Pay(payment) => usable.nodes.pay(payment, is_fee_bump)?,
+            Permitted::SetPresence(presence) => {
+                usable.nodes.set_presence(usable.number, presence)?
+            }
         };
         if let Some(txid) = outcome.txid {
-            self.show_payment(&own.nodes, txid);
+            self.show_payment(&usable.nodes, txid);
         }
         Ok(outcome)
     }
 
     /// During a lesson, lets the page show the change, the key and the signature of a payment.
-    fn show_payment(&self, nodes: &StudentNodes, txid: Txid) -> Option<()> {
-        let inspection = nodes.inspect(txid).ok()?;
+    fn show_payment(&self, nodes: &StudentNodes, txid: Txid) {
+        let Ok(inspection) = nodes.inspect(txid) else {
+            return;
+        };
         let mut state = self.class.state();
-        let lesson = state.network_of(nodes).ok()?.lesson.as_mut()?;
-        lesson.payments.insert(self.id, inspection);
-        state.notify(self.id);
-        Some(())
+        if let Ok(network) = state.network_of(nodes)
+            && let Some(lesson) = &mut network.lesson
+        {
+            lesson.payments.insert(self.id, inspection);
+            state.notify(self.id);
+        }
     }
 
     /// Records an answer. The roster's file gets it with the next periodic save.
@@ -173,11 +192,11 @@ impl Student {
 
     /// Returns new work from the template of the student's node.
     pub(crate) fn work(&self) -> Result<Work, Rejection> {
-        let own = self.own_miner(&self.class.state())?;
+        let usable = self.mining_node(&self.class.state())?;
         let paused = || Reason::MiningStopped.because("The teacher has paused mining.");
-        let rate = own.nodes.hash_rate(own.node).ok_or_else(paused)?;
+        let rate = usable.nodes.hash_rate(usable.number).ok_or_else(paused)?;
         let job = u64::from_le_bytes(random_bytes()?) & MAX_JOB;
-        let template = own.nodes.template(own.node, own.payout, job)?;
+        let template = usable.nodes.template(usable.number, usable.payout, job)?;
         let header = &template.block.header;
         let work = Work {
             job,
@@ -189,10 +208,11 @@ impl Student {
             reward: template.reward.to_decimal_string8(),
             rate,
         };
+
         let mut state = self.class.state();
         // The teacher may have stopped the student meanwhile.
-        self.own_miner(&state)?;
-        let miner = &mut self.member(&mut state, &own)?.miner;
+        self.mining_node(&state)?;
+        let miner = &mut self.member(&mut state, &usable)?.miner;
         miner.assign(self.class.now(), job, template, rate);
         Ok(work)
     }
@@ -200,24 +220,24 @@ impl Student {
     /// Submits a block through the student's node.
     pub(crate) fn submit(&self, find: &Find) -> Result<Accepted, Rejection> {
         let mut state = self.class.state();
-        let own = self.own_miner(&state)?;
-        let miner = &mut self.member(&mut state, &own)?.miner;
+        let usable = self.mining_node(&state)?;
+        let miner = &mut self.member(&mut state, &usable)?.miner;
         let was_fast = miner.is_fast();
         let template = miner.solve(self.class.now(), find.job, find.nonce)?;
         if miner.is_fast() && !was_fast {
             let text = format!(
                 "node {} ({}) finds blocks far faster than a browser may hash, which can become a \
                  51 % attack",
-                own.node,
+                usable.number,
                 state.roster.seat(self.id).name
             );
-            own.nodes.controller().log().note(Level::Warning, text);
+            usable.nodes.controller().log().note(Level::Warning, text);
         }
         drop(state);
         Ok(Accepted {
             hash: template.block.hash(),
             height: template.height,
-            best: own.nodes.submit(own.node, &template.block)?,
+            best: usable.nodes.submit(usable.number, &template.block)?,
         })
     }
 }

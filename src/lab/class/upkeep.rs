@@ -4,10 +4,10 @@
 //! Each of the four has a thread, so that a node that is slow to start delays no payment on a page.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 use std::sync::Arc;
 use std::thread::{self, sleep};
 use std::time::Duration;
-use std::{iter, mem};
 
 use quarry_core::primitives::Amount;
 use quarry_core::util::log;
@@ -32,10 +32,10 @@ const SLOW_TICKS: usize = 20;
 /// The time between two readings of the chain for the students' counts.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum records that are applied while the state is locked.
-const BATCH: usize = 256;
+const MAX_BATCH: usize = 256;
 
-/// Makes a network the class's present one, before its nodes start. `lesson` has the steps of its tasks,
-/// and is `None` for the class network.
+/// Makes a network the class's present one, before its nodes start. `lesson` has the steps of its
+/// tasks, and is `None` for the class network.
 pub(crate) fn begin(
     class: &Class,
     controller: &Arc<Controller>,
@@ -66,101 +66,131 @@ pub(crate) fn needed_coins(class: &Class) -> Amount {
 /// Follows a network that has begun, until it stops.
 pub(crate) fn follow(class: &Class, controller: &Arc<Controller>) {
     let nodes = StudentNodes::new(controller);
-    let is_running = || !nodes.controller().stop_token().is_cancelled();
     thread::scope(|scope| {
-        scope.spawn(|| {
-            let mut reader = nodes.controller().log().subscribe();
-            while is_running() {
-                let first = reader.recv_timeout(TICK);
-                let rest = iter::from_fn(|| reader.recv_timeout(Duration::ZERO));
-                let records = Vec::from_iter(first.into_iter().chain(rest).take(BATCH));
-                // A page says "Done" only after the file does. The next save reports a failure.
-                if records.iter().filter_map(|record| record_task(class, &nodes, record)).count()
-                    > 0
-                {
-                    drop(class.save());
-                }
-                let mut state = class.state();
-                for record in &records {
-                    // The only error is that the next network has begun.
-                    let _ = apply(&mut state, &nodes, record);
-                }
-            }
-        });
-        scope.spawn(|| {
-            let mut miners = BTreeSet::new();
-            while is_running() {
-                sleep(TICK);
-                if let Err(error) = share_hash_rate(class, &nodes, &mut miners) {
-                    log::debug!(%error, "cannot share the hash rate");
-                }
-            }
-        });
-        scope.spawn(|| {
-            while is_running() {
-                update_counts(class);
-                sleep(COUNT_INTERVAL);
-            }
-        });
-        keep_students_admitted(class, &nodes, is_running);
+        scope.spawn(|| follow_records(class, &nodes));
+        scope.spawn(|| follow_miners(class, &nodes));
+        scope.spawn(|| keep_counts_current(class, &nodes));
+        keep_students_admitted(class, &nodes);
     });
 }
 
-fn keep_students_admitted(class: &Class, nodes: &StudentNodes, is_running: impl Fn() -> bool) {
-    let (mut admitted, mut last_warning) = (false, String::new());
-    let mut url = class.url();
-    for tick in (0..SLOW_TICKS).cycle().take_while(|_| is_running()) {
-        sleep(TICK);
-        let is_open = nodes.controller().log().observed(|observed| observed.started)
-            && class.state().network().is_ok_and(Network::has_students);
-        if tick != 0 && admitted == is_open {
-            continue;
+fn is_running(nodes: &StudentNodes) -> bool {
+    !nodes.controller().stop_token().is_cancelled()
+}
+
+/// Applies the log's records to the class, in batches.
+fn follow_records(class: &Class, nodes: &StudentNodes) {
+    let mut reader = nodes.controller().log().subscribe();
+    while is_running(nodes) {
+        let first = reader.recv_timeout(TICK);
+        let rest = iter::from_fn(|| reader.recv_timeout(Duration::ZERO));
+        let records: Vec<_> = first.into_iter().chain(rest).take(MAX_BATCH).collect();
+
+        let mut has_completed_task = false;
+        for record in &records {
+            has_completed_task |= record_task(class, nodes, record);
         }
-        admitted = is_open;
-        if mem::replace(&mut url, class.url()) != url {
-            let text = format!("this machine has a new address; students now join at {url}join");
-            nodes.controller().log().note(Level::Warning, text);
+        if has_completed_task {
+            // A page says "Done" only after the file does. The next save reports a failure.
+            let _ = class.save();
         }
-        let result = match is_open.then(|| admit_all(class, nodes)) {
-            // A node that the teacher has stopped is admitted when it runs again.
-            None | Some(Err(LabError::NodeDown(_) | LabError::Stopping)) => Ok(()),
-            Some(result) => result,
-        };
-        if let Err(error) = class.save().and(result)
-            && is_running()
-            && last_warning != error.to_string()
-        {
-            last_warning = error.to_string();
-            (nodes.controller().log()).note(Level::Warning, format!("class: {error}"));
+
+        let mut state = class.state();
+        for record in &records {
+            // The only error is that the next network has begun.
+            let _ = apply(&mut state, nodes, record);
         }
     }
 }
 
+fn follow_miners(class: &Class, nodes: &StudentNodes) {
+    let mut miners = BTreeSet::new();
+    while is_running(nodes) {
+        sleep(TICK);
+        if let Err(error) = share_hash_rate(class, nodes, &mut miners) {
+            log::debug!(%error, "cannot share the hash rate");
+        }
+    }
+}
+
+fn keep_counts_current(class: &Class, nodes: &StudentNodes) {
+    while is_running(nodes) {
+        update_counts(class);
+        sleep(COUNT_INTERVAL);
+    }
+}
+
+/// Admits the students and saves the roster: at once when the network begins to have students, and
+/// otherwise every [`SLOW_TICKS`].
+fn keep_students_admitted(class: &Class, nodes: &StudentNodes) {
+    let log = nodes.controller().log();
+    let mut was_open = false;
+    let mut last_warning = String::new();
+    let mut url = class.url();
+    for tick in (0..SLOW_TICKS).cycle().take_while(|_| is_running(nodes)) {
+        sleep(TICK);
+        let is_open = log.observed(|observed| observed.started)
+            && class.state().network().is_ok_and(Network::has_students);
+        if tick != 0 && is_open == was_open {
+            continue;
+        }
+        was_open = is_open;
+
+        let current_url = class.url();
+        if current_url != url {
+            url = current_url;
+            let text = format!("this machine has a new address; students now join at {url}join");
+            log.note(Level::Warning, text);
+        }
+
+        let admitted = if is_open { admit_all(class, nodes) } else { Ok(()) };
+        let admitted = match admitted {
+            // A node that the teacher has stopped is admitted when it runs again.
+            Err(LabError::NodeDown(_) | LabError::Stopping) => Ok(()),
+            result => result,
+        };
+        if let Err(error) = class.save().and(admitted)
+            && is_running(nodes)
+            && last_warning != error.to_string()
+        {
+            last_warning = error.to_string();
+            log.note(Level::Warning, format!("class: {error}"));
+        }
+    }
+}
+
+/// Admits all present students, and marks the network as ready even if that fails.
 fn admit_all(class: &Class, nodes: &StudentNodes) -> Result<(), LabError> {
     let ids: Vec<_> = class.state().roster.present().map(|(id, _)| id).collect();
     let result = admit(class, nodes, &ids);
     let mut state = class.state();
-    if !mem::replace(&mut state.network_of(nodes)?.is_ready, true) {
+    let network = state.network_of(nodes)?;
+    if !network.is_ready {
+        network.is_ready = true;
         // The terminal reads the status only after a record.
         nodes.controller().log().push(state.event());
     }
     result
 }
 
-/// Gives the hash rate to those who mine now. `miners` has the nodes of those who did last time.
+/// Gives the hash rate to those who mine now. `miners` has the nodes that mined at the last call.
 fn share_hash_rate(
     class: &Class,
     nodes: &StudentNodes,
     miners: &mut BTreeSet<usize>,
 ) -> Result<(), LabError> {
     let mut state = class.state();
-    let members = state.network_of(nodes)?.members.values();
-    let mining = members.filter(|member| member.miner.is_mining(class.now()));
-    let now = BTreeSet::from_iter(mining.map(|member| member.node));
+    let current_miners: BTreeSet<_> = state
+        .network_of(nodes)?
+        .members
+        .values()
+        .filter(|member| member.miner.is_mining(class.now()))
+        .map(|member| member.node)
+        .collect();
     drop(state);
-    if now != *miners {
-        nodes.set_miners(&now)?;
-        *miners = now;
+    if current_miners != *miners {
+        nodes.set_miners(&current_miners)?;
+        *miners = current_miners;
     }
     Ok(())
 }
@@ -174,13 +204,15 @@ fn apply(state: &mut State, nodes: &StudentNodes, record: &Arc<Record>) -> Resul
         Event::Task { node, .. } => concerned.extend(node),
         Event::Connection { a, b, .. } => concerned.extend([a, b]),
         Event::Student { node, away, .. } => {
-            let own = network.members.values_mut().filter(|own| own.node == node);
-            own.for_each(|member| member.is_away = away);
+            for member in network.members.values_mut().filter(|member| member.node == node) {
+                member.is_away = away;
+            }
             concerned.push(node);
         }
         _ => {}
     }
-    let ids = Vec::from_iter(concerned.iter().filter_map(|node| network.student_at(*node)));
+    let ids: Vec<_> = concerned.iter().filter_map(|node| network.student_at(*node)).collect();
+
     if let Some(lesson) = &mut network.lesson {
         if lesson.apply(record, &network.ledger) {
             state.notify_all();
@@ -188,29 +220,42 @@ fn apply(state: &mut State, nodes: &StudentNodes, record: &Arc<Record>) -> Resul
     } else {
         copy_balances(state, &ids);
     }
-    ids.into_iter().for_each(|id| state.notify(id));
+    for id in ids {
+        state.notify(id);
+    }
     Ok(())
 }
 
 /// Copies the balances of these students in the class network to the roster.
-fn copy_balances(state: &mut State, ids: &[usize]) -> Option<()> {
-    let (network, roster) = (state.network.as_ref()?, &mut state.roster);
+fn copy_balances(state: &mut State, ids: &[usize]) {
+    let Some(network) = &state.network else {
+        return;
+    };
     for id in ids {
-        if let Some(balance) = network.ledger.balance(network.members.get(id)?.node) {
-            roster.seat_mut(*id).balance = balance.total();
+        if let Some(member) = network.members.get(id)
+            && let Some(balance) = network.ledger.balance(member.node)
+        {
+            state.roster.seat_mut(*id).balance = balance.total();
         }
     }
-    Some(())
 }
 
-/// Adds a task to the roster, if the record says that a student has completed it.
-fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> Option<()> {
-    let Event::Task { step, title, node, met, goals } = &record.event else {
-        return None;
+/// Adds a task to the roster and returns true, if the record says that a student has completed it.
+fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> bool {
+    let Event::Task { step, title, node: Some(node), met, goals } = &record.event else {
+        return false;
     };
+    if met != goals {
+        return false;
+    }
     let mut state = class.state();
-    let network = state.network_of(nodes).ok().filter(|_| met == goals)?;
-    let (id, lesson) = (network.student_at((*node)?)?, network.lesson.as_ref()?);
+    let Ok(network) = state.network_of(nodes) else {
+        return false;
+    };
+    let (Some(id), Some(lesson)) = (network.student_at(*node), &network.lesson) else {
+        return false;
+    };
+
     let task = CompletedTask {
         lesson: lesson.entry.name.clone(),
         title: title.clone(),
@@ -219,5 +264,5 @@ fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> Option<(
         lesson_title: Some(lesson.entry.title.clone()),
     };
     state.roster.seat_mut(id).complete(task);
-    Some(())
+    true
 }

@@ -27,14 +27,15 @@ use super::scratch::Scratch;
 use super::settings::{Progress, Settings};
 use crate::dashboard::replay;
 use crate::directory::Lab;
-use crate::nodes::{Controller, Driver, NodeSource, ProcessOptions};
+use crate::nodes::{Controller, Driver, NodeSource, ProcessOptions, Termination};
 
 /// A scenario that has been played, with the times of its back end.
 struct Ended {
     played: Played,
     load: Load,
-    /// As Unix time.
+    /// The start, as Unix time.
     started_at: f64,
+    /// The end, in seconds since the start.
     ended: f64,
 }
 
@@ -44,29 +45,36 @@ fn play_on_nodes(
     recording: &mut Recording<'_>,
 ) -> Result<Ended, LabError> {
     // The controller cancels its token when it shuts down, which must not end a sweep.
-    let (config, stop) = (scenario.config.clone(), settings.stop.child_token());
+    let stop = settings.stop.child_token();
+    let config = scenario.config.clone();
+    // Declared here, so that the directory outlasts the nodes.
     let scratch;
     let controller = if let Some(attachment) = &settings.attachment {
+        // The caller holds the scenario lock, so there is no lab to lock.
         Controller::attach(None, config, attachment.clone(), stop)?
     } else {
         scratch = Scratch::create()?;
-        let lab = Lab::new(DataDir::new(scratch.0.clone()));
+        let lab = Lab::new(DataDir::new(scratch.path.clone()));
         let options =
             ProcessOptions { free_ports: true, reset: None, log_level: settings.log_level.clone() };
         Controller::open(&lab, config, NodeSource::Processes(options), stop)?
     };
     recording.nodes = Some((Arc::clone(&controller), CrossCheck::default()));
-    let started = controller.bring_up(None);
+
+    let reserve = None;
+    let started = controller.bring_up(reserve);
     let mut driver = Driver::new(&controller);
     let played = match started {
         Ok(()) => play(scenario, &mut driver, Mode::Headless(recording)),
         Err(error) => Played::not_started(scenario, error),
     };
     let load = driver.finish();
-    let (started_at, ended) = (controller.log().started_at(), controller.log().now());
+
+    let started_at = controller.log().started_at();
+    let ended = controller.log().now();
     recording.end(ended);
     // Nodes that had to be killed have no bearing on the results, and their data is deleted.
-    let _ = controller.shutdown(false);
+    let _ = controller.shutdown(Termination::Graceful);
     Ok(Ended { played, load, started_at, ended })
 }
 
@@ -119,19 +127,23 @@ pub(super) fn run_into(
         files.write_graph(&scenario.config)?;
     }
     let mut recording = Recording::new(files, progress);
-    let Ended { played: Played { result, seen, checks }, load, started_at, ended } =
-        match scenario.config.backend {
-            BackendKind::Nodes => play_on_nodes(scenario, settings, &mut recording)?,
-            BackendKind::Simulator => play_in_simulator(scenario, settings, &mut recording)?,
-        };
-    let (highlights, traffic) = (&recording.highlights, &recording.traffic);
+    let backend = scenario.config.backend;
+    let Ended { played, load, started_at, ended } = match backend {
+        BackendKind::Nodes => play_on_nodes(scenario, settings, &mut recording)?,
+        BackendKind::Simulator => play_in_simulator(scenario, settings, &mut recording)?,
+    };
+    let Played { result, seen, checks } = played;
+
+    let highlights = &recording.highlights;
+    let traffic = &recording.traffic;
     let mut warnings = warnings(scenario, &seen, highlights, traffic, varies_block_size);
-    let agreement = recording.nodes.and_then(|(_, cross_check)| {
-        cross_check.agreement(scenario, &seen).unwrap_or_else(|error| {
-            warnings.push(format!("the simulator cannot repeat this run: {error}"));
-            None
-        })
-    });
+    let mut agreement = None;
+    if let Some((_, cross_check)) = recording.nodes.take() {
+        match cross_check.agreement(scenario, &seen) {
+            Ok(sample) => agreement = sample,
+            Err(error) => warnings.push(format!("the simulator cannot repeat this run: {error}")),
+        }
+    }
     let (status, error) = match result {
         Ok(()) if checks.iter().all(|check| check.passed) => (Status::Passed, None),
         Ok(()) => (Status::Failed, None),
@@ -142,7 +154,6 @@ pub(super) fn run_into(
         }
         Err(error) => (Status::Error, Some(error.to_string())),
     };
-    let backend = scenario.config.backend;
     let results = Results {
         seed: scenario.config.seed,
         status,
@@ -157,11 +168,13 @@ pub(super) fn run_into(
         warnings,
         limits: limits(scenario, &seen),
     };
+
     let run =
         Run { scenario, seen: &seen, load: &load, highlights, traffic, started_at, ended, results };
     if let Some(log) = &recording.replay {
         log.set_time(ended);
-        recording.files.write_replay(replay::render(log, None))?;
+        let lab_directory = None;
+        recording.files.write_replay(replay::render(log, lab_directory))?;
     }
     recording.files.finish(&run)?;
     recording.progress.finish(&run_lines(&run));

@@ -22,28 +22,41 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabError> {
     let begin = Instant::now();
     loop {
-        match sides(reconciler).map_or_else(Some, |sides| wait.obstacle(&sides)) {
-            None => return Ok(Outcome::done(AGREED)),
-            Some(why) if begin.elapsed() >= wait.timeout() => {
-                let mut down = reconciler.cluster.nodes();
-                down.retain(|node| node.client().is_err());
-                let down = down.iter().map(|node| format!("; node {} is not running", node.number));
-                let details: String = down.chain(conditions(reconciler)).collect();
-                return Err(wait.timed_out(&(why + &details)));
-            }
-            Some(_) => reconciler.cluster.sleep(POLL_INTERVAL)?,
+        let obstacle = match sides(reconciler) {
+            Ok(sides) => wait.obstacle(&sides),
+            Err(reason) => Some(reason),
+        };
+        let Some(obstacle) = obstacle else {
+            return Ok(Outcome::done(AGREED));
+        };
+        if begin.elapsed() >= wait.timeout() {
+            let down = describe_down(reconciler);
+            let conditions = describe_conditions(reconciler);
+            return Err(wait.timed_out(&format!("{obstacle}{down}{conditions}")));
         }
+        reconciler.cluster.sleep(POLL_INTERVAL)?;
     }
 }
 
-/// Returns the conditions that the running nodes have now, each after a line break.
-fn conditions(reconciler: &Reconciler) -> Vec<String> {
-    let lists = for_each(&reconciler.cluster.clients(), |client| {
-        (client.number, diagnosis::query(reconciler, client))
+/// Names the nodes that are not running, each after a semicolon.
+fn describe_down(reconciler: &Reconciler) -> String {
+    let nodes = reconciler.cluster.nodes();
+    nodes
+        .iter()
+        .filter(|node| node.client().is_err())
+        .map(|node| format!("; node {} is not running", node.number))
+        .collect()
+}
+
+/// Lists the conditions that the running nodes have now, each after a line break.
+fn describe_conditions(reconciler: &Reconciler) -> String {
+    let responses = for_each(&reconciler.cluster.clients(), |client| {
+        let conditions = diagnosis::query(reconciler, client)?;
+        Some((client.number, conditions))
     });
-    let lists = lists.iter();
-    let lines = in_full(lists.filter_map(|(node, list)| Some((*node, list.as_deref()?))));
-    lines.iter().map(|line| format!("\n{line}")).collect()
+    let by_node =
+        responses.iter().flatten().map(|(node, conditions)| (*node, conditions.as_slice()));
+    in_full(by_node).iter().map(|line| format!("\n{line}")).collect()
 }
 
 /// Queries the running nodes of each side, or says why that is not possible.
@@ -55,14 +68,15 @@ fn sides(reconciler: &Reconciler) -> Result<Vec<Vec<NodeView<Txid>>>, String> {
     if let Some(node) = cluster.nodes().iter().find(|node| node.is_unresponsive()) {
         return Err(format!("node {} is not responding", node.number));
     }
+
     let mut views = BTreeMap::new();
     for view in for_each(&cluster.clients(), view) {
         let view = view.map_err(|error| error.to_string())?;
         views.insert(view.node, view);
     }
     let sides = reconciler.desired().components(views.keys().copied());
-    let take = |side: &Vec<usize>| side.iter().filter_map(|node| views.remove(node)).collect();
-    Ok(sides.iter().map(take).collect())
+    let views_of = |side: &Vec<usize>| side.iter().filter_map(|node| views.remove(node)).collect();
+    Ok(sides.iter().map(views_of).collect())
 }
 
 fn view(client: &NodeClient) -> Result<NodeView<Txid>, LabError> {

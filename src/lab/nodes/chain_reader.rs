@@ -18,12 +18,12 @@ fn decode<T: Decode>(text: &str) -> Result<T, LabError> {
 
 /// A signed transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Signed {
+pub(crate) struct SignedTransaction {
     pub(crate) txid: Txid,
     pub(super) hex: String,
 }
 
-impl Signed {
+impl SignedTransaction {
     pub(super) fn new(hex: String) -> Result<Self, LabError> {
         let txid = decode::<Transaction>(&hex)?.txid();
         Ok(Self { txid, hex })
@@ -34,24 +34,30 @@ impl Signed {
     }
 }
 
-pub(crate) struct ChainReader(pub(super) Arc<NodeClient>);
+pub(crate) struct ChainReader {
+    client: Arc<NodeClient>,
+}
 
 impl ChainReader {
+    pub(super) const fn new(client: Arc<NodeClient>) -> Self {
+        Self { client }
+    }
+
     /// Returns the tip and its height.
     pub(crate) fn tip(&self) -> Result<(BlockHash, u32), LabError> {
-        let chain: GetBlockchainInfo = self.0.get("getblockchaininfo", json!([]))?;
+        let chain: GetBlockchainInfo = self.client.get("getblockchaininfo", json!([]))?;
         Ok((chain.bestblockhash, chain.blocks))
     }
 
     pub(crate) fn block(&self, hash: BlockHash) -> Result<Block, LabError> {
-        decode(&self.0.raw_block(hash)?)
+        decode(&self.client.raw_block(hash)?)
     }
 
     pub(crate) fn mempool(&self) -> Result<HashSet<Txid>, LabError> {
-        self.0.get("getrawmempool", json!([]))
+        self.client.get("getrawmempool", json!([]))
     }
 
-    pub(crate) fn transaction(&self, txid: Txid) -> Result<Signed, LabError> {
-        Signed::new(self.0.get("getrawtransaction", json!([txid]))?)
+    pub(crate) fn transaction(&self, txid: Txid) -> Result<SignedTransaction, LabError> {
+        SignedTransaction::new(self.client.get("getrawtransaction", json!([txid]))?)
     }
 }

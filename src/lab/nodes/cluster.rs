@@ -1,4 +1,4 @@
-//! The nodes of a lab, with its configuration and its log, and waits for their observed state.
+//! The nodes of a lab, with its configuration and its log, and ways to wait for their observed state.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use quarry_core::util::build;
 use quarry_core::util::sync::lock;
 use quarry_node::DataDir;
 use quarry_sim::error::LabError;
+use quarry_sim::model::chain::SCENARIO_CHAIN;
 use quarry_sim::model::config::LabConfig;
 use quarry_sim::model::event::{Event, NodeState};
 use quarry_sim::model::log::Log;
@@ -15,6 +16,7 @@ use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::values::NodeRef;
 use tokio_util::sync::CancellationToken;
 
+use super::attach::attachment::Attachment;
 use super::client::NodeClient;
 use super::node::Node;
 use super::observer::Observer;
@@ -35,21 +37,28 @@ pub(super) struct Cluster {
     pub(super) is_attached: bool,
     /// Whether the lab plays a scenario, which must get exactly the blocks that it asks for.
     pub(super) has_scenario: bool,
-    /// Whether the nodes run without the lab, and the user has chosen no topology for them.
-    pub(super) has_own_topology: bool,
+    /// Whether the nodes find their own peers: they are attached, and the user has chosen no topology.
+    pub(super) nodes_choose_peers: bool,
     /// Node 1 comes first.
     nodes: Mutex<Vec<Arc<Node>>>,
 }
 
 impl Cluster {
-    /// Creates a cluster without nodes, and starts its log.
+    /// Creates a cluster without nodes, and starts its log. `attachment` is `None` if the lab starts
+    /// the nodes.
     pub(super) fn new(
         config: LabConfig,
-        is_attached: bool,
-        has_scenario: bool,
-        has_own_topology: bool,
+        attachment: Option<&Attachment>,
         stop: CancellationToken,
     ) -> Self {
+        let is_attached = attachment.is_some();
+        let has_scenario = match attachment {
+            Some(attachment) => attachment.is_scenario,
+            None => config.chain.name == SCENARIO_CHAIN,
+        };
+        let nodes_choose_peers =
+            !has_scenario && attachment.is_some_and(|attachment| attachment.has_default_topology);
+
         let log = Log::new();
         log.push(Event::Lab {
             chain: config.chain.name.clone(),
@@ -67,17 +76,26 @@ impl Cluster {
             stop,
             is_attached,
             has_scenario,
-            has_own_topology,
+            nodes_choose_peers,
             nodes: Mutex::default(),
         }
     }
 
-    /// Adds the next node, which the caller starts or attaches.
-    pub(super) fn add_node(&self, name: &str, datadir: Option<DataDir>) -> Arc<Node> {
+    /// Adds the next node, whose process the caller starts.
+    pub(super) fn add_process_node(&self, name: &str, datadir: DataDir) -> Arc<Node> {
+        self.add_node(name, Some(datadir))
+    }
+
+    /// Adds the next node, which runs without the lab.
+    pub(super) fn add_attached_node(&self, name: &str) -> Arc<Node> {
+        self.add_node(name, None)
+    }
+
+    fn add_node(&self, name: &str, datadir: Option<DataDir>) -> Arc<Node> {
         let mut nodes = lock(&self.nodes);
         let number = nodes.len() + 1;
         let (_, address) = keys::derive(number, &self.config.chain);
-        self.observer.add_address(address.to_string(), number, true);
+        self.observer.add_traffic_address(address.to_string(), number);
         let node = Node::new(number, name.to_owned(), datadir, self.log.clone());
         Arc::clone(nodes.push_mut(Arc::new(node)))
     }
@@ -90,15 +108,20 @@ impl Cluster {
         lock(&self.nodes).len()
     }
 
+    /// Returns the logged state of each node. Node 1 comes first.
+    pub(super) fn node_states(&self) -> Vec<NodeState> {
+        self.log.observed(|observed| observed.nodes.iter().map(|node| node.state).collect())
+    }
+
+    /// Returns the node with this number or name.
     pub(super) fn node(&self, node: &NodeRef) -> Result<Arc<Node>, LabError> {
         let nodes = lock(&self.nodes);
         // The lab itself refers to nodes by number, many times a second.
-        let by_number = node.0.parse().ok();
-        let number = match by_number.filter(|number| (1..=nodes.len()).contains(number)) {
-            Some(number) => number,
-            None => {
-                let all = Vec::from_iter(nodes.iter().map(|node| node.name()));
-                names::resolve(node, all.iter().map(String::as_str))?
+        let number = match node.0.parse::<usize>() {
+            Ok(number) if (1..=nodes.len()).contains(&number) => number,
+            _ => {
+                let node_names: Vec<_> = nodes.iter().map(|node| node.name()).collect();
+                names::resolve(node, node_names.iter().map(String::as_str))?
             }
         };
         Ok(Arc::clone(&nodes[number - 1]))
@@ -111,11 +134,10 @@ impl Cluster {
 
     /// Returns the connections to the running nodes.
     pub(super) fn clients(&self) -> Vec<Arc<NodeClient>> {
-        let nodes = self.nodes();
-        nodes.iter().filter_map(|node| node.client().ok()).collect()
+        self.nodes().iter().filter_map(|node| node.client().ok()).collect()
     }
 
-    /// Returns true if attached nodes are up, and none has a miner that the lab paces.
+    /// Returns true if attached nodes are up, and none has a miner whose hash rate the lab sets.
     pub(super) fn lacks_miners(&self) -> bool {
         let clients = self.clients();
         self.is_attached && !clients.is_empty() && clients.iter().all(|node| node.payout.is_none())
@@ -136,10 +158,10 @@ impl Cluster {
         mut condition: impl FnMut(&ObservedState) -> bool,
     ) -> Result<bool, LabError> {
         let begin = Instant::now();
-        let left = || timeout.saturating_sub(begin.elapsed());
-        while !self.log.wait_until(left().min(STOP_CHECK_INTERVAL), &mut condition) {
+        let remaining = || timeout.saturating_sub(begin.elapsed());
+        while !self.log.wait_until(remaining().min(STOP_CHECK_INTERVAL), &mut condition) {
             self.check_running()?;
-            if left().is_zero() {
+            if remaining().is_zero() {
                 return Ok(false);
             }
         }
@@ -182,7 +204,9 @@ impl Cluster {
         let LabError::Rpc { node, .. } = error else {
             return error;
         };
-        let gone = self.node(&node.into()).ok().filter(|node| !node.is_running());
-        gone.and_then(|node| node.client().err()).unwrap_or(error)
+        match self.node(&node.into()) {
+            Ok(node) if !node.is_running() => node.client().err().unwrap_or(error),
+            _ => error,
+        }
     }
 }

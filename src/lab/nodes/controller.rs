@@ -12,7 +12,7 @@ use quarry_core::primitives::Amount;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Action, Outcome};
 use quarry_sim::model::backend::LiveNetwork;
-use quarry_sim::model::chain::{Retargeting, SCENARIO_CHAIN};
+use quarry_sim::model::chain::Retargeting;
 use quarry_sim::model::config::LabConfig;
 use quarry_sim::model::desired::DesiredState;
 use quarry_sim::model::details::{Details, Query};
@@ -30,10 +30,12 @@ use super::attach::scenario_lock::AttachedLabLocks;
 use super::attach::supervisor::AttachSupervisor;
 use super::cluster::{Cluster, START_TIMEOUT};
 use super::convergence::Convergence;
+use super::network_actions::Presence;
 use super::node::Node;
 use super::parallel::for_each;
 use super::payments::inspection::{inspect, inspector, tamper};
-use super::payments::wallets::{Shortfall, Wallets};
+use super::payments::wallets::{Approval, Shortfall, Wallets};
+use super::process::child::Termination;
 use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
@@ -84,7 +86,9 @@ impl Controller {
                 let supervisor = ProcessSupervisor::new(Launcher::new(lab, &config, &options)?);
                 supervisor.include_added_nodes(&mut desired);
                 let supervisor = Supervisor::Processes(Box::new(supervisor));
-                Ok(Self::new(config, desired, supervisor, None, stop))
+                // Only an attached lab shares its nodes with scenarios in other processes.
+                let locks = None;
+                Ok(Self::new(config, desired, supervisor, locks, stop))
             }
             NodeSource::Attached(attachment) => Self::attach(Some(lab), config, attachment, stop),
         }
@@ -98,6 +102,7 @@ impl Controller {
         attachment: Attachment,
         stop: CancellationToken,
     ) -> Result<Arc<Self>, LabError> {
+        // The supervisor replaces this placeholder of one unnamed node once it has found the nodes.
         let desired = DesiredState::for_found_nodes(&config, &[None], Topology::Mesh)?;
         let locks = lab.map(AttachedLabLocks::new).transpose()?.map(Arc::new);
         let supervisor = Supervisor::Attached(Box::new(AttachSupervisor::new(attachment)));
@@ -134,14 +139,12 @@ impl Controller {
         stop: CancellationToken,
     ) -> Arc<Self> {
         fd_limit::raise();
-        let (is_attached, has_scenario) = match &supervisor {
-            Supervisor::Processes(_) => (false, config.chain.name == SCENARIO_CHAIN),
-            Supervisor::Attached(attached) => (true, attached.attachment().is_scenario),
+        let attachment = match &supervisor {
+            Supervisor::Processes(_) => None,
+            Supervisor::Attached(attached) => Some(attached.attachment()),
         };
-        let has_own_topology = !has_scenario
-            && matches!(&supervisor, Supervisor::Attached(it) if it.attachment().has_default_topology);
         let traffic = Traffic::new(&config);
-        let cluster = Cluster::new(config, is_attached, has_scenario, has_own_topology, stop);
+        let cluster = Cluster::new(config, attachment, stop);
         Arc::new(Self {
             reconciler: Reconciler::new(cluster, desired, locks),
             supervisor,
@@ -162,7 +165,8 @@ impl Controller {
     /// Starts or finds the nodes, links them, funds the traffic and starts mining. Before that,
     /// node 1 mines until it has the coins in `reserve`.
     pub(crate) fn bring_up(self: &Arc<Self>, reserve: Option<Amount>) -> Result<(), LabError> {
-        let (reconciler, cluster) = (&self.reconciler, self.cluster());
+        let reconciler = &self.reconciler;
+        let cluster = self.cluster();
         match &self.supervisor {
             Supervisor::Processes(processes) => processes.start_all(reconciler)?,
             Supervisor::Attached(attached) => attached.attach_first_nodes(reconciler)?,
@@ -171,6 +175,7 @@ impl Controller {
             cluster.log.push(event);
         }
         cluster.wait_until_all_up()?;
+
         reconciler.send_controls()?;
         reconciler.wait_for_links(START_TIMEOUT)?;
         // A node may have a stored reason to stay behind, such as an invalidated block.
@@ -179,15 +184,18 @@ impl Controller {
                         or reject the best chain";
             cluster.log.note(Level::Warning, text);
         }
+
         if cluster.config.retargeting == Retargeting::Quarry {
             self.mine_first_block()?;
         }
         if let Some(amount) = reserve {
-            Wallets::new(reconciler).reserve(&*cluster.client(&1.into())?, amount)?;
+            let first_node = cluster.client(&1.into())?;
+            Wallets::new(reconciler).reserve(&first_node, amount)?;
             reconciler.wait_for_convergence(INITIAL_SYNC_TIMEOUT)?;
         }
         self.traffic.set_rate(reconciler, cluster.config.traffic)?;
         reconciler.start_mining()?;
+
         self.spawn("maintenance", |lab| maintenance::run(&lab.reconciler))?;
         self.spawn("diagnosis", |lab| diagnosis::run(&lab.reconciler))?;
         self.spawn("traffic", |lab| lab.traffic.run(&lab.reconciler))?;
@@ -213,17 +221,18 @@ impl Controller {
     /// Starts a thread that works until the lab stops.
     fn spawn(self: &Arc<Self>, name: &str, work: fn(&Self)) -> Result<(), LabError> {
         let controller = Arc::clone(self);
-        let thread = thread::Builder::new().name(name.to_owned());
-        let spawned = thread.spawn(move || work(&controller));
-        spawned.map(drop).map_err(LabError::io("start a thread"))
+        thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || work(&controller))
+            .map_err(LabError::io("start a thread"))?;
+        Ok(())
     }
 
-    /// Shuts down all nodes gracefully or, with `kill`, at once. Attached nodes get their own
-    /// settings back instead, and keep running.
-    pub(crate) fn shutdown(&self, kill: bool) -> Result<(), LabError> {
+    /// Ends all node processes. Attached nodes get their own settings back instead, and keep running.
+    pub(crate) fn shutdown(&self, termination: Termination) -> Result<(), LabError> {
         self.cluster().stop.cancel();
         match &self.supervisor {
-            Supervisor::Processes(processes) => processes.shutdown(self.cluster(), kill),
+            Supervisor::Processes(processes) => processes.shutdown(self.cluster(), termination),
             Supervisor::Attached(attached) => {
                 attached.shutdown(&self.reconciler);
                 Ok(())
@@ -260,13 +269,17 @@ impl Controller {
     }
 
     fn dispatch(&self, action: &Action) -> Result<Outcome, LabError> {
-        let (reconciler, cluster) = (&self.reconciler, self.cluster());
+        let reconciler = &self.reconciler;
+        let cluster = self.cluster();
         check_action(action, cluster.config.backend)?;
         let wallets = Wallets::new(reconciler);
         let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
         match action {
             Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
-            Action::Heal { students } => healing::heal(reconciler, students.unwrap_or(true)),
+            Action::Heal { students } => {
+                let with_students = students.unwrap_or(true);
+                healing::heal(reconciler, with_students)
+            }
             Action::Wait(wait) => agreement::wait(reconciler, *wait),
             Action::Link(change) => network_actions::link(reconciler, change),
             Action::Shares { shares } => network_actions::set_shares(reconciler, shares),
@@ -281,7 +294,8 @@ impl Controller {
             Action::Mine { node, count } => wallets.mine(&*cluster.client(node)?, count.get()),
             Action::Fund { node } => wallets.fund(&*cluster.client(node)?),
             Action::Pay(payment) => {
-                wallets.pay(payment, &self.payments, Shortfall::Mine, &|_| Ok(()))
+                let always_approve: Approval<'_> = &|_| Ok(());
+                wallets.pay(payment, &self.payments, Shortfall::Mine, always_approve)
             }
             Action::Inspect { payment } => {
                 inspect(cluster, &inspector(cluster, &self.payments, payment)?)
@@ -290,12 +304,16 @@ impl Controller {
                 let inspector = inspector(cluster, &self.payments, payment)?;
                 tamper(cluster, &inspector, *what, amount.0, via)
             }
-            Action::Leave { node } => network_actions::set_away(reconciler, node, true),
-            Action::Return { node } => network_actions::set_away(reconciler, node, false),
+            Action::Leave { node } => {
+                network_actions::set_presence(reconciler, node, Presence::Away)
+            }
+            Action::Return { node } => {
+                network_actions::set_presence(reconciler, node, Presence::Connected)
+            }
             Action::Add {} => processes("add")?.add(reconciler),
             Action::Start { node } => processes("start")?.start(reconciler, node),
-            Action::Stop { node } => processes("stop")?.stop(cluster, node, false),
-            Action::Kill { node } => processes("kill")?.stop(cluster, node, true),
+            Action::Stop { node } => processes("stop")?.stop(cluster, node, Termination::Graceful),
+            Action::Kill { node } => processes("kill")?.stop(cluster, node, Termination::Kill),
             // A session handles these itself, if it has a scenario or a class.
             Action::Class(_) | Action::Student(_) => Err(LabError::no_class()),
             Action::Lesson { .. } => Err(LabError::Unavailable("lesson")),
@@ -328,7 +346,9 @@ impl LiveNetwork for Controller {
 
     fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
         let cluster = self.cluster();
-        if let Some(verb) = action.process_verb().filter(|_| cluster.is_attached) {
+        if cluster.is_attached
+            && let Some(verb) = action.process_verb()
+        {
             return Err(LabError::Unavailable(verb));
         }
         if !matches!(action, Action::Down {} | Action::Restart {} | Action::Wait(_)) {

@@ -36,33 +36,46 @@ pub(super) fn query(clients: &[Arc<NodeClient>]) -> Chains {
     chains.into_iter().flatten().collect()
 }
 
-/// Compares the tips within each of `components`. While the nodes mine, `targets` keeps the most
-/// work that each component had in the first call, by its first node.
+/// Compares the tips within each of `components`, and returns the worst result.
+///
+/// While the nodes mine, `targets` remembers the most work that each component had in the first
+/// call. Its keys are the components' first nodes.
 pub(super) fn compare(
     chains: &Chains,
     components: &[Vec<usize>],
     mut targets: Option<&mut BTreeMap<usize, Work>>,
 ) -> Convergence {
-    let each = components.iter().map(|component| {
-        let chains: Option<Vec<_>> = component.iter().map(|node| chains.get(node)).collect();
-        let Some([first, others @ ..]) = chains.as_deref() else {
-            return Convergence::Pending;
-        };
-        let works = others.iter().chain([first]).map(|chain| &chain.chainwork);
-        let has_caught_up = targets.as_mut().is_some_and(|targets| {
-            let most = works.clone().max().cloned().unwrap_or_default();
-            let target = &*targets.entry(component[0]).or_insert(most);
-            works.clone().all(|work| work >= target)
-        });
-        if others.iter().all(|other| other.bestblockhash == first.bestblockhash) {
-            Convergence::Agreed
-        } else if others.iter().all(|other| other.chainwork == first.chainwork) {
-            Convergence::Tie
-        } else if has_caught_up {
-            Convergence::CaughtUp
-        } else {
-            Convergence::Pending
-        }
-    });
-    each.min().unwrap_or(Convergence::Agreed)
+    components
+        .iter()
+        .map(|component| compare_component(chains, component, targets.as_deref_mut()))
+        .min()
+        .unwrap_or(Convergence::Agreed)
+}
+
+fn compare_component(
+    chains: &Chains,
+    component: &[usize],
+    targets: Option<&mut BTreeMap<usize, Work>>,
+) -> Convergence {
+    let responses: Option<Vec<_>> = component.iter().map(|node| chains.get(node)).collect();
+    let Some(chains @ [first, others @ ..]) = responses.as_deref() else {
+        return Convergence::Pending;
+    };
+
+    let mut has_caught_up = false;
+    if let Some(targets) = targets {
+        let most_work = chains.iter().map(|chain| chain.chainwork).max().unwrap_or_default();
+        let target = *targets.entry(component[0]).or_insert(most_work);
+        has_caught_up = chains.iter().all(|chain| chain.chainwork >= target);
+    }
+
+    if others.iter().all(|other| other.bestblockhash == first.bestblockhash) {
+        Convergence::Agreed
+    } else if others.iter().all(|other| other.chainwork == first.chainwork) {
+        Convergence::Tie
+    } else if has_caught_up {
+        Convergence::CaughtUp
+    } else {
+        Convergence::Pending
+    }
 }

@@ -1,6 +1,8 @@
 //! Asks the nodes for the details of something that a viewer has selected.
 
-use quarry_core::primitives::{Amount, BlockHash, Txid};
+use std::collections::BTreeMap;
+
+use quarry_core::primitives::{BlockHash, Txid};
 use quarry_rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
 use quarry_sim::error::LabError;
 use quarry_sim::model::details::{BlockTransaction, Details, TransactionAtNode, TransactionState};
@@ -8,7 +10,7 @@ use quarry_sim::model::event::NodeState;
 use quarry_sim::model::values::NodeRef;
 use serde_json::json;
 
-use super::client::NodeClient;
+use super::client::Balances;
 use super::cluster::Cluster;
 use super::observer::inputs;
 use super::parallel::for_each;
@@ -20,26 +22,27 @@ const MAX_TRANSACTIONS: usize = 200;
 pub(super) fn node(cluster: &Cluster, node: &NodeRef) -> Result<Details, LabError> {
     let client = cluster.client(node)?;
     let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([]))?;
-    let [balance, unconfirmed] = client.balances().unwrap_or([Amount::ZERO; 2]);
+    let balances = client.balances().unwrap_or(Balances::ZERO);
     Ok(Details::Node {
-        balance: balance.to_decimal_string8(),
-        unconfirmed: unconfirmed.to_decimal_string8(),
+        balance: balances.confirmed.to_decimal_string8(),
+        unconfirmed: balances.pending.to_decimal_string8(),
         mempool: mempool.size,
     })
 }
 
 /// Returns a block with its transactions, from the first node that has it.
 pub(super) fn block(cluster: &Cluster, hash: BlockHash) -> Result<Details, LabError> {
-    let mut clients = cluster.clients().into_iter();
-    let block = clients.find_map(|client| client.get("getblock", json!([hash, 2])).ok());
-    let block: GetBlock<GetRawTransaction> =
-        block.ok_or_else(|| LabError::invalid("no running node has this block"))?;
-    let transactions = block.tx.iter().take(MAX_TRANSACTIONS).enumerate();
-    let txs = transactions.map(|(index, tx)| BlockTransaction {
-        txid: tx.decoded.txid,
-        coinbase: index == 0,
-        outputs: cluster.observer.outputs(&tx.decoded),
-    });
+    let block: GetBlock<GetRawTransaction> = cluster
+        .clients()
+        .iter()
+        .find_map(|client| client.get("getblock", json!([hash, 2])).ok())
+        .ok_or_else(|| LabError::invalid("no running node has this block"))?;
+    let txs =
+        block.tx.iter().take(MAX_TRANSACTIONS).enumerate().map(|(index, tx)| BlockTransaction {
+            txid: tx.decoded.txid,
+            coinbase: index == 0,
+            outputs: cluster.observer.outputs(&tx.decoded),
+        });
     Ok(Details::Block {
         hash,
         height: block.header.height,
@@ -52,35 +55,35 @@ pub(super) fn block(cluster: &Cluster, hash: BlockHash) -> Result<Details, LabEr
 
 /// Returns a transaction and where each node has it.
 pub(super) fn transaction(cluster: &Cluster, txid: Txid) -> Details {
-    let look_up = |client: &NodeClient| -> Option<(usize, GetRawTransaction)> {
-        let tx = client.get("getrawtransaction", json!([txid, 1])).ok()?;
+    let responses = for_each(&cluster.clients(), |client| {
+        let tx: GetRawTransaction = client.get("getrawtransaction", json!([txid, 1])).ok()?;
         Some((client.number, tx))
-    };
-    let found = Vec::from_iter(for_each(&cluster.clients(), look_up).into_iter().flatten());
-    let states: Vec<_> =
-        (cluster.log).observed(|observed| observed.nodes.iter().map(|node| node.state).collect());
-    let nodes = (1..).zip(states).map(|(node, state)| {
-        let tx = found.iter().find(|(number, _)| *number == node);
-        let tx = tx.map(|(_, tx)| tx);
-        let confirmations = tx.and_then(|tx| tx.confirmations).unwrap_or(0);
-        let state = match (state, tx) {
-            _ if confirmations > 0 => TransactionState::Confirmed,
-            (_, Some(tx)) if tx.blockhash.is_none() => TransactionState::Mempool,
-            (NodeState::Up, _) => TransactionState::Unknown,
-            _ => TransactionState::Down,
-        };
-        TransactionAtNode {
-            node,
-            state,
-            block: tx.and_then(|tx| tx.blockhash).filter(|_| confirmations > 0),
-            confirmations,
-        }
     });
-    let tx = found.first().map(|(_, tx)| &tx.decoded);
+    let by_node: BTreeMap<_, _> = responses.into_iter().flatten().collect();
+    let nodes = (1..)
+        .zip(cluster.node_states())
+        .map(|(node, state)| transaction_at_node(node, state, by_node.get(&node)));
+    let tx = by_node.values().next().map(|tx| &tx.decoded);
     Details::Transaction {
         txid,
         inputs: tx.map(inputs).unwrap_or_default(),
         outputs: tx.map(|tx| cluster.observer.outputs(tx)).unwrap_or_default(),
         nodes: nodes.collect(),
     }
+}
+
+/// Says where one node has a transaction. `tx` is `None` if the node has not returned it.
+fn transaction_at_node(
+    node: usize,
+    node_state: NodeState,
+    tx: Option<&GetRawTransaction>,
+) -> TransactionAtNode {
+    let confirmations = tx.and_then(|tx| tx.confirmations).unwrap_or(0);
+    let (state, block) = match tx {
+        Some(tx) if confirmations > 0 => (TransactionState::Confirmed, tx.blockhash),
+        Some(tx) if tx.blockhash.is_none() => (TransactionState::Mempool, None),
+        _ if node_state == NodeState::Up => (TransactionState::Unknown, None),
+        _ => (TransactionState::Down, None),
+    };
+    TransactionAtNode { node, state, block, confirmations }
 }

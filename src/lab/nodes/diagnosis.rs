@@ -16,7 +16,7 @@ use super::controls;
 use super::parallel::for_each;
 use super::reconciler::Reconciler;
 
-/// Interval between two queries of a node, which is that of an idle lab node's own diagnosis.
+/// Interval between two queries of a node. An idle lab node updates its own diagnosis this often.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// In a large lab, the interval is this long per node.
 const INTERVAL_PER_NODE: Duration = Duration::from_millis(30);
@@ -54,26 +54,27 @@ pub(super) fn unexplained(
         return Vec::new();
     }
     let cluster = &reconciler.cluster;
-    let has_peers =
-        cluster.log.observed(|observed| observed.node(node).is_some_and(|it| !it.peers.is_empty()));
+    let has_peers = cluster
+        .log
+        .observed(|observed| observed.node(node).is_some_and(|node| !node.peers.is_empty()));
     // A scenario in another process sets links and hash rates of which this lab knows nothing.
-    let is_borrowed = reconciler.is_scenario_running();
+    let is_scenario_running = reconciler.is_scenario_running();
     let has_no_link = reconciler.sides().contains(&vec![node]);
     let desired = reconciler.desired();
     let is_paused = !desired.mining && !cluster.lacks_miners();
     let situation = Situation {
-        is_isolated: is_borrowed || has_no_link && !controls::is_open(cluster, &desired),
+        is_isolated: is_scenario_running || (has_no_link && !controls::is_open(cluster, &desired)),
         has_peers,
-        lacks_hash_rate: is_borrowed || is_paused || !desired.groups.is_empty(),
+        lacks_hash_rate: is_scenario_running || is_paused || !desired.groups.is_empty(),
     };
     conditions
         .iter()
-        .filter(|it| !situation.accounts_for(it))
-        .map(|it| NodeCondition {
-            name: it.name.clone(),
-            cause: it.cause.clone(),
-            remedy: it.remedy.clone(),
-            blocking: it.is_blocking(),
+        .filter(|condition| !situation.accounts_for(condition))
+        .map(|condition| NodeCondition {
+            name: condition.name.clone(),
+            cause: condition.cause.clone(),
+            remedy: condition.remedy.clone(),
+            blocking: condition.is_blocking(),
         })
         .collect()
 }
@@ -87,27 +88,33 @@ pub(super) fn query(reconciler: &Reconciler, client: &NodeClient) -> Option<Vec<
 
 /// Queries the running nodes, and logs each list of conditions that has changed.
 pub(super) fn update(reconciler: &Reconciler) {
+    for_each(&reconciler.cluster.clients(), |client| update_node(reconciler, client));
+}
+
+fn update_node(reconciler: &Reconciler, client: &NodeClient) {
+    // The lock keeps two updates in the order of their responses.
+    let mut onsets = lock(&client.onsets);
+    let Some(mut conditions) = query(reconciler, client) else {
+        return;
+    };
+    onsets.retain_lasting(&mut conditions, Instant::now());
+
     let log = &reconciler.cluster.log;
-    for_each(&reconciler.cluster.clients(), |client| {
-        let node = client.number;
-        // The lock keeps two updates in the order of their responses.
-        let mut onsets = lock(&client.onsets);
-        let mut conditions = query(reconciler, client)?;
-        onsets.retain_lasting(&mut conditions, Instant::now());
-        let version = log.observed(|observed| {
-            let logged = observed.node(node)?;
-            (logged.conditions != conditions).then(|| logged.version.clone())
-        })?;
-        log.push(Event::Diagnosis { node, version, conditions });
-        Some(())
+    let node = client.number;
+    let version_if_changed = log.observed(|observed| {
+        let logged = observed.node(node)?;
+        (logged.conditions != conditions).then(|| logged.version.clone())
     });
+    if let Some(version) = version_if_changed {
+        log.push(Event::Diagnosis { node, version, conditions });
+    }
 }
 
 /// Keeps the logged conditions current, until the lab stops.
 pub(super) fn run(reconciler: &Reconciler) {
     let cluster = &reconciler.cluster;
-    let scaled = || INTERVAL_PER_NODE.mul_f64(cluster.count() as f64);
-    while cluster.sleep(INTERVAL.max(scaled())).is_ok() {
+    let interval = || INTERVAL.max(INTERVAL_PER_NODE.mul_f64(cluster.count() as f64));
+    while cluster.sleep(interval()).is_ok() {
         update(reconciler);
     }
 }

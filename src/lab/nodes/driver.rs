@@ -27,7 +27,7 @@ use super::maintenance::keeps_rate;
 /// The longest wait for a record, and so the delay with which the end of an operation is noticed.
 const TICK: Duration = Duration::from_millis(10);
 /// Maximum records that the player reads between two checks of a condition.
-const BATCH: usize = 1_000;
+const MAX_BATCH: usize = 1_000;
 /// Interval at which one miner is asked whether it keeps its hash rate.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the nodes may take to agree, and the log to show it, on a loaded machine.
@@ -46,14 +46,15 @@ pub(crate) struct Driver {
     is_finishing: bool,
     /// Whether [`Event::Started`] has been returned.
     has_started: bool,
-    /// The time at which the last [`Backend::carry`] ended, until which records had to wait.
+    /// The time at which the last [`Backend::carry`] ended. Records had to wait until then.
     carried_at: f64,
-    /// The records that have been returned since the last other update.
-    batch: usize,
+    /// The number of consecutive updates that have been records.
+    batch_len: usize,
     last_probe: Instant,
     /// The thread of the latest probe. A busy miner responds late, and records must not wait for it.
     probe: Option<JoinHandle<Option<bool>>>,
-    probes: usize,
+    /// The number of probes so far, which selects the next miner.
+    probe_count: usize,
     load: Load,
 }
 
@@ -66,10 +67,10 @@ impl Driver {
             is_finishing: false,
             has_started: false,
             carried_at: 0.0,
-            batch: 0,
+            batch_len: 0,
             last_probe: Instant::now(),
             probe: None,
-            probes: 0,
+            probe_count: 0,
             load: Load::default(),
         }
     }
@@ -83,7 +84,7 @@ impl Driver {
     fn join_abandoned(&mut self) {
         if let Some(worker) = self.worker.take() {
             // The player has left the operation because of another error, which it reports.
-            let _ = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
+            let _ = join(worker);
         }
         self.is_finishing = false;
     }
@@ -97,19 +98,35 @@ impl Driver {
         }
     }
 
+    /// Collects the result of a probe that has ended, and starts the next probe when it is due.
+    fn poll_probe(&mut self) {
+        if let Some(probe) = self.probe.take_if(|probe| probe.is_finished())
+            && let Some(keeps_rate) = join(probe)
+        {
+            self.load.add_probe(keeps_rate);
+        }
+        if self.probe.is_none() && self.last_probe.elapsed() >= PROBE_INTERVAL {
+            self.last_probe = Instant::now();
+            self.probe_miner();
+        }
+    }
+
     /// Asks the next miner whether it keeps its hash rate.
     fn probe_miner(&mut self) {
         let cluster = self.controller.cluster();
         let miners: Vec<usize> = cluster.log.observed(|observed| {
-            let shares = (1..).zip(&observed.shares);
-            let miners = shares.filter(|(_, share)| observed.mining && **share > 0.0);
-            miners.map(|(node, _)| node).collect()
+            (1..)
+                .zip(&observed.shares)
+                .filter(|(_, share)| observed.mining && **share > 0.0)
+                .map(|(node, _)| node)
+                .collect()
         });
         if miners.is_empty() {
             return;
         }
-        self.probes += 1;
-        let client = cluster.client(&miners[self.probes % miners.len()].into());
+        self.probe_count += 1;
+        let miner = miners[self.probe_count % miners.len()];
+        let client = cluster.client(&miner.into());
         self.probe = Some(thread::spawn(move || keeps_rate(&*client.ok()?)));
     }
 }
@@ -122,36 +139,32 @@ impl Backend for Driver {
     fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
         self.controller.cluster().check_running()?;
         if let Some(worker) = self.worker.take_if(|worker| worker.is_finished()) {
-            worker.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+            join(worker)?;
             self.is_finishing = true;
         }
-        if let Some(probe) = self.probe.take_if(|probe| probe.is_finished())
-            && let Some(keeps_rate) = probe.join().unwrap_or_else(|panic| resume_unwind(panic))
-        {
-            self.load.add_probe(keeps_rate);
-        }
-        if self.probe.is_none() && self.last_probe.elapsed() >= PROBE_INTERVAL {
-            self.last_probe = Instant::now();
-            self.probe_miner();
-        }
-        let batch = mem::take(&mut self.batch);
-        if batch == BATCH {
+        self.poll_probe();
+
+        let batch_len = mem::take(&mut self.batch_len);
+        if batch_len == MAX_BATCH {
             return Ok(Update::Idle);
         }
-        let left = (deadline - self.now()).clamp(0.0, TICK.as_secs_f64());
-        let timeout = Duration::from_secs_f64(if self.is_finishing { 0.0 } else { left });
-        Ok(match self.reader.recv_timeout(timeout) {
+        let timeout = if self.is_finishing {
+            Duration::ZERO
+        } else {
+            Duration::from_secs_f64((deadline - self.now()).clamp(0.0, TICK.as_secs_f64()))
+        };
+        match self.reader.recv_timeout(timeout) {
             Some(record) => {
-                self.batch = batch + 1;
+                self.batch_len = batch_len + 1;
                 self.measure_lag(&record);
-                Update::Record(record)
+                Ok(Update::Record(record))
             }
             None if self.is_finishing => {
                 self.is_finishing = false;
-                Update::Finished
+                Ok(Update::Finished)
             }
-            None => Update::Idle,
-        })
+            None => Ok(Update::Idle),
+        }
     }
 
     fn begin(&mut self, operation: Operation) {
@@ -210,6 +223,11 @@ impl Backend for Driver {
     }
 }
 
+/// Returns a thread's result, or continues its panic.
+fn join<T>(thread: JoinHandle<T>) -> T {
+    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+}
+
 /// Performs an operation, and waits until the log shows the blocks that it has moved.
 fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabError> {
     match operation {
@@ -218,11 +236,14 @@ fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabErro
                 // The step has restored the links. How the nodes respond is the scenario's result.
                 Err(LabError::Apart(text)) => {
                     // The other lines quote conditions, which have records of their own.
-                    let first = text.lines().next().unwrap_or_default();
-                    controller.log().note(Level::Warning, first);
+                    let first_line = text.lines().next().unwrap_or_default();
+                    controller.log().note(Level::Warning, first_line);
                 }
-                outcome => {
-                    if outcome?.blocks.is_empty() && !matches!(action, Action::Heal { .. }) {
+                Err(error) => return Err(error),
+                Ok(outcome) => {
+                    let moves_blocks =
+                        !outcome.blocks.is_empty() || matches!(action, Action::Heal { .. });
+                    if !moves_blocks {
                         return Ok(());
                     }
                 }
@@ -246,8 +267,9 @@ fn wait_for_logged_tips(cluster: &Cluster) -> Result<(), LabError> {
             continue;
         };
         let is_logged = |observed: &ObservedState| {
-            let node = observed.node(number);
-            node.is_none_or(|node| node.state != NodeState::Up || node.height >= height)
+            observed
+                .node(number)
+                .is_none_or(|node| node.state != NodeState::Up || node.height >= height)
         };
         if !cluster.wait_until(SETTLE_TIMEOUT.saturating_sub(begin.elapsed()), is_logged)? {
             return Err(LabError::Timeout(format!("the events of node {number}")));

@@ -17,7 +17,8 @@ pub(super) fn raise() -> u64 {
 
 /// Fails if the limit cannot be raised far enough for this many node processes.
 pub(super) fn require(nodes: usize) -> Result<(), LabError> {
-    let (limit, needed) = (raise(), RESERVED + PER_NODE * nodes as u64);
+    let limit = raise();
+    let needed = RESERVED + PER_NODE * nodes as u64;
     if limit >= needed {
         return Ok(());
     }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use itertools::Itertools;
 use quarry_core::primitives::Work;
 use quarry_rpc::results::{Condition, SyncProgress};
 use quarry_sim::error::LabError;
@@ -30,8 +29,25 @@ struct Round {
     convergence: Convergence,
     /// A node with less work than its peers has a blocking condition.
     is_blocked: bool,
-    /// That condition is `invalid_chain`, which waiting does not end.
+    /// Such a node has the condition `invalid_chain`, which waiting does not end.
     is_rejecting: bool,
+}
+
+impl Round {
+    /// [`convergence::compare`] describes `targets`.
+    fn new(
+        chains: &Chains,
+        sides: &[Vec<usize>],
+        targets: Option<&mut BTreeMap<usize, Work>>,
+    ) -> Self {
+        let lagging = lagging(chains, sides);
+        let conditions = || lagging.iter().flat_map(|node| &chains[node].conditions);
+        Self {
+            convergence: convergence::compare(chains, sides, targets),
+            is_blocked: conditions().any(Condition::is_blocking),
+            is_rejecting: conditions().any(|condition| condition.name == Condition::INVALID_CHAIN),
+        }
+    }
 }
 
 /// Decides when the wait ends. Its times count from the first round.
@@ -44,12 +60,18 @@ struct Watch {
 
 impl Watch {
     fn is_over(&mut self, now: Duration, round: Round) -> bool {
-        self.rejecting_since = round.is_rejecting.then(|| self.rejecting_since.unwrap_or(now));
-        match (round.convergence, self.rejecting_since) {
-            (_, Some(since)) => now - since >= DIAGNOSIS_DELAY,
-            (Convergence::Agreed, _) => true,
-            (Convergence::Pending, _) => false,
-            _ => !round.is_blocked && (!self.may_hide_stuck_node || now >= DIAGNOSIS_DELAY),
+        if round.is_rejecting {
+            let since = *self.rejecting_since.get_or_insert(now);
+            return now - since >= DIAGNOSIS_DELAY;
+        }
+        self.rejecting_since = None;
+        match round.convergence {
+            Convergence::Agreed => true,
+            Convergence::Pending => false,
+            Convergence::Tie | Convergence::CaughtUp => {
+                let has_had_time_to_report = !self.may_hide_stuck_node || now >= DIAGNOSIS_DELAY;
+                !round.is_blocked && has_had_time_to_report
+            }
         }
     }
 }
@@ -58,11 +80,8 @@ impl Watch {
 pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outcome, LabError> {
     // Send every control again, which also undoes what the user has changed over RPC.
     reconciler.forget_controls();
-    let outcome = if reconciler.change(|desired| Ok(desired.heal(with_students)))? {
-        "healed"
-    } else {
-        "not cut"
-    };
+    let was_cut = reconciler.change(|desired| Ok(desired.heal(with_students)))?;
+    let outcome = if was_cut { "healed" } else { "not cut" };
     let state = wait(reconciler);
     // The user's next `status` should have the conditions that this result quotes.
     diagnosis::update(reconciler);
@@ -73,117 +92,137 @@ pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outco
 /// Returns the state that the nodes have reached, or fails if some stay apart.
 fn wait(reconciler: &Reconciler) -> Result<String, LabError> {
     let cluster = &reconciler.cluster;
-    let (mut targets, mut first_round) = (BTreeMap::new(), None);
     let mut watch = Watch {
         // A scenario keeps its own timing.
         may_hide_stuck_node: reconciler.desired().mining && !cluster.has_scenario,
         ..Watch::default()
     };
-    let (mut works, mut changed_at) = (Vec::new(), Instant::now());
-    let last = reconciler.poll(SETTLE_TIMEOUT, |desired| {
+    let mut targets = BTreeMap::new();
+    let mut first_round_at = None;
+    let mut last_works = Vec::new();
+    let mut changed_at = Instant::now();
+
+    let last_round = reconciler.poll(SETTLE_TIMEOUT, |desired| {
         let clients = cluster.clients();
         let sides = desired.components(clients.iter().map(|client| client.number));
         let chains = convergence::query(&clients);
-        let present: Vec<Work> = chains.values().map(|chain| chain.chainwork).collect();
-        if present != works {
-            (works, changed_at) = (present, Instant::now());
+        let works: Vec<Work> = chains.values().map(|chain| chain.chainwork).collect();
+        if works != last_works {
+            last_works = works;
+            changed_at = Instant::now();
         }
-        let lagging = lagging(&chains, &sides);
-        let conditions = || lagging.iter().flat_map(|node| &chains[node].conditions);
-        let targets = desired.mining.then_some(&mut targets);
-        let round = Round {
-            convergence: convergence::compare(&chains, &sides, targets),
-            is_blocked: conditions().any(Condition::is_blocking),
-            is_rejecting: conditions().any(|it| it.name == Condition::INVALID_CHAIN),
-        };
-        let now = first_round.get_or_insert_with(Instant::now).elapsed();
+        let round = Round::new(&chains, &sides, desired.mining.then_some(&mut targets));
+        let now = first_round_at.get_or_insert_with(Instant::now).elapsed();
         watch.is_over(now, round).then_some((round, chains))
     })?;
-    let agreement = match last {
-        None => {
-            let chains = convergence::query(&cluster.clients());
-            return describe_laggards(reconciler, &chains, changed_at.elapsed() < STANDSTILL);
-        }
-        Some((round, chains)) => match round.convergence {
-            Convergence::Agreed => " and have the same tip",
-            Convergence::Tie => ", and their branches have equal work: the next block decides",
-            Convergence::CaughtUp if !round.is_rejecting => " and have caught up",
-            _ => return describe_laggards(reconciler, &chains, true),
-        },
+
+    let Some((round, chains)) = last_round else {
+        let chains = convergence::query(&cluster.clients());
+        let may_be_syncing = changed_at.elapsed() < STANDSTILL;
+        return describe_laggards(reconciler, &chains, may_be_syncing);
     };
-    let parts = cluster.log.observed(ObservedState::components);
-    let joined = match &parts[..] {
+    let agreement = match round.convergence {
+        Convergence::Agreed => " and have the same tip",
+        Convergence::Tie => ", and their branches have equal work: the next block decides",
+        Convergence::CaughtUp if !round.is_rejecting => " and have caught up",
+        _ => {
+            // The wait has ended before its timeout, so it has seen no standstill.
+            let may_be_syncing = true;
+            return describe_laggards(reconciler, &chains, may_be_syncing);
+        }
+    };
+    describe_connections(reconciler, agreement)
+}
+
+/// Says whether the running nodes are connected, and appends `agreement` if they are. Fails if a node
+/// is cut off against the desired state.
+fn describe_connections(reconciler: &Reconciler, agreement: &str) -> Result<String, LabError> {
+    let log = &reconciler.cluster.log;
+    let parts = log.observed(ObservedState::components);
+    let separation = match &parts[..] {
         [] => return Ok("no node is running".to_owned()),
         [_] => return Ok(format!("all nodes are connected{agreement}")),
         parts => format!("no running node or link joins nodes {}", format_groups(parts)),
     };
+
     // Nodes without a path between them are apart on purpose, but not those whose relay is down.
-    let all = 1..=cluster.log.observed(|observed| observed.nodes.len());
-    let mut cut_off = unconnected(&parts, &reconciler.desired().components(all));
+    let all_nodes = 1..=log.observed(|observed| observed.nodes.len());
+    let mut cut_off = unconnected(&parts, &reconciler.desired().components(all_nodes));
     cut_off.retain(|node| parts.iter().any(|part| part.contains(node)));
     if cut_off.is_empty() {
-        return Ok(joined);
+        return Ok(separation);
     }
-    let (apart, down) = (subject(&cut_off, "stays", "stay"), cluster.log.observed(describe_down));
-    Err(LabError::Apart(format!("{apart} apart: {joined}{down}")))
+    let apart = subject(&cut_off, "stays", "stay");
+    let down = log.observed(describe_down);
+    Err(LabError::Apart(format!("{apart} apart: {separation}{down}")))
 }
 
 /// Returns the nodes that have less work than another node of their side.
 fn lagging(chains: &Chains, sides: &[Vec<usize>]) -> Vec<usize> {
-    let work = |node: &usize| chains.get(node).map(|chain| chain.chainwork);
-    let each = sides.iter().flat_map(|side| {
-        let most = side.iter().filter_map(work).max();
-        let is_lagging = move |node: &usize| work(node).is_some() && work(node) < most;
-        side.iter().copied().filter(is_lagging)
-    });
-    each.sorted().collect()
+    let work_of = |node: &usize| chains.get(node).map(|chain| chain.chainwork);
+    let mut lagging = Vec::new();
+    for side in sides {
+        if let Some(most_work) = side.iter().filter_map(work_of).max() {
+            lagging.extend(
+                side.iter().filter(|node| work_of(node).is_some_and(|work| work < most_work)),
+            );
+        }
+    }
+    lagging.sort_unstable();
+    lagging
 }
 
 /// Returns the nodes outside the largest connected part of their side.
 fn unconnected(parts: &[Vec<usize>], sides: &[Vec<usize>]) -> Vec<usize> {
-    let each = sides.iter().flat_map(|side| {
-        let within = parts.iter().filter(|part| side.contains(&part[0]));
-        let largest = within.rev().max_by_key(|part| part.len());
-        let is_outside = move |node: &usize| largest.is_some_and(|part| !part.contains(node));
-        side.iter().copied().filter(is_outside)
-    });
-    each.sorted().collect()
+    let mut unconnected = Vec::new();
+    for side in sides {
+        let parts_of_side = parts.iter().filter(|part| side.contains(&part[0]));
+        // Reversed, so that the first of several largest parts wins.
+        if let Some(largest) = parts_of_side.rev().max_by_key(|part| part.len()) {
+            unconnected.extend(side.iter().filter(|node| !largest.contains(node)));
+        }
+    }
+    unconnected.sort_unstable();
+    unconnected
 }
 
 /// Whether the node is fetching a better chain, however short its lead.
 fn is_downloading(sync: SyncProgress) -> bool {
-    sync.is_syncing() || !sync.is_behind() && sync.height < sync.target
+    sync.is_syncing() || (!sync.is_behind() && sync.height < sync.target)
 }
 
 /// Names the nodes that do not follow the others. That is no failure while they are syncing.
 fn describe_laggards(
     reconciler: &Reconciler,
     chains: &Chains,
-    has_progress: bool,
+    may_be_syncing: bool,
 ) -> Result<String, LabError> {
     let sides = reconciler.sides();
     let parts = reconciler.cluster.log.observed(ObservedState::components);
-    let (unconnected, lagging) = (unconnected(&parts, &sides), lagging(chains, &sides));
+    let unconnected = unconnected(&parts, &sides);
+    let lagging = lagging(chains, &sides);
     let conditions: BTreeMap<_, _> = chains
         .iter()
-        .map(|(node, it)| (*node, diagnosis::unexplained(reconciler, *node, &it.conditions)))
+        .map(|(&node, chain)| (node, diagnosis::unexplained(reconciler, node, &chain.conditions)))
         .collect();
-    let is_blocked = |node: &usize| conditions[node].iter().any(|it| it.blocking);
-    let is_syncing = has_progress || lagging.iter().any(|node| is_downloading(chains[node].sync));
+    let is_blocked = |node: &usize| conditions[node].iter().any(|condition| condition.blocking);
+    let is_syncing = may_be_syncing || lagging.iter().any(|node| is_downloading(chains[node].sync));
     // The node that knows the cause need not be the one that stays apart.
-    let reported = || conditions.iter().map(|(node, it)| (*node, &it[..]));
+    let reported = conditions.iter().map(|(node, conditions)| (*node, conditions.as_slice()));
+
     let (apart, how) = if !unconnected.is_empty() {
         (unconnected, "without a connection to the others")
     } else if lagging.is_empty() {
         return Ok("the nodes are still connecting or syncing".to_owned());
     } else if is_syncing && !lagging.iter().any(is_blocked) {
-        let syncing = subject(&lagging, "is still syncing", "are still syncing");
-        return Ok([vec![syncing], brief(reported())].concat().join("; "));
+        let mut clauses = vec![subject(&lagging, "is still syncing", "are still syncing")];
+        clauses.extend(brief(reported));
+        return Ok(clauses.join("; "));
     } else {
         (lagging, "on a chain with less work")
     };
     let mut lines = vec![format!("{} apart, {how}", subject(&apart, "stays", "stay"))];
-    lines.extend(in_full(reported()));
+    lines.extend(in_full(reported));
     Err(LabError::Apart(lines.join("\n")))
 }
 
@@ -191,7 +230,7 @@ fn describe_laggards(
 fn describe_down(observed: &ObservedState) -> String {
     let down: Vec<_> = (1..)
         .zip(&observed.nodes)
-        .filter(|(number, it)| it.state != NodeState::Up && !observed.removed.contains(number))
+        .filter(|(number, node)| node.state != NodeState::Up && !observed.removed.contains(number))
         .map(|(number, _)| number)
         .collect();
     if down.is_empty() || observed.running().next().is_none() {

@@ -38,27 +38,33 @@ fn largest_miners(reconciler: &Reconciler) -> Vec<Arc<NodeClient>> {
     miners
 }
 
+/// Returns the numbers of the checked miners that fall behind their hash rate.
+fn slow_miners(reconciler: &Reconciler) -> BTreeSet<usize> {
+    let results = for_each(&largest_miners(reconciler), |client| {
+        let is_slow = keeps_rate(client) == Some(false);
+        is_slow.then_some(client.number)
+    });
+    results.into_iter().flatten().collect()
+}
+
 /// Until the lab stops, repeats controls that a node has missed, stops the dialling of nodes that
 /// have exited, and reports miners that fall behind their rate.
 pub(super) fn run(reconciler: &Reconciler) {
     let cluster = &reconciler.cluster;
-    let mut slow = BTreeSet::new();
+    let mut previously_slow = BTreeSet::new();
     while cluster.sleep(CHECK_INTERVAL).is_ok() {
         if let Err(error) = reconciler.send_controls() {
             log::debug!(%error, "cannot update a node's controls");
         }
-        let if_slow =
-            |client: &NodeClient| (keeps_rate(client) == Some(false)).then_some(client.number);
-        let now: BTreeSet<_> =
-            for_each(&largest_miners(reconciler), if_slow).into_iter().flatten().collect();
-        if !now.is_subset(&slow) {
-            let nodes = format_groups(&[now.iter().copied().collect()]);
+        let slow = slow_miners(reconciler);
+        if !slow.is_subset(&previously_slow) {
+            let nodes = format_groups(&[slow.iter().copied().collect()]);
             let text = format!(
                 "miners cannot keep their hash rate, so shares and block times are off: \
                  nodes {nodes}"
             );
             cluster.log.note(Level::Warning, text);
         }
-        slow = now;
+        previously_slow = slow;
     }
 }

@@ -12,13 +12,22 @@ use super::cluster::Cluster;
 use super::payments::wallets::Wallets;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
+/// Whether a student's node takes part in the network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Connected,
+    Away,
+}
+
+/// Partitions the network into `groups`, or into halves if there are none. `fund` overrides whether
+/// the nodes first mine coins that every side knows.
 pub(super) fn cut(
     reconciler: &Reconciler,
     groups: &[Vec<NodeRef>],
     fund: Option<bool>,
 ) -> Result<Outcome, LabError> {
     let cluster = &reconciler.cluster;
-    let running = Vec::from_iter(cluster.clients().iter().map(|client| client.number));
+    let running: Vec<_> = cluster.clients().iter().map(|client| client.number).collect();
     let partition = |desired: &mut DesiredState| {
         if groups.is_empty() {
             desired.cut_in_halves(&running)?;
@@ -27,6 +36,7 @@ pub(super) fn cut(
         }
         Ok(desired.groups.clone())
     };
+
     // A partition that is impossible must not mine anything.
     let mut trial = reconciler.desired().clone();
     partition(&mut trial)?;
@@ -40,8 +50,11 @@ pub(super) fn cut(
     } else {
         Vec::new()
     };
+
     let mut groups = reconciler.change(partition)?;
     reconciler.wait_for_links(SETTLE_TIMEOUT)?;
+
+    // The outcome names nodes that are down only if their whole side is down.
     for group in &mut groups {
         if group.iter().any(|node| running.contains(node)) {
             group.retain(|node| running.contains(node));
@@ -65,17 +78,20 @@ pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outco
 }
 
 /// Disconnects a student's node, or connects it again.
-pub(super) fn set_away(
+pub(super) fn set_presence(
     reconciler: &Reconciler,
     node: &NodeRef,
-    is_away: bool,
+    presence: Presence,
 ) -> Result<Outcome, LabError> {
     let number = reconciler.cluster.node(node)?.number;
-    reconciler.change(|desired| desired.change_student(number, |own| own.is_away = is_away))?;
+    let is_away = presence == Presence::Away;
+    reconciler
+        .change(|desired| desired.change_student(number, |student| student.is_away = is_away))?;
+
     // Other students come and go meanwhile, so only this node's connections are awaited.
     let is_alone = reconciler.sides().contains(&vec![number]);
     let has_followed = |observed: &ObservedState| {
-        (observed.node(number)).is_some_and(|node| node.peers.is_empty() == is_alone)
+        observed.node(number).is_some_and(|node| node.peers.is_empty() == is_alone)
     };
     reconciler.cluster.wait_until(SETTLE_TIMEOUT, has_followed)?;
     let verb = if is_away { "left" } else { "returned to" };

@@ -1,7 +1,6 @@
 //! One node of a lab, whether it is running or not: its connection, and its state in the log.
 
 use std::mem;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -55,13 +54,13 @@ impl Node {
 
     /// Changes the node's name, and logs it.
     pub(super) fn rename(&self, name: String) {
-        let old = mem::replace(&mut *lock(&self.name), name.clone());
+        let old_name = mem::replace(&mut *lock(&self.name), name.clone());
         // Without this lock, the record could undo that of a node that has just come up.
         let _connection = lock(&self.connection);
-        self.log.rename_node(self.number, &old, &name);
-        let seen = (self.log).observed(|observed| observed.node(self.number).cloned());
-        if let Some(seen) = seen {
-            self.report(seen.state, seen.explorer, seen.reason);
+        self.log.rename_node(self.number, &old_name, &name);
+        let logged = self.log.observed(|observed| observed.node(self.number).cloned());
+        if let Some(logged) = logged {
+            self.log_state(logged.state, logged.explorer, logged.reason);
         }
     }
 
@@ -90,40 +89,36 @@ impl Node {
         false
     }
 
-    /// Finds out whether the node has frozen, or responds again. An event saves the call.
+    /// Finds out whether the node has frozen, or responds again. A recent event shows that a node
+    /// has not frozen, which saves the call.
     pub(super) fn check_responsiveness(&self) {
-        let client = lock(&self.connection).client.clone();
-        if let Some(client) = client
-            && (!client.has_sent_event.swap(false, Ordering::Relaxed) || self.is_unresponsive())
-        {
+        let Some(client) = lock(&self.connection).client.clone() else {
+            return;
+        };
+        let has_sent_event = client.events.take_activity();
+        if !has_sent_event || self.is_unresponsive() {
             self.probe(&client);
         }
     }
 
-    /// Returns true if the node responds, and logs a change of that. An attached node has a
-    /// heartbeat of its own.
+    /// Returns true if the node responds, and logs it if the node has frozen or recovered. An attached
+    /// node is left to its heartbeat.
     fn probe(&self, client: &Arc<NodeClient>) -> bool {
-        let result = client.rpc.call_within("uptime", json!([]), PROBE_TIMEOUT);
-        let is_frozen = match result {
+        let is_frozen = match client.rpc.call_within("uptime", json!([]), PROBE_TIMEOUT) {
             Ok(_) => false,
-            Err(ClientError::Timeout(_)) if client.is_streaming.load(Ordering::SeqCst) => true,
+            Err(ClientError::Timeout(_)) if client.events.is_streaming() => true,
             Err(_) => return false,
         };
+
         let mut connection = lock(&self.connection);
-        let is_current = (connection.client.as_ref()).is_some_and(|own| Arc::ptr_eq(own, client));
+        let is_current =
+            connection.client.as_ref().is_some_and(|current| Arc::ptr_eq(current, client));
         if is_current && client.attached.is_none() && connection.is_unresponsive != is_frozen {
             connection.is_unresponsive = is_frozen;
             if is_frozen {
-                let reason = format!("no response for {} s", PROBE_TIMEOUT.as_secs());
-                self.report(NodeState::Unresponsive, None, Some(reason));
-                let (number, name) = (self.number, self.name());
-                let text = format!(
-                    "node {number} ({name}) is not responding; the lab goes on without it until \
-                     it does"
-                );
-                self.log.note(Level::Warning, text);
+                self.report_unresponsive();
             } else {
-                self.report(NodeState::Up, client.explorer(), None);
+                self.report_up(client);
             }
         }
         !is_frozen
@@ -138,14 +133,33 @@ impl Node {
         mem::take(&mut *lock(&self.connection)).client.is_some()
     }
 
-    /// Logs the node's state.
-    pub(super) fn report(
-        &self,
-        state: NodeState,
-        explorer: Option<String>,
-        reason: Option<String>,
-    ) {
-        let (node, name) = (self.number, self.name());
+    /// Logs a state that needs neither a reason nor an explorer.
+    pub(super) fn report(&self, state: NodeState) {
+        self.log_state(state, None, None);
+    }
+
+    pub(super) fn report_failure(&self, reason: String) {
+        self.log_state(NodeState::Failed, None, Some(reason));
+    }
+
+    fn report_up(&self, client: &NodeClient) {
+        self.log_state(NodeState::Up, client.explorer_url(), None);
+    }
+
+    fn report_unresponsive(&self) {
+        let reason = format!("no response for {} s", PROBE_TIMEOUT.as_secs());
+        self.log_state(NodeState::Unresponsive, None, Some(reason));
+        let text = format!(
+            "node {} ({}) is not responding; the lab goes on without it until it does",
+            self.number,
+            self.name()
+        );
+        self.log.note(Level::Warning, text);
+    }
+
+    fn log_state(&self, state: NodeState, explorer: Option<String>, reason: Option<String>) {
+        let node = self.number;
+        let name = self.name();
         self.log.push(Event::Node { node, name, color: color(node), state, explorer, reason });
     }
 
@@ -158,20 +172,23 @@ impl Node {
         // The node is up once the lab knows its tip and misses none of its events.
         let result = observer.follow(client, || {
             log_version(&self.log, client);
-            client.is_streaming.store(true, Ordering::SeqCst);
+            client.events.set_streaming(true);
             let mut connection = lock(&self.connection);
             if connection.client.replace(Arc::clone(client)).is_none() {
-                self.report(NodeState::Up, client.explorer(), None);
+                self.report_up(client);
             }
         });
-        client.is_streaming.store(false, Ordering::SeqCst);
+        client.events.set_streaming(false);
         result
     }
 
     /// Returns the error for a node that has exited.
     pub(super) fn exit_error(&self) -> LabError {
-        let reason = self.log.observed(|observed| observed.node(self.number)?.reason.clone());
-        let (number, reason) = (self.number, reason.unwrap_or_else(|| "it was stopped".to_owned()));
+        let number = self.number;
+        let reason = self
+            .log
+            .observed(|observed| observed.node(number)?.reason.clone())
+            .unwrap_or_else(|| "it was stopped".to_owned());
         match &self.datadir {
             Some(datadir) => LabError::NodeExited { number, reason, log: datadir.lab_log_file() },
             None => LabError::invalid(format!("node {number}: {reason}")),

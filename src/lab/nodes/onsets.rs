@@ -8,15 +8,21 @@ use quarry_sim::model::condition::NodeCondition;
 /// A shorter condition is not logged, so that an ordinary start or reconnection shows none.
 const MIN_AGE: Duration = Duration::from_millis(1500);
 
-/// When the lab first saw each of a node's present conditions, by name.
 #[derive(Default)]
-pub(super) struct Onsets(HashMap<String, Instant>);
+pub(super) struct Onsets {
+    /// When the lab first saw each of a node's present conditions, by name.
+    first_seen: HashMap<String, Instant>,
+}
 
 impl Onsets {
     /// Records the present conditions, and keeps those that have lasted.
     pub(super) fn retain_lasting(&mut self, conditions: &mut Vec<NodeCondition>, now: Instant) {
-        self.0.retain(|name, _| conditions.iter().any(|it| it.name == *name));
-        conditions.retain(|it| now - *self.0.entry(it.name.clone()).or_insert(now) >= MIN_AGE);
+        self.first_seen
+            .retain(|name, _| conditions.iter().any(|condition| condition.name == *name));
+        conditions.retain(|condition| {
+            let onset = *self.first_seen.entry(condition.name.clone()).or_insert(now);
+            now - onset >= MIN_AGE
+        });
     }
 }
 

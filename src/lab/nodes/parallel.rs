@@ -14,19 +14,27 @@ pub(super) fn for_each<N: Send + Sync, T: Send>(
     nodes: &[Arc<N>],
     work: impl Fn(&N) -> T + Sync,
 ) -> Vec<T> {
-    let next = AtomicUsize::new(0);
-    let call_next = || {
-        let at = next.fetch_add(1, Ordering::Relaxed);
-        Some((at, work(nodes.get(at)?)))
+    let next_index = AtomicUsize::new(0);
+    let worker = || {
+        let mut results = Vec::new();
+        loop {
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
+            let Some(node) = nodes.get(index) else {
+                return results;
+            };
+            results.push((index, work(node)));
+        }
     };
-    let mut results: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..nodes.len().min(PARALLEL_CALLS))
-            .map(|_| scope.spawn(|| Vec::from_iter(std::iter::from_fn(&call_next))))
-            .collect();
-        let results = threads.into_iter().map(|thread| thread.join());
-        results.flat_map(|result| result.unwrap_or_else(|panic| resume_unwind(panic))).collect()
+
+    let mut results = Vec::new();
+    thread::scope(|scope| {
+        let thread_count = nodes.len().min(PARALLEL_CALLS);
+        let threads: Vec<_> = (0..thread_count).map(|_| scope.spawn(worker)).collect();
+        for thread in threads {
+            results.extend(thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        }
     });
-    results.sort_unstable_by_key(|(at, _)| *at);
+    results.sort_unstable_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }
 

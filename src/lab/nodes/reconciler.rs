@@ -15,6 +15,7 @@ use quarry_sim::model::event::{Event, NodeState};
 use serde_json::json;
 
 use super::attach::scenario_lock::AttachedLabLocks;
+use super::client::NodeClient;
 use super::cluster::Cluster;
 use super::controls;
 use super::convergence::{self, Convergence};
@@ -27,6 +28,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
 /// Maximum total hash rate, about that of one core, whatever the chain's difficulty asks for.
 const MAX_HASH_RATE: f64 = 50e6;
+/// The factor by which rounding up may have raised a configured hash rate.
+const ROUNDING_TOLERANCE: f64 = 1.01;
 
 pub(super) struct Reconciler {
     pub(super) cluster: Cluster,
@@ -54,8 +57,8 @@ impl Reconciler {
 
     /// Returns true while a scenario in another process controls the nodes.
     pub(super) fn is_scenario_running(&self) -> bool {
-        let held = self.locks.as_deref().map(AttachedLabLocks::exclude_scenarios);
-        matches!(held, Some(Err(LabError::ScenarioRunning)))
+        let attempt = self.locks.as_deref().map(AttachedLabLocks::exclude_scenarios);
+        matches!(attempt, Some(Err(LabError::ScenarioRunning)))
     }
 
     /// Returns the sets of running nodes that the links let reach each other.
@@ -99,33 +102,39 @@ impl Reconciler {
         let cluster = &self.cluster;
         let mut desired = self.desired();
         let result = self.edit(&mut desired, change)?;
-        // Nothing may follow the calls that restore an attached node.
+
+        // A lab that is stopping restores its attached nodes, and no control may undo that.
         cluster.check_running()?;
         let locks = self.locks.as_deref();
-        let _excluded = match locks.map(AttachedLabLocks::exclude_scenarios).transpose() {
+        let _scenario_guard = match locks.map(AttachedLabLocks::exclude_scenarios).transpose() {
             Err(LabError::ScenarioRunning) => return Ok(result),
-            excluded => excluded?,
+            guard => guard?,
         };
         if locks.is_some_and(AttachedLabLocks::has_scenario_run) {
             self.forget_controls();
         }
+
         let shares = self.shares_in_effect(&desired);
         let errors = controls::follow(cluster, &desired, &shares, self.hash_rate());
-        // A node that has gone gets its controls when it returns.
-        errors
-            .into_iter()
-            .map(|error| cluster.explain_rpc_error(error))
-            .find(|error| !matches!(error, LabError::NodeDown(_) | LabError::NodeUnresponsive(_)))
-            .map_or(Ok(result), Err)
+        for error in errors {
+            match cluster.explain_rpc_error(error) {
+                // A node that has gone gets its controls when it returns.
+                LabError::NodeDown(_) | LabError::NodeUnresponsive(_) => {}
+                error => return Err(error),
+            }
+        }
+        Ok(result)
     }
 
     /// Returns the shares that the nodes mine with, and logs a change. To an attached lab, a failed
     /// node looks like a removed one, so the others take over its share until it returns.
     fn shares_in_effect(&self, desired: &DesiredState) -> Vec<f64> {
-        let (cluster, mut shares) = (&self.cluster, desired.shares.clone());
+        let cluster = &self.cluster;
+        let mut shares = desired.shares.clone();
         if !cluster.is_attached || cluster.has_scenario {
             return shares;
         }
+
         let logged = cluster.log.observed(|observed| {
             for (share, node) in shares.iter_mut().zip(&observed.nodes) {
                 if matches!(node.state, NodeState::Stopped | NodeState::Failed) {
@@ -134,15 +143,16 @@ impl Reconciler {
             }
             observed.shares.clone()
         });
-        let left: f64 = shares.iter().sum();
-        if left > 0.0 && shares != desired.shares {
-            shares.iter_mut().for_each(|share| *share /= left);
+        let remaining: f64 = shares.iter().sum();
+        if remaining > 0.0 && shares != desired.shares {
+            for share in &mut shares {
+                *share /= remaining;
+            }
         } else {
             shares.clone_from(&desired.shares);
         }
         if shares != logged {
-            let (shares, mining) = (shares.clone(), desired.mining);
-            cluster.log.push(Event::Shares { shares, mining });
+            cluster.log.push(Event::Shares { shares: shares.clone(), mining: desired.mining });
         }
         shares
     }
@@ -155,7 +165,7 @@ impl Reconciler {
     /// Makes the next change send every control again.
     pub(super) fn forget_controls(&self) {
         for client in self.cluster.clients() {
-            lock(&client.applied).clear();
+            client.forget_controls();
         }
     }
 
@@ -163,36 +173,42 @@ impl Reconciler {
     /// the miners if the configuration says so.
     pub(super) fn start_mining(&self) -> Result<(), LabError> {
         let cluster = &self.cluster;
-        let first = cluster.clients().first().map_or(1, |client| client.number);
-        let first = cluster.client(&first.into())?;
-        // The tip of a new chain that retargets has the emergency difficulty.
-        let difficulty = if cluster.config.retargeting == Retargeting::Quarry {
-            let mining: GetMiningInfo = first.get("getmininginfo", json!([]))?;
-            mining.next.difficulty
-        } else {
-            let chain: GetBlockchainInfo = first.get("getblockchaininfo", json!([]))?;
-            chain.difficulty
-        };
-        let mut work = difficulty * HASHES_PER_DIFFICULTY;
+        let first_number = cluster.clients().first().map_or(1, |client| client.number);
+        let first_node = cluster.client(&first_number.into())?;
+        let mut work = self.difficulty(&first_node)? * HASHES_PER_DIFFICULTY;
         if cluster.config.chain.retarget != Retarget::Fixed {
-            let work = work as u64;
-            cluster.log.push(Event::Difficulty { work });
+            cluster.log.push(Event::Difficulty { work: work as u64 });
         }
-        // Whatever has raised the difficulty of such a network, such as a guest, must not last.
-        let own_rate = first.attached.as_ref().and_then(|node| node.own_rate());
-        if own_rate.is_some_and(|rate| is_paced_for_genesis(&cluster.config.chain, rate)) {
+        // If attached nodes were started for the genesis difficulty, a higher one has another cause,
+        // such as a guest's miner. The lab's hash rate must not sustain that difficulty.
+        let configured_rate =
+            first_node.attached.as_ref().and_then(|node| node.configured_hash_rate());
+        if configured_rate.is_some_and(|rate| is_paced_for_genesis(&cluster.config.chain, rate)) {
             work = cluster.config.chain.initial_work();
         }
-        let interval = cluster.config.interval();
-        let rate = interval.map_or(0.0, |interval| work / interval.as_secs_f64());
+
+        let rate = cluster.config.interval().map_or(0.0, |interval| work / interval.as_secs_f64());
         // Attached nodes have reached their difficulty with cores of their own.
-        let limit = if cluster.is_attached { rate } else { MAX_HASH_RATE };
-        self.hash_rate.get_or_init(|| rate.min(limit));
+        let rate = if cluster.is_attached { rate } else { rate.min(MAX_HASH_RATE) };
+        self.hash_rate.get_or_init(|| rate);
+
         self.change(|desired| {
             desired.mining = cluster.config.mining;
             cluster.log.push(Event::Started);
             Ok(())
         })
+    }
+
+    /// Returns the difficulty at which the miners will work.
+    fn difficulty(&self, node: &NodeClient) -> Result<f64, LabError> {
+        // The tip of a new chain that retargets has the emergency difficulty.
+        if self.cluster.config.retargeting == Retargeting::Quarry {
+            let mining: GetMiningInfo = node.get("getmininginfo", json!([]))?;
+            Ok(mining.next.difficulty)
+        } else {
+            let chain: GetBlockchainInfo = node.get("getblockchaininfo", json!([]))?;
+            Ok(chain.difficulty)
+        }
     }
 
     /// Polls until the nodes have the desired connections and `check` returns a value. Returns
@@ -202,15 +218,19 @@ impl Reconciler {
         timeout: Duration,
         mut check: impl FnMut(&DesiredState) -> Option<T>,
     ) -> Result<Option<T>, LabError> {
-        let (begin, log) = (Instant::now(), &self.cluster.log);
+        let begin = Instant::now();
         loop {
             self.cluster.check_running()?;
             let desired = self.desired().clone();
-            let is_linked =
-                log.observed(|observed| controls::is_followed(&self.cluster, &desired, observed));
-            let found = is_linked.then(|| check(&desired)).flatten();
-            if found.is_some() || begin.elapsed() > timeout {
-                return Ok(found);
+            let is_linked = self
+                .cluster
+                .log
+                .observed(|observed| controls::is_followed(&self.cluster, &desired, observed));
+            if is_linked && let Some(value) = check(&desired) {
+                return Ok(Some(value));
+            }
+            if begin.elapsed() > timeout {
+                return Ok(None);
             }
             sleep(POLL_INTERVAL);
         }
@@ -226,21 +246,21 @@ impl Reconciler {
     /// it can reach. Returns [`Convergence::Pending`] on timeout.
     pub(super) fn wait_for_convergence(&self, timeout: Duration) -> Result<Convergence, LabError> {
         let mut targets = BTreeMap::new();
-        let found = self.poll(timeout, |desired| {
+        let reached = self.poll(timeout, |desired| {
             let clients = self.cluster.clients();
             let components = desired.components(clients.iter().map(|client| client.number));
             let targets = desired.mining.then_some(&mut targets);
             let chains = convergence::query(&clients);
-            Some(convergence::compare(&chains, &components, targets))
-                .filter(|found| *found != Convergence::Pending)
+            let state = convergence::compare(&chains, &components, targets);
+            (state != Convergence::Pending).then_some(state)
         })?;
-        Ok(found.unwrap_or(Convergence::Pending))
+        Ok(reached.unwrap_or(Convergence::Pending))
     }
 }
 
 /// Whether `rate`, which may have been rounded up, is at most what the genesis difficulty needs.
 fn is_paced_for_genesis(chain: &ChainSpec, rate: f64) -> bool {
-    rate * f64::from(chain.target_spacing) <= 1.01 * chain.initial_work()
+    rate * f64::from(chain.target_spacing) <= ROUNDING_TOLERANCE * chain.initial_work()
 }
 
 #[cfg(test)]

@@ -12,23 +12,27 @@ pub(super) fn snapshot(
     pid: impl Fn(usize) -> Option<u32>,
 ) -> Status {
     let observed = cluster.log.observed(ObservedState::clone);
-    let nodes = cluster.nodes().into_iter().zip(observed.nodes).map(|(node, seen)| {
-        let (number, client) = (node.number, node.client().ok());
-        let common = NodeStatus::new(number, &seen, &observed.shares);
+    let nodes = cluster.nodes().into_iter().zip(observed.nodes).map(|(node, logged)| {
+        let number = node.number;
+        let client = node.client().ok();
+        let common = NodeStatus::new(number, &logged, &observed.shares);
         let is_up = common.up;
         NodeStatus {
-            reason: seen.reason,
+            reason: logged.reason,
             datadir: node.datadir.as_ref().map(|dir| dir.path().to_owned()),
             pid: pid(number),
             rpc: client.as_ref().map(|client| client.rpc.node().rpc),
-            explorer: seen.explorer.or_else(|| is_up.then(|| explorer_url(dashboard, number))),
+            explorer: logged.explorer.or_else(|| is_up.then(|| explorer_url(dashboard, number))),
             clock_offset: client.map(|client| client.clock_offset()),
-            version: seen.version,
-            conditions: if is_up { seen.conditions } else { Vec::new() },
+            version: logged.version,
+            conditions: if is_up { logged.conditions } else { Vec::new() },
             ..common
         }
     });
-    let interval = cluster.config.interval().filter(|_| !cluster.lacks_miners());
+    let interval = match cluster.config.interval() {
+        Some(_) if cluster.lacks_miners() => None,
+        interval => interval,
+    };
     Status {
         nodes: nodes.collect(),
         dashboard: dashboard.to_owned(),

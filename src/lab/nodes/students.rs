@@ -15,17 +15,19 @@ use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment};
 use quarry_sim::model::chain::BLOCK_WORK;
 use quarry_sim::model::inspection::Inspection;
-use quarry_sim::model::observed::{ObservedNode, ObservedState};
+use quarry_sim::model::observed::ObservedNode;
 use quarry_sim::model::values::{Coins, NodeRef};
 use serde_json::json;
 
-use super::chain_reader::{ChainReader, Signed};
+use super::chain_reader::{ChainReader, SignedTransaction};
 use super::client::NodeClient;
 use super::cluster::Cluster;
 use super::controller::Controller;
-use super::network_actions;
+use super::network_actions::{self, Presence};
 use super::payments::inspection::inspector;
+use super::payments::wallet_rpc;
 use super::payments::wallets::{Approval, Shortfall, Wallets};
+use super::process::child::Termination;
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 use super::template::Template;
@@ -47,45 +49,52 @@ pub(crate) struct Gift {
 
 /// What has become of the gifts that were signed for a student.
 pub(crate) enum Delivery {
-    /// The student's side of the network has one, or cannot accept one now.
+    /// The student's side of the network has one of the gifts, or cannot accept a gift now.
     Unchanged,
-    /// It lacked this one, and has accepted it.
+    /// The student's side lacked this gift, and has accepted it.
     Sent(Txid),
-    /// None spends coins that exist in its chain.
+    /// No gift spends coins that exist in the chain of the student's side.
     Invalid,
 }
 
+/// A class's handle to one network. Two handles are equal if they lead to the same network.
 #[derive(Clone)]
-pub(crate) struct StudentNodes(Arc<Controller>);
+pub(crate) struct StudentNodes {
+    controller: Arc<Controller>,
+}
 
 impl PartialEq for StudentNodes {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(&self.controller, &other.controller)
     }
 }
 
 impl StudentNodes {
-    /// Also makes the lab log the balances of its nodes.
+    /// Creates a handle, and makes the lab log the balances of its nodes.
     pub(crate) fn new(controller: &Arc<Controller>) -> Self {
         let cluster = controller.cluster();
         cluster.observer.follow_balances(&cluster.clients());
-        Self(Arc::clone(controller))
+        Self { controller: Arc::clone(controller) }
     }
 
     pub(crate) fn controller(&self) -> &Controller {
-        &self.0
+        &self.controller
     }
 
     fn cluster(&self) -> &Cluster {
-        self.0.cluster()
+        self.controller.cluster()
     }
 
     fn reconciler(&self) -> &Reconciler {
-        &self.0.reconciler
+        &self.controller.reconciler
+    }
+
+    fn wallets(&self) -> Wallets<'_> {
+        Wallets::new(self.reconciler())
     }
 
     fn processes(&self) -> Result<&ProcessSupervisor, LabError> {
-        self.0.processes().ok_or(LabError::Unavailable("class"))
+        self.controller.processes().ok_or(LabError::Unavailable("class"))
     }
 
     /// Returns the number of the node with this number or name.
@@ -95,7 +104,7 @@ impl StudentNodes {
 
     /// The mean time between blocks, if all miners have their rates.
     pub(crate) fn block_time(&self) -> Duration {
-        (self.cluster().config.interval()).unwrap_or(DEFAULT_BLOCK_TIME)
+        self.cluster().config.interval().unwrap_or(DEFAULT_BLOCK_TIME)
     }
 
     pub(crate) fn wait_until_started(&self) -> Result<(), LabError> {
@@ -110,23 +119,33 @@ impl StudentNodes {
     /// Links a node that is starting, creates its wallet, and waits until it has synced. Returns the
     /// wallet's address.
     pub(crate) fn prepare(&self, node: usize) -> Result<PubkeyHash, LabError> {
-        let (cluster, reconciler) = (self.cluster(), self.reconciler());
+        let cluster = self.cluster();
         cluster.wait_until_up(&*cluster.node(&node.into())?)?;
-        reconciler.send_controls()?;
-        let address = Wallets::new(reconciler).address(&*cluster.client(&node.into())?)?;
-        let mut sides = reconciler.sides().into_iter();
-        let side = sides.find(|side| side.contains(&node)).unwrap_or_default();
-        let height = |observed: &ObservedState, node| observed.node(node).map(|own| own.height);
-        let target = (cluster.log)
-            .observed(|observed| side.iter().filter_map(|node| height(observed, *node)).max());
-        let has_synced = |observed: &ObservedState| {
-            let is_linked = observed.node(node).is_some_and(|own| !own.peers.is_empty());
-            side.len() <= 1 || is_linked && height(observed, node) >= target
-        };
-        // The teacher may cut the node off meanwhile. It then syncs later.
-        cluster.wait_until(SETTLE_TIMEOUT, has_synced)?;
-        let parsed = Address::parse(&address, cluster.config.chain.address_version);
-        (parsed.map(|address| address.pubkey_hash())).map_err(LabError::invalid)
+        self.reconciler().send_controls()?;
+        let address = self.wallets().address(&*cluster.client(&node.into())?)?;
+        self.wait_until_synced(node)?;
+        wallet_rpc::pubkey_hash(&address, &cluster.config.chain)
+    }
+
+    /// Waits until a node has a peer and the greatest height of its side. A timeout is no error,
+    /// because the teacher may cut the node off meanwhile. It then syncs later.
+    fn wait_until_synced(&self, node: usize) -> Result<(), LabError> {
+        let side = self
+            .reconciler()
+            .sides()
+            .into_iter()
+            .find(|side| side.contains(&node))
+            .unwrap_or_default();
+        let best_height = self.cluster().log.observed(|observed| {
+            side.iter().filter_map(|number| observed.node(*number)).map(|node| node.height).max()
+        });
+        let is_alone = side.len() <= 1;
+        let has_synced =
+            |node: &ObservedNode| !node.peers.is_empty() && Some(node.height) >= best_height;
+        self.cluster().wait_until(SETTLE_TIMEOUT, |observed| {
+            is_alone || observed.node(node).is_some_and(has_synced)
+        })?;
+        Ok(())
     }
 
     /// Returns the coins that it takes to give `amount` to this many students.
@@ -135,43 +154,54 @@ impl StudentNodes {
         Amount::from_units(units).unwrap_or(Amount::MAX)
     }
 
-    /// The node that pays a gift: its payer, or else the first of the teacher's nodes. It must be
-    /// running, and be able to reach `student` if one is given.
-    fn payer(&self, gift: Gift, student: Option<usize>) -> Option<Arc<NodeClient>> {
-        let mut sides = self.reconciler().sides();
-        sides.retain(|side| student.is_none_or(|student| side.contains(&student)));
+    /// Returns the node that pays a gift: its payer, or else the first of the teacher's nodes. Only
+    /// the nodes in `sides` count.
+    fn payer_among(&self, gift: Gift, sides: &[Vec<usize>]) -> Option<Arc<NodeClient>> {
         let hosts = self.reconciler().desired().hosts();
-        let mut payers = gift.payer.into_iter().chain(hosts);
-        let payer = payers.find(|payer| sides.iter().any(|side| side.contains(payer)))?;
+        let mut candidates = gift.payer.into_iter().chain(hosts);
+        let payer = candidates.find(|node| sides.iter().any(|side| side.contains(node)))?;
         self.cluster().client(&payer.into()).ok()
+    }
+
+    /// Returns the running node that pays a gift.
+    fn payer(&self, gift: Gift) -> Result<Arc<NodeClient>, LabError> {
+        self.payer_among(gift, &self.reconciler().sides()).ok_or(LabError::NodeDown(1))
+    }
+
+    /// Returns the node that pays a gift to the student's `node`, if such a payer can reach it.
+    fn payer_for(&self, gift: Gift, node: usize) -> Option<Arc<NodeClient>> {
+        let mut sides = self.reconciler().sides();
+        sides.retain(|side| side.contains(&node));
+        self.payer_among(gift, &sides)
     }
 
     /// Lets the payer mine the coins for the gifts to this many students.
     pub(crate) fn reserve(&self, gift: Gift, students: usize) -> Result<(), LabError> {
-        let payer = self.payer(gift, None).ok_or(LabError::NodeDown(1))?;
+        let payer = self.payer(gift)?;
         let cost = Self::cost_of_gifts(gift.amount, students);
-        Wallets::new(self.reconciler()).reserve(&payer, cost)
+        self.wallets().reserve(&payer, cost)
     }
 
-    /// The chain of the teacher's running node with the most blocks, which all have the same work.
+    /// Returns the longest chain among the teacher's running nodes. All blocks have the same work, so
+    /// that chain is the best.
     pub(crate) fn best_chain(&self) -> Result<ChainReader, LabError> {
         let hosts = self.reconciler().desired().hosts();
         let best = self.cluster().log.observed(|observed| {
             let running = observed.running().filter(|(number, _)| hosts.contains(number));
             running.min_by_key(|(_, node)| Reverse(node.height)).map_or(1, |(number, _)| number)
         });
-        self.cluster().client(&best.into()).map(ChainReader)
+        self.cluster().client(&best.into()).map(ChainReader::new)
     }
 
-    /// The tip of all nodes, if they can reach each other and none has a branch that could still win.
+    /// Returns the tip of all nodes, if they can reach each other and none has a branch that could
+    /// still win.
     pub(crate) fn common_tip(&self) -> Option<BlockHash> {
         let is_connected = self.reconciler().sides().len() == 1;
         self.cluster().log.observed(|observed| {
             let (_, first) = observed.running().next()?;
             let agrees = |(number, node): (usize, &ObservedNode)| {
-                node.tip == first.tip
-                    || node.state.is_down() && node.height < first.height
-                    || observed.removed.contains(&number)
+                let is_down_and_behind = node.state.is_down() && node.height < first.height;
+                node.tip == first.tip || is_down_and_behind || observed.removed.contains(&number)
             };
             (is_connected && (1..).zip(&observed.nodes).all(agrees)).then_some(first.tip)
         })
@@ -182,32 +212,26 @@ impl StudentNodes {
         &self,
         node: usize,
         gift: Gift,
-        earlier: &[Signed],
+        earlier: &[SignedTransaction],
     ) -> Result<Delivery, LabError> {
-        let Some(payer) = self.payer(gift, Some(node)) else {
+        let Some(payer) = self.payer_for(gift, node) else {
             return Ok(Delivery::Unchanged);
         };
-        let has_one = || {
-            earlier.iter().try_fold(false, |has, gift| {
-                Ok::<_, LabError>(has || payer.has_transaction(gift.txid)?)
-            })
-        };
-        if has_one()? {
+        if has_any(&payer, earlier)? {
             return Ok(Delivery::Unchanged);
         }
-        for gift in earlier.iter().rev() {
-            match payer.reject_reason(&gift.hex)?.as_deref() {
+        for tx in earlier.iter().rev() {
+            match payer.reject_reason(&tx.hex)?.as_deref() {
                 None => {
-                    return payer
-                        .get("sendrawtransaction", json!([gift.hex, 0]))
-                        .map(Delivery::Sent);
+                    let txid = payer.get("sendrawtransaction", json!([tx.hex, 0]))?;
+                    return Ok(Delivery::Sent(txid));
                 }
                 Some("missing-inputs") => {}
                 Some(_) => return Ok(Delivery::Unchanged),
             }
         }
         // The inputs are also missing if a block has just confirmed the gift.
-        Ok(if has_one()? { Delivery::Unchanged } else { Delivery::Invalid })
+        Ok(if has_any(&payer, earlier)? { Delivery::Unchanged } else { Delivery::Invalid })
     }
 
     /// Pays a student from one of the teacher's nodes. Returns `None` if the student can reach none.
@@ -218,10 +242,10 @@ impl StudentNodes {
         label: &str,
         record: Approval<'_>,
     ) -> Result<Option<Txid>, LabError> {
-        let Some(payer) = self.payer(gift, Some(node)) else {
+        let Some(payer) = self.payer_for(gift, node) else {
             return Ok(None);
         };
-        Wallets::new(self.reconciler()).reserve(&payer, Self::cost_of_gifts(gift.amount, 1))?;
+        self.wallets().reserve(&payer, Self::cost_of_gifts(gift.amount, 1))?;
         let payment = Payment {
             from: payer.number.into(),
             to: node.into(),
@@ -232,8 +256,11 @@ impl StudentNodes {
             double_spend: None,
         };
         let txid = self.pay_if(&payment, record)?.txid;
-        // The student has the coins when the join returns. If this fails, they arrive over a link.
-        let _ = txid.map(|txid| self.submit_with_ancestors(&payer, txid, node));
+        if let Some(txid) = txid {
+            // The student should have the coins when the join returns. If this fails, they arrive
+            // over a link.
+            let _ = self.submit_with_ancestors(&payer, txid, node);
+        }
         Ok(txid)
     }
 
@@ -248,7 +275,7 @@ impl StudentNodes {
         let student = self.cluster().client(&node.into())?;
         // This call fails if a miner has just confirmed the transaction.
         let ancestors: Vec<Txid> =
-            (payer.get("getmempoolancestors", json!([txid]))).unwrap_or_default();
+            payer.get("getmempoolancestors", json!([txid])).unwrap_or_default();
         for txid in ancestors.into_iter().chain([txid]) {
             let data: String = payer.get("getrawtransaction", json!([txid]))?;
             student.call("sendrawtransaction", json!([data, 0]))?;
@@ -259,13 +286,14 @@ impl StudentNodes {
     /// Lets the payer mine blocks with these gifts alone. Other payments must stay unconfirmed,
     /// because a student may be about to replace one.
     pub(crate) fn confirm(&self, gift: Gift, txids: &[Txid]) -> Result<(), LabError> {
-        let payer = self.payer(gift, None).ok_or(LabError::NodeDown(1))?;
-        let fitting = u64::from(self.cluster().config.chain.max_block_size) / GIFT_SPACE;
-        for txids in txids.chunks(fitting.max(1) as usize) {
+        let payer = self.payer(gift)?;
+        let gifts_per_block = u64::from(self.cluster().config.chain.max_block_size) / GIFT_SPACE;
+        for chunk in txids.chunks(gifts_per_block.max(1) as usize) {
             let mempool: BTreeSet<Txid> = payer.get("getrawmempool", json!([]))?;
-            let txids = Vec::from_iter(txids.iter().copied().filter(|txid| mempool.contains(txid)));
-            if !txids.is_empty() {
-                Wallets::new(self.reconciler()).mine_funding(&payer, &txids)?;
+            let unconfirmed: Vec<_> =
+                chunk.iter().copied().filter(|txid| mempool.contains(txid)).collect();
+            if !unconfirmed.is_empty() {
+                self.wallets().mine_funding(&payer, &unconfirmed)?;
             }
         }
         Ok(())
@@ -274,26 +302,30 @@ impl StudentNodes {
     /// Whether a payment only raises the fee of the one that it replaces: it names a fee, and has
     /// the same recipient and the same amount. A class's ledger may not have that payment yet.
     pub(crate) fn is_fee_bump(&self, payment: &Payment) -> bool {
-        let (Some(earlier), Some(_), Ok(to)) =
-            (&payment.double_spend, payment.fee, self.resolve(&payment.to))
-        else {
+        let Ok(recipient) = self.resolve(&payment.to) else {
             return false;
         };
-        (lock(&self.0.payments).find(earlier))
-            .is_ok_and(|made| (made.recipient, made.amount) == (to, payment.amount.0))
+        let Some(earlier) = &payment.double_spend else {
+            return false;
+        };
+        let Coins(amount) = payment.amount;
+        payment.fee.is_some()
+            && lock(&self.controller.payments)
+                .find(earlier)
+                .is_ok_and(|earlier| earlier.recipient == recipient && earlier.amount == amount)
     }
 
     /// Pays from the coins that the sender has. A fee bump must reverse no other payment.
     pub(crate) fn pay(&self, payment: &Payment, is_fee_bump: bool) -> Result<Outcome, LabError> {
-        let bumped = payment.double_spend.as_ref().filter(|_| is_fee_bump);
-        self.pay_if(payment, &|_| {
-            bumped.map_or(Ok(()), |txid| lock(&self.0.payments).check_fee_bump(txid))
+        self.pay_if(payment, &|_| match &payment.double_spend {
+            Some(earlier) if is_fee_bump => lock(&self.controller.payments).check_fee_bump(earlier),
+            _ => Ok(()),
         })
     }
 
     /// Describes a payment for its sender's page, without logging it.
     pub(crate) fn inspect(&self, txid: Txid) -> Result<Inspection, LabError> {
-        inspector(self.cluster(), &self.0.payments, &txid.to_string())?.describe()
+        inspector(self.cluster(), &self.controller.payments, &txid.to_string())?.describe()
     }
 
     pub(crate) fn address(&self, key: PubkeyHash) -> Address {
@@ -301,21 +333,23 @@ impl StudentNodes {
     }
 
     fn pay_if(&self, payment: &Payment, approve: Approval<'_>) -> Result<Outcome, LabError> {
-        let paid = Wallets::new(self.reconciler()).pay(
-            payment,
-            &self.0.payments,
-            Shortfall::Fail,
-            approve,
-        );
-        paid.map_err(|error| self.cluster().explain_rpc_error(error))
+        self.wallets()
+            .pay(payment, &self.controller.payments, Shortfall::Fail, approve)
+            .map_err(|error| self.cluster().explain_rpc_error(error))
     }
 
-    pub(crate) fn set_away(&self, node: usize, is_away: bool) -> Result<Outcome, LabError> {
-        network_actions::set_away(self.reconciler(), &node.into(), is_away)
+    pub(crate) fn set_presence(
+        &self,
+        node: usize,
+        presence: Presence,
+    ) -> Result<Outcome, LabError> {
+        network_actions::set_presence(self.reconciler(), &node.into(), presence)
     }
 
+    /// Reconnects the nodes of all students who have left the network.
     pub(crate) fn return_all(&self) -> Result<(), LabError> {
-        (self.reconciler().change(|desired| Ok(desired.return_students()))).map(drop)
+        self.reconciler().change(|desired| Ok(desired.return_students()))?;
+        Ok(())
     }
 
     pub(crate) fn rename(&self, node: usize, name: &str) -> Result<(), LabError> {
@@ -330,12 +364,14 @@ impl StudentNodes {
     /// Stops a student's node for good, and frees its name. Its directory stays.
     pub(crate) fn remove(&self, node: usize) -> Result<(), LabError> {
         self.reconciler().change(|desired| {
-            desired.change_student(node, |own| {
-                (own.is_removed, own.is_away, own.is_mining) = (true, false, false);
+            desired.change_student(node, |student| {
+                student.is_removed = true;
+                student.is_away = false;
+                student.is_mining = false;
             })
         })?;
         self.rename(node, &format!("removed-{node}"))?;
-        match self.processes()?.stop(self.cluster(), &node.into(), false) {
+        match self.processes()?.stop(self.cluster(), &node.into(), Termination::Graceful) {
             Ok(_) | Err(LabError::NodeDown(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -347,7 +383,7 @@ impl StudentNodes {
             for (node, state) in desired.students.nodes.clone() {
                 let is_mining = miners.contains(&node);
                 if !state.is_removed && state.is_mining != is_mining {
-                    desired.change_student(node, |own| own.is_mining = is_mining)?;
+                    desired.change_student(node, |student| student.is_mining = is_mining)?;
                 }
             }
             Ok(())
@@ -361,11 +397,13 @@ impl StudentNodes {
             total => total,
         };
         let desired = self.reconciler().desired();
-        let share = match (desired.mining, self.cluster().config.mining) {
-            (true, _) => desired.students.browser_share(node, &desired.shares),
-            (false, true) => return None,
+        let share = if desired.mining {
+            desired.students.browser_share(node, &desired.shares)
+        } else if self.cluster().config.mining {
+            return None;
+        } else {
             // On a network that starts without continuous mining, the students are the only miners.
-            (false, false) => 1.0 / desired.students.miners_with(node),
+            1.0 / desired.students.miners_with(node)
         };
         Some(total * desired.hash_rate * share)
     }
@@ -393,4 +431,14 @@ impl StudentNodes {
             }
         }
     }
+}
+
+/// Returns true if the node's chain or mempool has one of `transactions`.
+fn has_any(node: &NodeClient, transactions: &[SignedTransaction]) -> Result<bool, LabError> {
+    for tx in transactions {
+        if node.has_transaction(tx.txid)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -55,8 +55,10 @@ impl Template {
         let reward = Amount::from_units(template.coinbasevalue).ok()?;
         let mut transactions = vec![coinbase(template.height, extra_nonce, reward, &payout)];
         for entry in &template.transactions {
-            transactions.push(Transaction::from_bytes(&hex::decode(&entry.data).ok()?).ok()?);
+            let bytes = hex::decode(&entry.data).ok()?;
+            transactions.push(Transaction::from_bytes(&bytes).ok()?);
         }
+
         let header = BlockHeader {
             version: template.version,
             prev_block: template.previousblockhash,
@@ -66,7 +68,8 @@ impl Template {
             nonce: 0,
         };
         let mut block = Block { header, transactions };
-        block.header.merkle_root = block.compute_merkle_root().0;
+        let (merkle_root, _is_mutated) = block.compute_merkle_root();
+        block.header.merkle_root = merkle_root;
         Some(Self { target: header.bits.to_target().ok()?, height: template.height, block, reward })
     }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
+use itertools::Itertools;
 use quarry_core::util::input::excerpt;
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::{BackendKind, LabConfig};
@@ -25,8 +26,7 @@ impl From<Scenario> for Program {
 /// Describes a scenario. A file is named without its directory, because guests see the name.
 pub(super) fn entry(scenario: &Scenario) -> LessonEntry {
     let source = &scenario.source.name;
-    let name = Path::new(source).file_name().unwrap_or_default();
-    let name = name.to_string_lossy().into_owned();
+    let name = Path::new(source).file_name().unwrap_or_default().to_string_lossy().into_owned();
     LessonEntry {
         title: scenario.title.replace(source, &name),
         name,
@@ -39,11 +39,11 @@ pub(super) struct Course {
     home: Option<LabConfig>,
     /// The scenario with which the lab was started.
     first: Option<Scenario>,
-    /// Those of `--lessons`.
+    /// The lessons of `--lessons`.
     given: Vec<Scenario>,
     /// `None` for attached nodes, whose network the lab cannot replace.
     backend: Option<BackendKind>,
-    /// Loading them takes a moment, which a lab that nobody looks at does not spend.
+    /// All lessons. Loading them takes a moment, so that happens only when they are first needed.
     lessons: OnceLock<Vec<Scenario>>,
 }
 
@@ -57,7 +57,8 @@ impl Course {
         Self { home, first, given, backend, lessons: OnceLock::new() }
     }
 
-    /// The scenario of the start, the teacher's lessons, and the built-in ones that the back end can play.
+    /// Returns the scenario of the start, the teacher's lessons, and the built-in lessons that the
+    /// back end can play.
     fn lessons(&self) -> &[Scenario] {
         self.lessons.get_or_init(|| {
             let Some(backend) = self.backend else {
@@ -67,9 +68,9 @@ impl Course {
             let mut lessons = self.given.clone();
             lessons.extend(LESSONS.into_iter().filter_map(load));
             if let Some(first) = self.first.clone() {
-                let same = |own: &&mut Scenario| entry(own).name == entry(&first).name;
-                match lessons.iter_mut().find(same) {
-                    Some(own) => *own = first,
+                let name = entry(&first).name;
+                match lessons.iter_mut().find(|lesson| entry(lesson).name == name) {
+                    Some(lesson) => *lesson = first,
                     None => lessons.insert(0, first),
                 }
             }
@@ -87,7 +88,9 @@ impl Course {
 
     /// Returns the lesson with this name, or without one the lab's own network.
     pub(super) fn find(&self, name: Option<&str>) -> Result<Program, LabError> {
-        self.backend.ok_or(LabError::Unavailable("lesson"))?;
+        if self.backend.is_none() {
+            return Err(LabError::Unavailable("lesson"));
+        }
         let Some(name) = name else {
             let config = self.home.clone().ok_or_else(|| {
                 LabError::invalid(
@@ -95,20 +98,20 @@ impl Course {
                      --scenario; name a lesson",
                 )
             })?;
-            let scenario = None;
-            return Ok(Program { config, scenario });
+            return Ok(Program { config, scenario: None });
         };
+
         let named = |name: &str| {
-            self.lessons().iter().find(|own| entry(own).name.eq_ignore_ascii_case(name))
+            self.lessons().iter().find(|lesson| entry(lesson).name.eq_ignore_ascii_case(name))
         };
-        let found = named(name.trim()).or_else(|| named(&format!("{}.toml", name.trim())));
-        found.cloned().map(Program::from).ok_or_else(|| {
-            let names = Vec::from_iter(self.lessons().iter().map(|own| entry(own).name));
-            let name = excerpt(name);
-            LabError::invalid(format!(
-                "this lab has no lesson '{name}'; choose one of {}",
-                names.join(", ")
-            ))
-        })
+        if let Some(lesson) = named(name.trim()).or_else(|| named(&format!("{}.toml", name.trim())))
+        {
+            return Ok(Program::from(lesson.clone()));
+        }
+        let names = self.lessons().iter().map(|lesson| entry(lesson).name).join(", ");
+        Err(LabError::invalid(format!(
+            "this lab has no lesson '{}'; choose one of {names}",
+            excerpt(name)
+        )))
     }
 }

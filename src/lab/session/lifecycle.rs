@@ -32,6 +32,7 @@ use crate::nodes::{Controller, NodeSource, Reset};
 const REFRESH: Duration = Duration::from_millis(50);
 /// Maximum time between two calls of [`Frontend::show`].
 const IDLE_REFRESH: Duration = Duration::from_secs(1);
+/// The action that an error names if the dashboard's listener cannot be kept for the next pass.
 const KEEP_PORT: &str = "keep the dashboard's port";
 
 /// What runs the network of a live lab.
@@ -41,6 +42,36 @@ pub enum Source {
     Simulator {
         speed: f64,
     },
+}
+
+impl Source {
+    const fn is_attached(&self) -> bool {
+        matches!(self, Self::Nodes(NodeSource::Attached(_)))
+    }
+
+    /// Returns the stored data that [`Self::open`] deletes.
+    const fn reset(&self) -> Option<Reset> {
+        match self {
+            Self::Nodes(NodeSource::Processes(options)) => options.reset,
+            Self::Nodes(NodeSource::Attached(_)) | Self::Simulator { .. } => None,
+        }
+    }
+
+    /// Locks the lab, and creates its network without starting it.
+    fn open(
+        self,
+        lab: &Lab,
+        config: LabConfig,
+        stop: CancellationToken,
+    ) -> Result<Network, LabError> {
+        match self {
+            Self::Nodes(nodes) => Ok(Network::Nodes(Controller::open(lab, config, nodes, stop)?)),
+            Self::Simulator { speed } => {
+                let simulation = Box::new(Simulation::new(config, speed, stop));
+                Ok(Network::Simulated(simulation, Arc::new(lab.lock()?)))
+            }
+        }
+    }
 }
 
 /// What a live lab consists of.
@@ -80,7 +111,7 @@ pub trait Frontend {
 /// A lab that holds its lock and its port, and has not started its nodes yet.
 pub struct Session {
     lab: Lab,
-    /// It stays bound while a lesson restarts, so that pages and commands wait for it.
+    /// The dashboard's port. It stays bound while a lesson restarts, so that pages and commands wait.
     listener: net::TcpListener,
     access: Access,
     languages: Arc<Languages>,
@@ -97,69 +128,54 @@ impl Session {
         stop: CancellationToken,
         note: impl Fn(&str),
     ) -> Result<Self, LabError> {
-        let listener = Dashboard::bind(settings.listen).await?;
-        let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
-        let lab = lab.with_class(
-            settings.class.as_ref().map(|class| class.name.clone()).unwrap_or_default(),
-        );
-        let (config, own_stop) = (settings.config, stop.child_token());
-        let program = Program { config: config.clone(), scenario: settings.scenario };
-        let (is_attached, reset) = match &settings.source {
-            Source::Nodes(NodeSource::Processes(options)) => (false, options.reset),
-            Source::Nodes(NodeSource::Attached(_)) => (true, None),
-            Source::Simulator { .. } => (false, None),
-        };
+        let SessionConfig { config, source, scenario, home, class, materials, listen, access } =
+            settings;
+        let listener =
+            Dashboard::bind(listen).await?.into_std().map_err(LabError::io(KEEP_PORT))?;
+        let class_name = class.as_ref().map(|class| class.name.clone()).unwrap_or_default();
+        let lab = lab.with_class(class_name);
+
+        let reset = source.reset();
         // Opening the network deletes the nodes, which a start that then fails must not do.
         if reset == Some(Reset::Class) {
             check_roster(&lab)?;
         }
         let had_students = lab.students_dir().exists();
-        let backend = (!is_attached).then_some(config.backend);
-        let materials = settings.materials;
-        let warnings = program.scenario.iter().flat_map(|scenario| scenario.inputs.notes());
-        (materials.notes.iter().cloned()).chain(warnings).for_each(|text| note(&text));
-        let course =
-            Course::new(settings.home, program.scenario.clone(), materials.lessons, backend);
-        let network = match settings.source {
-            Source::Nodes(nodes) => {
-                Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)
-            }
-            Source::Simulator { speed } => Network::Simulated(
-                Box::new(Simulation::new(config, speed, own_stop)),
-                Arc::new(lab.lock()?),
-            ),
-        };
-        let stored = lab.stored_classes();
+
+        let scenario_notes = scenario.iter().flat_map(|scenario| scenario.inputs.notes());
+        for text in materials.notes.iter().cloned().chain(scenario_notes) {
+            note(&text);
+        }
+
+        let backend = if source.is_attached() { None } else { Some(config.backend) };
+        let course = Course::new(home, scenario.clone(), materials.lessons, backend);
+        let program = Program { config: config.clone(), scenario };
+        let network = source.open(&lab, config, stop.child_token())?;
+
+        let stored_classes = lab.stored_classes();
         match reset {
-            Some(Reset::Class) => {
-                if let Some(backup) = retire_roster(&lab)? {
-                    note(&format!(
-                        "--fresh has deleted the previous class, with its students' nodes and \
-                         coins; its roster and completed tasks are kept in {}",
-                        backup.display()
-                    ));
-                } else if had_students {
-                    note("--fresh has deleted the nodes and coins of the previous class");
-                }
-            }
-            Some(Reset::Lab) if !stored.is_empty() => {
+            Some(Reset::Class) => retire_class(&lab, had_students, &note)?,
+            Some(Reset::Lab) if !stored_classes.is_empty() => {
                 note("the stored class is kept; only --class --fresh deletes it");
             }
-            None if settings.class.is_some() && !has_roster(&lab) && !stored.is_empty() => {
+            None if class.is_some() && !has_roster(&lab) && !stored_classes.is_empty() => {
                 note(&format!(
                     "the class '{}' is new; --class-name continues a stored one: {}",
                     lab.class_name(),
-                    stored.iter().join(", ")
+                    stored_classes.iter().join(", ")
                 ));
             }
             _ => {}
         }
-        let class = settings.class.map(|class| Class::open(&lab, class));
-        let class = class.transpose()?.map(Arc::new);
+        let class = match class {
+            Some(settings) => Some(Arc::new(Class::open(&lab, settings)?)),
+            None => None,
+        };
+
         Ok(Self {
             lab,
             listener,
-            access: settings.access,
+            access,
             languages: Arc::new(materials.languages),
             playback: Playback::new(network, program, Arc::new(course), class),
             stop,
@@ -180,9 +196,12 @@ impl Session {
         loop {
             let result = supervise(&self.playback, frontend, &endpoint, &mut actions).await;
             frontend.stopping();
-            let (playback, stop) = (Arc::clone(&self.playback), self.stop.child_token());
-            let ended = spawn_blocking(move || playback.end(stop)).await;
-            match (result, ended.map_err(panicked("wait for the nodes"))?) {
+            let playback = Arc::clone(&self.playback);
+            let stop = self.stop.child_token();
+            let ended = spawn_blocking(move || playback.end(stop))
+                .await
+                .map_err(panicked("wait for the nodes"))?;
+            match (result, ended) {
                 (Ok(()), Ok(Some(successor))) => {
                     self.playback = successor;
                     dashboard = self.serve()?;
@@ -192,25 +211,44 @@ impl Session {
                     // has closed.
                     drop(self.listener);
                     dashboard.close().await;
-                    return result.and(ended.map(drop).map_err(F::Error::from));
+                    result?;
+                    ended?;
+                    return Ok(());
                 }
             }
         }
     }
 
     fn serve(&self) -> Result<Dashboard, LabError> {
-        let listener = self.listener.try_clone().and_then(TcpListener::from_std);
-        let listener = listener.map_err(LabError::io(KEEP_PORT))?;
-        let (network, class) = (Arc::clone(&self.playback), self.playback.class.clone());
+        let listener = self
+            .listener
+            .try_clone()
+            .and_then(TcpListener::from_std)
+            .map_err(LabError::io(KEEP_PORT))?;
+        let network = Arc::clone(&self.playback);
         Dashboard::serve(
             &self.lab,
             network,
             listener,
             self.access.clone(),
-            class,
+            self.playback.class.clone(),
             Arc::clone(&self.languages),
         )
     }
+}
+
+/// Moves the roster of a class whose nodes have been deleted to a backup, and tells the user.
+fn retire_class(lab: &Lab, had_students: bool, note: impl Fn(&str)) -> Result<(), LabError> {
+    if let Some(backup) = retire_roster(lab)? {
+        note(&format!(
+            "--fresh has deleted the previous class, with its students' nodes and coins; its \
+             roster and completed tasks are kept in {}",
+            backup.display()
+        ));
+    } else if had_students {
+        note("--fresh has deleted the nodes and coins of the previous class");
+    }
+    Ok(())
 }
 
 /// Runs one pass and displays it, until it is stopped or all of its nodes have exited.
@@ -236,7 +274,7 @@ async fn supervise<F: Frontend>(
             records = reader.batch(IDLE_REFRESH) => {
                 frontend.show(&records, &**playback, endpoint)?;
                 let is_idle = records.is_empty() && !is_working;
-                if let Some(result) = playback.has_ended().filter(|_| is_idle) {
+                if is_idle && let Some(result) = playback.has_ended() {
                     return Ok(result?);
                 }
                 tokio::time::sleep(REFRESH).await;

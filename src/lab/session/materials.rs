@@ -22,12 +22,22 @@ pub struct Materials {
     pub(super) notes: Vec<String>,
 }
 
-/// The TOML files of a directory, with `2-fees` before `10-forks`. Editors and macOS leave hidden ones.
-/// `notes` gets the entries that seem to be misnamed.
+/// Splits off a file name's first number, so that `2-fees` sorts before `10-forks`.
+fn sort_key(name: &str) -> (String, Option<u64>) {
+    let (prefix, rest) =
+        name.split_at(name.find(|c: char| c.is_ascii_digit()).unwrap_or(name.len()));
+    let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+    (prefix.to_owned(), digits.parse().ok())
+}
+
+/// Returns the TOML files of a directory in order, without the hidden files that editors and macOS
+/// leave. Adds a note for each entry that seems to be misnamed.
 fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>, LabError> {
-    let entries = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let entries = entries.map_err(LabError::file("read the directory", directory))?;
-    let files = entries.iter().filter_map(|entry| {
+    let entries: Vec<_> = fs::read_dir(directory)
+        .and_then(|entries| entries.collect())
+        .map_err(LabError::file("read the directory", directory))?;
+    let mut files = BTreeSet::new();
+    for entry in entries {
         let name = entry.file_name().to_string_lossy().to_lowercase();
         if name.ends_with(".toml.txt") || name == "language" {
             notes.push(format!(
@@ -35,34 +45,42 @@ fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>,
                 entry.path().display()
             ));
         }
-        let (prefix, rest) =
-            name.split_at(name.find(|c: char| c.is_ascii_digit()).unwrap_or(name.len()));
-        let number = rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u64>().ok();
-        (name.ends_with(".toml") && !name.starts_with('.'))
-            .then(|| (prefix.to_owned(), number, entry.path()))
-    });
-    let sorted: BTreeSet<_> = files.collect();
-    Ok(sorted.into_iter().map(|(_, _, path)| path).collect())
+        if name.ends_with(".toml") && !name.starts_with('.') {
+            files.insert((sort_key(&name), entry.path()));
+        }
+    }
+    Ok(files.into_iter().map(|(_, path)| path).collect())
+}
+
+/// Returns true if a file has the section of a language.
+fn is_language_file(path: &Path) -> bool {
+    let text = input::read_text(path, MAX_LANGUAGE_BYTES).unwrap_or_default();
+    text.lines().any(|line| line.trim() == "[strings]")
 }
 
 impl Materials {
-    /// Fails on the first broken file, so that a lecture does not.
+    /// Reads all lessons and languages. A broken file fails now, rather than during a lecture.
     pub fn load(directory: &Path, backend: BackendKind) -> Result<Self, LabError> {
         let directory = input::expand_home(directory, Path::new(""));
         let mut materials = Self::default();
-        let mut files = |directory: &Path| toml_files(directory, &mut materials.notes);
-        let lessons = files(&directory)?;
-        let languages = Some(directory.join("languages")).filter(|path| path.exists());
-        let languages = languages.as_deref().map_or(Ok(Vec::new()), files)?;
+        let lessons = toml_files(&directory, &mut materials.notes)?;
+        let languages_dir = directory.join("languages");
+        let languages = if languages_dir.exists() {
+            toml_files(&languages_dir, &mut materials.notes)?
+        } else {
+            Vec::new()
+        };
         if lessons.is_empty() && languages.is_empty() {
             return Err(LabError::invalid(format!(
                 "{} has no lesson (NAME.toml) and no language (languages/CODE.toml)",
                 directory.display()
             )));
         }
+
         let mut known: BTreeSet<_> = materials.languages.texts().cloned().collect();
         for path in lessons {
-            known.extend(materials.add_lesson(&path, backend)?.texts().into_iter().cloned());
+            let lesson = materials.add_lesson(&path, backend)?;
+            known.extend(lesson.texts().into_iter().cloned());
         }
         for path in languages {
             materials.add_language(&path, &known)?;
@@ -70,43 +88,47 @@ impl Materials {
         Ok(materials)
     }
 
-    /// Returns the lesson, also if only the other back end can play it.
+    /// Loads and returns a lesson. If only the other back end can play it, adds a note instead of the
+    /// lesson.
     fn add_lesson(&mut self, path: &Path, backend: BackendKind) -> Result<Scenario, LabError> {
         let load = |backend| Scenario::load(&path.to_string_lossy(), &[], &[], backend);
         let error = match load(backend) {
             Ok(lesson) => {
-                self.notes.extend(
-                    lesson.inputs.notes().iter().map(|text| format!("{}: {text}", path.display())),
-                );
+                for text in lesson.inputs.notes() {
+                    self.notes.push(format!("{}: {text}", path.display()));
+                }
                 self.lessons.push(lesson.clone());
                 return Ok(lesson);
             }
             Err(error) => error,
         };
+
         self.notes.push(format!("this lab leaves a lesson out: {error}"));
         let other = match backend {
             BackendKind::Nodes => BackendKind::Simulator,
             BackendKind::Simulator => BackendKind::Nodes,
         };
-        load(other).map_err(|_| {
-            let text = input::read_text(path, MAX_LANGUAGE_BYTES).unwrap_or_default();
-            LabError::invalid(match text.lines().any(|line| line.trim() == "[strings]") {
-                true => format!(
-                    "{} is a language; move it into the subdirectory `languages`",
-                    path.display()
-                ),
-                false => error.to_string(),
-            })
-        })
+        match load(other) {
+            Ok(lesson) => Ok(lesson),
+            Err(_) if is_language_file(path) => Err(LabError::invalid(format!(
+                "{} is a language; move it into the subdirectory `languages`",
+                path.display()
+            ))),
+            Err(_) => Err(LabError::invalid(error.to_string())),
+        }
     }
 
-    /// `known` has the English texts of the pages and the lessons.
+    /// Loads a language, and notes its unused keys. `known` has the English texts of the pages and the
+    /// lessons.
     fn add_language(&mut self, path: &Path, known: &BTreeSet<String>) -> Result<(), LabError> {
-        let (file, code) = (path.display(), path.file_stem().unwrap_or_default().to_string_lossy());
+        let file = path.display();
+        let code = path.file_stem().unwrap_or_default().to_string_lossy();
         let text = input::read_text(path, MAX_LANGUAGE_BYTES)
             .map_err(LabError::io(format!("read {file}")))?;
-        let keys = self.languages.add(&code, &text);
-        let mut unused = keys.map_err(|reason| LabError::invalid(format!("{file}: {reason}")))?;
+        let mut unused = self
+            .languages
+            .add(&code, &text)
+            .map_err(|reason| LabError::invalid(format!("{file}: {reason}")))?;
         unused.retain(|key| !known.contains(key.get_ref()));
         if let Some(first) = unused.first() {
             self.notes.push(format!(

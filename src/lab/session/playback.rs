@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::course::{Course, Program, entry};
 use crate::class::{self, Class};
-use crate::nodes::{Controller, Driver};
+use crate::nodes::{Controller, Driver, Termination};
 
 /// How long `next` waits for the first caption of a lesson that has just started.
 const FIRST_CAPTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
 pub(super) enum Network {
     Nodes(Arc<Controller>),
-    /// With the lock of the lab, whose stored nodes it leaves alone.
+    /// A simulation, and the lock of the lab. The simulation leaves the lab's stored nodes alone.
     Simulated(Box<Simulation>, Arc<File>),
 }
 
@@ -55,11 +55,9 @@ impl Playback {
         class: Option<Arc<Class>>,
     ) -> Arc<Self> {
         if let (Network::Nodes(controller), Some(class)) = (&network, &class) {
-            class::begin(
-                class,
-                controller,
-                program.scenario.as_ref().map(|lesson| (entry(lesson), lesson.task_steps())),
-            );
+            let lesson =
+                program.scenario.as_ref().map(|lesson| (entry(lesson), lesson.task_steps()));
+            class::begin(class, controller, lesson);
         }
         Arc::new(Self {
             network,
@@ -81,27 +79,35 @@ impl Playback {
     /// Brings the network up, and plays the scenario if there is one. A simulation needs this thread
     /// until the lab stops.
     pub(super) fn run(&self) -> Result<(), LabError> {
-        let scenario = self.program.scenario.as_ref();
         match &self.network {
-            Network::Nodes(controller) => {
-                if let Some(class) = self.class.clone() {
-                    let thread = thread::Builder::new().name("class".to_owned());
-                    let controller = Arc::clone(controller);
-                    let spawned = thread.spawn(move || class::follow(&class, &controller));
-                    spawned.map_err(LabError::io("start a thread"))?;
-                }
-                let class = self.class.as_deref().filter(|_| scenario.is_none());
-                controller.bring_up(class.map(class::needed_coins))?;
-                if let Some(scenario) = scenario {
-                    let mut driver = Driver::new(controller);
-                    let played = play(scenario, &mut driver, Mode::Audience(&self.next));
-                    driver.finish();
-                    log_results(self.log(), scenario, &played);
-                }
-                Ok(())
+            Network::Nodes(controller) => self.run_nodes(controller),
+            Network::Simulated(simulation, _) => {
+                simulation.run(self.program.scenario.as_ref(), &self.next)
             }
-            Network::Simulated(simulation, _) => simulation.run(scenario, &self.next),
         }
+    }
+
+    fn run_nodes(&self, controller: &Arc<Controller>) -> Result<(), LabError> {
+        if let Some(class) = self.class.clone() {
+            let controller = Arc::clone(controller);
+            thread::Builder::new()
+                .name("class".to_owned())
+                .spawn(move || class::follow(&class, &controller))
+                .map_err(LabError::io("start a thread"))?;
+        }
+
+        let Some(scenario) = &self.program.scenario else {
+            let reserve = self.class.as_deref().map(class::needed_coins);
+            return controller.bring_up(reserve);
+        };
+        // A lesson's tasks provide their own coins.
+        let reserve = None;
+        controller.bring_up(reserve)?;
+        let mut driver = Driver::new(controller);
+        let played = play(scenario, &mut driver, Mode::Audience(&self.next));
+        driver.finish();
+        log_results(self.log(), scenario, &played);
+        Ok(())
     }
 
     /// Returns the lab's result if all of its nodes have exited by themselves.
@@ -116,21 +122,29 @@ impl Playback {
     /// replaces this one, unless `stop` has been cancelled.
     pub(super) fn end(&self, stop: CancellationToken) -> Result<Option<Arc<Self>>, LabError> {
         // The nodes of a lesson that is left are deleted, so it does not matter how they end.
-        let kills = lock(&self.successor).is_some() && self.program.scenario.is_some();
+        let leaves_lesson = lock(&self.successor).is_some() && self.program.scenario.is_some();
+        let termination = if leaves_lesson { Termination::Kill } else { Termination::Graceful };
         if let Some(class) = &self.class {
             class::update_counts(class);
         }
         let stopped = match &self.network {
-            Network::Nodes(nodes) => nodes.shutdown(kills),
+            Network::Nodes(controller) => controller.shutdown(termination),
             Network::Simulated(simulation, _) => {
                 simulation.stop_token().cancel();
                 Ok(())
             }
         };
         let saved = self.class.as_ref().map_or(Ok(()), |class| class.save());
-        let Some(program) = lock(&self.successor).clone().filter(|_| !stop.is_cancelled()) else {
-            return stopped.and(saved).map(|()| None);
-        };
+
+        let successor = lock(&self.successor).clone();
+        match successor {
+            Some(program) if !stop.is_cancelled() => self.next_pass(program, stop).map(Some),
+            _ => stopped.and(saved).map(|()| None),
+        }
+    }
+
+    /// Creates the pass that runs `program` in the same lab, once this pass has been shut down.
+    fn next_pass(&self, program: Program, stop: CancellationToken) -> Result<Arc<Self>, LabError> {
         let config = program.config.clone();
         let network = match &self.network {
             Network::Nodes(controller) => Network::Nodes(controller.successor(config, stop)?),
@@ -138,11 +152,11 @@ impl Playback {
                 Network::Simulated(Box::new(old.successor(config, stop)), Arc::clone(lab_lock))
             }
         };
-        let (course, class) = (Arc::clone(&self.course), self.class.clone());
-        Ok(Some(Self::new(network, program, course, class)))
+        Ok(Self::new(network, program, Arc::clone(&self.course), self.class.clone()))
     }
 
-    fn next(&self) -> Result<Outcome, LabError> {
+    /// Handles [`Action::Next`], which continues a lesson that waits.
+    fn press_next(&self) -> Result<Outcome, LabError> {
         if let Network::Nodes(controller) = &self.network {
             controller.wait_until_ready()?;
         }
@@ -154,7 +168,10 @@ impl Playback {
             }
             sleep(POLL_INTERVAL);
         }
-        if let Some(class) = self.class.as_ref().filter(|_| self.next.is_enabled()) {
+
+        if self.next.is_enabled()
+            && let Some(class) = &self.class
+        {
             class::resume_miners(class)?;
         }
         if self.next.press() {
@@ -229,13 +246,13 @@ impl LiveNetwork for Playback {
 
     fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
         let has_scenario = self.program.scenario.is_some();
-        let own_class = || self.class.as_deref().ok_or_else(LabError::no_class);
+        let require_class = || self.class.as_deref().ok_or_else(LabError::no_class);
         match action {
-            Action::Next {} if has_scenario => self.next(),
+            Action::Next {} if has_scenario => self.press_next(),
             Action::Restart {} if has_scenario => Ok(self.restart()),
             Action::Lesson { name } => self.start_lesson(name.as_deref()),
-            Action::Class(change) => class::change_class(own_class()?, *change),
-            Action::Student(change) => class::change_student(own_class()?, change),
+            Action::Class(change) => class::change_class(require_class()?, *change),
+            Action::Student(change) => class::change_student(require_class()?, change),
             Action::Down {} => {
                 lock(&self.successor).take();
                 self.network().apply(action)
@@ -245,7 +262,7 @@ impl LiveNetwork for Playback {
     }
 
     fn status(&self, dashboard: &str) -> Status {
-        // A class that is ready has all its nodes in the status that is taken after this.
+        // Readiness is read first, so that a status that says "ready" has all of the class's nodes.
         let is_ready = self.class.as_deref().is_none_or(Class::is_ready);
         let mut status = self.network().status(dashboard);
         status.ready &= is_ready;

@@ -12,7 +12,7 @@ pub struct Attachment {
     pub targets: Vec<Target>,
     pub user: String,
     pub password: Zeroizing<String>,
-    /// How long to look for the first nodes. Without it, the lab waits until there is one.
+    /// How long to look for the first nodes. Without a timeout, the lab waits until a node appears.
     pub timeout: Option<Duration>,
     /// Whether the configured nodes are the roles of a scenario, rather than an expected number.
     pub is_scenario: bool,

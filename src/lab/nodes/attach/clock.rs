@@ -4,32 +4,49 @@
 /// follows a clock that drifts.
 const AGEING: f64 = 1.05;
 
+#[derive(Debug, Clone, Copy)]
+struct Estimate {
+    offset: f64,
+    error_bound: f64,
+}
+
+impl Estimate {
+    /// Returns true if one offset can lie within the bounds of both estimates.
+    fn overlaps(self, other: Self) -> bool {
+        (self.offset - other.offset).abs() <= self.error_bound + other.error_bound
+    }
+}
+
 /// How far a node's clock is ahead of the lab's. All values are in seconds.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Clock {
-    /// The offset and its error bound.
-    best: Option<(f64, f64)>,
+    best: Option<Estimate>,
 }
 
 impl Clock {
-    /// Adds a call that was sent and answered at these times of the lab, and in which the node's
-    /// clock showed `theirs`.
-    pub(crate) fn add(&mut self, sent: f64, theirs: f64, answered: f64) {
-        let (offset, error) = (theirs - sent.midpoint(answered), (answered - sent).abs() / 2.0);
-        self.best = match self.best {
-            // Estimates that exclude each other mean that one of the clocks has been set.
-            Some((old, bound)) if bound < error && (old - offset).abs() <= bound + error => {
-                Some((old, bound * AGEING))
-            }
-            _ => Some((offset, error)),
+    /// Adds the round trip of one call. `sent` and `received` are times of the lab's clock, and
+    /// `node_time` is the time in the node's response.
+    pub(crate) fn add(&mut self, sent: f64, node_time: f64, received: f64) {
+        let sample = Estimate {
+            offset: node_time - sent.midpoint(received),
+            error_bound: (received - sent).abs() / 2.0,
         };
+        match &mut self.best {
+            // Estimates that do not overlap mean that one of the clocks has been set.
+            Some(best) if best.error_bound < sample.error_bound && best.overlaps(sample) => {
+                best.error_bound *= AGEING;
+            }
+            _ => self.best = Some(sample),
+        }
     }
 
     /// Returns the offset, or 0 if it is within its error bound. Containers on one host share a
     /// clock, and a correction would only add noise.
     pub(crate) fn offset(self) -> f64 {
-        let certain = self.best.filter(|(offset, bound)| offset.abs() > *bound);
-        certain.map_or(0.0, |(offset, _)| offset)
+        match self.best {
+            Some(Estimate { offset, error_bound }) if offset.abs() > error_bound => offset,
+            _ => 0.0,
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
@@ -19,7 +20,8 @@ use crate::nodes::parallel::for_each;
 pub(super) const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the lab waits for the expected number of nodes once it has found one.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(60);
-/// A name that is further ahead of the lab's nodes, such as `node-2024`, is taken for no position.
+/// Maximum number by which a name `node-N` may exceed the lab's node count. Beyond that, as in
+/// `node-2024`, the lab does not read N as a node number.
 const MAX_GAP: usize = 100;
 
 pub(super) struct Discovery {
@@ -30,17 +32,26 @@ pub(super) struct Discovery {
 
 /// The result of one search.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct SearchResult {
     pub(super) nodes: Vec<Arc<RunningNode>>,
+    /// One message for each target or address at which no node responds.
     absent: Vec<String>,
+    /// One message for each node that responds, but that the lab cannot use.
     pub(super) unusable: Vec<String>,
 }
 
-impl Found {
+impl SearchResult {
     /// Returns true if every target resolves, and a usable node responds at each of its addresses.
     pub(super) const fn is_complete(&self) -> bool {
         self.absent.is_empty() && self.unusable.is_empty()
     }
+}
+
+/// An address at which a node may be running.
+struct Candidate {
+    /// The position of the target that resolves to the address. Other addresses sort last.
+    target_index: usize,
+    address: SocketAddr,
 }
 
 /// Orders names so that `node-2` comes before `node-10`.
@@ -49,14 +60,16 @@ fn name_order(name: &str) -> (String, Option<u64>) {
     (stem.to_owned(), name[stem.len()..].parse().ok())
 }
 
-/// Returns the names of the nodes that a lab with `count` nodes lacks before the node `name`. Compose and
-/// Helm name their nodes `node-N`, and such a node gets the number N whenever it appears.
+/// Returns the names of the nodes that a lab with `count` nodes lacks before the node `name`. Compose
+/// and Helm name their nodes `node-N`, and such a node gets the number N whenever it appears.
 pub(super) fn missing_before(name: Option<&str>, count: usize) -> Vec<String> {
     let digits = name.and_then(|name| name.strip_prefix("node-"));
-    let number = digits.and_then(|digits| digits.parse::<usize>().ok());
-    let number = number.filter(|number| *number <= count + MAX_GAP);
-    let missing = count + 1..number.unwrap_or(0);
-    missing.map(|number| format!("node-{number}")).collect()
+    match digits.and_then(|digits| digits.parse::<usize>().ok()) {
+        Some(number) if number <= count + MAX_GAP => {
+            (count + 1..number).map(|missing| format!("node-{missing}")).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 impl Discovery {
@@ -64,48 +77,53 @@ impl Discovery {
         Self { attachment, reported: Mutex::default() }
     }
 
-    /// Connects to the targets' addresses and to `more`, except those in `known`. The nodes are in
+    /// Connects to the targets' addresses and to `extra`, except those in `known`. The nodes are in
     /// the order of their names, and then of their targets.
     pub(super) fn search(
         &self,
         cluster: &Cluster,
-        more: &[SocketAddr],
+        extra: &[SocketAddr],
         known: &HashSet<SocketAddr>,
-    ) -> Found {
-        let mut found = Found::default();
-        let mut addresses: Vec<_> = more
+    ) -> SearchResult {
+        let mut result = SearchResult::default();
+        let mut candidates: Vec<_> = extra
             .iter()
-            .filter(|at| !known.contains(at))
-            .map(|at| Arc::new((usize::MAX, *at)))
+            .map(|&address| Arc::new(Candidate { target_index: usize::MAX, address }))
             .collect();
-        for (index, target) in self.attachment.targets.iter().enumerate() {
+        for (target_index, target) in self.attachment.targets.iter().enumerate() {
             match target.resolve() {
-                Ok(resolved) => {
-                    let new = resolved.into_iter().filter(|at| !known.contains(at));
-                    addresses.extend(new.map(|at| Arc::new((index, at))));
+                Ok(addresses) => {
+                    for address in addresses {
+                        candidates.push(Arc::new(Candidate { target_index, address }));
+                    }
                 }
-                Err(error) => found.absent.push(format!("cannot resolve {target}: {error}")),
+                Err(error) => result.absent.push(format!("cannot resolve {target}: {error}")),
             }
         }
-        let chain = &cluster.config.chain;
+        candidates.retain(|candidate| !known.contains(&candidate.address));
+
+        let attempts = for_each(&candidates, |candidate| {
+            RunningNode::open(candidate.address, &self.attachment, &cluster.config.chain)
+        });
         let mut nodes = Vec::new();
-        for (index, result) in for_each(&addresses, |(index, at)| {
-            (*index, RunningNode::open(*at, &self.attachment, chain))
-        }) {
-            match result {
-                Ok(node) => nodes.push((index, Arc::new(node))),
-                Err(ConnectError::Absent(reason)) => found.absent.push(reason),
-                Err(ConnectError::Unusable(reason)) => found.unusable.push(reason),
+        for (candidate, attempt) in candidates.iter().zip(attempts) {
+            match attempt {
+                Ok(node) => nodes.push((candidate.target_index, Arc::new(node))),
+                Err(ConnectError::Absent(reason)) => result.absent.push(reason),
+                Err(ConnectError::Unusable(reason)) => result.unusable.push(reason),
             }
         }
-        nodes.sort_by_cached_key(|(index, node)| {
-            (node.name.as_deref().map(name_order), *index, node.rpc_address())
+
+        nodes.sort_by_cached_key(|(target_index, node)| {
+            (node.name.as_deref().map(name_order), *target_index, node.rpc_address())
         });
         // A node may have several addresses.
-        let mut ids = HashSet::new();
-        let nodes = nodes.into_iter().map(|(_, node)| node);
-        found.nodes = nodes.filter(|node| ids.insert(node.peer_id.clone())).collect();
-        found
+        result.nodes = nodes
+            .into_iter()
+            .map(|(_, node)| node)
+            .unique_by(|node| node.peer_id.clone())
+            .collect();
+        result
     }
 
     /// Logs the messages that the last search did not have.
@@ -124,37 +142,38 @@ impl Discovery {
     ) -> Result<Vec<Arc<RunningNode>>, LabError> {
         let wanted = cluster.config.nodes.len();
         let mut deadline = self.attachment.timeout.map(|limit| Instant::now() + limit);
-        let found = loop {
-            let mut found = self.search(cluster, &[], &HashSet::new());
-            if let Some(reason) = found.unusable.pop() {
+        let result = loop {
+            let mut result = self.search(cluster, &[], &HashSet::new());
+            if let Some(reason) = result.unusable.pop() {
                 return Err(LabError::Invalid(reason));
             }
-            let count = found.nodes.len();
+            let count = result.nodes.len();
             if count >= wanted || deadline.is_some_and(|deadline| Instant::now() > deadline) {
-                break found;
+                break result;
             }
             if count > 0 {
                 deadline.get_or_insert_with(|| Instant::now() + GATHER_TIMEOUT);
             }
-            let why = found.absent.first().map(|why| format!(" ({why})"));
-            let text =
-                format!("waiting for nodes: found {count} of {wanted}{}", why.unwrap_or_default());
+
+            let cause =
+                result.absent.first().map(|reason| format!(" ({reason})")).unwrap_or_default();
+            let text = format!("waiting for nodes: found {count} of {wanted}{cause}");
             self.report(cluster, Level::Info, vec![text]);
             cluster.sleep(SEARCH_INTERVAL / 2)?;
         };
-        let count = found.nodes.len();
-        let why = found.absent.first().map(|why| format!(": {why}"));
-        let why = why.unwrap_or_default();
+
+        let count = result.nodes.len();
+        let cause = result.absent.first().map(|reason| format!(": {reason}")).unwrap_or_default();
         if count == 0 {
-            return Err(LabError::invalid(format!("found no node{why}")));
+            return Err(LabError::invalid(format!("found no node{cause}")));
         }
         if self.attachment.is_scenario && count < wanted {
             let wanted = format::count(wanted, "node");
             return Err(LabError::invalid(format!(
-                "the scenario needs {wanted}, but the lab found {count}{why}"
+                "the scenario needs {wanted}, but the lab found {count}{cause}"
             )));
         }
-        Ok(found.nodes)
+        Ok(result.nodes)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The threads that follow one attached node, and notice when it has gone.
 
+use std::io;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
@@ -43,32 +44,37 @@ impl Follower {
         running: Arc<RunningNode>,
         observer: &Arc<Observer>,
     ) -> Result<(), LabError> {
-        let number = self.node.number;
         let mut state = lock(&self.state);
-        let is_new = state.peer_id.replace(running.peer_id.clone()).is_none();
+        let is_first_run = state.peer_id.is_none();
+        state.peer_id = Some(running.peer_id.clone());
         state.rpc_port = running.rpc_address().port();
-        if is_new {
-            self.node.report(NodeState::Starting, None, None);
+        if is_first_run {
+            self.node.report(NodeState::Starting);
         }
-        let client = Arc::new(NodeClient::attached(number, Arc::clone(&running)));
-        let thread = || thread::Builder::new().name(format!("node-{number}"));
-        let watched = Arc::clone(&client);
-        // A host that vanishes leaves its event stream open.
-        let heartbeat = move || {
-            while !watched.is_closed() && running.is_alive() {
-                watched.renew_lease();
-                sleep(HEARTBEAT);
-            }
-            watched.close();
-        };
-        let (follower, followed, observer) =
-            (Arc::clone(self), Arc::clone(&client), Arc::clone(observer));
-        thread()
-            .spawn(heartbeat)
-            .and_then(|_| thread().spawn(move || follower.follow(&followed, &observer)))
-            .inspect_err(|_| client.close())
-            .map_err(LabError::io("start a thread"))?;
+
+        let client = Arc::new(NodeClient::attached(self.node.number, Arc::clone(&running)));
+        if let Err(error) = self.spawn_threads(&client, running, Arc::clone(observer)) {
+            client.events.close();
+            return Err(LabError::io("start a thread")(error));
+        }
         state.client = Some(client);
+        Ok(())
+    }
+
+    fn spawn_threads(
+        self: &Arc<Self>,
+        client: &Arc<NodeClient>,
+        running: Arc<RunningNode>,
+        observer: Arc<Observer>,
+    ) -> io::Result<()> {
+        let builder = || thread::Builder::new().name(format!("node-{}", self.node.number));
+
+        let heartbeat_client = Arc::clone(client);
+        builder().spawn(move || run_heartbeat(&heartbeat_client, &running))?;
+
+        let follower = Arc::clone(self);
+        let stream_client = Arc::clone(client);
+        builder().spawn(move || follower.follow(&stream_client, &observer))?;
         Ok(())
     }
 
@@ -77,16 +83,20 @@ impl Follower {
     fn follow(&self, client: &Arc<NodeClient>, observer: &Observer) {
         let node = &self.node;
         let result = node.stream(client, observer);
-        client.close();
+        client.events.close();
         observer.connections.forget_peers(client);
+
         let mut state = lock(&self.state);
         state.client = None;
         let was_up = node.disconnect();
-        let reason = result.err().filter(|_| !was_up).map(|error| error.to_string());
-        let new = if reason.is_some() { NodeState::Failed } else { NodeState::Stopped };
-        let logged = node.log.observed(|observed| Some(observed.node(node.number)?.state));
-        if logged != Some(new) {
-            node.report(new, None, reason);
+        let logged =
+            node.log.observed(|observed| observed.node(node.number).map(|node| node.state));
+        if !was_up && let Err(error) = result {
+            if logged != Some(NodeState::Failed) {
+                node.report_failure(error.to_string());
+            }
+        } else if logged != Some(NodeState::Stopped) {
+            node.report(NodeState::Stopped);
         }
     }
 
@@ -106,7 +116,17 @@ impl Follower {
 
     pub(super) fn stop(&self) {
         if let Some(client) = &lock(&self.state).client {
-            client.close();
+            client.events.close();
         }
     }
+}
+
+/// Renews the node's lease while the node responds, and then closes its event stream. A host that
+/// vanishes would leave the stream open.
+fn run_heartbeat(client: &NodeClient, running: &RunningNode) {
+    while !client.events.is_closed() && running.is_alive() {
+        client.renew_lease();
+        sleep(HEARTBEAT);
+    }
+    client.events.close();
 }

@@ -38,13 +38,15 @@ pub(crate) struct RunningNode {
     pub(crate) rpc: Client,
     pub(crate) peer_id: String,
     pub(crate) name: Option<String>,
-    /// The multiaddr at which other nodes dial it, with its peer ID.
+    /// The multiaddr at which other nodes dial the node, with its peer ID.
     pub(crate) address: String,
     pub(crate) explorer: SocketAddr,
-    /// The payout address of its miner, if the lab paces that.
+    /// The payout address of the node's miner, if the lab sets that miner's hash rate.
     pub(crate) payout: Option<String>,
-    pub(crate) clock: Mutex<Clock>,
+    clock: Mutex<Clock>,
+    /// The last reported uptime in seconds. A lower one means that the node has restarted.
     uptime: Mutex<f64>,
+    /// The settings with which the node was started.
     configured: ConfiguredControls,
 }
 
@@ -57,6 +59,7 @@ fn node_info(client: &Client, clock: &Mutex<Clock>) -> Result<GetNodeInfo, Clien
 }
 
 /// Returns the address of a service that listens on `listen`, on the host whose RPC is at `rpc`.
+/// `flag` is the node's option that sets `listen`.
 fn locate(rpc: SocketAddr, listen: SocketAddr, flag: &str) -> Result<SocketAddr, ConnectError> {
     match listen.ip() {
         ip if ip.is_unspecified() => Ok(SocketAddr::new(rpc.ip(), listen.port())),
@@ -66,6 +69,20 @@ fn locate(rpc: SocketAddr, listen: SocketAddr, flag: &str) -> Result<SocketAddr,
         ))),
         _ => Ok(listen),
     }
+}
+
+/// Fails if the node at `rpc` is on another chain than the lab.
+fn check_chain(rpc: SocketAddr, info: &GetNodeInfo, chain: &ChainSpec) -> Result<(), ConnectError> {
+    if info.chainid == chain.chain_id() {
+        return Ok(());
+    }
+    let node_chain = &info.chain;
+    let lab_chain = &chain.name;
+    let article = if node_chain == lab_chain { "another" } else { "the" };
+    Err(ConnectError::Unusable(format!(
+        "the node at {rpc} is on {article} chain '{node_chain}', but the lab is on \
+         '{lab_chain}'; give the lab and all nodes the same --chain"
+    )))
 }
 
 impl RunningNode {
@@ -79,21 +96,17 @@ impl RunningNode {
             ClientError::UnknownUser(_) => ConnectError::Unusable(error.to_string()),
             _ => ConnectError::Absent(error.to_string()),
         };
-        let client = Client::remote(&rpc.to_string(), &attachment.user, &attachment.password);
-        let client = client.map_err(classify)?.for_wallet("");
+        let client = Client::remote(&rpc.to_string(), &attachment.user, &attachment.password)
+            .map_err(classify)?
+            .for_wallet("");
+
         let clock = Mutex::default();
         let mut info = node_info(&client, &clock).map_err(classify)?;
-        if info.chainid != chain.chain_id() {
-            let (theirs, ours) = (&info.chain, &chain.name);
-            let other = if theirs == ours { "another" } else { "the" };
-            return Err(ConnectError::Unusable(format!(
-                "the node at {rpc} is on {other} chain '{theirs}', but the lab is on \
-                 '{ours}'; give the lab and all nodes the same --chain"
-            )));
-        }
+        check_chain(rpc, &info, chain)?;
         for _ in 1..CLOCK_SAMPLES {
             info = node_info(&client, &clock).map_err(classify)?;
         }
+
         let (Some(p2p), Some(explorer)) = (info.p2p, info.explorer) else {
             let reason =
                 format!("the node at {rpc} does not listen for peers and its explorer yet");
@@ -104,12 +117,12 @@ impl RunningNode {
             IpAddr::V4(_) => "ip4",
             IpAddr::V6(_) => "ip6",
         };
-        let miner = client.get_within::<GetMiningStatus>("getminingstatus", json!([]), TIMEOUT);
-        let payout = miner.map_err(classify)?.address;
+        let miner: GetMiningStatus =
+            client.get_within("getminingstatus", json!([]), TIMEOUT).map_err(classify)?;
         Ok(Self {
             address: format!("/{family}/{}/tcp/{}/p2p/{}", p2p.ip(), p2p.port(), info.peerid),
             explorer: locate(rpc, explorer, "--explorer-listen")?,
-            payout: payout.filter(|_| attachment.paces_miners),
+            payout: if attachment.paces_miners { miner.address } else { None },
             peer_id: info.peerid,
             name: info.name,
             uptime: Mutex::new(info.uptime),
@@ -123,20 +136,24 @@ impl RunningNode {
         self.rpc.node().rpc
     }
 
+    /// Returns the seconds by which the node's clock is ahead of the lab's.
+    pub(crate) fn clock_offset(&self) -> f64 {
+        lock(&self.clock).offset()
+    }
+
     /// Whether the node was started with a list of allowed peers.
     pub(crate) const fn is_restricted(&self) -> bool {
         self.configured.allowedpeers.is_some()
     }
 
     /// Returns the hash rate with which the node was started.
-    pub(crate) const fn own_rate(&self) -> Option<f64> {
+    pub(crate) const fn configured_hash_rate(&self) -> Option<f64> {
         self.configured.hashrate
     }
 
     /// Returns the node's peers, or none if it does not respond.
     pub(crate) fn peers(&self) -> Vec<PeerEntry> {
-        let peers = self.rpc.get_within("getpeerinfo", json!([]), TIMEOUT);
-        peers.unwrap_or_default()
+        self.rpc.get_within("getpeerinfo", json!([]), TIMEOUT).unwrap_or_default()
     }
 
     /// Keeps the list of allowed peers in force for another [`LEASE`]. Returns true if the list has
@@ -148,12 +165,13 @@ impl RunningNode {
 
     /// Returns true if the same run of the node still responds. Also measures its clock.
     pub(crate) fn is_alive(&self) -> bool {
-        node_info(&self.rpc, &self.clock).is_ok_and(|info| {
-            let mut uptime = lock(&self.uptime);
-            let is_same_run = info.peerid == self.peer_id && info.uptime >= *uptime;
-            *uptime = info.uptime;
-            is_same_run
-        })
+        let Ok(info) = node_info(&self.rpc, &self.clock) else {
+            return false;
+        };
+        let mut uptime = lock(&self.uptime);
+        let is_same_run = info.peerid == self.peer_id && info.uptime >= *uptime;
+        *uptime = info.uptime;
+        is_same_run
     }
 
     /// Pauses the node's miner, if it has one.
@@ -166,12 +184,15 @@ impl RunningNode {
 
     /// Restores the allowed peers, link shapes and hash rate with which the node was started.
     pub(crate) fn restore_settings(&self) -> Result<(), ClientError> {
-        let own = &self.configured;
-        let controls =
-            [("setallowedpeers", json!([own.allowedpeers])), ("setlinks", json!([own.links]))];
-        let rate = self.payout.is_some().then(|| ("sethashrate", json!([own.hashrate])));
-        for (method, params) in controls.into_iter().chain(rate) {
-            self.rpc.call_within(method, params, RESTORE_TIMEOUT)?;
+        let configured = &self.configured;
+        self.rpc.call_within(
+            "setallowedpeers",
+            json!([configured.allowedpeers]),
+            RESTORE_TIMEOUT,
+        )?;
+        self.rpc.call_within("setlinks", json!([configured.links]), RESTORE_TIMEOUT)?;
+        if self.payout.is_some() {
+            self.rpc.call_within("sethashrate", json!([configured.hashrate]), RESTORE_TIMEOUT)?;
         }
         Ok(())
     }

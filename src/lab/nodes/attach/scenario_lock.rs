@@ -6,7 +6,6 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::mem;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::thread::sleep;
@@ -20,9 +19,25 @@ use crate::directory::Lab;
 /// How long a scenario waits for the lab to finish sending controls.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The number of hex digits in the random ID that each scenario writes to the file.
+const ID_DIGITS: usize = 16;
 
 fn path(lab: &Lab) -> PathBuf {
     lab.path().join("scenario.lock")
+}
+
+/// Returns true if Quarry can have written this file content: nothing, or the ID of a scenario.
+fn is_written_by_quarry(content: &[u8]) -> bool {
+    let digits = content.trim_ascii_end();
+    digits.is_empty() || (digits.len() == ID_DIGITS && digits.iter().all(u8::is_ascii_hexdigit))
+}
+
+/// Replaces the file's content by a new ID, which lets the lab detect a scenario that began and ended
+/// between two of its checks.
+fn write_new_id(file: &mut File) -> io::Result<()> {
+    let id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+    file.set_len(0)?;
+    writeln!(file, "{id:0ID_DIGITS$x}")
 }
 
 /// Keeps the attached lab of a data directory, if there is one, from controlling its nodes.
@@ -31,19 +46,17 @@ pub struct ScenarioLock {
 }
 
 impl ScenarioLock {
+    /// Takes the lock. Fails if another scenario holds it, or if the file is not Quarry's.
     pub fn acquire(lab: &Lab) -> Result<Self, LabError> {
         let path = path(lab);
         let failed = || LabError::file("lock", &path);
         lab.claim()?;
-        let is_mark = |bytes: Vec<u8>| {
-            let digits = bytes.trim_ascii_end();
-            [0, 16].contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit)
-        };
-        if path.is_symlink() || !fs::read(&path).map_or(true, is_mark) {
+        if path.is_symlink() || fs::read(&path).is_ok_and(|content| !is_written_by_quarry(&content))
+        {
             return Err(LabError::Foreign(path));
         }
-        let file = File::options().create(true).append(true).open(&path);
-        let mut file = file.map_err(failed())?;
+
+        let mut file = File::options().create(true).append(true).open(&path).map_err(failed())?;
         let begin = Instant::now();
         loop {
             match file.try_lock() {
@@ -53,13 +66,7 @@ impl ScenarioLock {
                 Err(TryLockError::Error(error)) => return Err(failed()(error)),
             }
         }
-        // A new value lets the lab detect a scenario that began and ended between two of its checks.
-        let mark = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
-        let written = mark.and_then(|mark| {
-            file.set_len(0)?;
-            writeln!(file, "{mark:016x}")
-        });
-        written.map_err(failed())?;
+        write_new_id(&mut file).map_err(failed())?;
         Ok(Self { _lock: file })
     }
 }
@@ -68,19 +75,23 @@ impl ScenarioLock {
 pub(crate) struct AttachedLabLocks {
     path: PathBuf,
     /// The content of the file after the last scenario that the lab knows of.
-    mark: Mutex<Vec<u8>>,
+    last_id: Mutex<Vec<u8>>,
     _lab_lock: File,
 }
 
 impl AttachedLabLocks {
     pub(crate) fn new(lab: &Lab) -> Result<Self, LabError> {
-        let (lab_lock, path) = (lab.lock()?, path(lab));
-        let created = File::options().create(true).append(true).open(&path);
-        created.map_err(LabError::file("write", &path))?;
-        Ok(Self { path, mark: Mutex::default(), _lab_lock: lab_lock })
+        let lab_lock = lab.lock()?;
+        let path = path(lab);
+        File::options()
+            .create(true)
+            .append(true)
+            .open(&path)
+            .map_err(LabError::file("write", &path))?;
+        Ok(Self { path, last_id: Mutex::default(), _lab_lock: lab_lock })
     }
 
-    /// Keeps scenarios out until the result is dropped. Fails if one has the nodes.
+    /// Keeps scenarios out until the result is dropped. Fails if a scenario controls the nodes.
     pub(crate) fn exclude_scenarios(&self) -> Result<File, LabError> {
         let failed = || LabError::file("lock", &self.path);
         let file = File::open(&self.path).map_err(failed())?;
@@ -91,9 +102,12 @@ impl AttachedLabLocks {
         }
     }
 
-    /// Returns true if a scenario has had the nodes since the last call.
+    /// Returns true if a scenario has controlled the nodes since the last call.
     pub(crate) fn has_scenario_run(&self) -> bool {
-        let mark = fs::read(&self.path).unwrap_or_default();
-        mem::replace(&mut *lock(&self.mark), mark.clone()) != mark
+        let id = fs::read(&self.path).unwrap_or_default();
+        let mut last_id = lock(&self.last_id);
+        let has_changed = *last_id != id;
+        *last_id = id;
+        has_changed
     }
 }

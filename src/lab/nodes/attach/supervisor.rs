@@ -21,6 +21,13 @@ use crate::nodes::cluster::{Cluster, START_TIMEOUT};
 use crate::nodes::parallel::for_each;
 use crate::nodes::reconciler::{POLL_INTERVAL, Reconciler, SETTLE_TIMEOUT};
 
+/// A position in the lab's initial list of nodes.
+struct Slot<'a> {
+    name: Option<String>,
+    /// `None` for a node that has not appeared yet.
+    running: Option<&'a Arc<RunningNode>>,
+}
+
 pub(crate) struct AttachSupervisor {
     discovery: Discovery,
     /// Node 1 comes first. Held while a follower starts, so that a shutdown either sees its
@@ -42,7 +49,8 @@ impl AttachSupervisor {
         }
     }
 
-    /// Returns true if the targets lead only to running nodes, so that any other node has been removed.
+    /// Returns true if the targets lead only to running nodes, in which case a node that is down has
+    /// been removed.
     pub(crate) fn has_all_targets(&self) -> bool {
         self.has_all_targets.load(Ordering::Relaxed)
     }
@@ -54,23 +62,17 @@ impl AttachSupervisor {
     /// Waits for the first nodes, and replaces the desired state by one for them.
     pub(crate) fn attach_first_nodes(&self, reconciler: &Reconciler) -> Result<(), LabError> {
         let cluster = &reconciler.cluster;
-        let (config, attachment) = (&cluster.config, self.attachment());
-        let mut found = self.discovery.wait_for_nodes(cluster)?;
+        let config = &cluster.config;
+        let attachment = self.attachment();
+        let mut nodes = self.discovery.wait_for_nodes(cluster)?;
         if attachment.is_scenario {
-            for spare in found.split_off(config.nodes.len()) {
+            for spare in nodes.split_off(config.nodes.len()) {
                 self.pause_spare(cluster, spare);
             }
         }
-        let mut members = Vec::new();
-        for running in &found {
-            // A scenario gives its roles to the nodes that are there.
-            if !attachment.is_scenario {
-                let missing = missing_before(running.name.as_deref(), members.len());
-                members.extend(missing.into_iter().map(|name| (Some(name), None)));
-            }
-            members.push((running.name.clone(), Some(running)));
-        }
-        let mut names: Vec<_> = members.iter().map(|(name, _)| name.as_deref()).collect();
+
+        let slots = self.assign_slots(&nodes);
+        let mut names: Vec<_> = slots.iter().map(|slot| slot.name.as_deref()).collect();
         let desired = if attachment.is_scenario {
             DesiredState::initial(config)?
         } else if attachment.has_default_topology {
@@ -78,9 +80,10 @@ impl AttachSupervisor {
         } else {
             DesiredState::for_found_nodes(config, &names, config.topology.clone())?
         };
-        for (name, (_, running)) in desired.names.iter().zip(&members) {
-            self.follow_new(cluster, name, *running)?;
+        for (name, slot) in desired.names.iter().zip(&slots) {
+            self.follow_new(cluster, name, slot.running)?;
         }
+
         // A strategy's node has no links, so it must get the others' chain before the start.
         if config.allow_disconnected {
             names.fill(None);
@@ -93,6 +96,21 @@ impl AttachSupervisor {
         Ok(())
     }
 
+    /// Lists `nodes` in order, with an empty slot for each gap in the numbers of their names.
+    fn assign_slots<'a>(&self, nodes: &'a [Arc<RunningNode>]) -> Vec<Slot<'a>> {
+        let mut slots = Vec::new();
+        for running in nodes {
+            // A scenario gives its roles to the nodes that are there.
+            if !self.attachment().is_scenario {
+                for name in missing_before(running.name.as_deref(), slots.len()) {
+                    slots.push(Slot { name: Some(name), running: None });
+                }
+            }
+            slots.push(Slot { name: running.name.clone(), running: Some(running) });
+        }
+        slots
+    }
+
     /// Adds a node to the cluster, and starts to follow it. A node that is not `running` counts as
     /// stopped until one with its name appears.
     fn follow_new(
@@ -102,12 +120,12 @@ impl AttachSupervisor {
         running: Option<&Arc<RunningNode>>,
     ) -> Result<Arc<Follower>, LabError> {
         let mut followers = lock(&self.followers);
-        let follower = Arc::new(Follower::new(cluster.add_node(name, None)));
+        let follower = Arc::new(Follower::new(cluster.add_attached_node(name)));
         followers.push(Arc::clone(&follower));
         cluster.check_running()?;
         match running {
             Some(running) => follower.start(Arc::clone(running), &cluster.observer)?,
-            None => follower.node.report(NodeState::Stopped, None, None),
+            None => follower.node.report(NodeState::Stopped),
         }
         Ok(follower)
     }
@@ -131,7 +149,8 @@ impl AttachSupervisor {
     /// Returns the nodes that the lab follows or has paused.
     fn in_use(&self) -> Vec<Arc<RunningNode>> {
         let followers = self.followers();
-        let mut in_use = Vec::from_iter(followers.iter().filter_map(|follower| follower.running()));
+        let mut in_use: Vec<_> =
+            followers.iter().filter_map(|follower| follower.running()).collect();
         in_use.extend(lock(&self.spares).iter().cloned());
         in_use
     }
@@ -159,33 +178,36 @@ impl AttachSupervisor {
         let cluster = &reconciler.cluster;
         while cluster.sleep(SEARCH_INTERVAL).is_ok() {
             let in_use = self.in_use();
-            let known = in_use.iter().map(|known| known.rpc_address()).collect();
-            let mut found = self.discovery.search(cluster, &self.locate_lost(&in_use), &known);
-            self.has_all_targets.store(found.is_complete(), Ordering::Relaxed);
-            for running in found.nodes {
-                if in_use.iter().any(|known| known.peer_id == running.peer_id) {
+            let known_addresses = in_use.iter().map(|node| node.rpc_address()).collect();
+            let lost_addresses = self.locate_lost(&in_use);
+            let mut result = self.discovery.search(cluster, &lost_addresses, &known_addresses);
+            self.has_all_targets.store(result.is_complete(), Ordering::Relaxed);
+
+            for running in result.nodes {
+                if in_use.iter().any(|node| node.peer_id == running.peer_id) {
                     continue;
                 }
                 if let Err(error) = self.attach(reconciler, &running) {
                     let address = running.rpc_address();
                     let text = format!("cannot attach the node at {address}: {error}");
-                    found.unusable.push(text);
+                    result.unusable.push(text);
                 }
             }
             if cluster.stop.is_cancelled() {
                 return;
             }
-            self.discovery.report(cluster, Level::Warning, found.unusable);
+            self.discovery.report(cluster, Level::Warning, result.unusable);
         }
     }
 
     fn attach(&self, reconciler: &Reconciler, running: &Arc<RunningNode>) -> Result<(), LabError> {
         let followers = self.followers();
-        let by_id = (followers.iter()).find(|follower| follower.has_peer_id(&running.peer_id));
+        let by_id = followers.iter().find(|follower| follower.has_peer_id(&running.peer_id));
         // A pod without a persistent volume returns with its name and a new peer ID.
         let by_name = || {
-            let mut down = followers.iter().filter(|follower| follower.running().is_none());
-            down.find(|follower| running.name == Some(follower.node.name()))
+            followers.iter().find(|follower| {
+                follower.running().is_none() && running.name == Some(follower.node.name())
+            })
         };
         match by_id.or_else(by_name) {
             Some(follower) => self.attach_again(reconciler, follower, running),
@@ -234,7 +256,8 @@ impl AttachSupervisor {
         cluster.check_running()?;
         follower.start(Arc::clone(running), &cluster.observer)?;
         drop(followers);
-        // A stream that fails again logs no event, so this polls.
+
+        // A stream that fails again logs no event, so there is no record to wait for.
         let begin = Instant::now();
         while follower.node.client().is_err()
             && follower.running().is_some()
@@ -249,7 +272,7 @@ impl AttachSupervisor {
     pub(crate) fn shutdown(&self, reconciler: &Reconciler) {
         // Under this lock no controls are being sent.
         let _desired = reconciler.desired();
-        // This ends the renewal of leases.
+        // Without a recorded list of allowed peers, the heartbeats stop renewing its lease.
         reconciler.forget_controls();
         // A scenario that controls the nodes restores them when it ends.
         if !reconciler.is_scenario_running() {
@@ -258,6 +281,8 @@ impl AttachSupervisor {
                 log::warn!(%error, "cannot restore a node's settings; a restart of the node does");
             }
         }
-        self.followers().iter().for_each(|follower| follower.stop());
+        for follower in self.followers() {
+            follower.stop();
+        }
     }
 }

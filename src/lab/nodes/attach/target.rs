@@ -23,26 +23,31 @@ impl Target {
     }
 }
 
+fn is_host_name(host: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    // The resolver would read a bare number, such as a port, as an IPv4 address.
+    host.chars().all(is_allowed) && host.chars().any(|c| c.is_ascii_alphabetic())
+}
+
+/// Splits `HOST` or `HOST:PORT` into a host and a port.
+fn split_host_and_port(text: &str) -> Option<(String, u16)> {
+    if let Ok(address) = text.parse::<SocketAddr>() {
+        return Some((address.ip().to_string(), address.port()));
+    }
+    let unbracketed = text.trim_start_matches('[').trim_end_matches(']');
+    if unbracketed.parse::<IpAddr>().is_ok() || is_host_name(text) {
+        return Some((unbracketed.to_owned(), DEFAULT_PORT));
+    }
+    let (host, port) = text.split_once(':')?;
+    let port = port.parse().ok()?;
+    is_host_name(host).then(|| (host.to_owned(), port))
+}
+
 impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = clean(text);
-        let is_name = |host: &str| {
-            let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-            // The resolver would read a bare number, such as a port, as an IPv4 address.
-            host.chars().all(is_allowed) && host.chars().any(|c| c.is_ascii_alphabetic())
-        };
-        let bare = text.trim_start_matches('[').trim_end_matches(']');
-        let parsed = if let Ok(address) = text.parse::<SocketAddr>() {
-            Some((address.ip().to_string(), address.port()))
-        } else if bare.parse::<IpAddr>().is_ok() || is_name(text) {
-            Some((bare.to_owned(), DEFAULT_PORT))
-        } else {
-            let parts = text.split_once(':').filter(|(host, _)| is_name(host));
-            parts.and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)))
-        };
-        match parsed {
+        match split_host_and_port(clean(text)) {
             Some((host, port @ 1..)) => Ok(Self { host, port }),
             _ => {
                 Err("expected HOST or HOST:PORT, such as node.example or 192.0.2.7:7668".to_owned())

@@ -37,26 +37,37 @@ impl Connections {
         lock(&self.numbers).clone()
     }
 
-    pub(super) fn set_peer(&self, client: &NodeClient, peer: &str, connected: bool) {
+    pub(super) fn add_peer(&self, client: &NodeClient, peer: &str) {
+        self.set_connected(client, peer, true);
+    }
+
+    pub(super) fn remove_peer(&self, client: &NodeClient, peer: &str) {
+        self.set_connected(client, peer, false);
+    }
+
+    fn set_connected(&self, client: &NodeClient, peer: &str, connected: bool) {
         let mut peers = lock(&self.peers);
-        let own = peers.entry(client.peer_id.clone()).or_default();
-        let has_changed = if connected { own.insert(peer.to_owned()) } else { own.remove(peer) };
+        let reported = peers.entry(client.peer_id.clone()).or_default();
+        let has_changed =
+            if connected { reported.insert(peer.to_owned()) } else { reported.remove(peer) };
+        let is_reported_by_peer = peers.get(peer).is_some_and(|ids| ids.contains(&client.peer_id));
         if has_changed
-            && peers.get(peer).is_some_and(|theirs| theirs.contains(&client.peer_id))
-            && let Some(peer) = lock(&self.numbers).get(peer)
+            && is_reported_by_peer
+            && let Some(peer_number) = lock(&self.numbers).get(peer)
         {
-            let (a, b) = edge(client.number, *peer);
+            let (a, b) = edge(client.number, *peer_number);
             self.log.push(Event::Connection { a, b, connected });
         }
     }
 
+    /// Replaces the whole list of a node's peers.
     pub(super) fn set_peers(&self, client: &NodeClient, peers: &HashSet<&str>) {
         let known = lock(&self.peers).get(&client.peer_id).cloned();
         for peer in known.iter().flatten().filter(|peer| !peers.contains(peer.as_str())) {
-            self.set_peer(client, peer, false);
+            self.remove_peer(client, peer);
         }
         for peer in peers {
-            self.set_peer(client, peer, true);
+            self.add_peer(client, peer);
         }
     }
 

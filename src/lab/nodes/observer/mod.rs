@@ -6,6 +6,7 @@
 mod connections;
 mod recent;
 
+use std::array;
 use std::collections::{HashMap, HashSet};
 use std::io::{self, BufRead};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,10 +31,12 @@ use super::client::NodeClient;
 use super::parallel::for_each;
 
 /// Maximum number of a node's stored blocks that are logged when the lab connects to it.
-const HISTORY: usize = 200;
+const MAX_HISTORY: usize = 200;
 
 /// Maximum number of a transaction's recipients whose balances are logged before it is confirmed.
 const MAX_RECIPIENTS: usize = 4;
+/// Pads a list of recipients. Node numbers start at 1.
+const NO_NODE: usize = 0;
 
 /// The mempool state of a transaction that a node has.
 const ADDED: &str = "added";
@@ -51,11 +54,12 @@ struct Owner {
 pub(super) struct Observer {
     log: Log,
     blocks: Recent<BlockHash, ()>,
-    /// Whether each transaction is logged, which background traffic is not.
+    /// Whether each transaction is in the log. Background traffic is not.
     transactions: Recent<Txid, bool>,
-    /// The first nodes that each logged transaction pays, padded with zeros.
+    /// The first nodes that each logged transaction pays, padded with [`NO_NODE`].
     recipients: Recent<Txid, [usize; MAX_RECIPIENTS]>,
-    /// The nodes for which blocks were mined outside them. A node reports such a block as received.
+    /// The node that gets the credit for each block that was mined outside it, as in a browser. That
+    /// node reports the block as received.
     miners: Recent<BlockHash, usize>,
     follows_balances: AtomicBool,
     owners: Mutex<HashMap<String, Owner>>,
@@ -82,9 +86,14 @@ impl Observer {
         }
     }
 
-    /// Records that an address belongs to a node's default wallet or to its traffic wallet.
-    pub(super) fn add_address(&self, address: String, node: usize, is_traffic: bool) {
-        lock(&self.owners).insert(address, Owner { node, is_traffic });
+    /// Records that an address belongs to a node's default wallet.
+    pub(super) fn add_wallet_address(&self, address: String, node: usize) {
+        lock(&self.owners).insert(address, Owner { node, is_traffic: false });
+    }
+
+    /// Records that an address belongs to a node's traffic wallet.
+    pub(super) fn add_traffic_address(&self, address: String, node: usize) {
+        lock(&self.owners).insert(address, Owner { node, is_traffic: true });
     }
 
     /// Records that a block, which is about to be submitted to `node`, was mined for that node.
@@ -98,24 +107,27 @@ impl Observer {
         for_each(clients, |client| self.log_balance(client));
     }
 
-    /// Logs a node's balance if it has changed. It precedes the record of its cause, so that a
-    /// scenario that has seen the cause has the balance too.
+    /// Logs a node's balance if it has changed. The balance precedes the record of its cause, so
+    /// that a scenario that has seen the cause has the balance too.
     pub(super) fn log_balance(&self, client: &NodeClient) {
         if !self.follows_balances.load(Ordering::SeqCst) {
             return;
         }
-        let mut logged = lock(&client.balance);
+        let mut logged = client.wallet.lock_logged_balances();
         // A node that does not respond is asked again with its next event.
         if let Ok(balances) = client.balances()
             && logged.replace(balances) != Some(balances)
         {
-            let [confirmed, pending] = balances.map(Amount::to_decimal_string8);
-            self.log.push(Event::Balance { node: client.number, confirmed, pending });
+            self.log.push(Event::Balance {
+                node: client.number,
+                confirmed: balances.confirmed.to_decimal_string8(),
+                pending: balances.pending.to_decimal_string8(),
+            });
         }
     }
 
     fn log_recipient_balance(&self, client: &NodeClient, txid: Txid) {
-        if (self.recipients.peek(txid)).is_some_and(|nodes| nodes.contains(&client.number)) {
+        if self.recipients.peek(txid).is_some_and(|nodes| nodes.contains(&client.number)) {
             self.log_balance(client);
         }
     }
@@ -124,27 +136,28 @@ impl Observer {
     pub(super) fn follow(&self, client: &NodeClient, ready: impl FnOnce()) -> Result<(), LabError> {
         self.connections.add_node(client);
         if let Some(payout) = &client.payout {
-            self.add_address(payout.clone(), client.number, false);
+            self.add_wallet_address(payout.clone(), client.number);
         }
-        let failed = || LabError::io("read the event stream");
-        let stream = client.open_events().map_err(failed())?;
+        let stream = client.open_events().map_err(stream_error)?;
         // The stream is opened first, so that no change falls between the state and the events.
         self.log_state(client)?;
         ready();
-        let mut name = String::new();
+
+        let mut event_name = String::new();
         for line in stream.lines() {
-            let line = line.map_err(failed())?;
-            if let Some(event) = line.strip_prefix("event:") {
-                client.has_sent_event.store(true, Ordering::Relaxed);
-                event.trim().clone_into(&mut name);
+            let line = line.map_err(stream_error)?;
+            if let Some(name) = line.strip_prefix("event:") {
+                client.events.record_activity();
+                name.trim().clone_into(&mut event_name);
             } else if let Some(data) = line.strip_prefix("data:") {
-                let record = StreamRecord::parse(&name, data).map_err(io::Error::from);
-                let handled = record
-                    .map_err(failed())
-                    .and_then(|record| record.map_or(Ok(()), |record| self.handle(client, record)));
+                let result = match StreamRecord::parse(&event_name, data) {
+                    Ok(Some(record)) => self.handle(client, record),
+                    Ok(None) => Ok(()),
+                    Err(error) => Err(stream_error(error.into())),
+                };
                 // A node that is shutting down, or a transaction that is gone, loses one event.
-                if let Err(error) = handled {
-                    log::debug!(%error, event = name, "cannot describe an event");
+                if let Err(error) = result {
+                    log::debug!(%error, event = event_name, "cannot describe an event");
                 }
             }
         }
@@ -153,55 +166,59 @@ impl Observer {
 
     fn handle(&self, client: &NodeClient, record: StreamRecord) -> Result<(), LabError> {
         let node = client.number;
-        let t = self.log.time_of(record.timestamp - client.clock_offset());
-        let event = match record.event {
+        let time = self.log.time_of(record.timestamp - client.clock_offset());
+        match record.event {
             StreamEvent::BlockSeen { hash, mined, .. } => {
-                self.describe_block(client, hash, t)?;
+                self.describe_block(client, hash, time)?;
                 let mined = mined || self.miners.peek(hash) == Some(node);
-                Event::BlockSeen { hash, node, mined }
+                self.log.push_at(time, Event::BlockSeen { hash, node, mined });
             }
             StreamEvent::Tip { hash, height } => {
-                self.describe_block(client, hash, t)?;
+                self.describe_block(client, hash, time)?;
                 self.log_balance(client);
-                Event::Tip { node, hash, height }
+                self.log.push_at(time, Event::Tip { node, hash, height });
             }
             StreamEvent::Reorg {
                 fork_height, old_tip, new_tip, disconnected, connected, ..
-            } => Event::Reorg { node, fork_height, old_tip, new_tip, disconnected, connected },
-            StreamEvent::TxAdded { txid, .. }
-                if self.describe_transaction(client, txid, None, t)? =>
-            {
-                self.log_recipient_balance(client, txid);
-                self.log_mempool(t, node, txid, ADDED);
-                return Ok(());
+            } => {
+                let reorg =
+                    Event::Reorg { node, fork_height, old_tip, new_tip, disconnected, connected };
+                self.log.push_at(time, reorg);
             }
-            StreamEvent::TxRemoved { txid, reason }
-                if self.transactions.get(txid) == Some(true) =>
-            {
-                self.log_recipient_balance(client, txid);
-                self.log_mempool(t, node, txid, &reason);
-                return Ok(());
+            StreamEvent::TxAdded { txid, .. } => {
+                let containing_block = None;
+                let is_logged = self.describe_transaction(client, txid, containing_block, time)?;
+                if is_logged {
+                    self.log_recipient_balance(client, txid);
+                    self.log_mempool(time, node, txid, ADDED);
+                }
             }
-            StreamEvent::PeerConnected { peer, .. } => {
-                self.connections.set_peer(client, &peer, true);
-                return Ok(());
+            StreamEvent::TxRemoved { txid, reason } => {
+                let is_logged = self.transactions.get(txid) == Some(true);
+                if is_logged {
+                    self.log_recipient_balance(client, txid);
+                    self.log_mempool(time, node, txid, &reason);
+                }
             }
+            StreamEvent::PeerConnected { peer, .. } => self.connections.add_peer(client, &peer),
             StreamEvent::PeerDisconnected { peer, .. } => {
-                self.connections.set_peer(client, &peer, false);
-                return Ok(());
+                self.connections.remove_peer(client, &peer)
             }
             StreamEvent::Gap { .. } => {
                 let text = format!("the lab fell behind node {node} and missed some of its events");
                 self.log.note(Level::Warning, text);
-                return self.log_state(client);
+                self.log_state(client)?;
             }
-            _ => return Ok(()),
-        };
-        self.log.push_at(t, event);
+            _ => {}
+        }
         Ok(())
     }
 
-    fn log_mempool(&self, t: f64, node: usize, txid: Txid, state: &str) {
+    fn is_logged(&self, txid: Txid) -> bool {
+        self.transactions.peek(txid) == Some(true)
+    }
+
+    fn log_mempool(&self, time: f64, node: usize, txid: Txid, state: &str) {
         let mut mempools = lock(&self.mempools);
         let mempool = mempools.entry(node).or_default();
         if state == ADDED {
@@ -209,46 +226,47 @@ impl Observer {
         } else {
             mempool.remove(&txid);
         }
-        let state = state.to_owned();
-        self.log.push_at(t, Event::Mempool { txid, node, state });
+        self.log.push_at(time, Event::Mempool { txid, node, state: state.to_owned() });
     }
 
     /// Logs how a node's mempool has changed while the lab was not following it, as after a crash.
     fn log_mempool_changes(&self, client: &NodeClient) -> Result<(), LabError> {
-        let (node, t) = (client.number, self.log.now());
+        let node = client.number;
+        let time = self.log.now();
         let mut actual: HashSet<Txid> = client.get("getrawmempool", json!([]))?;
-        actual.retain(|txid| self.transactions.peek(*txid) == Some(true));
+        actual.retain(|txid| self.is_logged(*txid));
         let logged = lock(&self.mempools).get(&node).cloned().unwrap_or_default();
         for txid in logged.difference(&actual) {
-            self.log_mempool(t, node, *txid, LOST);
+            self.log_mempool(time, node, *txid, LOST);
         }
         for txid in actual.difference(&logged) {
-            self.log_mempool(t, node, *txid, ADDED);
+            self.log_mempool(time, node, *txid, ADDED);
         }
         Ok(())
     }
 
     /// Logs a node's tip, the blocks that lead to it, its mempool and its peers.
     fn log_state(&self, client: &NodeClient) -> Result<(), LabError> {
-        let node = client.number;
         let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([]))?;
-        let (hash, height) = (chain.bestblockhash, chain.blocks);
+        let hash = chain.bestblockhash;
         self.log_history(client, hash)?;
         self.log_balance(client);
-        self.log.push(Event::Tip { node, hash, height });
+        self.log.push(Event::Tip { node: client.number, hash, height: chain.blocks });
         self.log_mempool_changes(client)?;
         let peers: Vec<PeerEntry> = client.get("getpeerinfo", json!([]))?;
-        let peers = peers.iter().map(|peer| peer.peerid.as_str());
-        self.connections.set_peers(client, &peers.collect());
+        let peer_ids = peers.iter().map(|peer| peer.peerid.as_str()).collect();
+        self.connections.set_peers(client, &peer_ids);
         Ok(())
     }
 
+    /// Logs the latest blocks up to `tip` that the log lacks, the oldest first.
     fn log_history(&self, client: &NodeClient, tip: BlockHash) -> Result<(), LabError> {
         let _one_at_a_time = lock(&self.history);
         let mut unknown = Vec::new();
         let mut next = Some(tip);
-        while let Some(hash) =
-            next.filter(|hash| unknown.len() < HISTORY && self.blocks.get(*hash).is_none())
+        while let Some(hash) = next
+            && unknown.len() < MAX_HISTORY
+            && self.blocks.get(hash).is_none()
         {
             let block: GetBlock = client.get("getblock", json!([hash]))?;
             next = block.header.previousblockhash;
@@ -256,8 +274,8 @@ impl Observer {
         }
         for (hash, block) in unknown.into_iter().rev() {
             self.blocks.get_or_try(hash, || {
-                let is_logged = |txid: &Txid| self.transactions.peek(*txid) == Some(true);
-                let payments = block.tx.iter().copied().filter(is_logged).collect();
+                let payments =
+                    block.tx.iter().copied().filter(|txid| self.is_logged(*txid)).collect();
                 self.log.push(block_event(hash, &block, payments));
                 Ok(())
             })?;
@@ -266,14 +284,24 @@ impl Observer {
     }
 
     /// Logs a block and its transactions, unless that has been done.
-    fn describe_block(&self, client: &NodeClient, hash: BlockHash, t: f64) -> Result<(), LabError> {
+    fn describe_block(
+        &self,
+        client: &NodeClient,
+        hash: BlockHash,
+        time: f64,
+    ) -> Result<(), LabError> {
         self.blocks.get_or_try(hash, || {
             let block: GetBlock = client.get("getblock", json!([hash]))?;
-            let is_logged = |txid: &&Txid| {
-                self.describe_transaction(client, **txid, Some(hash), t).unwrap_or(false)
-            };
-            let payments = block.tx.iter().skip(1).filter(is_logged).copied().collect();
-            self.log.push_at(t, block_event(hash, &block, payments));
+            let mut payments = Vec::new();
+            // The first transaction is the coinbase.
+            for &txid in block.tx.iter().skip(1) {
+                let is_logged =
+                    self.describe_transaction(client, txid, Some(hash), time).unwrap_or(false);
+                if is_logged {
+                    payments.push(txid);
+                }
+            }
+            self.log.push_at(time, block_event(hash, &block, payments));
             Ok(())
         })
     }
@@ -284,11 +312,13 @@ impl Observer {
         client: &NodeClient,
         txid: Txid,
         block: Option<BlockHash>,
-        t: f64,
+        time: f64,
     ) -> Result<bool, LabError> {
         self.transactions.get_or_try(txid, || {
             let tx: GetRawTransaction = client.get("getrawtransaction", json!([txid, 1, block]))?;
-            let (inputs, outputs) = (inputs(&tx.decoded), self.outputs(&tx.decoded));
+            let inputs = inputs(&tx.decoded);
+            let outputs = self.outputs(&tx.decoded);
+
             let owners = lock(&self.owners);
             let is_traffic = |output: &Output| {
                 let owner = output.address.as_ref().and_then(|address| owners.get(address));
@@ -297,14 +327,16 @@ impl Observer {
             if outputs.iter().all(is_traffic) {
                 return Ok(false);
             }
+
             let mut nodes = outputs.iter().filter_map(|output| output.node);
-            let recipients = [(); MAX_RECIPIENTS].map(|()| nodes.next().unwrap_or(0));
+            let recipients = array::from_fn(|_| nodes.next().unwrap_or(NO_NODE));
             self.recipients.set(txid, recipients);
-            self.log.push_at(t, Event::Transaction { txid, inputs, outputs });
+            self.log.push_at(time, Event::Transaction { txid, inputs, outputs });
             Ok(true)
         })
     }
 
+    /// Describes the outputs of a transaction, each with the node that owns its address.
     pub(super) fn outputs(&self, tx: &DecodedTransaction) -> Vec<Output> {
         let owners = lock(&self.owners);
         let outputs = tx.vout.iter().map(|output| {
@@ -325,6 +357,10 @@ impl Observer {
     }
 }
 
+fn stream_error(error: io::Error) -> LabError {
+    LabError::io("read the event stream")(error)
+}
+
 /// Returns the outpoints that a decoded transaction spends, as `txid:vout`.
 pub(super) fn inputs(tx: &DecodedTransaction) -> Vec<String> {
     let outpoint = |input: &DecodedInput| match input {
@@ -334,10 +370,11 @@ pub(super) fn inputs(tx: &DecodedTransaction) -> Vec<String> {
     tx.vin.iter().filter_map(outpoint).collect()
 }
 
-/// No processor does 2^64 hashes, so this is exact on every chain that a lab can mine.
-fn saturated(work: Work) -> u64 {
-    let add = |sum: u64, byte: u8| sum.saturating_mul(256).saturating_add(byte.into());
-    work.to_be_bytes().into_iter().fold(0, add)
+/// Converts chain work to a `u64`. No processor does 2^64 hashes, so the result is exact on every
+/// chain that a lab can mine.
+fn saturating_u64(work: Work) -> u64 {
+    let append_byte = |sum: u64, byte: u8| sum.saturating_mul(256).saturating_add(byte.into());
+    work.to_be_bytes().into_iter().fold(0, append_byte)
 }
 
 fn block_event(hash: BlockHash, block: &GetBlock, payments: Vec<Txid>) -> Event {
@@ -348,6 +385,6 @@ fn block_event(hash: BlockHash, block: &GetBlock, payments: Vec<Txid>) -> Event 
         transactions: block.tx.len(),
         size: block.size,
         payments,
-        chain_work: saturated(block.header.chainwork),
+        chain_work: saturating_u64(block.header.chainwork),
     }
 }

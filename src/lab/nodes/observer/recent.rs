@@ -8,27 +8,42 @@ use std::sync::{Arc, Mutex};
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 
-/// Number of blocks, and of transactions, that are remembered at least, and twice as many at most.
-/// One that is reported after it was forgotten is logged again.
-const REMEMBERED: usize = 50_000;
+/// The number of keys in one generation. The cache holds between one and two generations. A block or
+/// transaction that is reported after it was forgotten is logged again.
+const GENERATION_SIZE: usize = 50_000;
 
 /// A slot that holds a value once one thread has computed it.
 type Slot<V> = Arc<Mutex<Option<V>>>;
 
-/// Remembers a value for each recent key, in two generations.
-pub(super) struct Recent<K, V>(Mutex<[HashMap<K, Slot<V>>; 2]>);
+struct Generations<K, V> {
+    current: HashMap<K, Slot<V>>,
+    previous: HashMap<K, Slot<V>>,
+}
+
+impl<K: Eq + Hash, V> Generations<K, V> {
+    fn find(&self, key: &K) -> Option<Slot<V>> {
+        self.current.get(key).or_else(|| self.previous.get(key)).cloned()
+    }
+}
+
+/// Remembers a value for each recent key.
+pub(super) struct Recent<K, V> {
+    generations: Mutex<Generations<K, V>>,
+}
 
 impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
     pub(super) fn new() -> Self {
-        Self(Mutex::default())
+        let generations = Generations { current: HashMap::new(), previous: HashMap::new() };
+        Self { generations: Mutex::new(generations) }
     }
 
+    /// Returns the key's slot, which it creates in the current generation or moves there.
     fn slot(&self, key: K) -> Slot<V> {
-        let [new, old] = &mut *lock(&self.0);
-        if new.len() >= REMEMBERED {
-            *old = mem::take(new);
+        let Generations { current, previous } = &mut *lock(&self.generations);
+        if current.len() >= GENERATION_SIZE {
+            *previous = mem::take(current);
         }
-        Arc::clone(new.entry(key).or_insert_with(|| old.remove(&key).unwrap_or_default()))
+        Arc::clone(current.entry(key).or_insert_with(|| previous.remove(&key).unwrap_or_default()))
     }
 
     pub(super) fn get(&self, key: K) -> Option<V> {
@@ -41,7 +56,7 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
 
     /// Like [`Self::get`], but does not start to remember an unknown key.
     pub(super) fn peek(&self, key: K) -> Option<V> {
-        let slot = lock(&self.0).iter().find_map(|map| map.get(&key).cloned())?;
+        let slot = lock(&self.generations).find(&key)?;
         *lock(&slot)
     }
 
@@ -53,9 +68,9 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
     ) -> Result<V, LabError> {
         let slot = self.slot(key);
         let mut value = lock(&slot);
-        Ok(match *value {
-            Some(known) => known,
-            None => *value.insert(compute()?),
-        })
+        match *value {
+            Some(cached) => Ok(cached),
+            None => Ok(*value.insert(compute()?)),
+        }
     }
 }

@@ -17,6 +17,13 @@ use serde_json::json;
 use crate::nodes::client::{NodeClient, rejection};
 use crate::nodes::cluster::Cluster;
 
+/// Presents a node to an [`Inspector`].
+struct RealNode<'a> {
+    cluster: &'a Cluster,
+    client: Arc<NodeClient>,
+}
+
+/// Returns the inspector of the payment with this label or txid.
 pub(crate) fn inspector<'a>(
     cluster: &'a Cluster,
     history: &Mutex<History>,
@@ -27,7 +34,9 @@ pub(crate) fn inspector<'a>(
 
 pub(crate) fn inspect(cluster: &Cluster, inspector: &Inspector<'_>) -> Result<Outcome, LabError> {
     let nodes = cluster.clients().into_iter().map(|client| RealNode { cluster, client });
-    Ok(log(cluster, inspector.inspect(nodes)?))
+    let (outcome, events) = inspector.inspect(nodes)?;
+    log_all(cluster, events);
+    Ok(outcome)
 }
 
 pub(crate) fn tamper(
@@ -38,17 +47,15 @@ pub(crate) fn tamper(
     via: &NodeRef,
 ) -> Result<Outcome, LabError> {
     let client = cluster.client(via)?;
-    Ok(log(cluster, inspector.tamper(what, amount, &RealNode { cluster, client })?))
+    let (outcome, events) = inspector.tamper(what, amount, &RealNode { cluster, client })?;
+    log_all(cluster, events);
+    Ok(outcome)
 }
 
-fn log(cluster: &Cluster, (outcome, events): (Outcome, Vec<Event>)) -> Outcome {
-    events.into_iter().for_each(|event| cluster.log.push(event));
-    outcome
-}
-
-struct RealNode<'a> {
-    cluster: &'a Cluster,
-    client: Arc<NodeClient>,
+fn log_all(cluster: &Cluster, events: Vec<Event>) {
+    for event in events {
+        cluster.log.push(event);
+    }
 }
 
 impl InspectedNode for RealNode<'_> {
@@ -58,8 +65,12 @@ impl InspectedNode for RealNode<'_> {
 
     fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)> {
         let node = &self.client;
-        let found: GetRawTransaction = node.get("getrawtransaction", json!([txid, 1])).ok()?;
-        let hash = found.blockhash.filter(|_| found.confirmations > Some(0))?;
+        let tx: GetRawTransaction = node.get("getrawtransaction", json!([txid, 1])).ok()?;
+        let hash = tx.blockhash?;
+        if tx.confirmations.unwrap_or(0) == 0 {
+            return None;
+        }
+
         let read = |hash: BlockHash| -> Option<(GetBlockHeader, Block)> {
             let header = node.get("getblockheader", json!([hash])).ok()?;
             let bytes = hex::decode(node.raw_block(hash).ok()?).ok()?;
@@ -74,7 +85,10 @@ impl InspectedNode for RealNode<'_> {
         let data = hex::encode(tx.to_bytes());
         match self.client.get::<Txid>("sendrawtransaction", json!([data, 0])) {
             Ok(_) => Ok(None),
-            Err(error) => rejection(&error).map(|it| Some(it.message.clone())).ok_or(error),
+            Err(error) => match rejection(&error) {
+                Some(rejection) => Ok(Some(rejection.message.clone())),
+                None => Err(error),
+            },
         }
     }
 

@@ -12,22 +12,22 @@ pub(super) fn explain(
     relay: &NodeClient,
     hex: &str,
     funding: &Funding,
-    is_rival: bool,
+    is_double_spend: bool,
 ) -> LabError {
     let Some(rejection) = rejection(&error) else {
         return error;
     };
     let reject_reason = relay.reject_reason(hex).unwrap_or_default();
-    let why = match reject_reason.as_deref().unwrap_or_default() {
+    let explanation = match reject_reason.as_deref().unwrap_or_default() {
         "missing-inputs" | "txn-already-known" if has_funding(relay, funding) => {
-            if is_rival {
+            if is_double_spend {
                 "a block of its chain has spent these coins already. Split the network before \
                  you pay, and spend again through a node on the other side"
             } else {
                 "a block of its chain has spent these coins already"
             }
         }
-        "missing-inputs" if is_rival => {
+        "missing-inputs" if is_double_spend => {
             "it does not know these coins, because it has not received the block or the payment \
              that created them. Heal the network, let the sender mine a block, and then split \
              and pay again"
@@ -61,7 +61,7 @@ pub(super) fn explain(
     // Only the first words are the reason. Details such as txids would bury the sentence.
     let reason = rejection.message.split([',', ':', '(']).next();
     LabError::Rejected(format!(
-        "node {} rejects the payment: {why} ({})",
+        "node {} rejects the payment: {explanation} ({})",
         relay.number,
         reason.unwrap_or_default().trim()
     ))
@@ -69,6 +69,5 @@ pub(super) fn explain(
 
 /// Returns true if the node's chain or mempool has the transactions that created the coins.
 fn has_funding(node: &NodeClient, funding: &Funding) -> bool {
-    let mut coins = funding.inputs.iter();
-    coins.all(|coin| node.has_transaction(coin.outpoint.txid).unwrap_or(false))
+    funding.inputs.iter().all(|coin| node.has_transaction(coin.outpoint.txid).unwrap_or(false))
 }

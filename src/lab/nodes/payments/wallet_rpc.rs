@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint};
+use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash};
 use quarry_rpc::code;
 use quarry_rpc::results::{SignRawTransaction, UnspentEntry};
 use quarry_sim::error::LabError;
@@ -26,7 +26,7 @@ pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
             client.call("createwallet", json!([""]))?;
             client.get("listaddresses", json!([]))?
         }
-        listed => listed?,
+        result => result?,
     };
     match addresses.into_iter().next() {
         Some(first) => Ok(first),
@@ -58,7 +58,9 @@ pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
 pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<Utxo>, LabError> {
     let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([confirmations]))?;
     unspent.retain(|entry| entry.spendable);
-    unspent.sort_by_key(|it| (it.confirmations == 0, it.origin, Reverse(it.confirmations)));
+    unspent.sort_by_key(|entry| {
+        (entry.confirmations == 0, entry.origin, Reverse(entry.confirmations))
+    });
     let utxo = |entry: UnspentEntry| Utxo {
         outpoint: OutPoint { txid: entry.txid, vout: entry.vout },
         amount: entry.amount.0,
@@ -67,26 +69,33 @@ pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<U
     Ok(unspent.into_iter().map(utxo).collect())
 }
 
+/// Returns the public key hash of an address on this chain.
+pub(crate) fn pubkey_hash(address: &str, spec: &ChainSpec) -> Result<PubkeyHash, LabError> {
+    let address = Address::parse(address, spec.address_version).map_err(LabError::invalid)?;
+    Ok(address.pubkey_hash())
+}
+
 /// Has the sender's wallet sign a payment, and returns it in hex. The change returns to `from`.
 pub(super) fn sign(
     funding: &Funding,
     sender: &NodeClient,
     spec: &ChainSpec,
-    [from, to]: [&str; 2],
+    from: &str,
+    to: &str,
     amount: Amount,
 ) -> Result<String, LabError> {
-    let hash = |address| {
-        let parsed = Address::parse(address, spec.address_version);
-        parsed.map(|address| address.pubkey_hash()).map_err(LabError::invalid)
-    };
-    let tx = funding.transaction([hash(from)?, hash(to)?], amount);
+    let tx = funding.transaction([pubkey_hash(from, spec)?, pubkey_hash(to, spec)?], amount);
     // The coins of a double spend may be spent in the sender's chain, so they are described.
-    let previous = funding.inputs.iter().map(|utxo| {
-        let OutPoint { txid, vout } = utxo.outpoint;
-        let amount = utxo.amount.to_string();
-        json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": amount })
-    });
-    let params = json!([hex::encode(tx.to_bytes()), Vec::from_iter(previous)]);
+    let prevouts: Vec<_> = funding
+        .inputs
+        .iter()
+        .map(|utxo| {
+            let OutPoint { txid, vout } = utxo.outpoint;
+            let amount = utxo.amount.to_string();
+            json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": amount })
+        })
+        .collect();
+    let params = json!([hex::encode(tx.to_bytes()), prevouts]);
     let signed: SignRawTransaction = sender.get("signrawtransactionwithwallet", params)?;
     if signed.complete {
         return Ok(signed.hex);

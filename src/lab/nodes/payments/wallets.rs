@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format;
 use quarry_core::util::sync::lock;
@@ -15,10 +16,11 @@ use quarry_sim::model::action::{Outcome, Payment, check_label};
 use quarry_sim::model::event::{Event, Level};
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::payments::{Funding, History, Made, Utxo, total, with_fee};
+use quarry_sim::model::values::Coins;
 use serde_json::json;
 
 use super::{rejection, wallet_rpc};
-use crate::nodes::chain_reader::Signed;
+use crate::nodes::chain_reader::SignedTransaction;
 use crate::nodes::client::NodeClient;
 use crate::nodes::cluster::Cluster;
 use crate::nodes::parallel::for_each;
@@ -28,19 +30,24 @@ use crate::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 const MAX_FUNDED: usize = 8;
 /// On a chain with a longer coinbase maturity, funding a split would take too many blocks.
 const MAX_MATURITY_FOR_SPLIT: u32 = 10;
-/// How often funding is tried, because a miner can make its block stale.
+/// Maximum number of attempts to fund a split. A miner can make a funding block stale.
 const FUNDING_ATTEMPTS: usize = 5;
 /// Maximum number of blocks that are mined for the coins of a class at once.
 const MAX_RESERVE_BLOCKS: u64 = 1_000;
 /// Maximum number of a sender's coins that are looked up on the other sides of a partition.
 const MAX_LOOKUPS: usize = 200;
-/// Maximum number of those sides. Each student who has left the network is one.
+/// Maximum number of sides on which coins are looked up. Each student who has left the network is a
+/// side.
 const MAX_SIDES: usize = 8;
 /// A side whose node takes longer than this to respond is left out, because it may be frozen.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The confirmations that the coins of a class's payment should have, from best to worst. A recent
 /// block reward can become stale, and chains of unconfirmed payments have a limit.
 const SAFE_CONFIRMATIONS: [u32; 3] = [3, 1, 0];
+/// The minimum number of confirmations that also admits unconfirmed coins.
+const ANY_CONFIRMATIONS: u32 = 0;
+/// How long `mine` waits until the log shows its blocks.
+const LOG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What happens if the sender of a payment has too few coins.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,10 +58,11 @@ pub(crate) enum Shortfall {
     Fail,
 }
 
-/// Can record a transaction, or keep it from being sent.
-pub(crate) type Approval<'a> = &'a dyn Fn(&Signed) -> Result<(), LabError>;
+/// A hook that sees a transaction before it is sent. An error keeps it from being sent.
+pub(crate) type Approval<'a> = &'a dyn Fn(&SignedTransaction) -> Result<(), LabError>;
 
-/// Selects among the first of `coins` that suffice. If all do not, returns their total instead.
+/// Selects from the shortest prefix of `coins` that covers the payment. If all coins together do not
+/// cover it, returns their total instead.
 fn select_first(
     mut coins: Vec<Utxo>,
     amount: Amount,
@@ -63,11 +71,13 @@ fn select_first(
     // Coins that match the amount exactly would leave nothing for the automatic fee.
     let needed = amount.units().saturating_add(fee.map_or(1, Amount::units));
     let mut sum = 0;
-    let last = coins.iter().position(|coin| {
+    for (index, coin) in coins.iter().enumerate() {
         sum += coin.amount.units();
-        sum >= needed
-    });
-    coins.truncate(last.map_or(usize::MAX, |last| last + 1));
+        if sum >= needed {
+            coins.truncate(index + 1);
+            break;
+        }
+    }
     Funding::select(coins, amount, fee)
 }
 
@@ -82,15 +92,15 @@ impl<'a> Wallets<'a> {
         Self { reconciler, cluster: &reconciler.cluster }
     }
 
+    /// Returns the address of a node's default wallet, and creates the wallet if necessary.
     pub(crate) fn address(&self, client: &NodeClient) -> Result<String, LabError> {
         let address = wallet_rpc::wallet_address(client)?;
-        let observer = &self.cluster.observer;
-        observer.add_address(address.clone(), client.number, false);
-        *lock(&client.wallet_address) = Some(address.clone());
+        self.cluster.observer.add_wallet_address(address.clone(), client.number);
+        client.wallet.cache_address(address.clone());
         Ok(address)
     }
 
-    /// The number of blocks after which a wallet spends the reward of the first.
+    /// Returns how many blocks a node must mine before its wallet can spend the first reward.
     fn maturity(&self) -> u32 {
         self.cluster.config.chain.wallet_maturity()
     }
@@ -103,17 +113,18 @@ impl<'a> Wallets<'a> {
     /// Mines blocks at once, to the node's own wallet.
     pub(crate) fn mine(&self, client: &NodeClient, count: u32) -> Result<Outcome, LabError> {
         let node = client.number;
-        let found =
+        let blocks_found =
             |observed: &ObservedState| observed.node(node).map_or(0, |node| node.blocks_found);
-        let before = self.cluster.log.observed(found);
+        let found_before = self.cluster.log.observed(blocks_found);
         let blocks = wallet_rpc::mine(client, count, &self.address(client)?)?;
+
         // The user's next status shows these blocks, unless the lab has missed their events.
-        let logged = before + blocks.len() as u64;
+        let found_after = found_before + blocks.len() as u64;
         let is_at_tip = |observed: &ObservedState| {
             observed.mining || observed.node(node).map(|node| &node.tip) == blocks.last()
         };
-        self.cluster.wait_until(Duration::from_secs(2), |observed| {
-            found(observed) >= logged && is_at_tip(observed)
+        self.cluster.wait_until(LOG_TIMEOUT, |observed| {
+            blocks_found(observed) >= found_after && is_at_tip(observed)
         })?;
         Ok(Outcome::mined(node, blocks))
     }
@@ -129,7 +140,8 @@ impl<'a> Wallets<'a> {
     pub(crate) fn reserve(&self, client: &NodeClient, amount: Amount) -> Result<(), LabError> {
         // This creates the wallet if necessary.
         self.address(client)?;
-        let missing = (amount.units()).saturating_sub(total(&wallet_rpc::spendable(client)?));
+        let balance = total(&wallet_rpc::spendable(client)?);
+        let missing = amount.units().saturating_sub(balance);
         let subsidy = self.next_subsidy(client)?.units();
         if missing > 0 && subsidy > 0 {
             let blocks = missing.div_ceil(subsidy) + u64::from(self.maturity() - 1);
@@ -144,8 +156,7 @@ impl<'a> Wallets<'a> {
     pub(crate) fn mine_funding(&self, client: &NodeClient, txids: &[Txid]) -> Result<(), LabError> {
         let mined: GenerateBlock =
             client.get("generateblock", json!([self.address(client)?, txids]))?;
-        let blocks = vec![mined.hash];
-        self.cluster.log.push(Event::Funding { blocks });
+        self.cluster.log.push(Event::Funding { blocks: vec![mined.hash] });
         Ok(())
     }
 
@@ -159,55 +170,78 @@ impl<'a> Wallets<'a> {
         if self.reconciler.sides().len() != 1 || maturity > MAX_MATURITY_FOR_SPLIT {
             return Ok(funded);
         }
+
         for _ in 0..FUNDING_ATTEMPTS {
             self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
-            let mut poor = Vec::new();
-            let own = nodes.iter().filter(|node| !students.contains(node.number));
-            for node in own.take(MAX_FUNDED) {
-                let (address, enough) = (self.address(node)?, self.next_subsidy(node)?.units() / 2);
-                // While the nodes mine, a reward can be on its way, or on a branch that will lose.
-                let (coins, mut total) = (wallet_rpc::spendable(node)?, 0);
-                let has_enough = self.shared(&coins, &nodes).any(|coin| {
-                    total += coin.amount.units();
-                    total >= enough
-                });
-                if !has_enough && enough > 0 {
-                    poor.push((node, address));
+            let mut unfunded = Vec::new();
+            for node in nodes.iter().filter(|node| !students.contains(node.number)).take(MAX_FUNDED)
+            {
+                let address = self.address(node)?;
+                if self.needs_reward(node, &nodes)? {
+                    unfunded.push((node.as_ref(), address));
                 }
             }
-            let Some((last, last_address)) = poor.last() else {
+            if unfunded.is_empty() {
                 break;
-            };
-            // Each node gets the blocks of those before it at once, so that they do not compete.
-            let (mut blocks, mut raw) = (Vec::new(), Vec::new());
-            for (node, address) in &poor {
-                for block in &raw {
-                    // This fails if the node lacks a miner's new block. The next attempt sees that.
-                    let _ = node.call("submitblock", json!([block]));
-                }
-                for hash in wallet_rpc::mine(node, 1, address)? {
-                    raw.push(node.raw_block(hash)?);
-                    blocks.push(hash);
-                }
-                funded.push(node.number);
             }
-            if self.maturity() > 1 {
-                blocks.extend(wallet_rpc::mine(last, self.maturity() - 1, last_address)?);
-            }
-            self.cluster.log.push(Event::Funding { blocks });
+            self.mine_rewards(&unfunded)?;
+            funded.extend(unfunded.iter().map(|(node, _)| node.number));
         }
+
         self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
         funded.sort_unstable();
         funded.dedup();
         Ok(funded)
     }
 
+    /// Returns true if `node` has less than half a block reward in coins that all of `nodes` know.
+    fn needs_reward(&self, node: &NodeClient, nodes: &[Arc<NodeClient>]) -> Result<bool, LabError> {
+        let threshold = self.next_subsidy(node)?.units() / 2;
+        let coins = wallet_rpc::spendable(node)?;
+        let mut sum = 0;
+        // While the nodes mine, a reward can be on its way, or on a branch that will lose.
+        for coin in self.shared(&coins, nodes) {
+            sum += coin.amount.units();
+            if sum >= threshold {
+                return Ok(false);
+            }
+        }
+        Ok(threshold > 0)
+    }
+
+    /// Lets each node mine one block to its address. The last node then mines until all of these
+    /// rewards are mature.
+    fn mine_rewards(&self, miners: &[(&NodeClient, String)]) -> Result<(), LabError> {
+        let mut blocks = Vec::new();
+        let mut raw_blocks = Vec::new();
+        for (node, address) in miners {
+            // Each node gets the blocks of those before it at once, so that they do not compete.
+            for block in &raw_blocks {
+                // This fails if the node lacks a miner's new block. The next attempt sees that.
+                let _ = node.call("submitblock", json!([block]));
+            }
+            for hash in wallet_rpc::mine(node, 1, address)? {
+                raw_blocks.push(node.raw_block(hash)?);
+                blocks.push(hash);
+            }
+        }
+        if self.maturity() > 1
+            && let Some((node, address)) = miners.last()
+        {
+            blocks.extend(wallet_rpc::mine(node, self.maturity() - 1, address)?);
+        }
+        self.cluster.log.push(Event::Funding { blocks });
+        Ok(())
+    }
+
     /// Returns one node of each side of a partition that `node` cannot reach.
     fn other_sides(&self, node: usize) -> Vec<Arc<NodeClient>> {
-        let sides = self.reconciler.sides();
-        let others = sides.iter().filter(|side| !side.contains(&node));
-        let client = |side: &Vec<usize>| self.cluster.client(&side[0].into());
-        others.filter_map(|side| client(side).ok()).collect()
+        self.reconciler
+            .sides()
+            .iter()
+            .filter(|side| !side.contains(&node))
+            .filter_map(|side| self.cluster.client(&side[0].into()).ok())
+            .collect()
     }
 
     /// Returns those of the oldest `coins` that all of `nodes` would let their owner spend.
@@ -222,11 +256,14 @@ impl<'a> Wallets<'a> {
             let output: Option<GetTxOut> = node.get("gettxout", params).unwrap_or_default();
             output.is_some_and(|output| !output.coinbase || output.confirmations >= maturity)
         };
-        let oldest = coins.iter().take(MAX_LOOKUPS);
-        oldest.filter(move |coin| nodes.iter().all(|node| is_spendable_at(coin, node)))
+        coins
+            .iter()
+            .take(MAX_LOOKUPS)
+            .filter(move |coin| nodes.iter().all(|node| is_spendable_at(coin, node)))
     }
 
-    /// Selects coins that the other sides of a partition can spend too, if those suffice.
+    /// Selects coins that the other sides of a partition can spend too, if those suffice, and
+    /// otherwise any coins. The inner error is the sender's balance, if that is too low.
     fn select(
         &self,
         sender: &NodeClient,
@@ -248,7 +285,7 @@ impl<'a> Wallets<'a> {
     }
 
     /// Selects the safest coins that suffice for a payment.
-    fn own_funding(
+    fn safest_funding(
         &self,
         sender: &NodeClient,
         amount: Amount,
@@ -272,7 +309,7 @@ impl<'a> Wallets<'a> {
         let tips = for_each(&self.cluster.clients(), |node| {
             node.get::<BlockHash>("getbestblockhash", json!([])).ok()
         });
-        tips.windows(2).all(|pair| pair[0] == pair[1])
+        tips.iter().all_equal()
     }
 
     /// Mines a reward for `sender` and hands the blocks to `others`, as if that had happened before
@@ -295,7 +332,7 @@ impl<'a> Wallets<'a> {
     }
 
     /// Selects coins for a payment. A sender that one block reward would help mines it first.
-    fn funding(
+    fn funding_with_reward(
         &self,
         sender: &NodeClient,
         amount: Amount,
@@ -303,9 +340,11 @@ impl<'a> Wallets<'a> {
     ) -> Result<Funding, LabError> {
         // The rewards of two senders would compete.
         static FUNDING: Mutex<()> = Mutex::new(());
-        let (node, cost) = (sender.number, with_fee(amount, fee));
+
+        let node = sender.number;
+        let cost = with_fee(amount, fee);
         let too_poor = |balance| LabError::too_poor(node, balance, cost);
-        let balance = match self.select(sender, amount, fee, 0)? {
+        let balance = match self.select(sender, amount, fee, ANY_CONFIRMATIONS)? {
             Ok(funding) => return Ok(funding),
             Err(balance) => balance,
         };
@@ -313,7 +352,9 @@ impl<'a> Wallets<'a> {
         if with_reward.is_some_and(|sum| sum < cost) {
             return Err(too_poor(balance));
         }
-        let (_one_at_a_time, others) = (lock(&FUNDING), self.other_sides(node));
+
+        let _one_at_a_time = lock(&FUNDING);
+        let others = self.other_sides(node);
         let is_shared = !others.is_empty() && !self.cluster.has_scenario && self.has_one_tip();
         let detail = if is_shared {
             self.fund_on_all_sides(sender, &others)?;
@@ -331,7 +372,7 @@ impl<'a> Wallets<'a> {
         let text =
             format!("node {node} had too few coins for a payment, and mined {blocks}{detail}");
         self.cluster.log.note(Level::Info, text);
-        self.select(sender, amount, fee, 0)?.map_err(too_poor)
+        self.select(sender, amount, fee, ANY_CONFIRMATIONS)?.map_err(too_poor)
     }
 
     /// Pays from one node's wallet to another's. `approve` sees the transaction before any node does.
@@ -342,38 +383,49 @@ impl<'a> Wallets<'a> {
         shortfall: Shortfall,
         approve: Approval<'_>,
     ) -> Result<Outcome, LabError> {
-        let client = |node| self.cluster.client(node);
-        let (sender, recipient) = (client(&payment.from)?, client(&payment.to)?);
-        let relay = client(payment.via.as_ref().unwrap_or(&payment.from))?;
-        let (from, to, amount) = (sender.number, recipient.number, payment.amount.0);
-        let (label, fee) = (&payment.label, payment.fee.map(|fee| fee.0));
-        label.as_deref().map_or(Ok(()), check_label)?;
-        let known = lock(&recipient.wallet_address).clone();
-        let destination = known.map_or_else(|| self.address(&recipient), Ok)?;
-        let _paying = lock(&sender.paying);
-        let rival = (payment.double_spend.as_ref())
-            .map(|earlier| lock(history).funding_of_rival(earlier, from, amount, fee))
-            .transpose()?;
-        let is_rival = rival.is_some();
-        let addresses = [self.address(&sender)?, destination];
-        let funding = match (rival, shortfall) {
-            (Some(rival), _) => rival,
-            (None, Shortfall::Mine) => self.funding(&sender, amount, fee)?,
-            (None, Shortfall::Fail) => self.own_funding(&sender, amount, fee)?,
+        let sender = self.cluster.client(&payment.from)?;
+        let recipient = self.cluster.client(&payment.to)?;
+        let relay = self.cluster.client(payment.via.as_ref().unwrap_or(&payment.from))?;
+        let from = sender.number;
+        let to = recipient.number;
+        let Coins(amount) = payment.amount;
+        let fee = payment.fee.map(|Coins(fee)| fee);
+        if let Some(label) = &payment.label {
+            check_label(label)?;
+        }
+        let destination = match recipient.wallet.cached_address() {
+            Some(address) => address,
+            None => self.address(&recipient)?,
         };
+
+        let _paying = sender.wallet.lock_payments();
+        let reused_funding = match &payment.double_spend {
+            Some(earlier) => Some(lock(history).funding_of_rival(earlier, from, amount, fee)?),
+            None => None,
+        };
+        let change_address = self.address(&sender)?;
+        let funding = match (reused_funding, shortfall) {
+            (Some(funding), _) => funding,
+            (None, Shortfall::Mine) => self.funding_with_reward(&sender, amount, fee)?,
+            (None, Shortfall::Fail) => self.safest_funding(&sender, amount, fee)?,
+        };
+
         let chain = &self.cluster.config.chain;
         let hex =
-            wallet_rpc::sign(&funding, &sender, chain, [&addresses[0], &addresses[1]], amount)?;
-        approve(&Signed::new(hex.clone())?)?;
+            wallet_rpc::sign(&funding, &sender, chain, &change_address, &destination, amount)?;
+        approve(&SignedTransaction::new(hex.clone())?)?;
+        let is_double_spend = payment.double_spend.is_some();
         // The second parameter lifts the limit on the fee rate, because the user has chosen the fee.
         let txid = relay
             .get("sendrawtransaction", json!([hex, 0]))
-            .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_rival))?;
-        let (fee, size) = (Amount::from_units(funding.fee).ok(), hex.len() / 2);
+            .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_double_spend))?;
+
+        let paid_fee = Amount::from_units(funding.fee).ok();
+        let size = hex.len() / 2;
         lock(history).add(Made {
             amount,
             txid,
-            label: label.clone(),
+            label: payment.label.clone(),
             sender: from,
             recipient: to,
             funding,
@@ -386,8 +438,8 @@ impl<'a> Wallets<'a> {
             from,
             to,
             amount: amount.to_decimal_string8(),
-            label: label.clone(),
-            fee: fee.map(Amount::to_decimal_string8),
+            label: payment.label.clone(),
+            fee: paid_fee.map(Amount::to_decimal_string8),
             size: Some(size),
         });
         Ok(Outcome::paid(txid, from, to, amount))

@@ -20,6 +20,13 @@ use crate::nodes::observer::Observer;
 /// Interval at which a node that is starting or exiting is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
+/// How a node's process is ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Termination {
+    Graceful,
+    Kill,
+}
+
 #[derive(Default)]
 struct State {
     /// `None` once the exit has been reported.
@@ -57,7 +64,7 @@ impl NodeProcess {
         launcher: &Launcher,
         observer: &Arc<Observer>,
     ) -> Result<(), LabError> {
-        let (node, number) = (&self.node, self.node.number);
+        let node = &self.node;
         let mut state = lock(&self.state);
         if state.child.is_some() {
             let problem = if node.is_unresponsive() {
@@ -65,25 +72,17 @@ impl NodeProcess {
             } else {
                 "is already running"
             };
-            return Err(LabError::invalid(format!("node {number} {problem}")));
+            return Err(LabError::invalid(format!("node {} {problem}", node.number)));
         }
-        let datadir = launcher.datadir(self.owner);
-        let spawn = || -> Result<_, LabError> {
-            let (child, ignored) = launcher.spawn(number, self.owner, &node.name())?;
-            let (process, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
-            let (datadir, network) = (datadir.clone(), launcher.network_dir(self.owner));
-            let thread = thread::Builder::new().name(format!("node-{number}"));
-            let spawned = thread.spawn(move || process.follow(&observer, pid, &datadir, &network));
-            // On an error, dropping the child closes its pipe, which stops it.
-            spawned.map_err(LabError::io("start a thread"))?;
-            Ok((child, ignored))
-        };
-        let (child, ignored) = spawn()
-            .inspect_err(|error| node.report(NodeState::Failed, None, Some(error.to_string())))?;
+
+        let (child, ignored_keys) = self
+            .spawn(launcher, observer)
+            .inspect_err(|error| node.report_failure(error.to_string()))?;
         *state = State { child: Some(child), is_terminated: false };
-        node.report(NodeState::Starting, None, None);
-        for key in ignored {
-            let file = datadir.settings_file();
+        node.report(NodeState::Starting);
+
+        for key in ignored_keys {
+            let file = launcher.datadir(self.owner).settings_file();
             let text = format!(
                 "'{key}' in {} has no effect: the lab sets the links and hash rates",
                 file.display()
@@ -93,19 +92,45 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Starts a graceful shutdown of the node, or kills it. Does not wait. Returns true if it has
-    /// killed the node, which it also does if the node is unresponsive.
-    pub(super) fn terminate(&self, kill: bool) -> Result<bool, LabError> {
+    /// Spawns the process and its thread. Returns the result of [`Launcher::spawn`].
+    fn spawn(
+        self: &Arc<Self>,
+        launcher: &Launcher,
+        observer: &Arc<Observer>,
+    ) -> Result<(Child, Vec<&'static str>), LabError> {
+        let number = self.node.number;
+        let (child, ignored_keys) = launcher.spawn(number, self.owner, &self.node.name())?;
+
+        let process = Arc::clone(self);
+        let observer = Arc::clone(observer);
+        let pid = child.id();
+        let datadir = launcher.datadir(self.owner);
+        let network = launcher.network_dir(self.owner);
+        // On an error, dropping the child closes its pipe, which stops it.
+        thread::Builder::new()
+            .name(format!("node-{number}"))
+            .spawn(move || process.follow(&observer, pid, &datadir, &network))
+            .map_err(LabError::io("start a thread"))?;
+        Ok((child, ignored_keys))
+    }
+
+    /// Begins to end the process, without waiting for its exit. Returns how it does so: an
+    /// unresponsive node is always killed.
+    pub(super) fn terminate(&self, requested: Termination) -> Result<Termination, LabError> {
         let number = self.node.number;
         let mut state = lock(&self.state);
-        let kill = kill || self.node.is_unresponsive();
+        let termination = match requested {
+            Termination::Graceful if self.node.is_unresponsive() => Termination::Kill,
+            _ => requested,
+        };
         let child = state.child.as_mut().ok_or(LabError::NodeDown(number))?;
-        if kill {
+        if termination == Termination::Kill {
             child.kill().map_err(LabError::io(format!("kill node {number}")))?;
         }
+        // A node shuts down when its standard input closes.
         drop(child.stdin.take());
         state.is_terminated = true;
-        Ok(kill)
+        Ok(termination)
     }
 
     /// Returns the exit status once the process has exited.
@@ -130,6 +155,7 @@ impl NodeProcess {
             }
             sleep(POLL_INTERVAL);
         };
+
         if let Some(client) = &client {
             observer.connections.forget_peers(client);
         }
@@ -138,10 +164,9 @@ impl NodeProcess {
         state.child = None;
         node.disconnect();
         if status.success() || state.is_terminated {
-            node.report(NodeState::Stopped, None, None);
+            node.report(NodeState::Stopped);
         } else {
-            let reason = error.unwrap_or_else(|| status.to_string());
-            node.report(NodeState::Failed, None, Some(reason));
+            node.report_failure(error.unwrap_or_else(|| status.to_string()));
         }
     }
 }

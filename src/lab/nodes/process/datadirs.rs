@@ -26,7 +26,7 @@ pub(super) fn erase_nodes(
 ) -> Result<(), LabError> {
     let root = lab.path();
     let mut below_root =
-        (nodes.iter()).flat_map(|node| node.path().ancestors().take_while(|dir| **dir != root));
+        nodes.iter().flat_map(|node| node.path().ancestors().take_while(|dir| **dir != root));
     if let Some(link) = below_root.find(|dir| dir.is_symlink()) {
         return Err(LabError::invalid(format!(
             "{} is a symbolic link, and Quarry deletes nothing through one; remove the link",
@@ -58,12 +58,13 @@ fn erase_node(node: &DataDir, is_selected: impl Fn(&NetworkDir) -> bool) -> io::
 
 /// Fails if starting a node in this directory would replace a file that Quarry did not write.
 pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
-    let (spec, log) = (node.spec_file(), node.lab_log_file());
+    let spec = node.spec_file();
+    let log = node.lab_log_file();
     let has_own_spec = node.has_own_spec();
     if exists(&spec) && !has_own_spec {
         return Err(LabError::Foreign(spec));
     }
-    if log.is_symlink() || exists(&log) && !has_own_spec {
+    if log.is_symlink() || (exists(&log) && !has_own_spec) {
         return Err(LabError::Foreign(log));
     }
     Ok(())
@@ -77,8 +78,8 @@ pub(super) fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
         let (kind, digits) = name.to_str()?.split_once('-')?;
         let number: usize = digits.parse().ok()?;
         // The lab never writes `node-01` or `node-+1`.
-        let is_own = matches!(kind, "node" | "student") && digits == number.to_string();
-        is_own.then(|| (number, DataDir::new(entry.path())))
+        let is_node_dir = matches!(kind, "node" | "student") && digits == number.to_string();
+        is_node_dir.then(|| (number, DataDir::new(entry.path())))
     });
     dirs.collect()
 }
@@ -91,6 +92,10 @@ pub(super) fn is_added(chain: &NetworkDir) -> bool {
 /// Records that `add` has created the node with this chain, so that it returns with the lab.
 pub(super) fn mark_added(chain: &NetworkDir) -> Result<(), LabError> {
     let path = chain.path().join(ADDED);
-    let file = File::options().create(true).append(true).open(&path);
-    file.map(drop).map_err(LabError::file("write", &path))
+    File::options()
+        .create(true)
+        .append(true)
+        .open(&path)
+        .map_err(LabError::file("write", &path))?;
+    Ok(())
 }

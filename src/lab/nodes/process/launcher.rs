@@ -6,7 +6,7 @@
 use std::env;
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -36,14 +36,14 @@ const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootn
 /// In a lab with more nodes, all threads of a node get the priority of its chain thread. Otherwise
 /// each block would wait for the network threads of all nodes, and so would the lab itself.
 const MAX_FOREGROUND_NODES: usize = 64;
-/// Variables that make a small node smaller.
+/// Environment variables that reduce the memory of a small node.
 const ALLOCATOR_OPTIONS: [(&str, &str); 3] = [
     // glibc keeps one arena instead of one per thread.
     ("MALLOC_ARENA_MAX", "1"),
     // mimalloc releases the free pages of a thread that exits.
     ("MIMALLOC_ABANDONED_PAGE_PURGE", "1"),
-    // It releases other pages at once, because a delayed release waits for a later allocation,
-    // which an idle thread never makes.
+    // mimalloc releases other pages at once, because a delayed release waits for a later
+    // allocation, which an idle thread never makes.
     ("MIMALLOC_PURGE_DELAY", "0"),
 ];
 
@@ -68,8 +68,8 @@ pub struct ProcessOptions {
     pub log_level: Option<String>,
 }
 
-/// Whose a node is. It names the node's directory, which therefore stays the same when students come
-/// and go and the node gets another number.
+/// The owner of a node. The node's directory is named after the owner, so it stays the same when
+/// students come and go and the node gets another number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     /// The node is the lab's own, and this is its number among those.
@@ -114,11 +114,11 @@ impl Launcher {
         options: &ProcessOptions,
     ) -> Result<Self, LabError> {
         let is_scenario = config.chain.name == SCENARIO_CHAIN;
-        let scenario_dir = lab.path().join(SCENARIO_CHAIN);
+        let scenario_root = lab.path().join(SCENARIO_CHAIN);
         let launcher = Self {
             lock,
             lab: lab.clone(),
-            root: if is_scenario { scenario_dir } else { lab.home() },
+            root: if is_scenario { scenario_root } else { lab.home() },
             spec: config.chain.clone(),
             has_miners: config.interval().is_some(),
             is_large: config.nodes.len() > MAX_FOREGROUND_NODES,
@@ -133,27 +133,29 @@ impl Launcher {
 
     /// Deletes what `reset` names. A reset or a new scenario also deletes the last scenario's nodes.
     fn prepare(&self, reset: Option<Reset>) -> Result<(), LabError> {
-        let scenario_dir = self.lab.path().join(SCENARIO_CHAIN);
-        let (of_lab, of_scenario) = (node_dirs(&self.lab.home()), node_dirs(&scenario_dir));
-        let of_students = node_dirs(&self.lab.students_dir());
+        let scenario_root = self.lab.path().join(SCENARIO_CHAIN);
+        let lab_dirs = node_dirs(&self.lab.home());
+        let scenario_dirs = node_dirs(&scenario_root);
+        let student_dirs = node_dirs(&self.lab.students_dir());
         let begin = Instant::now();
-        for (number, dir) in of_lab.iter().chain(&of_students).chain(&of_scenario) {
+        for (number, dir) in lab_dirs.iter().chain(&student_dirs).chain(&scenario_dirs) {
             self.wait_until_unlocked(*number, dir, begin)?;
         }
+
         let groups = match reset {
-            Some(Reset::Class) => vec![&of_scenario, &of_lab, &of_students],
-            Some(Reset::Lab) => vec![&of_scenario, &of_lab],
-            None if self.root == scenario_dir => vec![&of_scenario],
+            Some(Reset::Class) => vec![&scenario_dirs, &lab_dirs, &student_dirs],
+            Some(Reset::Lab) => vec![&scenario_dirs, &lab_dirs],
+            None if self.root == scenario_root => vec![&scenario_dirs],
             None => return Ok(()),
         };
         let nodes: Vec<_> = groups.into_iter().flatten().map(|(_, dir)| dir).collect();
-        let has_class = !of_students.is_empty() || self.lab.roster_file().exists();
+        let has_class = !student_dirs.is_empty() || self.lab.roster_file().exists();
         datadirs::erase_nodes(&self.lab, &nodes, |chain| {
-            let is_of_class = chain.path().ends_with(CLASS_CHAIN);
+            let is_class_chain = chain.path().ends_with(CLASS_CHAIN);
             match reset {
-                Some(Reset::Class) => is_of_class || chain.path().starts_with(&scenario_dir),
+                Some(Reset::Class) => is_class_chain || chain.path().starts_with(&scenario_root),
                 // Without a class, a chain of that name may come from the user's own spec.
-                Some(Reset::Lab) => !is_of_class || !has_class,
+                Some(Reset::Lab) => !is_class_chain || !has_class,
                 None => true,
             }
         })
@@ -194,9 +196,6 @@ impl Launcher {
 
     /// Starts a node with no peers and a paused miner. Also returns the keys of its `quarry.toml`
     /// that have no effect.
-    ///
-    /// The node does not inherit `QUARRY_*` variables, because they may hold settings meant for a
-    /// single node.
     pub(super) fn spawn(
         &self,
         number: usize,
@@ -204,64 +203,94 @@ impl Launcher {
         name: &str,
     ) -> Result<(Child, Vec<&'static str>), LabError> {
         let datadir = self.datadir(owner);
-        // A student's name can change, and the node would show the old one in its explorer.
-        let (is_student, name) = match owner {
-            Owner::Lab(_) => (false, name.to_owned()),
-            Owner::Student(id) => (true, format!("student-{id}")),
-        };
-        datadirs::check_node(&datadir)?;
-        let created = datadir.network(&self.spec).create();
-        created.map_err(LabError::file("create directory", datadir.path()))?;
-        // With the spec stored there, commands for this data directory need no --chain.
-        let written = datadir.write_spec(&self.spec);
-        written.map_err(LabError::file("write", &datadir.spec_file()))?;
-        let path = datadir.lab_log_file();
-        let log = File::create(&path).map_err(LabError::file("write", &path))?;
+        self.prepare_datadir(&datadir)?;
+        let log_path = datadir.lab_log_file();
+        let log = File::create(&log_path).map_err(LabError::file("write", &log_path))?;
+
         let mut command = own_program().map_err(LabError::io("find the quarry executable"))?;
-        for (name, _) in env::vars_os() {
-            if name.as_encoded_bytes().starts_with(b"QUARRY_") {
-                command.env_remove(name);
-            }
-        }
-        for (name, value) in ALLOCATOR_OPTIONS {
-            command.env(name, env::var_os(name).unwrap_or_else(|| value.into()));
-        }
-        command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
-        command.arg("--datadir").arg(datadir.path());
-        if self.has_miners && !is_student {
-            command.args(["--hash-rate", "0"]);
-        } else {
-            command.arg("--no-mine");
-        }
-        command.args(is_student.then_some("--small-caches"));
-        if let Some(level) = &self.options.log_level {
-            command.args(["--log-level", level]);
-        }
-        // A flag would override the node's own file. The node reports a file that is invalid.
-        let own = read_small_file(&datadir.settings_file()).unwrap_or_default();
-        let own: toml::Table = own.parse().unwrap_or_default();
-        let listen =
-            if self.options.free_ports || is_student { "127.0.0.1:0" } else { "127.0.0.1" };
-        for (key, value) in [
-            ("listen", listen),
-            ("rpc-listen", listen),
-            ("explorer-listen", listen),
-            ("port-offset", &(PORT_STRIDE * number).to_string()),
-            ("threads", "1"),
-            ("node-name", &name),
-        ] {
-            if !own.contains_key(key) {
+        set_environment(&mut command);
+        self.add_fixed_flags(&mut command, owner, &datadir);
+        // The node itself reports a settings file that is invalid.
+        let settings = read_small_file(&datadir.settings_file()).unwrap_or_default();
+        let settings: toml::Table = settings.parse().unwrap_or_default();
+        for (key, value) in self.default_settings(number, owner, name) {
+            // A flag would override the node's own file.
+            if !settings.contains_key(key) {
                 command.arg(format!("--{key}={value}"));
             }
         }
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+
         // Ctrl-C must not reach the node. The lab stops it instead.
-        let child =
-            spawn_in_own_group(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log));
-        let child = child.map_err(LabError::io(format!("start node {number}")))?;
+        let child = spawn_in_own_group(&mut command)
+            .map_err(LabError::io(format!("start node {number}")))?;
         if self.is_large {
             lower_child_priority(&child, BACKGROUND_NICENESS);
         }
-        let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
-        Ok((child, ignored.collect()))
+        let ignored_keys =
+            CONTROLLED.into_iter().filter(|key| settings.contains_key(*key)).collect();
+        Ok((child, ignored_keys))
+    }
+
+    fn prepare_datadir(&self, datadir: &DataDir) -> Result<(), LabError> {
+        datadirs::check_node(datadir)?;
+        datadir
+            .network(&self.spec)
+            .create()
+            .map_err(LabError::file("create directory", datadir.path()))?;
+        // With the spec stored there, commands for this data directory need no --chain.
+        datadir.write_spec(&self.spec).map_err(LabError::file("write", &datadir.spec_file()))?;
+        Ok(())
+    }
+
+    /// Adds the arguments that apply whatever the node's `quarry.toml` says.
+    fn add_fixed_flags(&self, command: &mut Command, owner: Owner, datadir: &DataDir) {
+        command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
+        command.arg("--datadir").arg(datadir.path());
+        match owner {
+            Owner::Lab(_) if self.has_miners => command.args(["--hash-rate", "0"]),
+            Owner::Lab(_) => command.arg("--no-mine"),
+            Owner::Student(_) => command.args(["--no-mine", "--small-caches"]),
+        };
+        if let Some(level) = &self.options.log_level {
+            command.args(["--log-level", level]);
+        }
+    }
+
+    /// Returns the settings that the node's `quarry.toml` can override.
+    fn default_settings(
+        &self,
+        number: usize,
+        owner: Owner,
+        name: &str,
+    ) -> [(&'static str, String); 6] {
+        let name = match owner {
+            Owner::Lab(_) => name.to_owned(),
+            // A student's name can change, and the node would show the old one in its explorer.
+            Owner::Student(id) => format!("student-{id}"),
+        };
+        let uses_free_ports = self.options.free_ports || matches!(owner, Owner::Student(_));
+        let listen = if uses_free_ports { "127.0.0.1:0" } else { "127.0.0.1" };
+        [
+            ("listen", listen.to_owned()),
+            ("rpc-listen", listen.to_owned()),
+            ("explorer-listen", listen.to_owned()),
+            ("port-offset", (PORT_STRIDE * number).to_string()),
+            ("threads", "1".to_owned()),
+            ("node-name", name),
+        ]
+    }
+}
+
+/// Adds the allocator's options, and removes the `QUARRY_*` variables, because they may hold settings
+/// meant for a single node.
+fn set_environment(command: &mut Command) {
+    for (name, _) in env::vars_os() {
+        if name.as_encoded_bytes().starts_with(b"QUARRY_") {
+            command.env_remove(name);
+        }
+    }
+    for (name, value) in ALLOCATOR_OPTIONS {
+        command.env(name, env::var_os(name).unwrap_or_else(|| value.into()));
     }
 }

@@ -14,7 +14,7 @@ use quarry_sim::model::names::format_groups;
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::values::NodeRef;
 
-use super::child::NodeProcess;
+use super::child::{NodeProcess, Termination};
 use super::datadirs;
 use super::launcher::{Launcher, Owner};
 use crate::nodes::cluster::Cluster;
@@ -49,7 +49,11 @@ impl ProcessSupervisor {
 
     /// Extends `desired` by the nodes that `add` created in an earlier lab.
     pub(crate) fn include_added_nodes(&self, desired: &mut DesiredState) {
-        while self.is_added(desired.names.len() + 1) && desired.add_node(None).is_ok() {}
+        while self.is_added(desired.names.len() + 1) {
+            if desired.add_node(None).is_err() {
+                break;
+            }
+        }
     }
 
     /// Starts the first nodes, without waiting until they are up.
@@ -58,10 +62,14 @@ impl ProcessSupervisor {
         let names = reconciler.desired().names.clone();
         fd_limit::require(names.len())?;
         self.report_added_nodes(cluster, names.len());
-        (names.iter()).try_for_each(|name| self.start_new(cluster, name, None).map(drop))
+        for name in names.iter() {
+            self.start_lab_node(cluster, name)?;
+        }
+        Ok(())
     }
 
-    /// Says which nodes that an earlier lab added are among the `count` that start, and which not.
+    /// Logs which of the nodes that an earlier lab added start again, and which do not. `count` is the
+    /// number of nodes that start.
     fn report_added_nodes(&self, cluster: &Cluster, count: usize) {
         let beyond_config = cluster.config.nodes.len() + 1..=*NODES.end() as usize;
         let (returned, absent): (Vec<_>, Vec<_>) = beyond_config
@@ -80,7 +88,12 @@ impl ProcessSupervisor {
         }
     }
 
-    /// Adds a node to the cluster, and starts its process.
+    /// Starts a new node that belongs to no student.
+    fn start_lab_node(&self, cluster: &Cluster, name: &str) -> Result<Arc<NodeProcess>, LabError> {
+        self.start_new(cluster, name, None)
+    }
+
+    /// Adds a node to the cluster, and starts its process. `student` is the ID of the node's student.
     fn start_new(
         &self,
         cluster: &Cluster,
@@ -88,9 +101,12 @@ impl ProcessSupervisor {
         student: Option<usize>,
     ) -> Result<Arc<NodeProcess>, LabError> {
         let mut processes = lock(&self.processes);
-        let own = (processes.iter()).filter(|process| matches!(process.owner, Owner::Lab(_)));
-        let owner = student.map_or_else(|| Owner::Lab(own.count() + 1), Owner::Student);
-        let node = cluster.add_node(name, Some(self.launcher.datadir(owner)));
+        let lab_nodes = processes.iter().filter(|process| matches!(process.owner, Owner::Lab(_)));
+        let owner = match student {
+            Some(id) => Owner::Student(id),
+            None => Owner::Lab(lab_nodes.count() + 1),
+        };
+        let node = cluster.add_process_node(name, self.launcher.datadir(owner));
         let process = processes.push_mut(Arc::new(NodeProcess::new(node, owner)));
         cluster.check_running()?;
         process.start(&self.launcher, &cluster.observer)?;
@@ -133,7 +149,7 @@ impl ProcessSupervisor {
         let process = reconciler.change(|desired| {
             fd_limit::require(desired.names.len() + 1)?;
             let number = desired.add_node(None)?;
-            self.start_new(cluster, &desired.names[number - 1], None)
+            self.start_lab_node(cluster, &desired.names[number - 1])
         })?;
         if !cluster.has_scenario {
             datadirs::mark_added(&self.launcher.network_dir(process.owner))?;
@@ -161,25 +177,29 @@ impl ProcessSupervisor {
         &self,
         cluster: &Cluster,
         node: &NodeRef,
-        kill: bool,
+        termination: Termination,
     ) -> Result<Outcome, LabError> {
         let process = self.process(cluster, node)?;
-        let (number, name) = (&process.node.number, process.node.name());
-        let is_killed = process.terminate(kill)?;
+        let number = process.node.number;
+        let name = process.node.name();
+        let verb = match process.terminate(termination)? {
+            Termination::Graceful => "stopped",
+            Termination::Kill => "killed",
+        };
         let is_down = |observed: &ObservedState| {
-            observed.node(*number).is_some_and(|node| node.state.is_down())
+            observed.node(number).is_some_and(|node| node.state.is_down())
         };
         if !cluster.wait_until(STOP_TIMEOUT, is_down)? {
             return Err(LabError::Timeout(format!("node {number} to exit")));
         }
-        let verb = if is_killed { "killed" } else { "stopped" };
         Ok(Outcome::done(format!("{verb} node {number} ({name})")))
     }
 
     /// Reports nodes that freeze or respond again, until the lab stops.
     pub(crate) fn watch(cluster: &Cluster) {
-        let scaled = || PROBE_INTERVAL_PER_NODE.mul_f64(cluster.count() as f64);
-        while cluster.sleep(PROBE_INTERVAL.max(scaled())).is_ok() {
+        let interval =
+            || PROBE_INTERVAL.max(PROBE_INTERVAL_PER_NODE.mul_f64(cluster.count() as f64));
+        while cluster.sleep(interval()).is_ok() {
             for_each(&cluster.nodes(), Node::check_responsiveness);
         }
     }
@@ -187,36 +207,42 @@ impl ProcessSupervisor {
     /// If every node has exited without an action of the lab, returns the first node's failure, or
     /// `Ok` if all were shut down.
     pub(crate) fn has_ended(&self, cluster: &Cluster) -> Option<Result<(), LabError>> {
-        let states: Vec<_> = (cluster.log)
-            .observed(|observed| observed.nodes.iter().map(|node| node.state).collect());
+        let states = cluster.node_states();
         let processes = lock(&self.processes).clone();
         if !states.iter().all(|state| state.is_down())
             || processes.iter().any(|process| process.is_terminated())
         {
             return None;
         }
-        let mut ended = processes.iter().zip(states);
-        let failed = ended.find(|(_, state)| *state == NodeState::Failed);
-        Some(failed.map_or(Ok(()), |(process, _)| Err(process.node.exit_error())))
+        match processes.iter().zip(states).find(|(_, state)| *state == NodeState::Failed) {
+            Some((process, _)) => Some(Err(process.node.exit_error())),
+            None => Some(Ok(())),
+        }
     }
 
     /// Shuts down all nodes of a lab that is stopping, or kills them. Nodes that miss the timeout
     /// are killed in any case.
-    pub(crate) fn shutdown(&self, cluster: &Cluster, kill: bool) -> Result<(), LabError> {
-        let terminate_all = |kill| {
-            for process in lock(&self.processes).iter() {
-                // An error means that the node has exited already.
-                let _ = process.terminate(kill);
-            }
-            cluster.log.wait_until(STOP_TIMEOUT, |observed| {
-                observed.nodes.iter().all(|node| node.state.is_down())
-            })
-        };
-        if terminate_all(kill) {
+    pub(crate) fn shutdown(
+        &self,
+        cluster: &Cluster,
+        termination: Termination,
+    ) -> Result<(), LabError> {
+        if self.terminate_all(cluster, termination) {
             return Ok(());
         }
-        terminate_all(true);
+        self.terminate_all(cluster, Termination::Kill);
         Err(LabError::Killed { seconds: STOP_TIMEOUT.as_secs() })
+    }
+
+    /// Returns true if all nodes have exited within the timeout.
+    fn terminate_all(&self, cluster: &Cluster, termination: Termination) -> bool {
+        for process in lock(&self.processes).iter() {
+            // An error means that the node has exited already.
+            let _ = process.terminate(termination);
+        }
+        cluster.log.wait_until(STOP_TIMEOUT, |observed| {
+            observed.nodes.iter().all(|node| node.state.is_down())
+        })
     }
 }
 

@@ -1,6 +1,5 @@
 //! Sends background payments at the rate that the user has set.
 
-use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -19,6 +18,8 @@ use crate::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
 /// Number of payments over which a shortfall of traffic is measured.
 const WINDOW: u32 = 200;
+/// The lab warns if more payments of a window are missed.
+const MAX_MISSED: u32 = WINDOW / 5;
 /// A payment that is this late is skipped, so that a stall is not followed by a burst.
 const MAX_LATENESS: Duration = Duration::from_secs(1);
 
@@ -41,7 +42,7 @@ impl Traffic {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// Locks the wallets, of which there is then one for each node.
+    /// Locks the wallets, and first adds one for each new node.
     fn wallets(&self, cluster: &Cluster) -> MutexGuard<'_, TrafficWallets> {
         let mut wallets = lock(&self.wallets);
         wallets.grow_to(cluster.count());
@@ -74,41 +75,54 @@ impl Traffic {
         if rate == 0.0 {
             return cluster.wait_until(Duration::MAX, has_changed).map(drop);
         }
-        let (mut due, mut tried, mut missed, mut has_warned) = (Instant::now(), 0, 0, false);
+
+        let mut due = Instant::now();
+        let mut tried = 0;
+        let mut missed = 0;
+        let mut has_warned = false;
         loop {
             let choices = self.wallets(cluster).draw(rate);
             due += choices.interval;
             if cluster.wait_until(due.saturating_duration_since(Instant::now()), has_changed)? {
                 return Ok(());
             }
+
             let is_sent = due.elapsed() < MAX_LATENESS && self.send(reconciler, &choices);
-            (tried, missed) = (tried + 1, missed + u32::from(!is_sent));
+            tried += 1;
+            if !is_sent {
+                missed += 1;
+            }
             if tried == WINDOW {
-                if missed > WINDOW / 5 && !mem::replace(&mut has_warned, true) {
+                if missed > MAX_MISSED && !has_warned {
+                    has_warned = true;
                     let text = format!(
                         "traffic is below {rate} per second: {missed} of {tried} payments lacked \
                          a running node, confirmed coins or CPU time"
                     );
                     cluster.log.note(Level::Warning, text);
                 }
-                (tried, missed) = (0, 0);
+                tried = 0;
+                missed = 0;
             }
         }
     }
 
-    /// Sends one payment. Returns false if the traffic falls short by it.
+    /// Sends one payment. Returns false if it counts as missed.
     fn send(&self, reconciler: &Reconciler, choices: &Choices) -> bool {
         if reconciler.is_scenario_running() {
             return true;
         }
-        let (cluster, sender) = (&reconciler.cluster, choices.sender);
+        let cluster = &reconciler.cluster;
+        let sender = choices.sender;
         let mut wallets = self.wallets(cluster);
         let tip = cluster.log.observed(|observed| observed.node(sender).map(|node| node.tip));
         let tip = tip.unwrap_or(BlockHash::ZERO);
-        let sent =
-            (cluster.client(&sender.into())).and_then(|client| wallets.pay(&client, tip, choices));
-        let sent = sent.inspect_err(|error| log::debug!(%error, "a background payment failed"));
-        let is_sent = sent.unwrap_or(false);
+        let result =
+            cluster.client(&sender.into()).and_then(|client| wallets.pay(&client, tip, choices));
+        let is_sent = result.unwrap_or_else(|error| {
+            log::debug!(%error, "a background payment failed");
+            false
+        });
         self.sent.fetch_add(is_sent.into(), Ordering::Relaxed);
         is_sent
     }

@@ -16,23 +16,31 @@ use super::keys;
 use crate::nodes::client::NodeClient;
 use crate::nodes::payments::wallet_rpc::mine;
 
-/// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
+/// A wallet with more coins than this merges some in each payment, which bounds the UTXO set.
 const MAX_COINS: usize = 32;
+/// Minimum inputs of a payment that merges coins.
+const MERGED_INPUTS: usize = 3;
 /// Maximum number of coins that a wallet keeps track of.
 const TRACKED_COINS: usize = 1_000;
 /// Coins below this many satoshis are merged rather than split.
-const SMALL: u64 = 100_000;
+const MIN_SPLIT_VALUE: u64 = 100_000;
 /// Maximum inputs of a payment.
 const MAX_INPUTS: usize = 4;
 /// Fee rates are drawn from 1 up to this many satoshis per byte.
 const MAX_FEE_RATE: usize = 10;
 /// Number of descriptors that `scantxoutset` accepts at once.
 const SCAN_LIMIT: usize = 100;
+/// Maximum seconds between two payments.
+const MAX_INTERVAL: f64 = 3600.0;
+/// The recipient gets at least this fraction of a payment's inputs.
+const MIN_PAID_FRACTION: f64 = 0.1;
+/// The width of the range from which that fraction is drawn.
+const PAID_FRACTION_SPREAD: f64 = 0.8;
 
 struct Wallet {
     key: SecretKey,
     address: Address,
-    /// Its confirmed coins, and the change of its payments since.
+    /// The confirmed coins as they were last read, and the change of later payments.
     coins: VecDeque<Utxo>,
     /// The node's tip when `coins` was read.
     read_at: Option<BlockHash>,
@@ -47,18 +55,33 @@ impl Wallet {
     /// Reads the confirmed coins that no mempool transaction spends.
     fn read_coins(&mut self, client: &NodeClient, maturity: u32) -> Result<(), LabError> {
         let coins = confirmed(client, &[self.address], maturity)?;
-        let outpoints = coins
+        let outpoints: Vec<_> = coins
             .iter()
-            .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }));
-        let outpoints: Vec<_> = outpoints.take(TRACKED_COINS).collect();
-        let spenders: Vec<SpenderEntry> = match outpoints[..] {
-            [] => Vec::new(),
-            _ => client.get("gettxspendingprevout", json!([outpoints]))?,
+            .take(TRACKED_COINS)
+            .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }))
+            .collect();
+        let spenders: Vec<SpenderEntry> = if outpoints.is_empty() {
+            Vec::new()
+        } else {
+            client.get("gettxspendingprevout", json!([outpoints]))?
         };
         let unspent =
             coins.into_iter().zip(spenders).filter(|(_, spender)| spender.spendingtxid.is_none());
         self.coins = unspent.map(|(coin, _)| coin).collect();
         Ok(())
+    }
+
+    /// Removes the coins for the next payment from the front of the queue.
+    fn take_inputs(&mut self) -> Vec<Utxo> {
+        let min_inputs = if self.coins.len() > MAX_COINS { MERGED_INPUTS } else { 1 };
+        let mut inputs = Vec::new();
+        while inputs.len() < MAX_INPUTS
+            && (inputs.len() < min_inputs || total(&inputs) < MIN_SPLIT_VALUE)
+            && let Some(coin) = self.coins.pop_front()
+        {
+            inputs.push(coin);
+        }
+        inputs
     }
 
     fn send(
@@ -86,12 +109,12 @@ fn confirmed(
     for chunk in addresses.chunks(SCAN_LIMIT) {
         let descriptors: Vec<_> = chunk.iter().map(|address| format!("addr({address})")).collect();
         let scan: ScanTxOutSet = client.get("scantxoutset", json!(["start", descriptors]))?;
-        let mature = (scan.unspents.into_iter())
-            .filter(|coin| !coin.coinbase || coin.confirmations >= maturity.into());
-        coins.extend(mature.map(|coin| {
-            let (txid, vout) = (coin.txid, coin.vout);
-            Utxo::new(OutPoint { txid, vout }, coin.amount.0)
-        }));
+        for coin in scan.unspents {
+            let is_mature = !coin.coinbase || coin.confirmations >= maturity.into();
+            if is_mature {
+                coins.push(Utxo::new(OutPoint { txid: coin.txid, vout: coin.vout }, coin.amount.0));
+            }
+        }
     }
     Ok(coins)
 }
@@ -106,7 +129,7 @@ pub(super) struct Choices {
     pub(super) sender: usize,
     recipient: PubkeyHash,
     /// The fraction of the inputs that the recipient gets.
-    part: f64,
+    paid_fraction: f64,
     fee_rate: u64,
 }
 
@@ -133,37 +156,46 @@ impl TrafficWallets {
     pub(super) fn fund(&mut self, client: &NodeClient) -> Result<(), LabError> {
         let maturity = self.spec.coinbase_maturity;
         let addresses: Vec<_> = self.wallets.iter().map(|wallet| wallet.address).collect();
-        if total(&confirmed(client, &addresses, maturity)?) >= SMALL * addresses.len() as u64 {
+        if total(&confirmed(client, &addresses, maturity)?)
+            >= MIN_SPLIT_VALUE * addresses.len() as u64
+        {
             return Ok(());
         }
+
         let wallet = &mut self.wallets[client.number - 1];
         let payout = wallet.address.to_string();
         mine(client, maturity, &payout)?;
         wallet.read_coins(client, maturity)?;
-        let inputs = Vec::from_iter(wallet.coins.drain(..).max_by_key(|coin| coin.amount));
-        let each = total(&inputs).saturating_sub(size(1, addresses.len())) / addresses.len() as u64;
-        if each < SMALL {
+
+        let largest_coin = wallet.coins.drain(..).max_by_key(|coin| coin.amount);
+        let inputs = largest_coin.as_slice();
+        // The fee is one satoshi per byte.
+        let fee = size(1, addresses.len());
+        let share = total(inputs).saturating_sub(fee) / addresses.len() as u64;
+        if share < MIN_SPLIT_VALUE {
             return Err(LabError::invalid(
                 "the block subsidy is too small to fund the traffic wallets",
             ));
         }
         let outputs: Vec<_> =
-            addresses.iter().map(|address| (address.pubkey_hash(), each)).collect();
-        wallet.send(client, &inputs, &outputs)?;
+            addresses.iter().map(|address| (address.pubkey_hash(), share)).collect();
+        wallet.send(client, inputs, &outputs)?;
         mine(client, 1, &payout).map(drop)
     }
 
-    /// Draws the next payment of a Poisson process. Its interval is at most an hour.
+    /// Draws the next payment of a Poisson process.
     pub(super) fn draw(&mut self, rate: f64) -> Choices {
-        let (count, random) = (self.wallets.len(), &mut self.random);
+        let count = self.wallets.len();
+        let random = &mut self.random;
         let seconds = -(1.0 - random.fraction()).ln() / rate;
         let sender = random.below(count) + 1;
+        // The recipient is any wallet but the sender's, whose index is `sender - 1`.
         let recipient = &self.wallets[(sender + random.below(count - 1)) % count];
         Choices {
-            interval: Duration::from_secs_f64(seconds.min(3600.0)),
+            interval: Duration::from_secs_f64(seconds.min(MAX_INTERVAL)),
             sender,
             recipient: recipient.address.pubkey_hash(),
-            part: 0.1 + 0.8 * random.fraction(),
+            paid_fraction: MIN_PAID_FRACTION + PAID_FRACTION_SPREAD * random.fraction(),
             fee_rate: 1 + random.below(MAX_FEE_RATE) as u64,
         }
     }
@@ -176,30 +208,28 @@ impl TrafficWallets {
         tip: BlockHash,
         choices: &Choices,
     ) -> Result<bool, LabError> {
-        let Choices { recipient, part, fee_rate, .. } = *choices;
+        let Choices { recipient, paid_fraction, fee_rate, .. } = *choices;
         let wallet = &mut self.wallets[client.number - 1];
         if wallet.read_at.replace(tip) != Some(tip) {
             wallet.read_coins(client, self.spec.coinbase_maturity)?;
         }
-        let least = if wallet.coins.len() > MAX_COINS { 3 } else { 1 };
-        let mut inputs = Vec::new();
-        while inputs.len() < MAX_INPUTS && (inputs.len() < least || total(&inputs) < SMALL) {
-            let Some(coin) = wallet.coins.pop_front() else {
-                break;
-            };
-            inputs.push(coin);
-        }
-        let Some(value) =
-            total(&inputs).checked_sub(fee_rate * size(inputs.len(), 2)).filter(|value| *value > 0)
-        else {
+
+        let inputs = wallet.take_inputs();
+        let fee = fee_rate * size(inputs.len(), 2);
+        let value = total(&inputs).saturating_sub(fee);
+        if value == 0 {
             return Ok(false);
-        };
-        let paid = if value < SMALL { value } else { (value as f64 * part) as u64 };
-        let outputs = [(recipient, paid), (wallet.address.pubkey_hash(), value - paid)];
-        // If the mempool refuses, as at its ancestor limit, the next block brings the coins back.
+        }
+        let paid =
+            if value < MIN_SPLIT_VALUE { value } else { (value as f64 * paid_fraction) as u64 };
+        let change = value - paid;
+
+        let outputs = [(recipient, paid), (wallet.address.pubkey_hash(), change)];
+        // If the mempool rejects the payment, as at its ancestor limit, the next block brings the
+        // coins back.
         let tx = wallet.send(client, &inputs, &outputs)?;
-        if let Some(change) =
-            Amount::from_units(value - paid).ok().filter(|change| *change > Amount::ZERO)
+        if change > 0
+            && let Ok(change) = Amount::from_units(change)
         {
             wallet.coins.push_back(Utxo::new(OutPoint { txid: tx.txid(), vout: 1 }, change));
         }
