@@ -8,8 +8,7 @@ use quarry_sim::report::sweep::Point;
 use quarry_sim::scenario::{Effect, Scenario};
 
 fn has_effect(scenario: &Scenario, key: &str) -> bool {
-    let mut effects = scenario.inputs.effects.iter();
-    effects.any(|effect| effect.key == key && effect.absence().is_none())
+    scenario.inputs.effects.iter().any(|effect| effect.key == key && effect.absence().is_none())
 }
 
 /// Fails if a setting has no effect in any point. The other points of a sweep are its controls.
@@ -36,8 +35,7 @@ pub(super) fn settings_take_effect(
 
 /// Fails if the number of nodes would change the topology too.
 pub(super) fn topology_stays(points: &[Point]) -> Result<(), LabError> {
-    let mut defaults = points.iter().flat_map(|at| &at.scenario.default_topology);
-    if defaults.all_equal() {
+    if points.iter().flat_map(|point| &point.scenario.default_topology).all_equal() {
         return Ok(());
     }
     Err(LabError::invalid(

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct CrossCheck {
     shapes: BTreeMap<Edge, LinkShape>,
     connected: BTreeSet<Edge>,
-    /// The changes with their times, which are those of the lab's clock.
+    /// The changes, each with its time on the lab's clock.
     changes: Vec<(f64, Action)>,
 }
 
@@ -46,48 +46,55 @@ fn duration(seconds: f64) -> Duration {
 }
 
 impl CrossCheck {
+    /// Records how an event changes the links or the traffic.
     pub(super) fn add(&mut self, record: &Record) {
-        let (edge, up) = match record.event {
+        if let Some(action) = self.apply(&record.event) {
+            self.changes.push((record.t, action));
+        }
+    }
+
+    /// Updates the state of the links, and returns the action that repeats `event` in the simulator.
+    fn apply(&mut self, event: &Event) -> Option<Action> {
+        match *event {
             Event::Link { a, b, latency_ms, jitter_ms, bandwidth, .. } => {
-                let [latency, jitter] = [latency_ms, jitter_ms].map(|ms| duration(ms / 1e3));
-                let shape = LinkShape { latency, jitter, bandwidth };
-                self.shapes.insert((a, b), shape);
-                if !self.connected.contains(&(a, b)) {
-                    return;
-                }
-                ((a, b), true)
+                let latency = duration(latency_ms / 1e3);
+                let jitter = duration(jitter_ms / 1e3);
+                self.shapes.insert((a, b), LinkShape { latency, jitter, bandwidth });
+                self.connected.contains(&(a, b)).then(|| self.link_action((a, b)))
             }
-            Event::Connection { a, b, connected: true } if self.connected.insert((a, b)) => {
-                ((a, b), true)
+            Event::Connection { a, b, connected } => {
+                let has_changed = if connected {
+                    self.connected.insert((a, b))
+                } else {
+                    self.connected.remove(&(a, b))
+                };
+                has_changed.then(|| self.link_action((a, b)))
             }
-            Event::Connection { a, b, connected: false } if self.connected.remove(&(a, b)) => {
-                ((a, b), false)
-            }
-            Event::Traffic { rate } => {
-                let rate = TrafficRate(rate);
-                return self.changes.push((record.t, Action::Traffic { rate }));
-            }
+            Event::Traffic { rate } => Some(Action::Traffic { rate: TrafficRate(rate) }),
             // An attacker has no links that would show its side.
+            Event::Partition { ref groups } if groups.is_empty() => {
+                Some(Action::Heal { students: None })
+            }
             Event::Partition { ref groups } => {
                 let side = |nodes: &Vec<usize>| nodes.iter().copied().map(NodeRef::from).collect();
-                let action = match groups[..] {
-                    [] => Action::Heal { students: None },
-                    _ => Action::Cut { groups: groups.iter().map(side).collect(), fund: None },
-                };
-                return self.changes.push((record.t, action));
+                Some(Action::Cut { groups: groups.iter().map(side).collect(), fund: None })
             }
-            _ => return,
-        };
+            _ => None,
+        }
+    }
+
+    /// Returns the action that gives a simulated link the present shape and state of the real one.
+    fn link_action(&self, edge: Edge) -> Action {
+        let (a, b) = edge;
         let shape = self.shapes.get(&edge).copied().unwrap_or_default();
-        let change = LinkChange {
-            a: edge.0.into(),
-            b: edge.1.into(),
+        Action::Link(LinkChange {
+            a: a.into(),
+            b: b.into(),
             latency: Some(Delay(shape.latency)),
             jitter: Some(Delay(shape.jitter)),
             bandwidth: Some(Bandwidth(shape.bandwidth)),
-            up: Some(up),
-        };
-        self.changes.push((record.t, Action::Link(change)));
+            up: Some(self.connected.contains(&edge)),
+        })
     }
 
     /// The fraction of the run's blocks that have the same parent in the simulator, or `None` if the
@@ -98,9 +105,36 @@ impl CrossCheck {
         seen: &Observations,
     ) -> Result<Option<Sample>, LabError> {
         let real = seen.unsettled();
-        let Some(started) = seen.started.filter(|_| !real.is_empty()) else {
+        let Some(started) = seen.started else {
             return Ok(None);
         };
+        if real.is_empty() {
+            return Ok(None);
+        }
+        let Parents(simulated_parents) = self.simulate(scenario, seen, &real, started)?;
+
+        // The simulator's genesis block, number 0, stands for all blocks of the setup.
+        let numbers: HashMap<_, _> = real.iter().map(|block| block.block).zip(1..).collect();
+        let real_parents = real.iter().map(|block| {
+            let parent = block.parent.and_then(|parent| numbers.get(&parent));
+            Some(parent.copied().unwrap_or(0))
+        });
+        let matching = real_parents
+            .zip(simulated_parents)
+            .filter(|(real, simulated)| real == simulated)
+            .count();
+        Ok(Some(Sample::proportion(matching, real.len())))
+    }
+
+    /// Plays the finds of the `real` blocks and the recorded changes in the simulator. `started` is
+    /// the time at which the real run began.
+    fn simulate(
+        self,
+        scenario: &Scenario,
+        seen: &Observations,
+        real: &[Mined],
+        started: f64,
+    ) -> Result<Parents, LabError> {
         let finds = real
             .iter()
             .map(|block| GivenFind { time: duration(block.time - started), miner: block.miner });
@@ -114,26 +148,24 @@ impl CrossCheck {
             finds: Some(finds.collect()),
             stop: CancellationToken::new(),
         };
+
         let config = unlinked(&scenario.config, seen);
-        let changes = self.changes.into_iter().filter(|(_, action)| {
-            !scenario.attackers.is_empty()
-                || !matches!(action, Action::Cut { .. } | Action::Heal { .. })
-        });
-        let changes = changes.map(|(time, action)| (duration(time - started), action));
+        let has_attackers = !scenario.attackers.is_empty();
+        let is_partition =
+            |action: &Action| matches!(action, Action::Cut { .. } | Action::Heal { .. });
+        let changes = self
+            .changes
+            .into_iter()
+            .filter(|(_, action)| has_attackers || !is_partition(action))
+            .map(|(time, action)| (duration(time - started), action));
         let replay = scenario.replay(config, changes, real.len() as u32)?;
+
         let mut simulator = Simulator::new(&replay.config, options)?;
         let mut parents = Parents::default();
         let played = play(&replay, &mut simulator, Mode::Headless(&mut parents));
         played.result?;
         parents.settled(&played.seen.unsettled(), &played.seen)?;
-        // The simulator's genesis block, number 0, stands for all blocks of the setup.
-        let numbers: HashMap<_, _> = real.iter().map(|block| block.block).zip(1..).collect();
-        let expected = real.iter().map(|block| {
-            let parent = block.parent.and_then(|parent| numbers.get(&parent));
-            Some(parent.copied().unwrap_or(0))
-        });
-        let same = expected.zip(parents.0).filter(|(real, model)| real == model);
-        Ok(Some(Sample::proportion(same.count(), real.len())))
+        Ok(parents)
     }
 }
 
@@ -143,9 +175,9 @@ fn unlinked(real: &LabConfig, seen: &Observations) -> LabConfig {
     let count = seen.numbered().count();
     let node = |number: usize| match real.nodes.get(number - 1) {
         Some(node) if count >= real.nodes.len() => node.clone(),
-        known => LabNodeConfig {
+        configured => LabNodeConfig {
             name: format!("node {number} of {count}"),
-            share: known.map_or(0.0, |_| 1.0 / count as f64),
+            share: if configured.is_some() { 1.0 / count as f64 } else { 0.0 },
         },
     };
     LabConfig {

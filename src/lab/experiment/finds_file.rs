@@ -28,21 +28,33 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_FINDS: usize = 10_000_000;
 /// The latest time, in seconds. The simulator's clock ends soon after it.
 const MAX_SECONDS: f64 = 4e12;
-/// The first find comes this many mean intervals after the start only if the times have another origin.
+/// If the first find comes more than this many mean intervals after time 0, the times must have
+/// another origin.
 const LATE_START: u32 = 30;
 /// The times of a real run include the start of its nodes, which takes less than this.
 const MAX_START: Duration = Duration::from_secs(600);
+/// The number of node names that the error for an unknown miner lists.
+const EXAMPLE_NAMES: usize = 5;
+
+/// One row of the file.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Find {
+    time: Duration,
+    /// An index into [`FindsFile::miners`].
+    miner: usize,
+    /// A hash of all cells, by which a duplicate row is detected.
+    row_hash: u64,
+}
 
 /// The finds of a file, whose miners are not yet nodes of a scenario.
 #[derive(Debug)]
 pub(super) struct FindsFile {
     path: String,
-    /// The time of each find, its index in `miners` and a hash of its row, in the order of the times.
-    finds: Vec<(Duration, usize, u64)>,
+    /// The finds in the order of their times. There is at least one.
+    finds: Vec<Find>,
     /// Each miner as the file gives it, with the first line that has it.
     miners: IndexMap<String, u64>,
-    /// The line of the header.
-    line: u64,
+    header_line: u64,
     /// Whether the file lists the blocks of a run.
     has_hashes: bool,
 }
@@ -50,8 +62,9 @@ pub(super) struct FindsFile {
 impl FindsFile {
     pub(super) fn read(path: &Path) -> Result<Self, LabError> {
         // The reader allocates as many bytes as it may read.
-        let text = fs::metadata(path).and_then(|file| read_text(path, file.len().min(MAX_BYTES)));
-        let text = text.map_err(LabError::file("read", path))?;
+        let text = fs::metadata(path)
+            .and_then(|file| read_text(path, file.len().min(MAX_BYTES)))
+            .map_err(LabError::file("read", path))?;
         Self::parse(path.display().to_string(), &text)
     }
 
@@ -60,21 +73,27 @@ impl FindsFile {
             path,
             finds: Vec::new(),
             miners: IndexMap::new(),
-            line: 1,
+            header_line: 1,
             has_hashes: Table::header(text, [&["hash"], &[TIME]]).is_ok(),
         };
         file.add_rows(text).map_err(|problem| file.error(problem))?;
-        file.finds.sort_by_key(|(time, ..)| *time);
-        let mut groups = file.finds.chunk_by(|a, b| a.0 == b.0);
-        if let Some(finds) = groups.find(|finds| finds.len() > 1 && !finds.iter().all_unique()) {
-            let message = format!(
-                "several rows at {} s are the same; remove the duplicates or, if each is a block, \
-                 add a column that numbers the rows",
-                finds[0].0.as_secs_f64()
-            );
-            return Err(file.error((file.line, message)));
-        }
+        file.finds.sort_by_key(|find| find.time);
+        file.check_duplicates()?;
         Ok(file)
+    }
+
+    fn check_duplicates(&self) -> Result<(), LabError> {
+        for simultaneous in self.finds.chunk_by(|a, b| a.time == b.time) {
+            if simultaneous.len() > 1 && !simultaneous.iter().all_unique() {
+                let message = format!(
+                    "several rows at {} s are the same; remove the duplicates or, if each is a \
+                     block, add a column that numbers the rows",
+                    simultaneous[0].time.as_secs_f64()
+                );
+                return Err(self.error((self.header_line, message)));
+            }
+        }
+        Ok(())
     }
 
     fn error(&self, (line, message): LineError) -> LabError {
@@ -82,31 +101,39 @@ impl FindsFile {
     }
 
     fn add_rows(&mut self, text: &str) -> Result<(), LineError> {
-        let (table, columns) = Table::find(text, [&[TIME], &[MINER]])?;
-        let time = |row: &StringRecord| clean(row.get(columns[0]).unwrap_or_default()).to_owned();
+        let (table, [time_column, miner_column]) = Table::find(text, [&[TIME], &[MINER]])?;
+        let time_of =
+            |row: &StringRecord| clean(row.get(time_column).unwrap_or_default()).to_owned();
         // A miner's name can start with `#` too.
-        let is_data = |row: &StringRecord| time(row).starts_with(|c: char| c.is_ascii_digit());
-        let times = table.body(is_data).flatten().map(|(line, row)| (line, time(&row)));
+        let is_data = |row: &StringRecord| time_of(row).starts_with(|c: char| c.is_ascii_digit());
+        let times = table.body(is_data).flatten().map(|(line, row)| (line, time_of(&row)));
         let mark = decimal_mark(times, table.delimiter)?;
-        self.line = table.line;
+        self.header_line = table.line;
+
         let hasher = RandomState::new();
         for row in table.body(is_data) {
             let (line, row) = row?;
-            let problem = |message: &str| Err((line, message.to_owned()));
             if self.finds.len() == MAX_FINDS {
-                return problem(&format!("a file can have at most {MAX_FINDS} finds"));
+                return Err((line, format!("a file can have at most {MAX_FINDS} finds")));
             }
-            let [time, miner] = columns.map(|at| row.get(at).unwrap_or_default());
-            let seconds = number(clean(time), mark);
-            let Some(seconds) = seconds.filter(|time| (0.0..=MAX_SECONDS).contains(time)) else {
-                return problem(&format!(
+            let time_cell = row.get(time_column).unwrap_or_default();
+            let seconds = number(clean(time_cell), mark);
+            let Some(seconds) = seconds.filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds))
+            else {
+                let message = format!(
                     "invalid {TIME} {}: expected the seconds since the start, such as 12{mark}5",
-                    shown(time)
-                ));
+                    shown(time_cell)
+                );
+                return Err((line, message));
             };
-            let miner = self.miners.entry(miner.trim().to_owned());
-            let time = Duration::from_micros((seconds * 1e6).round() as u64);
-            self.finds.push((time, miner.index(), hasher.hash_one(row.as_slice())));
+
+            let miner_cell = row.get(miner_column).unwrap_or_default();
+            let miner = self.miners.entry(miner_cell.trim().to_owned());
+            self.finds.push(Find {
+                time: Duration::from_micros((seconds * 1e6).round() as u64),
+                miner: miner.index(),
+                row_hash: hasher.hash_one(row.as_slice()),
+            });
             miner.or_insert(line);
         }
         if self.finds.is_empty() {
@@ -122,7 +149,7 @@ impl FindsFile {
     /// Identifies the finds, whatever the form of the file.
     pub(super) fn digest(&self) -> String {
         let mut bytes = Vec::new();
-        for (time, miner, _) in &self.finds {
+        for Find { time, miner, .. } in &self.finds {
             bytes.extend((time.as_micros() as u64).to_le_bytes());
             bytes.extend(self.miners.keys()[*miner].bytes().chain([b'\n']));
         }
@@ -131,25 +158,18 @@ impl FindsFile {
 
     /// The node of each of `self.miners`. A number means what it does in the scenario's graph files.
     fn nodes(&self, scenario: &Scenario) -> Result<Vec<usize>, LabError> {
-        let (names, numbers) = (&NodeNames::of(&scenario.config)?, scenario.inputs.numbers);
+        let names = NodeNames::of(&scenario.config)?;
+        let numbers = scenario.inputs.numbers;
+        let node_of = |text: &str| names.named(text).or_else(|| numbers.node(whole(text)?, &names));
         let resolve = |(miner, line): (&String, &u64)| {
             // Quarry's own files have a `'` before a name that starts like a formula.
             let unguarded = clean(miner).strip_prefix('\'').unwrap_or(miner);
             let composed: String = clean(miner).nfc().collect();
-            let mut spellings = [miner, clean(miner), unguarded, &composed].into_iter();
-            let found = spellings
-                .find_map(|text| names.named(text).or_else(|| numbers.node(whole(text)?, names)));
-            found.ok_or_else(|| {
-                let examples = names.iter().take(5).join(", ");
-                let more = if names.len() > 5 { ", …" } else { "" };
-                let message = format!(
-                    "unknown miner {}: expected the number or the name of one of the {} \
-                     ({examples}{more})",
-                    shown(miner),
-                    format::count(names.len(), "node")
-                );
-                self.error((*line, message))
-            })
+            let spellings = [miner, clean(miner), unguarded, &composed];
+            spellings
+                .into_iter()
+                .find_map(node_of)
+                .ok_or_else(|| self.error((*line, unknown_miner(miner, &names))))
         };
         self.miners.iter().map(resolve).collect()
     }
@@ -157,10 +177,12 @@ impl FindsFile {
     /// Checks the miners and the origin of the times against a scenario.
     pub(super) fn check(&self, scenario: &Scenario) -> Result<(), LabError> {
         self.nodes(scenario)?;
-        let (first, last) = (self.finds[0].0, self.finds[self.finds.len() - 1].0);
-        let interval = ((last - first) / self.count())
-            .max(scenario.config.block_time.unwrap_or(Duration::from_secs(1)));
-        if first / LATE_START <= interval || self.has_hashes && first < MAX_START {
+        let first = self.finds[0].time;
+        let last = self.finds[self.finds.len() - 1].time;
+        let block_time = scenario.config.block_time.unwrap_or(Duration::from_secs(1));
+        let interval = ((last - first) / self.count()).max(block_time);
+        let is_start_of_real_run = self.has_hashes && first < MAX_START;
+        if first / LATE_START <= interval || is_start_of_real_run {
             return Ok(());
         }
         let message = format!(
@@ -168,16 +190,26 @@ impl FindsFile {
              rates; subtract the time of the start from each {TIME}",
             first.as_secs_f64()
         );
-        Err(self.error((self.line, message)))
+        Err(self.error((self.header_line, message)))
     }
 
     /// The finds with the nodes of a scenario.
     pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
-        let numbers = self.nodes(scenario)?;
-        let find =
-            |&(time, miner, _): &(Duration, usize, u64)| GivenFind { time, miner: numbers[miner] };
-        Ok(self.finds.iter().map(find).collect())
+        let nodes = self.nodes(scenario)?;
+        let given = |find: &Find| GivenFind { time: find.time, miner: nodes[find.miner] };
+        Ok(self.finds.iter().map(given).collect())
     }
+}
+
+/// Returns the error message for a miner that is none of the nodes.
+fn unknown_miner(miner: &str, names: &NodeNames) -> String {
+    let examples = names.iter().take(EXAMPLE_NAMES).join(", ");
+    let more = if names.len() > EXAMPLE_NAMES { ", …" } else { "" };
+    format!(
+        "unknown miner {}: expected the number or the name of one of the {} ({examples}{more})",
+        shown(miner),
+        format::count(names.len(), "node")
+    )
 }
 
 #[cfg(test)]

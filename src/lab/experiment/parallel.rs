@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{self, SyncSender};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread;
 
 use quarry_sim::error::LabError;
@@ -20,12 +20,15 @@ enum Message<T> {
 }
 
 /// Sends the progress of one run, with its position in the list.
-struct Reporter<'a, T>(usize, &'a SyncSender<(usize, Message<T>)>);
+struct Reporter<'a, T> {
+    position: usize,
+    sender: &'a SyncSender<(usize, Message<T>)>,
+}
 
 impl<T> Reporter<'_, T> {
     fn send(&self, message: Message<T>) {
         // The receiver is gone only if its thread has panicked.
-        let _ = self.1.send((self.0, message));
+        let _ = self.sender.send((self.position, message));
     }
 }
 
@@ -58,7 +61,7 @@ pub(super) fn run_all<T: Send>(
             if position >= weights.len() {
                 break;
             }
-            let mut reporter = Reporter(position, &sender);
+            let mut reporter = Reporter { position, sender: &sender };
             let result = run(position, &mut reporter);
             let has_failed = result.is_err();
             reporter.send(Message::Ended(result));
@@ -67,36 +70,52 @@ pub(super) fn run_all<T: Send>(
             }
         }
     };
-    let (mut results, mut failure) = (Vec::new(), None);
+
     thread::scope(|scope| {
         let (sender, messages) = mpsc::sync_channel(QUEUE_LENGTH);
+        let mut spawn_failure = None;
         for _ in 0..jobs.min(weights.len()) {
             let sender = sender.clone();
             if let Err(error) = thread::Builder::new().spawn_scoped(scope, || work(sender)) {
-                failure = Some(LabError::io("start a thread for each of the --jobs")(error));
+                spawn_failure = Some(LabError::io("start a thread for each of the --jobs")(error));
                 stop.cancel();
             }
         }
         drop(sender);
-        let total: f64 = weights.iter().sum();
-        let (mut done, mut running) = (0.0, BTreeMap::new());
-        for (position, message) in messages {
-            match message {
-                Message::Advanced(fraction) => {
-                    running.insert(position, fraction * weights[position]);
-                }
-                Message::Ended(Ok(result)) => {
-                    running.remove(&position);
-                    done += weights[position];
-                    results.push((position, result));
-                }
-                Message::Ended(Err(error)) => {
-                    failure.get_or_insert(error);
-                }
+        let (results, run_failure) = collect_results(messages, weights, progress);
+        (results, spawn_failure.or(run_failure))
+    })
+}
+
+/// Shows the progress of the runs until all of their threads have ended. Returns the positions and
+/// results of the runs that succeeded, and the first failure.
+fn collect_results<T>(
+    messages: Receiver<(usize, Message<T>)>,
+    weights: &[f64],
+    progress: &mut dyn ExperimentProgress,
+) -> (Vec<(usize, T)>, Option<LabError>) {
+    let total_weight: f64 = weights.iter().sum();
+    let mut finished_weight = 0.0;
+    // The weight that each run in progress has completed, by its position.
+    let mut running = BTreeMap::new();
+    let mut results = Vec::new();
+    let mut failure = None;
+    for (position, message) in messages {
+        match message {
+            Message::Advanced(fraction) => {
+                running.insert(position, fraction * weights[position]);
             }
-            let fraction = (done + running.values().sum::<f64>()) / total;
-            progress.advance_sweep(fraction, results.len(), weights.len());
+            Message::Ended(Ok(result)) => {
+                running.remove(&position);
+                finished_weight += weights[position];
+                results.push((position, result));
+            }
+            Message::Ended(Err(error)) => {
+                failure.get_or_insert(error);
+            }
         }
-    });
+        let fraction = (finished_weight + running.values().sum::<f64>()) / total_weight;
+        progress.advance_sweep(fraction, results.len(), weights.len());
+    }
     (results, failure)
 }

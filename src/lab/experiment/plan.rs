@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use indexmap::IndexMap;
+use itertools::Itertools;
 use quarry_core::util::{build, format};
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::BackendKind;
@@ -26,13 +27,15 @@ use super::{checks, ranges, replay_flags};
 
 /// Maximum number of runs in one experiment on real nodes.
 const MAX_REAL_RUNS: usize = 1_000;
+/// The index of a combination's first run, which has the scenario's own seed.
+const FIRST_REPEAT: u64 = 0;
 
 /// Validated runs. They are indexed from 0, and the repeats of a combination follow each other.
 pub(super) struct Plan {
     pub(super) request: Request,
     source: Source,
     finds: Option<FindsFile>,
-    /// One for each combination.
+    /// The extent of a run of each combination.
     extents: Vec<Extent>,
     /// The checksum of each CSV file that a combination reads.
     pub(super) inputs: IndexMap<PathBuf, u64>,
@@ -46,8 +49,7 @@ impl Plan {
     /// Loads the scenario for every combination of values, so that a bad value is found before the
     /// first run. Also returns the sweep, which has no results yet.
     pub(super) fn load(request: Request) -> Result<(Self, Sweep), LabError> {
-        let source = Source::find(&request.scenario);
-        let source = source.map_err(LabError::invalid)?;
+        let source = Source::find(&request.scenario).map_err(LabError::invalid)?;
         let combinations = count_combinations(&request)?;
         if request.finds.is_some() && request.repeat > 1 {
             return Err(LabError::invalid(
@@ -55,6 +57,7 @@ impl Plan {
                  finds; to vary a random topology or the jitter, use --set seed=1..10",
             ));
         }
+
         let mut plan = Self {
             source,
             finds: request.finds.as_deref().map(FindsFile::read).transpose()?,
@@ -65,18 +68,19 @@ impl Plan {
             total_bytes: 0.0,
             request,
         };
-        let mut points: Vec<Point> = Vec::new();
+        let mut points = Vec::new();
         for combination in 0..combinations {
-            let point = plan.point(combination)?;
-            let limit = |point: &Point| point.scenario.config.chain.max_block_size;
-            plan.varies_block_size |= limit(&point) != limit(points.first().unwrap_or(&point));
-            points.push(point);
+            points.push(plan.point(combination)?);
         }
+        plan.varies_block_size =
+            !points.iter().map(|point| point.scenario.config.chain.max_block_size).all_equal();
         plan.check(&points)?;
+
         if plan.is_simulated() && plan.request.record.is_none() {
             plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
         }
         plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
+
         let swept = plan.request.values.iter().filter(|(_, values)| values.len() > 1);
         let sweep = Sweep {
             keys: swept.map(|(key, _)| key.clone()).collect(),
@@ -101,8 +105,9 @@ impl Plan {
             checks::seeds_differ(points, self.request.repeat)?;
         }
         if let Some(finds) = &self.finds {
-            let each = (0..points.len()).map(|combination| self.without_finds(combination, 0));
-            replay_flags::check(finds, each, without_flags())?;
+            let scenarios =
+                (0..points.len()).map(|combination| self.without_finds(combination, FIRST_REPEAT));
+            replay_flags::check(finds, scenarios, without_flags())?;
         }
         Ok(())
     }
@@ -112,7 +117,8 @@ impl Plan {
         let config = &first.config;
         let names_links = !config.links.is_empty() || !first.steps.is_empty();
         let needs_latency = config.placement.is_some() && !config.link.jitter.is_zero();
-        if !first.has_random_network || !(names_links || needs_latency) {
+        let depends_on_seed = first.has_random_network && (names_links || needs_latency);
+        if !depends_on_seed {
             return Ok(());
         }
         for repeat in 1..self.request.repeat as u64 {
@@ -130,11 +136,13 @@ impl Plan {
 
     /// Validates a combination, and adds its extent.
     fn point(&mut self, combination: usize) -> Result<Point, LabError> {
-        let mut scenario = self.scenario(combination, 0)?;
+        let mut scenario = self.scenario(combination, FIRST_REPEAT)?;
         self.extents.push(Extent::of(&scenario));
         self.inputs.extend(scenario.inputs.files.iter().cloned());
         self.check_repeats(combination, &scenario)?;
-        let (blocks, limit) = (scenario.expected_blocks(), scenario.max_simulated_blocks());
+
+        let blocks = scenario.expected_blocks();
+        let limit = scenario.max_simulated_blocks();
         if self.is_simulated() && blocks > limit {
             return Err(LabError::invalid(format!(
                 "a run would find about {blocks} blocks, and the limit is {limit}; give it an \
@@ -144,18 +152,17 @@ impl Plan {
         if self.is_simulated() && combination > 0 {
             // A run loads its scenario again. A report needs the network of the first point only,
             // and those of all points may not fit into memory.
-            (scenario.config.nodes, scenario.config.links) = (Vec::new(), Vec::new());
-            scenario.config.topology = Topology::Edges(Vec::new());
-            (scenario.steps, scenario.attackers) = (Vec::new(), Vec::new());
-            (scenario.config.placement, scenario.config.model.bandwidths) = (None, Vec::new());
+            discard_network(&mut scenario);
         }
-        let pairs = self.overrides(combination).into_iter().zip(&self.request.values);
-        let swept = pairs.filter(|(_, (_, values))| values.len() > 1);
-        Ok(Point {
-            values: swept.map(|((_, value), _)| value).collect(),
-            scenario,
-            runs: Vec::new(),
-        })
+
+        let swept_values = self
+            .overrides(combination)
+            .into_iter()
+            .zip(&self.request.values)
+            .filter(|(_, (_, values))| values.len() > 1)
+            .map(|((_, value), _)| value)
+            .collect();
+        Ok(Point { values: swept_values, scenario, runs: Vec::new() })
     }
 
     /// Each key of `--set` with its value in a combination. The first key changes slowest.
@@ -188,6 +195,7 @@ impl Plan {
         }
     }
 
+    /// Loads the scenario of a run, without applying `--finds` to it.
     fn without_finds(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
         let overrides = self.overrides(combination);
         let scenario = Scenario::for_repeat(
@@ -198,10 +206,12 @@ impl Plan {
             repeat,
         );
         let mut scenario = scenario.map_err(|error| {
-            let mistake = overrides.iter().find_map(|(_, value)| ranges::mistake(value));
-            let hint = mistake.map(|mistake| format!("\n{mistake}"));
-            LabError::invalid(format!("{error}{}", hint.unwrap_or_default()))
+            match overrides.iter().find_map(|(_, value)| ranges::mistake(value)) {
+                Some(hint) => LabError::invalid(format!("{error}\n{hint}")),
+                None => LabError::invalid(error.to_string()),
+            }
         })?;
+
         for (path, checksum) in &scenario.inputs.files {
             if self.inputs.get(path).is_some_and(|first| first != checksum) {
                 return Err(LabError::invalid(format!(
@@ -249,35 +259,31 @@ impl Plan {
 
     /// Says which record level was chosen, unless it is the user's choice or the most detailed one.
     pub(super) fn record_note(&self) -> Option<String> {
-        (self.request.record.is_none() && self.record < RecordLevel::Events).then(|| {
-            format!(
-                "using --record {}, because more detail would take more than {}; the measurements \
-                 are the same",
-                self.record,
-                format::bytes(size::DEFAULT_BYTES as u64).replace(".0", "")
-            )
-        })
+        if self.request.record.is_some() || self.record >= RecordLevel::Events {
+            return None;
+        }
+        Some(format!(
+            "using --record {}, because more detail would take more than {}; the measurements are \
+             the same",
+            self.record,
+            format::bytes(size::DEFAULT_BYTES as u64).replace(".0", "")
+        ))
     }
 
+    /// Identifies the inputs of the runs, so that a sweep continues only from runs with the same ones.
     pub(super) fn fingerprint(&self) -> Fingerprint {
-        let programs = self.request.programs.iter();
-        let commands = Vec::from_iter(programs.map(|(node, program)| (node, program.command())));
+        let checksums: Vec<_> = self.inputs.values().collect();
+        let commands: Vec<_> =
+            self.request.programs.iter().map(|(node, program)| (node, program.command())).collect();
+        let scenario = json!([self.file_name(), &*self.source.text, checksums, commands]);
+        let graph_flag = if self.request.writes_graph { " --write-graph" } else { "" };
         Fingerprint {
             version: build::describe().to_owned(),
-            scenario: digest(
-                json!([
-                    self.file_name(),
-                    &*self.source.text,
-                    self.inputs.values().collect::<Vec<_>>(),
-                    commands
-                ])
-                .to_string(),
-            ),
+            scenario: digest(scenario.to_string()),
             values: digest(json!(self.request.values).to_string()),
             repeat: self.request.repeat,
             finds: self.finds.as_ref().map(FindsFile::digest),
-            record: self.record.to_string()
-                + if self.request.writes_graph { " --write-graph" } else { "" },
+            record: format!("{}{graph_flag}", self.record),
         }
     }
 
@@ -290,17 +296,28 @@ impl Plan {
         settings: &Settings,
         progress: &mut dyn Progress,
     ) -> Result<(Results, RunSummary), LabError> {
-        let finds = (self.finds.as_ref()).map(|finds| finds.for_scenario(scenario));
-        let settings = Settings { finds: finds.transpose()?, ..settings.clone() };
-        let part = self.extent(index).bytes(self.record, index) / self.total_bytes;
+        let finds = self.finds.as_ref().map(|finds| finds.for_scenario(scenario)).transpose()?;
+        let settings = Settings { finds, ..settings.clone() };
+        let fraction = self.extent(index).bytes(self.record, index) / self.total_bytes;
         let files = RunFiles::create(directory, self.record)?
-            .with_limit(self.request.record.is_none().then(|| size::run_limit(part)))
+            .with_limit(self.request.record.is_none().then(|| size::run_limit(fraction)))
             .with_report(size::has_report(self.record, index));
         run_into(scenario, self.varies_block_size, files, &settings, progress)
     }
 }
 
-/// Fails if the combinations and their repeats are too many runs.
+/// Frees the parts of a scenario whose size grows with its network.
+fn discard_network(scenario: &mut Scenario) {
+    scenario.config.nodes = Vec::new();
+    scenario.config.links = Vec::new();
+    scenario.config.topology = Topology::Edges(Vec::new());
+    scenario.config.placement = None;
+    scenario.config.model.bandwidths = Vec::new();
+    scenario.steps = Vec::new();
+    scenario.attackers = Vec::new();
+}
+
+/// Returns the number of combinations. Fails if they and their repeats are too many runs.
 fn count_combinations(request: &Request) -> Result<usize, LabError> {
     let counts = request.values.iter().map(|(_, values)| values.len());
     let combinations = counts.fold(1, usize::saturating_mul);

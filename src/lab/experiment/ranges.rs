@@ -1,11 +1,14 @@
 //! The ranges that `--set` takes: `1..6`, `0.1..0.45:0.05` and `10ms..50ms:10ms`.
 
+use itertools::Itertools;
 use quarry_core::util::units::Dimension;
 
 use super::settings::MAX_SIMULATED_RUNS;
 
 /// The largest power of ten in a number. With it, no arithmetic here overflows.
 const MAX_EXPONENT: u32 = 18;
+/// The decimals that a number keeps when it is converted to another unit.
+const CONVERTED_DECIMALS: u32 = 6;
 
 /// A decimal number with a unit, whose value is `digits / 10^decimals`.
 #[derive(Clone, Copy)]
@@ -20,13 +23,16 @@ impl<'a> Quantity<'a> {
         let text = text.trim();
         let number = text.trim_end_matches(|c: char| c.is_alphabetic() || "%/".contains(c));
         let unit = &text[number.len()..];
-        let (number, exponent) =
-            number.trim_end().split_once(['e', 'E']).unwrap_or((number.trim_end(), "0"));
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let number = number.trim_end();
+        let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+
         let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
         let decimals = fraction.len() as i64 - i64::from(exponent.parse::<i32>().ok()?);
-        let power = u32::try_from(decimals.abs()).ok();
-        let power = power.filter(|power| *power <= MAX_EXPONENT)?;
+        let power = u32::try_from(decimals.abs()).ok()?;
+        if power > MAX_EXPONENT {
+            return None;
+        }
         let (digits, decimals) = match decimals {
             0.. => (digits, power),
             _ => (digits.checked_mul(10_u64.pow(power))?, 0),
@@ -34,10 +40,20 @@ impl<'a> Quantity<'a> {
         Some(Self { digits: digits.into(), decimals, unit })
     }
 
-    /// The shortest exact form.
+    fn is_plain_integer(self) -> bool {
+        self.decimals == 0 && self.unit.is_empty()
+    }
+
+    /// Returns the digits of the same value with more decimals.
+    fn digits_with(self, decimals: u32) -> u128 {
+        self.digits * 10_u128.pow(decimals - self.decimals)
+    }
+
+    /// Returns the shortest exact text.
     fn text(self) -> String {
-        let (one, width) = (10_u128.pow(self.decimals), self.decimals as usize);
-        let number = format!("{}.{:0width$}", self.digits / one, self.digits % one);
+        let scale = 10_u128.pow(self.decimals);
+        let width = self.decimals as usize;
+        let number = format!("{}.{:0width$}", self.digits / scale, self.digits % scale);
         number.trim_end_matches('0').trim_end_matches('.').to_owned() + self.unit
     }
 }
@@ -52,40 +68,57 @@ struct Range<'a> {
 /// Returns `None` unless the text has a number on either side of `..`.
 fn parse(text: &str) -> Option<Result<Range<'_>, &'static str>> {
     let (first, rest) = text.split_once("..")?;
-    let (last, step) = rest.split_once(':').map_or((rest, None), |(last, step)| (last, Some(step)));
-    let (first, last) = (Quantity::parse(first)?, Quantity::parse(last)?);
-    let step = match step {
-        None if [first, last].iter().all(|end| end.decimals == 0 && end.unit.is_empty()) => "1",
-        None => {
-            return Some(Err("it needs a step, as in 0.1..0.5:0.1 or 10ms..50ms:10ms"));
-        }
-        Some(step) => step,
+    let (last, step) = match rest.split_once(':') {
+        Some((last, step)) => (last, Some(step)),
+        None => (rest, None),
     };
-    let step = Quantity::parse(step).filter(|step| step.digits > 0);
-    let step = step.ok_or("its step must be a number above 0");
-    Some(step.and_then(|step| range([first, last, step])))
+    Some(range(Quantity::parse(first)?, Quantity::parse(last)?, step))
 }
 
-fn range(mut parts: [Quantity<'_>; 3]) -> Result<Range<'_>, &'static str> {
-    const UNITS: &str = "its start, end and step must have units of the same kind";
+/// Returns the range between two numbers, or the reason why there is none.
+fn range<'a>(
+    mut first: Quantity<'a>,
+    last: Quantity<'a>,
+    step: Option<&'a str>,
+) -> Result<Range<'a>, &'static str> {
+    let step = match step {
+        Some(step) => step,
+        None if first.is_plain_integer() && last.is_plain_integer() => "1",
+        None => return Err("it needs a step, as in 0.1..0.5:0.1 or 10ms..50ms:10ms"),
+    };
+    let step = Quantity::parse(step)
+        .filter(|step| step.digits > 0)
+        .ok_or("its step must be a number above 0")?;
     // Zero needs no unit.
-    if parts[0].digits == 0 && parts[0].unit.is_empty() {
-        parts[0].unit = parts[2].unit;
+    if first.digits == 0 && first.unit.is_empty() {
+        first.unit = step.unit;
     }
-    if parts.iter().any(|part| part.unit != parts[0].unit) {
-        let (dimension, values) = Dimension::parse_all(&parts.map(Quantity::text)).ok_or(UNITS)?;
-        let (unit, size) = dimension.unit(0.0);
-        for (part, value) in parts.iter_mut().zip(values) {
-            let digits = (value / size * 1e6).round() as u128;
-            *part = Quantity { digits, decimals: 6, unit };
-        }
-    }
-    let decimals = parts.iter().fold(0, |most, part| most.max(part.decimals));
-    let [digits, last, step] =
-        parts.map(|part| part.digits * 10_u128.pow(decimals - part.decimals));
-    let length = last.checked_sub(digits).ok_or("its end is below its start")?;
+    let [first, last, step] = in_one_unit([first, last, step])
+        .ok_or("its start, end and step must have units of the same kind")?;
+
+    let decimals = first.decimals.max(last.decimals).max(step.decimals);
+    let first = Quantity { digits: first.digits_with(decimals), decimals, unit: first.unit };
+    let step = step.digits_with(decimals);
+    let length =
+        last.digits_with(decimals).checked_sub(first.digits).ok_or("its end is below its start")?;
     let steps = length.checked_div(step).ok_or("its step is too small")?;
-    Ok(Range { first: Quantity { digits, decimals, unit: parts[0].unit }, step, count: steps + 1 })
+    Ok(Range { first, step, count: steps + 1 })
+}
+
+/// Converts quantities with different units to a common one. Returns `None` if they measure different
+/// things.
+fn in_one_unit(mut quantities: [Quantity<'_>; 3]) -> Option<[Quantity<'_>; 3]> {
+    if quantities.iter().map(|quantity| quantity.unit).all_equal() {
+        return Some(quantities);
+    }
+    let (dimension, values) = Dimension::parse_all(&quantities.map(Quantity::text))?;
+    let (unit, unit_size) = dimension.unit(0.0);
+    let scale = f64::from(10_u32.pow(CONVERTED_DECIMALS));
+    for (quantity, value) in quantities.iter_mut().zip(values) {
+        let digits = (value / unit_size * scale).round() as u128;
+        *quantity = Quantity { digits, decimals: CONVERTED_DECIMALS, unit };
+    }
+    Some(quantities)
 }
 
 /// Adds the values of a range to `values`. Any other text is one value.

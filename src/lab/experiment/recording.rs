@@ -21,7 +21,8 @@ use crate::nodes::Controller;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// If two readings of the clock are closer than this, the next offers of progress are ignored unread.
 const FAST_OFFERS: Duration = Duration::from_millis(1);
-const MAX_SKIPPED: u32 = 63;
+/// The number of offers that are ignored in that case.
+const SKIPPED_OFFERS: u32 = 63;
 
 pub(super) struct Recording<'a> {
     pub(super) files: RunFiles,
@@ -64,8 +65,10 @@ impl<'a> Recording<'a> {
     }
 
     /// Keeps the error of a write, and returns a copy that ends the run.
-    fn check(&mut self, written: Result<(), LabError>) -> Result<(), LabError> {
-        written.map_err(|error| LabError::invalid(self.write_error.insert(error).to_string()))
+    fn keep_write_error(&mut self, error: LabError) -> LabError {
+        let copy = LabError::invalid(error.to_string());
+        self.write_error = Some(error);
+        copy
     }
 
     pub(super) fn end(&mut self, time: f64) {
@@ -83,29 +86,27 @@ impl Recorder for Recording<'_> {
         if let Some(log) = &self.replay {
             log.push_at(record.t, record.event.clone());
         }
-        let written = self.files.record(record, seen);
-        self.check(written)
+        self.files.record(record, seen).map_err(|error| self.keep_write_error(error))
     }
 
     fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
-        let written = self.files.trial(number, time, is_won);
-        self.check(written)
+        self.files.trial(number, time, is_won).map_err(|error| self.keep_write_error(error))
     }
 
     fn settled(&mut self, blocks: &[Mined], seen: &Observations) -> Result<(), LabError> {
-        let written = self.files.blocks(blocks, seen);
-        self.check(written)
+        self.files.blocks(blocks, seen).map_err(|error| self.keep_write_error(error))
     }
 
     fn wants_progress(&mut self) -> bool {
-        if let Some(left) = self.to_skip.checked_sub(1) {
-            self.to_skip = left;
+        if self.to_skip > 0 {
+            self.to_skip -= 1;
             return false;
         }
         let now = Instant::now();
-        if now - std::mem::replace(&mut self.last_reading, now) < FAST_OFFERS {
-            self.to_skip = MAX_SKIPPED;
+        if now - self.last_reading < FAST_OFFERS {
+            self.to_skip = SKIPPED_OFFERS;
         }
+        self.last_reading = now;
         now - self.last_progress >= PROGRESS_INTERVAL
     }
 

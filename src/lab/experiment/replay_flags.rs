@@ -7,6 +7,9 @@ use quarry_sim::simulator::GivenFind;
 
 use super::finds_file::FindsFile;
 
+/// The number of standard deviations within which a count is plausible.
+const MAX_DEVIATIONS: f64 = 5.0;
+
 /// Fails if given finds would replace what `--set` asks for. A value that fits the finds
 /// may stay, because a replay repeats the flags of its original.
 pub(super) fn check(
@@ -19,11 +22,13 @@ pub(super) fn check(
     };
     let finds = finds.for_scenario(&first)?;
     // A step can change the hash rates.
-    let unset = without_flags.filter(|_| first.steps.is_empty());
-    let mut hides_time =
-        unset.iter().any(|it| first.finds_hide_block_time(it)) && !fits_block_time(&finds, &first);
-    let mut hides_shares =
-        unset.iter().any(|it| first.finds_hide_shares(it)) && !fits_shares(&finds, &first);
+    let baseline = if first.steps.is_empty() { without_flags } else { None };
+    let sets_block_time =
+        baseline.as_ref().is_some_and(|baseline| first.finds_hide_block_time(baseline));
+    let sets_shares = baseline.as_ref().is_some_and(|baseline| first.finds_hide_shares(baseline));
+
+    let mut hides_time = sets_block_time && !fits_block_time(&finds, &first);
+    let mut hides_shares = sets_shares && !fits_shares(&finds, &first);
     let mut hides_end = !fits_limits(&finds, &first);
     for point in points {
         let point = point?;
@@ -31,14 +36,19 @@ pub(super) fn check(
         hides_time |= first.finds_hide_block_time(&point);
         hides_shares |= first.finds_hide_shares(&point);
     }
-    let hidden = match (hides_end, hides_time, hides_shares) {
-        (true, ..) => "[end]",
-        (_, true, _) => "the block time",
-        (.., true) => "the shares",
-        _ => return Ok(()),
+
+    let hidden = if hides_end {
+        "[end]"
+    } else if hides_time {
+        "the block time"
+    } else if hides_shares {
+        "the shares"
+    } else {
+        return Ok(());
     };
     Err(LabError::invalid(format!(
-        "--finds replaces {hidden}, for which --set asks for something else; remove that --set, or --finds"
+        "--finds replaces {hidden}, for which --set asks for something else; remove that --set, \
+         or --finds"
     )))
 }
 
@@ -46,13 +56,13 @@ pub(super) fn check(
 /// height or for trials is only a rough estimate.
 fn fits_limits(finds: &[GivenFind], scenario: &Scenario) -> bool {
     let fits = |(key, blocks): &(String, f64)| {
-        let factor = match &**key {
+        let tolerance = match key.as_str() {
             "blocks" => 1.0,
             "time" => 2.0,
             _ => 5.0,
         };
         is_plausible(finds.len(), *blocks)
-            || (blocks / factor..=blocks * factor).contains(&(finds.len() as f64))
+            || (blocks / tolerance..=blocks * tolerance).contains(&(finds.len() as f64))
     };
     let limits = scenario.limits_from_flags();
     limits.is_empty() || limits.iter().any(fits)
@@ -65,14 +75,15 @@ fn fits_block_time(finds: &[GivenFind], scenario: &Scenario) -> bool {
 }
 
 fn fits_shares(finds: &[GivenFind], scenario: &Scenario) -> bool {
-    let (found, nodes) = (finds.iter().counts_by(|find| find.miner), &scenario.config.nodes);
+    let finds_by_miner = finds.iter().counts_by(|find| find.miner);
+    let nodes = &scenario.config.nodes;
     let per_share = finds.len() as f64 / nodes.iter().map(|node| node.share).sum::<f64>();
     (1..).zip(nodes).all(|(number, node)| {
-        is_plausible(found.get(&number).copied().unwrap_or(0), node.share * per_share)
+        is_plausible(finds_by_miner.get(&number).copied().unwrap_or(0), node.share * per_share)
     })
 }
 
-/// Whether a Poisson count is within five standard deviations, with room for the long tail of a small mean.
+/// Whether a Poisson count is close to its mean. The added 1 allows for the long tail of a small mean.
 fn is_plausible(count: usize, mean: f64) -> bool {
-    (count as f64 - mean).abs() <= 5.0 * (mean.sqrt() + 1.0)
+    (count as f64 - mean).abs() <= MAX_DEVIATIONS * (mean.sqrt() + 1.0)
 }

@@ -27,8 +27,9 @@ const START_SECONDS: f64 = 2.0;
 /// Converts the progress of one real run to that of its experiment.
 struct PartOfSweep<'a> {
     whole: &'a mut dyn Progress,
-    /// The fractions of the experiment that the earlier runs took, and that this one takes.
+    /// The fraction of the experiment that the earlier runs took.
     before: f64,
+    /// The fraction of the experiment that this run takes.
     part: f64,
 }
 
@@ -38,12 +39,19 @@ impl Progress for PartOfSweep<'_> {
     }
 
     fn advance(&mut self, fraction: f64, blocks: usize, trials: usize) {
-        (self.whole).advance(self.before + fraction * self.part, blocks, trials);
+        self.whole.advance(self.before + fraction * self.part, blocks, trials);
     }
 
     fn finish(&mut self, lines: &[String]) {
         self.whole.finish(lines);
     }
+}
+
+/// The end of the runs that have written to one directory.
+struct Ended {
+    conclusion: Conclusion,
+    /// Whether any run is worth keeping.
+    has_results: bool,
 }
 
 fn expected_seconds(scenario: &Scenario) -> f64 {
@@ -96,9 +104,9 @@ impl Experiment {
             )));
         }
         let staging = staging(out, &plan.fingerprint());
-        let kept = if overwrite { &staging } else { out };
+        let runs_dir = if overwrite { &staging } else { out };
         let is_missing = |index: &usize| {
-            let run = kept.join(run_directory(index + 1, plan.runs()));
+            let run = runs_dir.join(run_directory(index + 1, plan.runs()));
             plan.includes(*index) && !run.join(STATE).exists()
         };
         let bytes = plan.bytes(plan.record, (0..plan.runs()).filter(is_missing));
@@ -107,8 +115,7 @@ impl Experiment {
 
     /// Moves every run to the chain of attached nodes, or explains why one cannot run on them.
     pub fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
-        let mut points = self.sweep.points.iter_mut();
-        points.try_for_each(|point| point.scenario.attach(chain))
+        self.sweep.points.iter_mut().try_for_each(|point| point.scenario.attach(chain))
     }
 
     /// Runs the experiment and writes its results. Earlier results are kept if it ends early
@@ -125,12 +132,21 @@ impl Experiment {
         if self.plan.is_simulated() && runs > 1 {
             return simulated_sweep::run(&self.plan, self.sweep, settings, progress);
         }
+
         let directory = OutputDirectory::prepare(&settings.out, runs, settings.overwrite)?;
-        let ended = self.run_in(directory.path(), settings, progress);
-        let has_results = ended.as_ref().is_ok_and(|(_, has_results)| *has_results);
-        let ended = ended.map(|(conclusion, _)| conclusion);
+        let ended = if runs == 1 {
+            self.run_single(directory.path(), settings, progress)
+        } else {
+            self.run_real_sweep(directory.path(), settings, progress)
+        };
+        let has_results = ended.as_ref().is_ok_and(|ended| ended.has_results);
+        let conclusion = ended.map(|ended| ended.conclusion);
+
         if !has_results && directory.discard() {
-            let error = ended.map_or_else(|error| Some(error.to_string()), |ended| ended.error);
+            let error = match conclusion {
+                Ok(conclusion) => conclusion.error,
+                Err(error) => Some(error.to_string()),
+            };
             return Err(LabError::invalid(format!(
                 "{}; the earlier results in {} are unchanged",
                 error.as_deref().unwrap_or("interrupted"),
@@ -146,83 +162,97 @@ impl Experiment {
             )));
         }
         directory.commit()?;
-        ended
+        conclusion
     }
 
-    /// A failed assertion does not keep the later runs from starting; anything else does. Also
-    /// returns whether any run is worth keeping.
-    fn run_in(
+    /// Does the only run of the experiment.
+    fn run_single(
         self,
         out: &Path,
         settings: &Settings,
         progress: &mut dyn Progress,
-    ) -> Result<(Conclusion, bool), LabError> {
+    ) -> Result<Ended, LabError> {
+        let Self { plan, sweep } = self;
+        let scenario = &sweep.points[0].scenario;
+        progress.start(1, 1, "");
+        let (results, summary) = if plan.is_simulated() {
+            plan.simulate(0, scenario, out, settings, progress)?
+        } else {
+            run_once(scenario, plan.varies_block_size, out, settings, progress)?
+        };
+
+        let has_results = is_worth_keeping(&results);
+        let conclusion = Conclusion {
+            status: results.status,
+            error: results.error,
+            report: Some((Summary::Run(Box::new(summary)), settings.out.join(REPORT))),
+            lines: Vec::new(),
+            runs: 1,
+        };
+        Ok(Ended { conclusion, has_results })
+    }
+
+    /// Does the runs on real nodes, one after another. A failed assertion does not keep the later
+    /// runs from starting, but any other failure does.
+    fn run_real_sweep(
+        self,
+        out: &Path,
+        settings: &Settings,
+        progress: &mut dyn Progress,
+    ) -> Result<Ended, LabError> {
         let Self { plan, mut sweep } = self;
-        let (runs, repeat) = (plan.runs(), plan.request.repeat);
-        let report = settings.out.join(REPORT);
-        if runs == 1 {
-            progress.start(1, 1, "");
-            let (results, summary) = if plan.is_simulated() {
-                plan.simulate(0, &sweep.points[0].scenario, out, settings, progress)?
-            } else {
-                run_once(&sweep.points[0].scenario, false, out, settings, progress)?
-            };
-            let has_results = is_worth_keeping(&results);
-            let conclusion = Conclusion {
-                status: results.status,
-                error: results.error,
-                report: Some((Summary::Run(Box::new(summary)), report)),
-                lines: Vec::new(),
-                runs,
-            };
-            return Ok((conclusion, has_results));
-        }
+        let runs = plan.runs();
+        let repeat = plan.request.repeat;
         let seconds = sweep.points.iter().map(|point| expected_seconds(&point.scenario));
         let total_seconds = seconds.sum::<f64>() * repeat as f64;
         let mut progress = PartOfSweep { whole: progress, before: 0.0, part: 0.0 };
+
         let mut has_results = false;
         let mut error = None;
         for index in 0..runs {
             if settings.stop.is_cancelled() {
                 sweep.status = sweep.status.max(Status::Interrupted);
-            } else {
-                progress.start(index + 1, runs, &sweep.label(&sweep.points[index / repeat]));
-                let point = &mut sweep.points[index / repeat];
-                progress.before += progress.part;
-                progress.part = expected_seconds(&point.scenario) / total_seconds;
-                let directory = run_directory(index + 1, runs);
-                let ended = plan.scenario_of_run(index).and_then(|mut scenario| {
-                    // Attached nodes have a chain of their own.
-                    scenario.config.chain = point.scenario.config.chain.clone();
-                    let out = out.join(&directory);
-                    run_once(&scenario, plan.varies_block_size, &out, settings, &mut progress)
-                });
-                match ended {
-                    Ok((results, _)) => {
-                        sweep.status = sweep.status.max(results.status);
-                        has_results |= is_worth_keeping(&results);
-                        error.clone_from(&results.error);
-                        point.runs.push((directory, results));
-                    }
-                    // The finished runs still get their report.
-                    Err(failure) => {
-                        sweep.status = Status::Error;
-                        error = Some(failure.to_string());
-                    }
+                break;
+            }
+            progress.start(index + 1, runs, &sweep.label(&sweep.points[index / repeat]));
+            let point = &mut sweep.points[index / repeat];
+            progress.before += progress.part;
+            progress.part = expected_seconds(&point.scenario) / total_seconds;
+
+            let directory = run_directory(index + 1, runs);
+            let outcome = plan.scenario_of_run(index).and_then(|mut scenario| {
+                // Attached nodes have a chain of their own.
+                scenario.config.chain = point.scenario.config.chain.clone();
+                let out = out.join(&directory);
+                run_once(&scenario, plan.varies_block_size, &out, settings, &mut progress)
+            });
+            match outcome {
+                Ok((results, _)) => {
+                    sweep.status = sweep.status.max(results.status);
+                    has_results |= is_worth_keeping(&results);
+                    error.clone_from(&results.error);
+                    point.runs.push((directory, results));
+                }
+                // The finished runs still get their report.
+                Err(failure) => {
+                    sweep.status = Status::Error;
+                    error = Some(failure.to_string());
                 }
             }
             if sweep.status > Status::Failed {
                 break;
             }
         }
+
         write_sweep(out, &sweep)?;
+        let summary = Summary::Sweep(Box::new(SweepSummary::new(&sweep)));
         let conclusion = Conclusion {
             status: sweep.status,
             error,
-            report: Some((Summary::Sweep(Box::new(SweepSummary::new(&sweep))), report)),
+            report: Some((summary, settings.out.join(REPORT))),
             lines: sweep_lines(&sweep),
             runs: sweep.points.iter().map(|point| point.runs.len()).sum(),
         };
-        Ok((conclusion, has_results))
+        Ok(Ended { conclusion, has_results })
     }
 }

@@ -80,11 +80,11 @@ pub struct Request {
     pub values: Vec<(String, Vec<String>)>,
     /// The programs of `--strategy`.
     pub programs: Vec<GivenProgram>,
-    /// Whether a sweep keeps finished runs of which Quarry cannot know that they are still right.
+    /// Whether a sweep keeps finished runs even if Quarry cannot verify that they are still valid.
     pub reuses_runs: bool,
     pub repeat: usize,
     pub backend: BackendKind,
-    /// Without a level, the experiment chooses one.
+    /// How much each run records. Without a level, the experiment chooses one.
     pub record: Option<RecordLevel>,
     /// Whether each run also writes its nodes and links.
     pub writes_graph: bool,

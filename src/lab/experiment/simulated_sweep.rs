@@ -9,6 +9,7 @@ use quarry_sim::error::LabError;
 use quarry_sim::report::directory::run_directory;
 use quarry_sim::report::files::REPORT;
 use quarry_sim::report::reuse::Reuse;
+use quarry_sim::report::run::Results;
 use quarry_sim::report::status::Status;
 use quarry_sim::report::summary::{Summary, SweepSummary};
 use quarry_sim::report::sweep::Sweep;
@@ -29,8 +30,9 @@ fn run_missing(
     settings: &Settings,
     progress: &mut dyn ExperimentProgress,
 ) -> Option<LabError> {
-    let own = (0..plan.runs()).filter(|index| plan.includes(*index));
-    let (missing, done): (Vec<_>, Vec<_>) = own.partition(|index| finished[*index].is_none());
+    let (missing, done): (Vec<_>, Vec<_>) = (0..plan.runs())
+        .filter(|index| plan.includes(*index))
+        .partition(|index| finished[*index].is_none());
     let has_programs = !plan.request.programs.is_empty();
     if !done.is_empty() {
         let all = format::count(done.len() + missing.len(), "run");
@@ -45,6 +47,7 @@ fn run_missing(
             path.display()
         ));
     }
+
     let settings = Settings { stop: settings.stop.child_token(), ..settings.clone() };
     let run = |position: usize, progress: &mut dyn Progress| {
         let index = missing[position];
@@ -55,14 +58,14 @@ fn run_missing(
             return Err(LabError::Stopping);
         }
         // A program's failure does not follow from the seed, so the run is done again next time.
-        if let Some(error) = results.error.as_ref().filter(|_| has_programs) {
+        if has_programs && let Some(error) = &results.error {
             return Err(LabError::invalid(error.clone()));
         }
         directory.finish(&claim, &results)?;
         Ok(results)
     };
-    let extents = missing.iter().map(|index| plan.extent(*index));
-    let weights = Vec::from_iter(extents.map(|extent| (extent.blocks + 1.0) * extent.nodes));
+
+    let weights: Vec<_> = missing.iter().map(|index| plan.extent(*index).cost()).collect();
     let (results, failure) = run_all(&weights, plan.request.jobs, &settings.stop, progress, run);
     for (position, results) in results {
         finished[missing[position]] = Some(results);
@@ -70,26 +73,40 @@ fn run_missing(
     failure.filter(|error| !matches!(error, LabError::Stopping))
 }
 
-/// Names the first run that failed an assertion, and the first that ended with an error.
-fn problems(sweep: &Sweep) -> (Option<String>, Option<String>) {
-    let with = |status| {
-        let runs = sweep.points.iter().flat_map(|point| &point.runs);
-        let mut runs = runs.filter(move |(_, run)| run.status == status);
-        let (name, run) = runs.next()?;
-        let names = match runs.count() {
-            0 => name.clone(),
-            others => format!("{name} and {}", format::count(others, "other run")),
-        };
-        Some((names, run))
+/// Returns a phrase that names the runs with this status, and the results of the first of them.
+fn runs_with(sweep: &Sweep, status: Status) -> Option<(String, &Results)> {
+    let mut runs =
+        sweep.points.iter().flat_map(|point| &point.runs).filter(|(_, run)| run.status == status);
+    let (name, first) = runs.next()?;
+    let names = match runs.count() {
+        0 => name.clone(),
+        others => format!("{name} and {}", format::count(others, "other run")),
     };
-    let failed = with(Status::Failed).and_then(|(names, run)| {
-        let check = run.checks.iter().find(|check| !check.passed)?;
-        Some(format!("assertion FAILED in {names}; the first is: {check}"))
-    });
-    let error = with(Status::Error).and_then(|(names, run)| {
-        Some(format!("{names} ended with an error; the first is: {}", run.error.as_ref()?))
-    });
-    (failed, error)
+    Some((names, first))
+}
+
+/// Names the runs that have failed an assertion, if there are any.
+fn describe_failed_assertions(sweep: &Sweep) -> Option<String> {
+    let (names, first) = runs_with(sweep, Status::Failed)?;
+    let check = first.checks.iter().find(|check| !check.passed)?;
+    Some(format!("assertion FAILED in {names}; the first is: {check}"))
+}
+
+/// Names the runs that have ended with an error, if there are any.
+fn describe_errors(sweep: &Sweep) -> Option<String> {
+    let (names, first) = runs_with(sweep, Status::Error)?;
+    Some(format!("{names} ended with an error; the first is: {}", first.error.as_ref()?))
+}
+
+/// Adds the results of the finished runs to their points, and updates the sweep's status.
+fn add_results(sweep: &mut Sweep, plan: &Plan, finished: FinishedRuns) {
+    for (index, results) in finished.into_iter().enumerate() {
+        if let Some(results) = results {
+            sweep.status = sweep.status.max(results.status);
+            let point = &mut sweep.points[index / plan.request.repeat];
+            point.runs.push((run_directory(index + 1, plan.runs()), results));
+        }
+    }
 }
 
 /// Does the runs of the plan's shard, or does all missing runs and writes the report.
@@ -99,10 +116,13 @@ pub(super) fn run(
     settings: &Settings,
     progress: &mut dyn ExperimentProgress,
 ) -> Result<Conclusion, LabError> {
-    let (runs, shard, out) = (plan.runs(), plan.request.shard, &settings.out);
+    let runs = plan.runs();
+    let out = &settings.out;
     let includes = |index| plan.includes(index);
-    let overwrite = settings.overwrite;
-    let part = shard.map_or(Part::Whole { overwrite }, |_| Part::Shard(&includes));
+    let part = match plan.request.shard {
+        Some(_) => Part::Shard(&includes),
+        None => Part::Whole { overwrite: settings.overwrite },
+    };
     let has_programs = !plan.request.programs.is_empty();
     let reuse = Reuse::new(has_programs, plan.request.reuses_runs);
     let (directory, mut finished) =
@@ -111,28 +131,25 @@ pub(super) fn run(
     let failure = run_missing(plan, &directory, &mut finished, settings, progress);
 
     let has_results = finished.iter().flatten().any(is_worth_keeping);
-    let (own, count) =
-        ((0..runs).filter(|index| includes(*index)).count(), finished.iter().flatten().count());
-    for (index, results) in finished.into_iter().enumerate() {
-        let point = &mut sweep.points[index / plan.request.repeat];
-        if let Some(results) = results {
-            sweep.status = sweep.status.max(results.status);
-            point.runs.push((run_directory(index + 1, runs), results));
-        }
-    }
-    let (failed, mut error) = problems(&sweep);
-    let done = format!("{count} of {} finished", format::count(own, "run"));
-    if count < own {
-        let status = failure.as_ref().map_or(Status::Interrupted, |_| Status::Error);
-        sweep.status = sweep.status.max(status);
+    let assigned_count = (0..runs).filter(|index| includes(*index)).count();
+    let finished_count = finished.iter().flatten().count();
+    let is_complete = finished_count >= assigned_count;
+    add_results(&mut sweep, plan, finished);
+
+    let done = format!("{finished_count} of {} finished", format::count(assigned_count, "run"));
+    let error = if is_complete {
+        describe_errors(&sweep)
+    } else if let Some(failure) = failure {
+        sweep.status = sweep.status.max(Status::Error);
+        Some(format!("{failure} ({done})"))
+    } else {
+        sweep.status = sweep.status.max(Status::Interrupted);
         let flag = if has_programs { " with --reuse" } else { "" };
-        error = Some(failure.map_or_else(
-            || format!("interrupted with {done}; run the same command again{flag} to continue"),
-            |failure| format!("{failure} ({done})"),
-        ));
-    }
+        Some(format!("interrupted with {done}; run the same command again{flag} to continue"))
+    };
+
     let is_staged = directory.output.path() != out;
-    if is_staged && (count < own || !has_results) {
+    if is_staged && (!is_complete || !has_results) {
         if !has_results {
             directory.output.discard();
         }
@@ -143,7 +160,7 @@ pub(super) fn run(
         )));
     }
 
-    let (mut lines, report) = if let Some(shard) = shard {
+    let (mut lines, report) = if let Some(shard) = plan.request.shard {
         let next = "when all shards have finished, run the command without --shard for the report";
         (vec![format!("shard {shard}: {done}; {next}")], None)
     } else {
@@ -154,6 +171,6 @@ pub(super) fn run(
         let summary = Summary::Sweep(Box::new(SweepSummary::new(&sweep)));
         (sweep_lines(&sweep), Some((summary, out.join(REPORT))))
     };
-    lines.extend(failed);
-    Ok(Conclusion { status: sweep.status, error, report, lines, runs: count })
+    lines.extend(describe_failed_assertions(&sweep));
+    Ok(Conclusion { status: sweep.status, error, report, lines, runs: finished_count })
 }

@@ -12,7 +12,8 @@ use quarry_sim::scenario::Scenario;
 pub(super) const DEFAULT_BYTES: f64 = 100e6;
 /// The size at which an experiment fails if it has the default level. Each run gets its part.
 const MAX_DEFAULT_BYTES: f64 = 1e9;
-/// The least of those parts. A short run can be many times as long as expected by mere chance.
+/// The smallest size at which a run fails. By chance, a short run can be many times as long as
+/// expected.
 const MIN_RUN_LIMIT: f64 = 10e6;
 /// At the level `summary`, only this many runs of a sweep have a summary and a report of their own.
 /// The sweep's report links to no more.
@@ -44,9 +45,9 @@ pub(super) fn has_report(level: RecordLevel, index: usize) -> bool {
 /// The numbers on which the size and the duration of a run depend.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Extent {
-    pub(super) blocks: f64,
-    pub(super) nodes: f64,
-    /// A group counts as one.
+    blocks: f64,
+    nodes: f64,
+    /// The number of miners. A group counts as one.
     miners: f64,
     links: f64,
 }
@@ -55,42 +56,57 @@ impl Extent {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         let nodes = config.nodes.len() as f64;
-        let merged = config.groups.iter().map(|group| group.nodes.end() - group.nodes.start());
-        let links = match &config.topology {
+        let merged_miners: usize =
+            config.groups.iter().map(|group| group.nodes.end() - group.nodes.start()).sum();
+        let topology_links = match &config.topology {
             Topology::Mesh => nodes * (nodes - 1.0) / 2.0,
             Topology::Random(degree) => nodes * *degree as f64 / 2.0,
             Topology::Edges(edges) => edges.len() as f64,
             Topology::Ring | Topology::Line | Topology::Star => nodes,
         };
+        let added_links = config.links.iter().filter(|(_, link)| link.up == Some(true)).count();
         Self {
             blocks: scenario.expected_blocks() as f64,
             nodes,
-            miners: nodes - merged.sum::<usize>() as f64,
-            links: links
-                + config.links.iter().filter(|(_, link)| link.up == Some(true)).count() as f64,
+            miners: nodes - merged_miners as f64,
+            links: topology_links + added_links as f64,
         }
+    }
+
+    /// The expected duration of a simulated run, in arbitrary units.
+    pub(super) fn cost(self) -> f64 {
+        (self.blocks + 1.0) * self.nodes
     }
 
     /// The size of the run with this index.
     pub(super) fn bytes(self, level: RecordLevel, index: usize) -> f64 {
         let arrivals = self.blocks * self.nodes;
-        let events = self.blocks * BLOCK_EVENT + arrivals * ARRIVAL_EVENTS;
-        let setup = self.links * LINK_EVENTS + self.nodes * NODE_EVENTS;
-        let parts = [
-            (true, RUN + self.miners * RUN_PER_MINER),
-            (has_report(level, index), REPORT + self.miners * REPORT_PER_MINER),
-            (level >= RecordLevel::Blocks, self.blocks * BLOCK_ROW),
-            (level >= RecordLevel::Arrivals, arrivals * ARRIVAL_ROWS),
-            (level >= RecordLevel::Events, 2.0 * (events + setup) + REPLAY),
-        ];
-        parts.iter().filter(|(is_written, _)| *is_written).map(|(_, bytes)| bytes).sum()
+        let mut bytes = RUN + self.miners * RUN_PER_MINER;
+        if has_report(level, index) {
+            bytes += REPORT + self.miners * REPORT_PER_MINER;
+        }
+        if level >= RecordLevel::Blocks {
+            bytes += self.blocks * BLOCK_ROW;
+        }
+        if level >= RecordLevel::Arrivals {
+            bytes += arrivals * ARRIVAL_ROWS;
+        }
+        if level >= RecordLevel::Events {
+            let events = self.blocks * BLOCK_EVENT + arrivals * ARRIVAL_EVENTS;
+            let setup = self.links * LINK_EVENTS + self.nodes * NODE_EVENTS;
+            // Both `events.jsonl` and `replay.html` hold the records.
+            bytes += 2.0 * (events + setup) + REPLAY;
+        }
+        bytes
     }
 }
 
 /// Chooses the record level of an experiment, whose size at each level `bytes` returns.
 pub(super) fn default_level(bytes: impl Fn(RecordLevel) -> f64) -> RecordLevel {
-    let mut levels = [RecordLevel::Events, RecordLevel::Arrivals, RecordLevel::Blocks].into_iter();
-    levels.find(|level| bytes(*level) <= DEFAULT_BYTES).unwrap_or(RecordLevel::Summary)
+    [RecordLevel::Events, RecordLevel::Arrivals, RecordLevel::Blocks]
+        .into_iter()
+        .find(|level| bytes(*level) <= DEFAULT_BYTES)
+        .unwrap_or(RecordLevel::Summary)
 }
 
 /// The size at which a run fails, if its estimate is this fraction of the experiment's.
@@ -100,10 +116,9 @@ pub(super) fn run_limit(fraction: f64) -> u64 {
 
 /// Fails if the file system of `out` has less than `bytes` free. `out` need not exist.
 pub(super) fn check_space(out: &Path, bytes: f64, level: RecordLevel) -> Result<(), LabError> {
-    let mut places = out.ancestors().chain([Path::new(".")]);
-    let existing = places.find(|place| place.exists());
+    let existing = out.ancestors().chain([Path::new(".")]).find(|path| path.exists());
     // A file system that does not report its free space must not prevent a run.
-    let Some(free) = existing.and_then(|place| fs4::available_space(place).ok()) else {
+    let Some(free) = existing.and_then(|path| fs4::available_space(path).ok()) else {
         return Ok(());
     };
     if bytes <= free as f64 {
