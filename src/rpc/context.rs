@@ -67,6 +67,7 @@ pub struct RpcContext {
     pub restart: Restart,
 }
 
+/// The node's connections and sync progress, as the wallets see them.
 struct NodePeers {
     network: Option<NetworkHandle>,
     chain: ChainHandle,
@@ -75,9 +76,9 @@ struct NodePeers {
 
 impl Peers for NodePeers {
     fn is_cut_off(&self) -> bool {
-        let network = self.network.as_ref();
-        network.is_none_or(|it| it.status().borrow().peers == 0)
-            && self.database.parent().is_some_and(has_had_peers)
+        let has_peers =
+            self.network.as_ref().is_some_and(|network| network.status().borrow().peers > 0);
+        !has_peers && self.database.parent().is_some_and(has_had_peers)
     }
 
     fn progress(&self) -> Progress {

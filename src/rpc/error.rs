@@ -137,7 +137,7 @@ impl RpcError {
     }
 
     /// Error -32603: a bug or other internal failure.
-    pub fn internal(message: impl std::fmt::Display) -> Self {
+    pub fn internal(message: impl Display) -> Self {
         Self::new(code::INTERNAL_ERROR, format!("internal error: {message}"))
     }
 
@@ -145,6 +145,16 @@ impl RpcError {
     pub(crate) fn to_json(&self) -> Value {
         json!({ "code": self.code, "message": self.message })
     }
+}
+
+/// Maps a failed database read to error -20.
+pub(crate) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
+    result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
+}
+
+/// The error of a query after the mempool has stopped.
+pub(crate) fn stopped() -> RpcError {
+    RpcError::new(code::MISC_ERROR, "the node is shutting down")
 }
 
 impl From<AddressError> for RpcError {
@@ -216,7 +226,7 @@ impl From<PaymentError> for RpcError {
     fn from(error: PaymentError) -> Self {
         // Clients match on Bitcoin Core's wording, so it comes first.
         let detail = error.to_string();
-        let in_core_words = |core| Self::new(code::WALLET_ERROR, format!("{core}: {detail}"));
+        let in_core_words = |wording| Self::new(code::WALLET_ERROR, format!("{wording}: {detail}"));
         let code = match error {
             PaymentError::Wallet(error) => return error.into(),
             PaymentError::NotEnoughFunds { .. } => {
@@ -224,8 +234,9 @@ impl From<PaymentError> for RpcError {
                 return Self::new(code::WALLET_INSUFFICIENT_FUNDS, message);
             }
             PaymentError::AbsurdFee { .. } => {
-                let core = "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate)";
-                return in_core_words(core);
+                return in_core_words(
+                    "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate)",
+                );
             }
             PaymentError::AmountZero { .. } => {
                 return in_core_words("Transaction amount too small");
@@ -259,11 +270,6 @@ impl From<DescriptorError> for RpcError {
     fn from(error: DescriptorError) -> Self {
         Self::new(code::INVALID_ADDRESS_OR_KEY, error.to_string())
     }
-}
-
-/// Maps a failed database read to error -20.
-pub(crate) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError> {
-    result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
 }
 
 impl From<PsbtError> for RpcError {
@@ -320,11 +326,6 @@ impl From<service::Error> for RpcError {
         };
         Self::new(code, message)
     }
-}
-
-/// The error of a query after the mempool has stopped.
-pub(crate) fn stopped() -> RpcError {
-    RpcError::new(code::MISC_ERROR, "the node is shutting down")
 }
 
 impl From<BumpError> for RpcError {

@@ -22,10 +22,9 @@ pub struct InProcess {
 }
 
 impl InProcess {
-    /// Prepares calls of the methods on these services.
+    /// Starts the runtime that the handlers need to call async services.
     pub fn new(context: RpcContext) -> io::Result<Self> {
-        let mut builder = Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1).enable_time().build()?;
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_time().build()?;
         let permit = runtime.block_on(PermitPool::new(1, Duration::from_secs(1)).acquire());
         Ok(Self {
             context: Arc::new(context),

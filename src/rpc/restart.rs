@@ -1,4 +1,4 @@
-//! The request with which `restoresnapshot` has the node restart its components.
+//! Lets `restoresnapshot` ask the node to restart its components.
 
 use quarry_http::Server;
 use tokio::sync::watch;
@@ -12,7 +12,8 @@ pub enum ClockChange {
     Set(u64),
 }
 
-/// A restart of the node's components behind its HTTP servers. Clones share the request.
+/// A request to restart the node's components while its HTTP servers keep running. Clones share the
+/// request.
 #[derive(Debug, Clone, Default)]
 pub struct Restart {
     servers: Vec<Server>,
@@ -42,7 +43,7 @@ impl Restart {
         let _ = self.request.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Returns the last request's change of the clock.
+    /// Returns the clock change of the last restart request.
     pub fn clock(&self) -> ClockChange {
         self.request.borrow().unwrap_or(ClockChange::Keep)
     }

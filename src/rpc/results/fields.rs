@@ -38,8 +38,7 @@ where
 /// struct, and with `arbitrary_precision` only a `Number` can read a fraction from that buffer.
 pub(super) fn buffered_float<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let number = Number::deserialize(deserializer)?;
-    let out_of_range = || D::Error::custom(format!("the number {number} is out of range"));
-    number.as_f64().ok_or_else(out_of_range)
+    number.as_f64().ok_or_else(|| D::Error::custom(format!("the number {number} is out of range")))
 }
 
 #[cfg(test)]

@@ -39,8 +39,7 @@ pub struct GetNetworkInfo {
 impl GetNetworkInfo {
     /// Returns the node's release, such as `0.2.0`.
     pub fn quarry_version(&self) -> Option<String> {
-        let mut parts = self.subversion.split('/');
-        parts.find_map(|part| Some(part.strip_prefix("Quarry:")?.to_owned()))
+        self.subversion.split('/').find_map(|part| part.strip_prefix("Quarry:")).map(str::to_owned)
     }
 }
 

@@ -9,7 +9,7 @@ use quarry_core::util::sync::lock;
 
 #[derive(Debug, Default)]
 struct Calls {
-    next: u64,
+    next_id: u64,
     running: BTreeMap<u64, (&'static str, Instant)>,
 }
 
@@ -22,29 +22,28 @@ pub struct ActiveCalls(Arc<Mutex<Calls>>);
 /// Guard that keeps a call registered until it is dropped.
 pub(crate) struct ActiveCall {
     calls: ActiveCalls,
-    number: u64,
+    id: u64,
 }
 
 impl ActiveCalls {
     /// Registers the start of a call.
     pub(crate) fn enter(&self, method: &'static str) -> ActiveCall {
         let mut calls = lock(&self.0);
-        let number = calls.next;
-        calls.next += 1;
-        calls.running.insert(number, (method, Instant::now()));
-        ActiveCall { calls: self.clone(), number }
+        let id = calls.next_id;
+        calls.next_id += 1;
+        calls.running.insert(id, (method, Instant::now()));
+        ActiveCall { calls: self.clone(), id }
     }
 
     /// The method name and elapsed time of each call, oldest first.
     pub(crate) fn list(&self) -> Vec<(&'static str, Duration)> {
         let calls = lock(&self.0);
-        let running = calls.running.values();
-        running.map(|(method, begun)| (*method, begun.elapsed())).collect()
+        calls.running.values().map(|(method, started)| (*method, started.elapsed())).collect()
     }
 }
 
 impl Drop for ActiveCall {
     fn drop(&mut self) {
-        lock(&self.calls.0).running.remove(&self.number);
+        lock(&self.calls.0).running.remove(&self.id);
     }
 }

@@ -4,6 +4,7 @@
 //! scheme and user name are Bitcoin Core's (`rpc/request.cpp`).
 
 use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -18,6 +19,8 @@ pub(crate) const COOKIE_FILE: &str = ".cookie";
 const USER: &str = "__cookie__";
 /// Maximum number of bytes read from a cookie file.
 const MAX_LEN: u64 = 1024;
+/// Entropy of the secret, in bytes.
+const SECRET_LEN: usize = 32;
 
 /// Why the cookie file could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -66,22 +69,21 @@ impl Cookie {
     pub fn create(dir: &Path) -> Result<Self, CookieError> {
         Self::check_path(dir)?;
         let path = dir.join(COOKIE_FILE);
-        let mut secret = Zeroizing::new([0; 32]);
+        let mut secret = Zeroizing::new([0; SECRET_LEN]);
         getrandom::fill(&mut secret[..]).map_err(|error| CookieError::Random(error.to_string()))?;
         let text = Zeroizing::new(format!("{USER}:{}", hex::encode(&secret[..])));
-        let written = write_atomic(&path, text.as_bytes(), Readers::Owner);
-        match written {
+        match write_atomic(&path, text.as_bytes(), Readers::Owner) {
             Ok(()) => Ok(Self { path, text }),
             Err(source) => Err(CookieError::Io { path, source }),
         }
     }
 
-    /// Fails if the cookie's path in `dir` has anything other than a regular file.
+    /// Fails if the cookie's path in `dir` exists and is not a regular file.
     pub fn check_path(dir: &Path) -> Result<(), CookieError> {
         let path = dir.join(COOKIE_FILE);
         match fs::symlink_metadata(&path) {
-            Ok(found) if found.is_symlink() => Err(CookieError::Symlink(path)),
-            Ok(found) if !found.is_file() => Err(CookieError::NotAFile(path)),
+            Ok(metadata) if metadata.is_symlink() => Err(CookieError::Symlink(path)),
+            Ok(metadata) if !metadata.is_file() => Err(CookieError::NotAFile(path)),
             // The write reports any other error.
             Ok(_) | Err(_) => Ok(()),
         }
@@ -92,7 +94,6 @@ impl Cookie {
     /// # Errors
     /// The file cannot be read.
     pub(crate) fn read(dir: &Path) -> io::Result<Zeroizing<String>> {
-        use std::io::Read;
         let mut text = Zeroizing::new(String::new());
         File::open(dir.join(COOKIE_FILE))?.take(MAX_LEN).read_to_string(&mut text)?;
         let end = text.trim_end().len();
@@ -104,8 +105,8 @@ impl Cookie {
     pub(crate) fn accepts(&self, given: &[u8]) -> bool {
         // Comparing fixed-length hashes also hides the secret's length.
         let given = Sha256::digest(given);
-        let right = Sha256::digest(self.text.as_bytes());
-        given.as_slice().ct_eq(right.as_slice()).into()
+        let expected = Sha256::digest(self.text.as_bytes());
+        given.as_slice().ct_eq(expected.as_slice()).into()
     }
 
     /// Removes the cookie file, unless another node has replaced it since.

@@ -4,10 +4,10 @@
 use std::collections::HashSet;
 use std::fmt;
 
+use quarry_core::util::input::excerpt;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use crate::error::RpcError;
-use quarry_core::util::input::excerpt;
 
 /// Rejects JSON in which any object has a duplicate key. Malformed JSON passes, so that the real
 /// parser reports the syntax error.
@@ -63,25 +63,26 @@ impl<'de> Visitor<'de> for KeyVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<DuplicateKey, A::Error> {
-        let mut found = None;
+        let mut first_duplicate = None;
         while let Some(DuplicateKey(name)) = list.next_element()? {
-            found = found.or(name);
+            first_duplicate = first_duplicate.or(name);
         }
-        Ok(DuplicateKey(found))
+        Ok(DuplicateKey(first_duplicate))
     }
 
     /// With `arbitrary_precision`, fractions and numbers beyond 64 bits also arrive here, as
     /// single-entry maps.
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<DuplicateKey, A::Error> {
-        let (mut seen, mut found) = (HashSet::new(), None);
+        let mut seen = HashSet::new();
+        let mut first_duplicate = None;
         while let Some(name) = object.next_key::<String>()? {
-            let DuplicateKey(within) = object.next_value()?;
-            found = found.or(within);
-            if let Some(again) = seen.replace(name) {
-                found = found.or(Some(again));
+            let DuplicateKey(nested) = object.next_value()?;
+            first_duplicate = first_duplicate.or(nested);
+            if let Some(repeated) = seen.replace(name) {
+                first_duplicate = first_duplicate.or(Some(repeated));
             }
         }
-        Ok(DuplicateKey(found))
+        Ok(DuplicateKey(first_duplicate))
     }
 }
 

@@ -5,8 +5,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::limits;
 use crate::error::{RpcError, code};
 
-/// Each long poll holds a connection and a thread, so a quarter of the connections is reserved for
-/// other requests.
+/// Limits the number of concurrent long polls. Each holds a connection and a thread, so a quarter of
+/// the connections is reserved for other requests.
 #[derive(Debug)]
 pub struct LongPolls {
     free: Semaphore,
@@ -14,7 +14,7 @@ pub struct LongPolls {
 }
 
 impl LongPolls {
-    /// Takes the same argument as the server's [`limits`].
+    /// Creates the limit for a server whose connections are capped by [`limits`].
     pub fn new(connections: Option<usize>) -> Self {
         let limit = limits(connections).connections * 3 / 4;
         Self { free: Semaphore::new(limit), limit }

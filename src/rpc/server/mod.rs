@@ -26,6 +26,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use cookie::Cookie;
+use itertools::Itertools;
 use percent_encoding::percent_decode_str;
 use protocol::{Reply, RequestScope};
 use quarry_core::util::log;
@@ -45,9 +46,9 @@ pub(crate) const MAX_BODY: usize = 10 << 20;
 /// Maximum concurrent connections.
 pub(crate) const MAX_CONNECTIONS: usize = 128;
 /// Total request permits. A request takes one, plus one per [`BYTES_PER_PERMIT`] of body, because
-/// parsed JSON is many times larger than its text. Small requests therefore run in parallel and the
-/// largest one at a time, and the bodies in flight never exceed this many times
-/// [`BYTES_PER_PERMIT`].
+/// parsed JSON is many times larger than its text. Small requests therefore run in parallel, and the
+/// largest ones run one at a time. The bodies in flight never exceed
+/// `MAX_PERMITS * BYTES_PER_PERMIT` bytes.
 const MAX_PERMITS: u16 = 16;
 /// Body bytes per additional permit.
 const BYTES_PER_PERMIT: usize = 1 << 20;
@@ -62,6 +63,9 @@ const AUTH_DELAY: Duration = Duration::from_millis(250);
 /// Maximum requests waiting out [`AUTH_DELAY`]. Further ones get an immediate 503, so that
 /// unauthenticated clients cannot occupy every connection.
 const MAX_DELAYED_REJECTIONS: usize = 16;
+/// The content types that a browser request may have.
+const JSON_MEDIA_TYPES: [&str; 3] =
+    ["application/json", "application/json-rpc", "application/jsonrequest"];
 
 /// The serialized OpenRPC document. Cached because generating it takes milliseconds and requires no
 /// authentication.
@@ -116,9 +120,10 @@ pub fn router(
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let from_browser = is_from_browser(&head.headers);
-    if let (true, Err(rejection)) = (from_browser, server.hosts.check(&head.headers)) {
+    if from_browser && let Err(rejection) = server.hosts.check(&head.headers) {
         return plain(StatusCode::FORBIDDEN, &rejection.to_string());
     }
+
     let path = head.uri.path();
     if path == OPENRPC_PATH && head.method == Method::GET {
         // The document is static and reveals nothing about this node, so it needs no credentials.
@@ -136,18 +141,9 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         let response = plain(StatusCode::METHOD_NOT_ALLOWED, "JSON-RPC accepts only POST requests");
         return ([(ALLOW, "POST")], response).into_response();
     }
+
     let Some(secrecy) = authenticate(&server, &head.headers) else {
-        let Ok(_turn) = server.delayed_rejections.try_acquire() else {
-            let response =
-                plain(StatusCode::SERVICE_UNAVAILABLE, "too many failed authentication attempts");
-            return ([(CONNECTION, "close")], response).into_response();
-        };
-        sleep(AUTH_DELAY).await;
-        let response = plain(
-            StatusCode::UNAUTHORIZED,
-            "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
-        );
-        return ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], response).into_response();
+        return reject_credentials(&server).await;
     };
     if from_browser && !is_json(&head.headers) {
         return plain(
@@ -155,6 +151,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
             "browser requests must have Content-Type: application/json",
         );
     }
+
     // Without a `Content-Length`, reserve permits for the maximum size.
     let length = announced_length(&head.headers).unwrap_or(MAX_BODY);
     if length > MAX_BODY {
@@ -164,26 +161,43 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
         return plain(StatusCode::SERVICE_UNAVAILABLE, "work queue full; retry later");
     };
     // The extractor enforces the router's `DefaultBodyLimit`.
-    let body = Bytes::from_request(Request::from_parts(head, body), &());
-    let body = match timeout(BODY_TIMEOUT, body).await {
-        Err(_) => {
-            return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body");
-        }
-        Ok(Err(BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)))) => {
-            return too_large();
-        }
-        Ok(Err(_)) => {
-            return plain(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed");
-        }
+    let read_body = Bytes::from_request(Request::from_parts(head, body), &());
+    let body = match timeout(BODY_TIMEOUT, read_body).await {
         Ok(Ok(body)) => body,
+        Ok(Err(rejection)) => return reject_body(&rejection),
+        Err(_) => return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
     };
     permit.shrink(permits_for(body.len()));
+
     run(&server, secrecy, wallet, permit, body).await
+}
+
+/// Responds with 401 after [`AUTH_DELAY`], or at once with 503 if too many rejections are delayed.
+async fn reject_credentials(server: &Server) -> Response {
+    let Ok(_permit) = server.delayed_rejections.try_acquire() else {
+        let response =
+            plain(StatusCode::SERVICE_UNAVAILABLE, "too many failed authentication attempts");
+        return ([(CONNECTION, "close")], response).into_response();
+    };
+    sleep(AUTH_DELAY).await;
+    let response = plain(
+        StatusCode::UNAUTHORIZED,
+        "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
+    );
+    ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], response).into_response()
+}
+
+fn reject_body(rejection: &BytesRejection) -> Response {
+    match rejection {
+        BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)) => too_large(),
+        _ => plain(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed"),
+    }
 }
 
 /// The number of permits for a request body of `length` bytes.
 fn permits_for(length: usize) -> u32 {
-    u32::try_from(length / BYTES_PER_PERMIT).map_or(u32::MAX, |more| more.saturating_add(1))
+    let additional = u32::try_from(length / BYTES_PER_PERMIT).unwrap_or(u32::MAX);
+    additional.saturating_add(1)
 }
 
 /// Extracts the percent-encoded wallet name from `/wallet/NAME`; `None` for `/`. Any other path is
@@ -196,9 +210,12 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
         let text = "not found: JSON-RPC is served at / and /wallet/NAME, and the OpenRPC document at /openrpc.json";
         return Err((StatusCode::NOT_FOUND, text));
     };
-    let text = "invalid wallet name: expected percent-encoded UTF-8";
-    let name = percent_decode_str(name).decode_utf8();
-    Ok(Some(name.map_err(|_| (StatusCode::BAD_REQUEST, text))?.into_owned()))
+    match percent_decode_str(name).decode_utf8() {
+        Ok(name) => Ok(Some(name.into_owned())),
+        Err(_) => {
+            Err((StatusCode::BAD_REQUEST, "invalid wallet name: expected percent-encoded UTF-8"))
+        }
+    }
 }
 
 /// Runs the request, on a blocking thread unless it is instant. A client disconnect drops this future,
@@ -211,18 +228,18 @@ async fn run(
     body: Bytes,
 ) -> Response {
     let cancelled = server.cancel.child_token();
-    let _ends_work = cancelled.clone().drop_guard();
+    let _cancel_on_drop = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
     let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
     let is_instant = protocol::is_instant(&body);
-    // Resolving a wallet's name can read its directory.
+    // Resolving a wallet's name can read the disk, which an instant request must not do.
     let wallet = wallet.filter(|_| !is_instant);
     let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
             secrecy,
-            wallet: wallet.as_deref().map(|it| context.wallet.meant_name(it)),
+            wallet: wallet.as_deref().map(|name| context.wallet.meant_name(name)),
             cancelled: &cancelled,
             runtime: &runtime,
             permit,
@@ -230,6 +247,7 @@ async fn run(
         };
         protocol::handle_body(&scope, &body)
     };
+
     if is_instant {
         return into_response(work(&permit));
     }
@@ -256,15 +274,12 @@ fn into_response(reply: Reply) -> Response {
 /// Returns `None` unless there is exactly one `Authorization` header and it matches the cookie or a
 /// user.
 fn authenticate(server: &Server, headers: &HeaderMap) -> Option<Secrecy> {
-    let mut headers = headers.get_all(AUTHORIZATION).iter();
-    let (Some(header), None) = (headers.next(), headers.next()) else {
-        return None;
-    };
-    let given = basic_credentials(header.as_bytes())?;
-    if server.cookie.accepts(&given) {
+    let header = headers.get_all(AUTHORIZATION).iter().exactly_one().ok()?;
+    let credentials = basic_credentials(header.as_bytes())?;
+    if server.cookie.accepts(&credentials) {
         return Some(Secrecy::Secret);
     }
-    let user = server.users.iter().find(|user| user.accepts(&given))?;
+    let user = server.users.iter().find(|user| user.accepts(&credentials))?;
     Some(user.secrecy)
 }
 
@@ -282,11 +297,9 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
 /// CSRF defence: a cross-origin page can POST forms and plain text without a CORS preflight, but
 /// not JSON.
 fn is_json(headers: &HeaderMap) -> bool {
-    let value = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let kind = value.and_then(|value| value.split(';').next()).unwrap_or_default();
-    ["application/json", "application/json-rpc", "application/jsonrequest"]
-        .iter()
-        .any(|json| kind.trim().eq_ignore_ascii_case(json))
+    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
+    JSON_MEDIA_TYPES.iter().any(|json_type| media_type.trim().eq_ignore_ascii_case(json_type))
 }
 
 fn announced_length(headers: &HeaderMap) -> Option<usize> {

@@ -34,7 +34,8 @@ pub(crate) const MAX_BATCH: usize = 50_000;
 /// Maximum consecutive batch requests passed to a batch handler at once. Other mempool users wait
 /// while it runs.
 const MAX_GROUP_SIZE: usize = 1000;
-/// Maximum bytes that are parsed on the async executor.
+/// Maximum body size in bytes of an [instant](is_instant) request, which is parsed on the async
+/// executor.
 const MAX_INSTANT_BODY: usize = 256;
 /// The methods that read or write a wallet at any path. With them, a client of an ephemeral node
 /// could read the keys of a stored wallet, or put known keys where a network expects its wallet.
@@ -72,6 +73,21 @@ struct Request {
     call: Result<(String, Value), RpcError>,
 }
 
+/// A request that has been executed or rejected.
+struct Completed {
+    version: Version,
+    /// `None` for a notification, which gets no response.
+    id: Option<Value>,
+    /// The result as JSON text, or the error.
+    result: Result<String, RpcError>,
+}
+
+/// A method and the arguments that a request passes to it.
+struct BoundCall {
+    method: &'static Method,
+    args: Arguments<'static>,
+}
+
 /// State shared by all JSON-RPC requests in one HTTP request.
 pub(crate) struct RequestScope<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
@@ -85,9 +101,6 @@ pub(crate) struct RequestScope<'a> {
     pub(crate) permit: &'a Permit,
     pub(crate) budget: &'a Arc<ResponseBudget>,
 }
-
-/// A request's protocol version, id and outcome: the result as JSON text, or the error.
-type Completed = (Version, Option<Value>, Result<String, RpcError>);
 
 impl RequestScope<'_> {
     fn call<'a>(&'a self, args: &'a Arguments<'a>) -> Call<'a> {
@@ -110,28 +123,31 @@ pub(crate) fn is_instant(body: &[u8]) -> bool {
         method: &'a str,
     }
     body.len() <= MAX_INSTANT_BODY
-        && serde_json::from_slice(body).is_ok_and(|it: Head<'_>| methods::is_instant(it.method))
+        && serde_json::from_slice::<Head<'_>>(body)
+            .is_ok_and(|head| methods::is_instant(head.method))
 }
 
-/// Executes the requests in an HTTP body. Blocking, unless it [is instant](is_instant). If any JSON object in the body has a duplicate
-/// key, none of the requests is executed.
+/// Executes the requests in an HTTP body. Blocking, unless the body [is instant](is_instant). If any
+/// JSON object in the body has a duplicate key, none of the requests is executed.
 pub(crate) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
-    let unique = reject_duplicate_keys(body);
+    let duplicate_key_error = reject_duplicate_keys(body).err();
     let run = |mut requests: Vec<Request>| {
-        if let Err(error) = &unique {
+        if let Some(error) = &duplicate_key_error {
             for request in &mut requests {
                 request.call = Err(error.clone());
             }
         }
         execute(scope, requests)
     };
-    let first = body.iter().find(|byte| !byte.is_ascii_whitespace());
-    let completed = match first {
-        Some(b'[') => serde_json::from_slice(body)
-            .map(|requests| batch(requests, Reservation::new(scope.budget), run)),
-        Some(_) | None => serde_json::from_slice(body).map(|request| single(request, run)),
+
+    let is_batch = body.trim_ascii_start().starts_with(b"[");
+    let reply = if is_batch {
+        serde_json::from_slice(body)
+            .map(|requests| batch(requests, Reservation::new(scope.budget), run))
+    } else {
+        serde_json::from_slice(body).map(|request| single(request, run))
     };
-    completed.unwrap_or_else(|error| parse_error(&error))
+    reply.unwrap_or_else(|error| parse_error(&error))
 }
 
 /// A received batch. Elements beyond [`MAX_BATCH`] are counted but not stored, because a body of
@@ -158,11 +174,10 @@ impl<'de> Visitor<'de> for BatchVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Batch, A::Error> {
         let mut requests = Vec::new();
-        while requests.len() < MAX_BATCH {
-            match list.next_element()? {
-                Some(request) => requests.push(request),
-                None => break,
-            }
+        while requests.len() < MAX_BATCH
+            && let Some(request) = list.next_element()?
+        {
+            requests.push(request);
         }
         let mut count = requests.len();
         while list.next_element::<IgnoredAny>()?.is_some() {
@@ -174,19 +189,18 @@ impl<'de> Visitor<'de> for BatchVisitor {
 
 fn parse_error(error: &serde_json::Error) -> Reply {
     let error = RpcError::new(code::PARSE_ERROR, format!("Parse error: {error}"));
-    reply(StatusCode::INTERNAL_SERVER_ERROR, version_one(&Value::Null, Err(error)))
+    reply(StatusCode::INTERNAL_SERVER_ERROR, version_one_response(&Value::Null, Err(error)))
 }
 
 fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Completed>) -> Reply {
-    let completed = run(vec![parse_request(request)]).pop();
-    let Some((version, id, result)) = completed else {
+    let Some(completed) = run(vec![parse_request(request)]).pop() else {
         return no_content();
     };
-    let status = match (version, &result) {
+    let status = match (completed.version, &completed.result) {
         (Version::One, Err(error)) => version_one_status(error),
         (Version::One, Ok(_)) | (Version::Two, _) => StatusCode::OK,
     };
-    match respond(version, id, result) {
+    match respond(completed) {
         Some(response) => reply(status, response),
         None => no_content(),
     }
@@ -206,8 +220,9 @@ fn batch(
     if count > MAX_BATCH {
         let message = format!("Batch too large: {count} requests, maximum is {MAX_BATCH}");
         let error = RpcError::new(code::INVALID_REQUEST, message);
-        return reply(StatusCode::BAD_REQUEST, version_one(&Value::Null, Err(error)));
+        return reply(StatusCode::BAD_REQUEST, version_one_response(&Value::Null, Err(error)));
     }
+
     let mut requests = requests.into_iter().map(parse_request).peekable();
     let mut responses = String::new();
     while let Some(mut request) = requests.next() {
@@ -220,14 +235,15 @@ fn batch(
         {
             group.push(next);
         }
-        for (version, id, result) in run(group) {
-            if let Some(response) = respond(version, id, result) {
+        for completed in run(group) {
+            if let Some(response) = respond(completed) {
                 responses.push(if responses.is_empty() { '[' } else { ',' });
                 responses.push_str(&response);
             }
         }
         reservation.grow_to(responses.len());
     }
+
     if responses.is_empty() {
         return no_content();
     }
@@ -254,11 +270,11 @@ fn parse_request(request: Value) -> Request {
             } else {
                 "jsonrpc field must be a string"
             };
-            return invalid(Version::One, Some(id_of(&mut fields)), message);
+            return invalid(Version::One, Some(take_id(&mut fields)), message);
         }
     };
     let is_notification = version == Version::Two && !fields.contains_key("id");
-    let id = (!is_notification).then(|| id_of(&mut fields));
+    let id = if is_notification { None } else { Some(take_id(&mut fields)) };
     let method = match fields.remove("method") {
         None | Some(Value::Null) => return invalid(version, id, "Missing method"),
         Some(Value::String(method)) => method,
@@ -268,54 +284,66 @@ fn parse_request(request: Value) -> Request {
     Request { version, id, call: Ok((method, params)) }
 }
 
-fn id_of(fields: &mut Map<String, Value>) -> Value {
+fn take_id(fields: &mut Map<String, Value>) -> Value {
     fields.remove("id").unwrap_or_default()
 }
 
 /// Whether two consecutive requests can go to the same batch handler.
 fn can_group(first: &Request, next: &Request) -> bool {
-    match (&first.call, &next.call) {
-        (Ok((first, _)), Ok((next, _))) => first == next && methods::batch_handler(first).is_some(),
-        (Ok(_) | Err(_), Ok(_) | Err(_)) => false,
-    }
+    let (Ok((method, _)), Ok((next_method, _))) = (&first.call, &next.call) else {
+        return false;
+    };
+    method == next_method && methods::batch_handler(method).is_some()
 }
 
 /// Executes one request, or a group of requests for the same method.
 fn execute(scope: &RequestScope<'_>, requests: Vec<Request>) -> Vec<Completed> {
-    let mut heads = Vec::with_capacity(requests.len());
-    let mut bound = Vec::with_capacity(requests.len());
+    let mut envelopes = Vec::with_capacity(requests.len());
+    let mut bindings = Vec::with_capacity(requests.len());
     for Request { version, id, call } in requests {
-        heads.push((version, id));
-        bound.push(call.and_then(|(method, params)| bind(scope, &method, params)));
+        envelopes.push((version, id));
+        bindings.push(call.and_then(|(method, params)| bind(scope, &method, params)));
     }
-    let method = bound.iter().flatten().map(|(method, _)| *method).next();
-    let calls = bound.iter().flatten().map(|(_, args)| scope.call(args));
-    let calls: Vec<Call<'_>> = calls.collect();
-    let responses = method.map_or_else(Vec::new, |method| run(scope, method, &calls));
-    let texts = calls.iter().map(|call| call.raw_json.take());
-    let outputs = responses
-        .into_iter()
-        .zip(texts)
-        .map(|(response, text)| response.map(|value| text.unwrap_or_else(|| value.to_string())));
-    let mut outputs = outputs.collect::<Vec<_>>().into_iter();
-    let responses = bound.iter().map(|bound| match bound {
-        Ok(_) => outputs.next().unwrap_or_else(|| Err(not_run())),
-        Err(error) => Err(error.clone()),
-    });
-    let heads = heads.into_iter().zip(responses);
-    heads.map(|((version, id), response)| (version, id, response)).collect()
+
+    let mut outputs = run_bound_calls(scope, &bindings).into_iter();
+    let mut completed = Vec::with_capacity(bindings.len());
+    for ((version, id), binding) in envelopes.into_iter().zip(bindings) {
+        let result = match binding {
+            Ok(_) => outputs.next().unwrap_or_else(|| Err(not_executed())),
+            Err(error) => Err(error),
+        };
+        completed.push(Completed { version, id, result });
+    }
+    completed
 }
 
-fn bind(
+/// Runs the calls that were bound successfully, and returns their results as JSON text. All of them
+/// must be for the same method.
+fn run_bound_calls(
     scope: &RequestScope<'_>,
-    method: &str,
-    params: Value,
-) -> Result<(&'static Method, Arguments<'static>), RpcError> {
+    bindings: &[Result<BoundCall, RpcError>],
+) -> Vec<Result<String, RpcError>> {
+    let Some(first) = bindings.iter().flatten().next() else {
+        return Vec::new();
+    };
+    let calls: Vec<Call<'_>> =
+        bindings.iter().flatten().map(|bound| scope.call(&bound.args)).collect();
+    run(scope, first.method, &calls)
+        .into_iter()
+        .zip(&calls)
+        .map(|(result, call)| {
+            let raw_json = call.raw_json.take();
+            result.map(|value| raw_json.unwrap_or_else(|| value.to_string()))
+        })
+        .collect()
+}
+
+fn bind(scope: &RequestScope<'_>, method: &str, params: Value) -> Result<BoundCall, RpcError> {
     // Stop between batch requests after a disconnect, a shutdown or a restore.
     if scope.cancelled.is_cancelled() {
-        return Err(not_run());
+        return Err(not_executed());
     }
-    let method = methods::find(method).ok_or_else(|| unknown(method))?;
+    let method = methods::find(method).ok_or_else(|| unknown_method(method))?;
     if scope.secrecy == Secrecy::Public && WALLET_FILE_METHODS.contains(&method.name) {
         let message = format!(
             "--rpc-password opens only the wallets of this --ephemeral node, but {} reaches files \
@@ -325,7 +353,7 @@ fn bind(
         return Err(RpcError::new(code::WALLET_ERROR, message));
     }
     let args = Arguments::bind(method.params, params, || method.help())?;
-    Ok((method, args))
+    Ok(BoundCall { method, args })
 }
 
 /// Runs calls of one method, through its batch handler if it has one.
@@ -335,21 +363,22 @@ fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Rpc
         Some(batch_handler) => batch_handler(calls),
         None => calls.iter().map(|call| (method.run)(call)).collect(),
     };
-    // Automine would wait for the transactions that another call sends meanwhile.
+    // An instant method must not block, but automine would wait for the transactions that another
+    // call sends meanwhile.
     if methods::is_instant(method.name) {
         return handle();
     }
     methods::regtest::with_automine(scope.context, handle)
 }
 
-fn not_run() -> RpcError {
+fn not_executed() -> RpcError {
     RpcError::new(
         code::MISC_ERROR,
         "request not executed: the node is shutting down, or restoresnapshot was not the last request of its batch",
     )
 }
 
-fn unknown(method: &str) -> RpcError {
+fn unknown_method(method: &str) -> RpcError {
     let name = excerpt(method);
     let message = match core_methods::reason(method) {
         Some(reason) => format!("Method not found: '{name}' is not supported: {reason}"),
@@ -358,14 +387,11 @@ fn unknown(method: &str) -> RpcError {
     RpcError::new(code::METHOD_NOT_FOUND, message)
 }
 
-fn respond(
-    version: Version,
-    id: Option<Value>,
-    result: Result<String, RpcError>,
-) -> Option<String> {
+/// Serializes the response to a request; `None` for a notification.
+fn respond(Completed { version, id, result }: Completed) -> Option<String> {
     let id = id?;
     Some(match (version, result) {
-        (Version::One, result) => version_one(&id, result),
+        (Version::One, result) => version_one_response(&id, result),
         (Version::Two, Ok(output)) => {
             let end = format!(r#","id":{id}}}"#);
             wrap_in_place(r#"{"jsonrpc":"2.0","result":"#, output, &end)
@@ -376,7 +402,7 @@ fn respond(
     })
 }
 
-fn version_one(id: &Value, result: Result<String, RpcError>) -> String {
+fn version_one_response(id: &Value, result: Result<String, RpcError>) -> String {
     let (result, error) = match result {
         Ok(result) => (result, Value::Null),
         Err(error) => ("null".to_owned(), error.to_json()),
@@ -415,7 +441,7 @@ mod tests {
         let run = |requests: Vec<Request>| {
             let completed = requests.into_iter().map(|Request { version, id, call }| {
                 let output = call.map(|_| json!("x".repeat(40)).to_string());
-                (version, id, output)
+                Completed { version, id, result: output }
             });
             completed.collect()
         };

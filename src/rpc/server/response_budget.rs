@@ -12,7 +12,8 @@ use axum::body::Bytes;
 pub(crate) struct ResponseBudget {
     /// Response size in bytes above which a batch's remaining requests are not executed.
     pub(crate) per_batch: usize,
-    /// The same limit for all batches combined. It only stops batches larger than `guaranteed`.
+    /// Combined response size of all batches, in bytes, above which batches larger than `guaranteed`
+    /// execute no more requests.
     pub(crate) total: usize,
     /// Bytes that a batch may use even when the server-wide limit is exceeded.
     pub(crate) guaranteed: usize,
@@ -48,9 +49,9 @@ impl Reservation {
 
     /// Grows the reservation to `length` bytes.
     pub(crate) fn grow_to(&mut self, length: usize) {
-        let more = length.saturating_sub(self.bytes);
-        self.budget.reserved.fetch_add(more, Relaxed);
-        self.bytes += more;
+        let growth = length.saturating_sub(self.bytes);
+        self.budget.reserved.fetch_add(growth, Relaxed);
+        self.bytes += growth;
     }
 
     /// The error message for the batch's remaining requests, if a limit is exceeded.
@@ -59,8 +60,10 @@ impl Reservation {
             return Some("request not executed: batch response too large; send smaller batches");
         }
         let is_full = self.budget.reserved.load(Relaxed) > self.budget.total;
-        (is_full && self.bytes > self.budget.guaranteed)
-            .then_some("request not executed: too many large responses are pending; retry later")
+        if is_full && self.bytes > self.budget.guaranteed {
+            return Some("request not executed: too many large responses are pending; retry later");
+        }
+        None
     }
 }
 

@@ -17,8 +17,10 @@ use zeroize::Zeroizing;
 const SALT_LEN: usize = 16;
 /// Entropy of a generated password, in bytes.
 const PASSWORD_LEN: usize = 32;
+/// Maximum length of a user name in bytes.
+const MAX_NAME_LEN: usize = 64;
 
-/// How well a client's credentials are kept.
+/// Whether other users of the host can learn a client's credentials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Secrecy {
     /// The cookie, or a password of `--rpc-auth`.
@@ -79,7 +81,7 @@ impl RpcUser {
     }
 
     fn with_password(name: &str, password: &str) -> Result<Self, NewUserError> {
-        if !is_name(name) {
+        if !is_valid_name(name) {
             return Err(NewUserError::Name);
         }
         let salt = hex::encode(random::<SALT_LEN>()?.as_slice());
@@ -88,21 +90,17 @@ impl RpcUser {
     }
 
     /// Checks `user:password` credentials. The hash comparison is constant-time.
-    pub(crate) fn accepts(&self, given: &[u8]) -> bool {
-        let Some(at) = given.iter().position(|byte| *byte == b':') else {
+    pub(crate) fn accepts(&self, credentials: &[u8]) -> bool {
+        let Some(colon) = credentials.iter().position(|byte| *byte == b':') else {
             return false;
         };
-        let (name, password) = (&given[..at], &given[at + 1..]);
-        let matches = |password| hasher(&self.salt, password).verify_slice(&self.hash).is_ok();
-        let visible = str::from_utf8(password).map(|it| input::secret(it).as_bytes());
-        name == self.name.as_bytes() && (matches(password) || visible.is_ok_and(matches))
+        let name = &credentials[..colon];
+        let password = &credentials[colon + 1..];
+        // A password that was read from a file may have a byte order mark or a line end.
+        let trimmed = str::from_utf8(password).map(|text| input::secret(text).as_bytes());
+        let is_correct = |password| hasher(&self.salt, password).verify_slice(&self.hash).is_ok();
+        name == self.name.as_bytes() && (is_correct(password) || trimmed.is_ok_and(is_correct))
     }
-}
-
-fn random<const N: usize>() -> Result<Zeroizing<[u8; N]>, NewUserError> {
-    let mut bytes = Zeroizing::new([0; N]);
-    getrandom::fill(&mut bytes[..]).map_err(|error| NewUserError::Random(error.to_string()))?;
-    Ok(bytes)
 }
 
 /// Formats as `USER:SALT$HASH`, the form that [`FromStr`] parses.
@@ -120,7 +118,7 @@ impl FromStr for RpcUser {
         let (salt, digits) = rest.split_once('$').ok_or(UserError)?;
         let mut hash = [0; 32];
         hex::decode_to_slice(digits, &mut hash).map_err(|_| UserError)?;
-        if is_name(name) && !salt.is_empty() {
+        if is_valid_name(name) && !salt.is_empty() {
             Ok(Self {
                 name: name.to_owned(),
                 salt: salt.to_owned(),
@@ -133,8 +131,14 @@ impl FromStr for RpcUser {
     }
 }
 
-fn is_name(name: &str) -> bool {
-    (1..=64).contains(&name.len())
+fn random<const N: usize>() -> Result<Zeroizing<[u8; N]>, NewUserError> {
+    let mut bytes = Zeroizing::new([0; N]);
+    getrandom::fill(&mut bytes[..]).map_err(|error| NewUserError::Random(error.to_string()))?;
+    Ok(bytes)
+}
+
+fn is_valid_name(name: &str) -> bool {
+    (1..=MAX_NAME_LEN).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':')
 }
 
