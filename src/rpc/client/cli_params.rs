@@ -1,13 +1,13 @@
 //! Converts command-line arguments to JSON parameters like `bitcoin-cli`: string parameters are
 //! taken verbatim, and all others are parsed as JSON.
 
+use quarry_core::util::input::excerpt;
 use serde_json::{Map, Value};
 
 use crate::error::RpcError;
 use crate::methods;
 use crate::schema::method::{Kind, Param};
 use crate::server::duplicate_keys::reject_duplicate_keys;
-use quarry_core::util::input::excerpt;
 
 /// Converts positional arguments, as in `getblockhash 5`.
 ///
@@ -16,7 +16,7 @@ use quarry_core::util::input::excerpt;
 pub fn positional_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     let values = texts.iter().enumerate().map(|(index, text)| {
         let param = methods::find(method).and_then(|method| method.params.get(index));
-        value(param, text)
+        parse_argument(param, text)
     });
     Ok(Value::Array(values.collect::<Result<_, _>>()?))
 }
@@ -25,61 +25,65 @@ pub fn positional_params(method: &str, texts: &[String]) -> Result<Value, RpcErr
 /// leading positions.
 ///
 /// # Errors
-/// The same as [`positional_params`], or a parameter is given twice.
+/// An argument is invalid as described for [`positional_params`], or a parameter is given twice.
 pub fn named_params(method: &str, texts: &[String]) -> Result<Value, RpcError> {
     let mut named = Map::new();
-    let mut name_once = |name: &str, value: Value| match named.insert(name.to_owned(), value) {
-        None => Ok(()),
-        Some(_) => {
-            let message = format!("Parameter {name} specified multiple times");
-            Err(RpcError::invalid_parameter(message))
-        }
-    };
     let mut positional = Vec::new();
     for text in texts {
         let Some((name, text)) = text.split_once('=') else {
             positional.push(text.clone());
             continue;
         };
-        let param = methods::find(method).and_then(|method| method.named(name));
-        name_once(name, value(param, text)?)?;
+        let param = methods::find(method).and_then(|method| method.find_param(name));
+        insert_once(&mut named, name, parse_argument(param, text)?)?;
     }
     if !positional.is_empty() {
-        name_once("args", positional_params(method, &positional)?)?;
+        insert_once(&mut named, "args", positional_params(method, &positional)?)?;
     }
     Ok(Value::Object(named))
 }
 
+fn insert_once(named: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), RpcError> {
+    if named.insert(name.to_owned(), value).is_some() {
+        let message = format!("Parameter {name} specified multiple times");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    Ok(())
+}
+
 /// Converts one argument. An unknown parameter becomes JSON if it parses and a string otherwise;
 /// the server validates it.
-fn value(param: Option<&Param>, text: &str) -> Result<Value, RpcError> {
-    let param = param.map(|param| (param.name, param.kind));
-    let plain = || Value::String(text.to_owned());
-    if !matches!(param, Some((_, Kind::Text))) {
-        reject_duplicate_keys(text.as_bytes())?;
-    }
-    match param {
-        Some((_, Kind::Text)) => Ok(plain()),
+fn parse_argument(param: Option<&Param>, text: &str) -> Result<Value, RpcError> {
+    let Some(param) = param else {
+        return json_or_string(text);
+    };
+    match param.kind {
+        Kind::Text => Ok(Value::String(text.to_owned())),
         // An amount that is not a JSON number (".5") is sent as a string for the server to parse.
-        None | Some((_, Kind::Amount | Kind::IntegerOrText | Kind::Any)) => {
-            Ok(serde_json::from_str(text).unwrap_or_else(|_| plain()))
-        }
-        Some((
-            name,
-            Kind::Integer
-            | Kind::Boolean
-            | Kind::Verbosity
-            | Kind::List
-            | Kind::Object
-            | Kind::ListOrObject
-            | Kind::IntegerOrList,
-        )) => serde_json::from_str(text).map_err(|_| {
-            let text = excerpt(text);
-            RpcError::invalid_parameter(format!(
-                "{name}: '{text}' is not valid JSON; expected a value such as 5, true or [\"a\"]"
-            ))
-        }),
+        Kind::Amount | Kind::IntegerOrText | Kind::Any => json_or_string(text),
+        Kind::Integer
+        | Kind::Boolean
+        | Kind::Verbosity
+        | Kind::List
+        | Kind::Object
+        | Kind::ListOrObject
+        | Kind::IntegerOrList => strict_json(param.name, text),
     }
+}
+
+fn json_or_string(text: &str) -> Result<Value, RpcError> {
+    reject_duplicate_keys(text.as_bytes())?;
+    Ok(serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned())))
+}
+
+fn strict_json(name: &str, text: &str) -> Result<Value, RpcError> {
+    reject_duplicate_keys(text.as_bytes())?;
+    serde_json::from_str(text).map_err(|_| {
+        let text = excerpt(text);
+        RpcError::invalid_parameter(format!(
+            "{name}: '{text}' is not valid JSON; expected a value such as 5, true or [\"a\"]"
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quarry_core::util::input::truncate;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use ureq::http::StatusCode;
@@ -18,7 +19,6 @@ use zeroize::Zeroizing;
 
 use crate::error::{RpcError, code};
 use crate::server::cookie::{COOKIE_FILE, Cookie};
-use quarry_core::util::input::truncate;
 
 use node_file::{NODE_FILE, NodeFile};
 
@@ -30,6 +30,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 /// Size of each of a connection's two buffers. A lab keeps connections to hundreds of nodes.
 const BUFFER_BYTES: usize = 16 << 10;
+/// Maximum characters of a malformed response quoted in an error message.
+const MAX_QUOTED_CHARS: usize = 200;
+/// The timeout of a call that may take any time.
+const NO_TIMEOUT: Option<Duration> = None;
 
 /// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
@@ -146,20 +150,22 @@ impl Client {
         };
         let cookie = match Cookie::read(dir) {
             Ok(cookie) => cookie,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(client.stale()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(client.connection_error());
+            }
             Err(source) => {
                 let path = dir.join(COOKIE_FILE);
                 return Err(ClientError::File { path, source });
             }
         };
-        client.authorization = basic(&cookie);
+        client.authorization = basic_authorization(&cookie);
         match client.call_within("uptime", json!([]), PROBE_TIMEOUT) {
             Ok(_) => Ok(client),
             // The node was killed and another process, possibly another node, now has its port.
             Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
                 if !quarry_core::os::process::exists(client.node.pid) =>
             {
-                Err(client.stale())
+                Err(client.connection_error())
             }
             Err(error) => Err(error),
         }
@@ -174,20 +180,13 @@ impl Client {
     /// The password and responses are not encrypted; see [`Client::is_loopback`].
     pub fn remote(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
         let invalid = |reason: String| ClientError::NoAddress { host: host.to_owned(), reason };
-        let found = host.to_socket_addrs();
-        let found: Vec<SocketAddr> = found.map_err(|error| invalid(error.to_string()))?.collect();
-        // A host name may resolve to both IPv4 and IPv6 while the node listens on only one.
-        let accepts_connections =
-            |at: &&SocketAddr| TcpStream::connect_timeout(at, CONNECT_TIMEOUT).is_ok();
-        let address = match &found[..] {
-            [one] => Some(one),
-            several => several.iter().find(accepts_connections).or(several.first()),
-        };
-        let rpc = *address
+        let addresses: Vec<SocketAddr> =
+            host.to_socket_addrs().map_err(|error| invalid(error.to_string()))?.collect();
+        let rpc = choose_address(&addresses)
             .ok_or_else(|| invalid("the host name did not resolve to any address".to_owned()))?;
         Ok(Self {
             agent: agent(),
-            authorization: basic(&Zeroizing::new(format!("{user}:{password}"))),
+            authorization: basic_authorization(&Zeroizing::new(format!("{user}:{password}"))),
             path: "/".to_owned(),
             file: None,
             node: NodeFile { pid: 0, rpc, explorer: None, p2p: Vec::new(), mining_address: None },
@@ -219,7 +218,7 @@ impl Client {
     /// # Errors
     /// [`ClientError`].
     pub fn call(&self, method: &str, params: Value) -> Result<Value, ClientError> {
-        self.result_of(self.exchange(&request(method, params), None)?)
+        self.result_of(self.exchange(&request(method, params), NO_TIMEOUT)?)
     }
 
     /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
@@ -272,26 +271,25 @@ impl Client {
         params: impl Iterator<Item = Value>,
     ) -> Result<Vec<T>, ClientError> {
         let requests = params.map(|params| request(method, params)).collect();
-        let replies: Vec<_> = self.exchange(&requests, None)?;
-        let parse = |reply| self.parse(method, &self.result_of(reply)?);
-        replies.into_iter().map(parse).collect()
+        let replies: Vec<_> = self.exchange(&requests, NO_TIMEOUT)?;
+        replies.into_iter().map(|reply| self.parse(method, &self.result_of(reply)?)).collect()
     }
 
     fn exchange<T: DeserializeOwned>(
         &self,
         request: &Value,
-        limit: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Result<T, ClientError> {
-        let sent = self
+        let mut response = self
             .agent
             .post(format!("http://{}{}", self.address(), self.path))
             .config()
-            .timeout_global(limit)
+            .timeout_global(timeout)
             .build()
             .header("Authorization", self.authorization.as_str())
             .header("Content-Type", "application/json")
-            .send(request.to_string());
-        let mut response = sent.map_err(|error| self.failure(error))?;
+            .send(request.to_string())
+            .map_err(|error| self.transport_error(error))?;
         let status = response.status();
         if status == StatusCode::UNAUTHORIZED {
             return Err(match self.file {
@@ -299,10 +297,15 @@ impl Client {
                 None => ClientError::UnknownUser(self.address()),
             });
         }
-        let body = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_to_string();
-        let body = body.map_err(|error| self.failure(error))?;
+
+        let body = response
+            .body_mut()
+            .with_config()
+            .limit(MAX_RESPONSE_BYTES)
+            .read_to_string()
+            .map_err(|error| self.transport_error(error))?;
         serde_json::from_str(&body).map_err(|_| {
-            let text = truncate(body.trim(), 200);
+            let text = truncate(body.trim(), MAX_QUOTED_CHARS);
             self.bad_response(format!("HTTP {status}: {text}"))
         })
     }
@@ -327,7 +330,7 @@ impl Client {
         address
     }
 
-    fn stale(&self) -> ClientError {
+    fn connection_error(&self) -> ClientError {
         let address = self.address();
         match self.file.clone() {
             Some(file) => ClientError::Stale { file, address },
@@ -339,11 +342,11 @@ impl Client {
         ClientError::BadAnswer { address: self.address(), reason }
     }
 
-    fn failure(&self, error: ureq::Error) -> ClientError {
+    fn transport_error(&self, error: ureq::Error) -> ClientError {
         match error {
-            ureq::Error::ConnectionFailed => self.stale(),
+            ureq::Error::ConnectionFailed => self.connection_error(),
             ureq::Error::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                self.stale()
+                self.connection_error()
             }
             ureq::Error::Timeout(_) => ClientError::Timeout(self.address()),
             other => self.bad_response(other.to_string()),
@@ -351,13 +354,26 @@ impl Client {
     }
 }
 
+/// Prefers an address that accepts connections. A host name may resolve to both IPv4 and IPv6 while
+/// the node listens on only one.
+fn choose_address(addresses: &[SocketAddr]) -> Option<SocketAddr> {
+    if let [address] = addresses {
+        return Some(*address);
+    }
+    let reachable = addresses
+        .iter()
+        .find(|address| TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok());
+    reachable.or(addresses.first()).copied()
+}
+
 /// The HTTP Basic `Authorization` header value for `USER:PASSWORD`.
-fn basic(credentials: &str) -> Zeroizing<String> {
+fn basic_authorization(credentials: &str) -> Zeroizing<String> {
     let encoded = Zeroizing::new(STANDARD.encode(credentials));
     Zeroizing::new(format!("Basic {}", *encoded))
 }
 
-/// Ignores proxy environment variables, so that credentials go only to the node.
+/// Builds the HTTP client. It ignores proxy environment variables, so that credentials go only to
+/// the node.
 fn agent() -> ureq::Agent {
     ureq::Agent::config_builder()
         .proxy(None)
@@ -371,13 +387,14 @@ fn agent() -> ureq::Agent {
 }
 
 fn rpc_error(error: &Value) -> RpcError {
-    let number = error.get("code").and_then(Value::as_i64);
-    let number = number.and_then(|number| i32::try_from(number).ok());
-    let message = error.get("message").and_then(Value::as_str);
-    RpcError::new(
-        number.unwrap_or(code::MISC_ERROR),
-        message.map_or_else(|| error.to_string(), str::to_owned),
-    )
+    let code = error["code"]
+        .as_i64()
+        .and_then(|code| i32::try_from(code).ok())
+        .unwrap_or(code::MISC_ERROR);
+    match error["message"].as_str() {
+        Some(message) => RpcError::new(code, message),
+        None => RpcError::new(code, error.to_string()),
+    }
 }
 
 fn request(method: &str, params: Value) -> Value {

@@ -30,7 +30,7 @@ impl DirIdentity {
     }
 
     /// Whether both identify the same directory. Either match suffices, as a copy has neither.
-    fn is(&self, other: &Self) -> bool {
+    fn is_same_directory(&self, other: &Self) -> bool {
         self.path == other.path || (self.inode.is_some() && self.inode == other.inode)
     }
 }
@@ -85,17 +85,18 @@ impl NodeFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
                 let file = data_dir.ancestors().find(|path| path.is_file());
-                let what = format!("{} is not a directory", file.unwrap_or(data_dir).display());
-                return Err(io::Error::new(error.kind(), what));
+                let message = format!("{} is not a directory", file.unwrap_or(data_dir).display());
+                return Err(io::Error::new(error.kind(), message));
             }
             Err(error) => return Err(error),
         };
         let content: Content<Self> = serde_json::from_slice(&bytes).map_err(|error| {
-            let what = format!("the file is corrupt ({error}); the node recreates it at startup");
-            io::Error::new(io::ErrorKind::InvalidData, what)
+            let message =
+                format!("the file is corrupt ({error}); the node recreates it at startup");
+            io::Error::new(io::ErrorKind::InvalidData, message)
         })?;
         let is_here = match &content.data_dir {
-            Some(identity) => identity.is(&DirIdentity::of(data_dir)?),
+            Some(identity) => identity.is_same_directory(&DirIdentity::of(data_dir)?),
             None => true,
         };
         Ok(is_here.then_some(content.node))
@@ -103,7 +104,7 @@ impl NodeFile {
 
     /// Removes the file if it still has this node's PID.
     pub fn remove(&self, data_dir: &Path) {
-        if matches!(Self::read(data_dir), Ok(Some(found)) if found.pid == self.pid) {
+        if matches!(Self::read(data_dir), Ok(Some(stored)) if stored.pid == self.pid) {
             // Clients detect a leftover file as stale, so failure is harmless.
             let _ = fs::remove_file(data_dir.join(NODE_FILE));
         }

@@ -1,6 +1,8 @@
 //! Binds positional or named arguments to a method's declared parameters, checks their types, and
 //! provides typed accessors by name.
 
+use std::iter;
+use std::path::Path;
 use std::str::FromStr;
 
 use quarry_core::keys::Address;
@@ -14,6 +16,8 @@ use crate::json::amount::parse_amount;
 
 /// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
 const POSITIONAL: &str = "args";
+/// Length of a txid or block hash in hex.
+pub(crate) const HASH_HEX_LEN: usize = 64;
 
 /// The arguments of one call, or the members of an options object.
 ///
@@ -46,7 +50,7 @@ impl<'a> Arguments<'a> {
         let values = match given {
             Value::Null => Vec::new(),
             Value::Array(values) => values,
-            Value::Object(named) => in_order(params, named)?,
+            Value::Object(named) => to_positional(params, named)?,
             Value::Bool(_) | Value::Number(_) | Value::String(_) => {
                 return Err(RpcError::new(
                     code::INVALID_REQUEST,
@@ -54,20 +58,22 @@ impl<'a> Arguments<'a> {
                 ));
             }
         };
-        if values.len() > params.len() {
-            return Err(RpcError::new(code::MISC_ERROR, help()));
-        }
-        let missing = |(at, param): (usize, &Param)| {
-            param.required && values.get(at).is_none_or(Value::is_null)
-        };
-        if params.iter().enumerate().any(missing) {
+        let lacks_required = params
+            .iter()
+            .enumerate()
+            .any(|(index, param)| param.required && values.get(index).is_none_or(Value::is_null));
+        if values.len() > params.len() || lacks_required {
             return Err(RpcError::new(code::MISC_ERROR, help()));
         }
         check_types(params, &values)?;
-        let mut values = values.into_iter();
-        let fields = params.iter();
-        let fields = fields.map(|param| Field::new(param, values.next()));
-        Ok(Self { fields: fields.collect::<Result<_, _>>()? })
+
+        let padded_values = values.into_iter().map(Some).chain(iter::repeat(None));
+        let fields = params
+            .iter()
+            .zip(padded_values)
+            .map(|(param, value)| Field::new(param, value))
+            .collect::<Result<_, _>>()?;
+        Ok(Self { fields })
     }
 
     /// Binds the members of an options object. Unknown keys are rejected, because silently ignoring
@@ -77,14 +83,16 @@ impl<'a> Arguments<'a> {
         if param.options.is_empty() {
             return Ok(Self { fields });
         }
-        let given = value.and_then(Value::as_object);
-        let mut given = given.cloned().unwrap_or_default();
+        let mut given = value.and_then(Value::as_object).cloned().unwrap_or_default();
         for option in param.all_options() {
-            let value = take(&mut given, option)?;
-            if let Some(value) = value.as_ref().filter(|value| !option.accepts(value)) {
-                let (found, expected) = (type_name(value), option.kind.expected());
+            let value = take_named(&mut given, option)?;
+            if let Some(value) = &value
+                && !option.accepts(value)
+            {
+                let actual = type_name(value);
+                let expected = option.kind.expected();
                 let message = format!(
-                    "JSON value of type {found} for field {} is not of expected type {expected}",
+                    "JSON value of type {actual} for field {} is not of expected type {expected}",
                     option.name
                 );
                 return Err(RpcError::wrong_type(message));
@@ -105,13 +113,12 @@ impl<'a> Arguments<'a> {
 
     /// An optional value of any type that the parameter allows.
     pub(crate) fn any(&self, name: &str) -> Option<&Value> {
-        let value = self.field(name)?.value.as_ref();
-        value.filter(|value| !value.is_null())
+        self.field(name)?.value.as_ref().filter(|value| !value.is_null())
     }
 
     /// The members of an options object. All are unset if the object was omitted.
     pub(crate) fn options(&self, name: &str) -> Result<&Self, RpcError> {
-        let field = self.field(name).ok_or_else(|| absent(name))?;
+        let field = self.field(name).ok_or_else(|| missing_parameter(name))?;
         Ok(&field.options)
     }
 
@@ -133,7 +140,7 @@ impl<'a> Arguments<'a> {
 
     /// A required string.
     pub(crate) fn required_text(&self, name: &str) -> Result<&str, RpcError> {
-        self.text(name).ok_or_else(|| absent(name))
+        self.text(name).ok_or_else(|| missing_parameter(name))
     }
 
     /// An optional array.
@@ -143,14 +150,14 @@ impl<'a> Arguments<'a> {
 
     /// A required array of strings.
     pub(crate) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
-        let not_a_text = |value: &Value| {
-            let found = excerpt(&value.to_string());
-            RpcError::wrong_type(format!("{name}: {found} is not a string"))
+        let not_a_string = |value: &Value| {
+            let quoted = excerpt(&value.to_string());
+            RpcError::wrong_type(format!("{name}: {quoted} is not a string"))
         };
         self.list(name)
-            .ok_or_else(|| absent(name))?
+            .ok_or_else(|| missing_parameter(name))?
             .iter()
-            .map(|value| value.as_str().ok_or_else(|| not_a_text(value)))
+            .map(|value| value.as_str().ok_or_else(|| not_a_string(value)))
             .collect()
     }
 
@@ -168,15 +175,14 @@ impl<'a> Arguments<'a> {
         let number = i128::from_str(&text).map_err(|_| {
             RpcError::wrong_type(format!("{name}: {} is not an integer", excerpt(&text)))
         })?;
-        let in_range = T::try_from(number);
-        in_range.map(Some).map_err(|_| {
+        T::try_from(number).map(Some).map_err(|_| {
             RpcError::invalid_parameter(format!("{name}: {} is out of range", excerpt(&text)))
         })
     }
 
     /// A required integer.
     pub(crate) fn required_integer<T: TryFrom<i128>>(&self, name: &str) -> Result<T, RpcError> {
-        self.integer(name)?.ok_or_else(|| absent(name))
+        self.integer(name)?.ok_or_else(|| missing_parameter(name))
     }
 
     /// An optional object whose members are not declared in the method table.
@@ -186,15 +192,14 @@ impl<'a> Arguments<'a> {
 
     /// A verbosity level; `false` and `true` mean 0 and 1.
     pub(crate) fn verbosity(&self, name: &str, default: u8) -> Result<u8, RpcError> {
-        match self.boolean(name) {
-            Some(flag) => Ok(u8::from(flag)),
-            None => {
-                // Bitcoin Core clamps out-of-range levels instead of rejecting them.
-                let level: Option<i64> = self.integer(name)?;
-                Ok(level
-                    .map_or(default, |level| u8::try_from(level.clamp(0, 255)).unwrap_or(u8::MAX)))
-            }
+        if let Some(flag) = self.boolean(name) {
+            return Ok(u8::from(flag));
         }
+        let Some(level) = self.integer::<i64>(name)? else {
+            return Ok(default);
+        };
+        // Bitcoin Core clamps out-of-range levels instead of rejecting them.
+        Ok(u8::try_from(level.max(0)).unwrap_or(u8::MAX))
     }
 
     /// An optional amount.
@@ -209,29 +214,29 @@ impl<'a> Arguments<'a> {
                 Err(RpcError::wrong_type(format!("Invalid {name}: must be at least 0.00000001")))
             }
             Some(amount) => Ok(amount),
-            None => Err(absent(name)),
+            None => Err(missing_parameter(name)),
         }
     }
 
     /// An optional block hash.
     pub(crate) fn block_hash(&self, name: &str) -> Result<Option<BlockHash>, RpcError> {
-        self.text(name).map(|text| hash(name, text)).transpose()
+        self.text(name).map(|text| parse_hash(name, text)).transpose()
     }
 
     /// A required block hash.
     pub(crate) fn required_block_hash(&self, name: &str) -> Result<BlockHash, RpcError> {
-        hash(name, self.required_text(name)?)
+        parse_hash(name, self.required_text(name)?)
     }
 
     /// A required txid.
     pub(crate) fn required_txid(&self, name: &str) -> Result<Txid, RpcError> {
-        hash(name, self.required_text(name)?)
+        parse_hash(name, self.required_text(name)?)
     }
 
     /// Parses a txid nested in an array or object.
     pub(crate) fn txid_in(name: &str, value: &Value) -> Result<Txid, RpcError> {
         match value.as_str() {
-            Some(text) => hash(name, text),
+            Some(text) => parse_hash(name, text),
             None => Err(RpcError::wrong_type(format!("{name}: transaction id must be a string"))),
         }
     }
@@ -239,7 +244,7 @@ impl<'a> Arguments<'a> {
     /// Parses a block hash nested in an array.
     pub(crate) fn block_hash_in(name: &str, value: &Value) -> Result<BlockHash, RpcError> {
         match value.as_str() {
-            Some(text) => hash(name, text),
+            Some(text) => parse_hash(name, text),
             None => Err(RpcError::wrong_type(format!("{name}: block hash must be a string"))),
         }
     }
@@ -253,10 +258,12 @@ impl<'a> Arguments<'a> {
     pub(crate) fn required_hex(&self, name: &str, failure: &str) -> Result<Vec<u8>, RpcError> {
         let text = self.required_text(name)?.trim();
         // `hex` is much slower, but its errors name the invalid character.
-        let decoded = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
-        decoded.or_else(|_| hex::decode(text)).map_err(|error| {
-            RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
-        })
+        data_encoding::HEXLOWER_PERMISSIVE
+            .decode(text.as_bytes())
+            .or_else(|_| hex::decode(text))
+            .map_err(|error| {
+                RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
+            })
     }
 }
 
@@ -276,8 +283,14 @@ pub(crate) fn amount_of(name: &str, value: &Value) -> Result<Amount, RpcError> {
     parse_amount(&text).map_err(|error| amount_error(name, &error))
 }
 
+/// Parses a path on the node's host. Blanks around it are removed, unless a file has that exact name.
+pub(crate) fn parse_path(text: &str) -> &Path {
+    let exact = Path::new(text);
+    if exact.exists() { exact } else { Path::new(trim(text)) }
+}
+
 /// Internal error for a handler that requires a parameter its table entry declares optional.
-fn absent(name: &str) -> RpcError {
+fn missing_parameter(name: &str) -> RpcError {
     RpcError::internal(format_args!("parameter {name} is missing"))
 }
 
@@ -285,7 +298,7 @@ fn absent(name: &str) -> RpcError {
 ///
 /// # Errors
 /// -8 if the name and the alias have different values, because one would be ignored.
-fn take(named: &mut Map<String, Value>, param: &Param) -> Result<Option<Value>, RpcError> {
+fn take_named(named: &mut Map<String, Value>, param: &Param) -> Result<Option<Value>, RpcError> {
     let by_alias = param.alias.and_then(|alias| named.remove_entry(alias));
     match (named.remove(param.name), by_alias) {
         (None | Some(Value::Null), Some((_, value))) => Ok(Some(value)),
@@ -307,18 +320,19 @@ fn take_options(
     param: &Param,
 ) -> Result<Option<(&'static str, Value)>, RpcError> {
     let is_param = |option: &&Param| params.iter().any(|param| param.name == option.name);
-    let mut first = None;
+    let mut first_name = None;
     let mut options = Map::new();
     for option in param.all_options().filter(|option| !is_param(option)) {
-        if let Some(value) = take(named, option)? {
-            first = first.or(Some(option.name));
+        if let Some(value) = take_named(named, option)? {
+            first_name.get_or_insert(option.name);
             options.insert(option.name.to_owned(), value);
         }
     }
-    Ok(first.map(|first| (first, Value::Object(options))))
+    Ok(first_name.map(|name| (name, Value::Object(options))))
 }
 
-fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value>, RpcError> {
+/// Puts named arguments in the order of `params`, with `null` for skipped positions.
+fn to_positional(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value>, RpcError> {
     let mut values = match named.remove(POSITIONAL) {
         None => Vec::new(),
         Some(Value::Array(values)) => values,
@@ -327,7 +341,9 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
         }
     };
     for (index, param) in params.iter().enumerate() {
-        let value = match (take(&mut named, param)?, take_options(params, &mut named, param)?) {
+        let argument = take_named(&mut named, param)?;
+        let top_level_options = take_options(params, &mut named, param)?;
+        let value = match (argument, top_level_options) {
             (Some(_), Some((option, _))) => {
                 let name = param.name;
                 let message = format!("Parameter {name} conflicts with parameter {option}");
@@ -356,21 +372,24 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
 }
 
 fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
-    let wrong: Vec<String> = (1..)
-        .zip(params.iter().zip(values))
-        .filter(|(_, (param, value))| !param.accepts(value))
-        .map(|(number, (param, value))| wrong_type(number, param, value))
-        .collect();
-    if wrong.is_empty() {
+    let mut mismatches = Vec::new();
+    for (position, (param, value)) in (1..).zip(params.iter().zip(values)) {
+        if !param.accepts(value) {
+            mismatches.push(describe_mismatch(position, param, value));
+        }
+    }
+    if mismatches.is_empty() {
         return Ok(());
     }
-    Err(RpcError::wrong_type(format!("Wrong type passed:\n{{\n{}\n}}", wrong.join(",\n"))))
+    Err(RpcError::wrong_type(format!("Wrong type passed:\n{{\n{}\n}}", mismatches.join(",\n"))))
 }
 
-fn wrong_type(number: usize, Param { name, kind, .. }: &Param, value: &Value) -> String {
-    let (found, expected) = (type_name(value), kind.expected());
+fn describe_mismatch(position: usize, param: &Param, value: &Value) -> String {
+    let name = param.name;
+    let actual = type_name(value);
+    let expected = param.kind.expected();
     format!(
-        "    \"Position {number} ({name})\": \"JSON value of type {found} is not of expected type {expected}\""
+        "    \"Position {position} ({name})\": \"JSON value of type {actual} is not of expected type {expected}\""
     )
 }
 
@@ -386,11 +405,11 @@ pub(crate) const fn type_name(value: &Value) -> &'static str {
     }
 }
 
-fn hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
+fn parse_hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
     trim(text).parse().map_err(|_| {
         let length = text.chars().count();
         let text = excerpt(text);
-        RpcError::invalid_parameter(if length == 64 {
+        RpcError::invalid_parameter(if length == HASH_HEX_LEN {
             format!("{name} must be hexadecimal string (not '{text}')")
         } else {
             format!("{name} must be of length 64 (not {length}, for '{text}')")

@@ -253,8 +253,7 @@ pub(crate) static UNSUPPORTED: &[(&str, &str)] = &[
 
 /// Why a Bitcoin Core method is unsupported; `None` for any other name.
 pub(crate) fn reason(name: &str) -> Option<&'static str> {
-    let found = UNSUPPORTED.iter().find(|(omitted, _)| *omitted == name);
-    found.map(|(_, reason)| *reason)
+    UNSUPPORTED.iter().find(|(method, _)| *method == name).map(|(_, reason)| *reason)
 }
 
 #[cfg(test)]

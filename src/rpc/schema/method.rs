@@ -23,10 +23,16 @@ use crate::error::{RpcError, code};
 // Re-exported for the method tables.
 pub(crate) use super::param::{Kind, Param, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required};
 
+/// Initial buffer size for a result whose size is unknown, as in `serde_json::to_vec`.
+const DEFAULT_RESULT_BYTES: usize = 128;
+/// Spare capacity for the JSON-RPC members that are later added around a result, in place.
+const ENVELOPE_BYTES: usize = 128;
+
 /// The result of an RPC handler.
 pub(crate) type RpcResult = Result<Value, RpcError>;
 
-/// One call as seen by its handler. Handlers run on blocking threads, except the instant ones.
+/// One call as seen by its handler. Handlers run on blocking threads, except for
+/// [instant](crate::methods::is_instant) methods.
 pub(crate) struct Call<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
     /// The arguments, already checked against the declared parameters.
@@ -56,10 +62,11 @@ impl Call<'_> {
 
     /// Serializes a large result directly; see [`Self::raw_result`].
     pub(crate) fn typed_result(&self, result: &impl Serialize) -> RpcResult {
-        self.sized_result(result, 128)
+        self.sized_result(result, DEFAULT_RESULT_BYTES)
     }
 
-    /// The same for a result of at most about `bytes`, whose buffer is then not copied as it grows.
+    /// Serializes a large result into a buffer with a capacity of `bytes`. If the result fits, the
+    /// buffer is never reallocated.
     pub(crate) fn sized_result(&self, result: &impl Serialize, bytes: usize) -> RpcResult {
         let mut json = Vec::with_capacity(bytes);
         serde_json::to_writer(&mut json, result).map_err(RpcError::internal)?;
@@ -68,8 +75,7 @@ impl Call<'_> {
 
     /// Returns `bytes` as a hexadecimal string, which needs no search for characters to escape.
     pub(crate) fn hex_result(&self, bytes: &[u8]) -> RpcResult {
-        // The rest of the response is added in place.
-        let mut text = String::with_capacity(2 * bytes.len() + 128);
+        let mut text = String::with_capacity(2 * bytes.len() + ENVELOPE_BYTES);
         text.push('"');
         HEXLOWER.encode_append(bytes, &mut text);
         self.raw_result(text + "\"")
@@ -101,8 +107,9 @@ impl Call<'_> {
     /// Runs `read` on the wallet that the request selects, even if that wallet is not loaded.
     pub(crate) fn read_wallet(&self, read: impl FnOnce(&OpenWallet<'_>) -> RpcResult) -> RpcResult {
         let context = self.wallet_context();
-        let with_synced = |wallet: &LoadedWallet| wallet.with_synced(&context, |open| read(open));
-        self.context.wallet.with_any(self.wallet, with_synced)??
+        self.context
+            .wallet
+            .with_any(self.wallet, |wallet| wallet.with_synced(&context, |open| read(open)))??
     }
 
     /// The node services that wallet operations need.
@@ -110,7 +117,8 @@ impl Call<'_> {
         self.context.wallet_context()
     }
 
-    /// Runs `poll`, which [waits](Self::wait), without the request's permit, so that other requests can run.
+    /// Releases the request's permit while `poll` [waits](Self::wait), so that other requests can
+    /// run.
     ///
     /// # Errors
     /// Too many calls are waiting.
@@ -123,12 +131,12 @@ impl Call<'_> {
     /// disconnect, shutdown or the restore of a snapshot.
     pub(crate) fn wait<T>(
         &self,
-        limit: Option<Duration>,
+        timeout: Option<Duration>,
         event: impl Future<Output = T>,
     ) -> Option<T> {
-        let over = async {
-            match limit {
-                Some(limit) => sleep(limit).await,
+        let timed_out = async {
+            match timeout {
+                Some(timeout) => sleep(timeout).await,
                 None => pending().await,
             }
         };
@@ -136,8 +144,8 @@ impl Call<'_> {
             tokio::select! {
                 () = self.cancelled.cancelled() => None,
                 () = self.context.restart.requested() => None,
-                () = over => None,
-                found = event => Some(found),
+                () = timed_out => None,
+                outcome = event => Some(outcome),
             }
         })
     }
@@ -203,10 +211,9 @@ pub(crate) struct Method {
 
 impl Method {
     /// Finds a parameter or option by name or alias.
-    pub(crate) fn named(&self, name: &str) -> Option<&'static Param> {
+    pub(crate) fn find_param(&self, name: &str) -> Option<&'static Param> {
         let options = self.params.iter().flat_map(Param::all_options);
-        let mut all = self.params.iter().chain(options);
-        all.find(|param| param.is_named(name))
+        self.params.iter().chain(options).find(|param| param.is_named(name))
     }
 
     /// The usage line, such as `getblock "blockhash" ( verbosity )`.
@@ -214,39 +221,37 @@ impl Method {
         let mut line = self.name.to_owned();
         for param in self.params {
             let quote = if param.kind == Kind::Text { "\"" } else { "" };
-            let rendered = format!("{quote}{}{quote}", param.name);
-            line +=
-                &if param.required { format!(" {rendered}") } else { format!(" ( {rendered} )") };
+            let word = format!("{quote}{}{quote}", param.name);
+            if param.required {
+                line += &format!(" {word}");
+            } else {
+                line += &format!(" ( {word} )");
+            }
         }
         line
     }
 
     /// Example JSON values for the required parameters.
     pub(crate) fn sample_params(&self) -> Vec<&'static str> {
-        let needed = self.params.iter().filter(|param| param.required);
-        needed.map(Param::sample).collect()
+        self.params.iter().filter(|param| param.required).map(Param::sample).collect()
     }
 
-    /// Example shell commands: one for `quarry rpc` and one for `curl`.
-    pub(crate) fn examples(&self) -> [String; 2] {
-        let params = self.sample_params();
-        let plain = |text: &&str| match text.trim_matches('"') {
-            bare if bare.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.') => {
-                bare.to_owned()
-            }
-            bare => format!("'{bare}'"),
-        };
-        let words: Vec<String> = params.iter().map(plain).collect();
-        let command = format!("quarry rpc {} {}", self.name, words.join(" "));
+    /// An example shell command that calls the method with `quarry rpc`.
+    pub(crate) fn cli_example(&self) -> String {
+        let words: Vec<String> = self.sample_params().into_iter().map(shell_word).collect();
+        format!("quarry rpc {} {}", self.name, words.join(" ")).trim_end().to_owned()
+    }
+
+    /// An example shell command that calls the method with `curl`.
+    fn curl_example(&self) -> String {
         let body = format!(
             r#"{{"jsonrpc": "2.0", "id": 1, "method": "{}", "params": [{}]}}"#,
             self.name,
-            params.join(", ")
+            self.sample_params().join(", ")
         );
-        let post = format!(
+        format!(
             "curl --user __cookie__ --data-binary '{body}' -H 'content-type: application/json' http://127.0.0.1:7668/"
-        );
-        [command.trim_end().to_owned(), post]
+        )
     }
 
     /// The full text of `help METHOD`.
@@ -265,15 +270,24 @@ impl Method {
                 param.description
             );
             for option in param.all_options() {
-                let (name, type_summary, description) =
-                    (option.name, option.type_summary(), option.description);
-                let _ = writeln!(text, "   \"{name}\" {type_summary} {description}");
+                let Param { name, description, .. } = option;
+                let _ = writeln!(text, "   \"{name}\" {} {description}", option.type_summary());
             }
         }
         let _ = writeln!(text, "\nResult:\n{}\n\nExamples:", self.result);
-        for example in self.examples() {
+        for example in [self.cli_example(), self.curl_example()] {
             let _ = writeln!(text, "> {example}");
         }
         text
+    }
+}
+
+/// Formats a JSON value as a command-line argument, quoted for the shell if necessary.
+fn shell_word(json: &str) -> String {
+    let word = json.trim_matches('"');
+    if word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.') {
+        word.to_owned()
+    } else {
+        format!("'{word}'")
     }
 }

@@ -1,11 +1,12 @@
 //! Generates an OpenRPC document from the method table, for client and documentation generators.
 
-use serde_json::{Map, Value, json};
+use std::iter;
 
-use crate::methods::by_category;
+use serde_json::{Map, Value, json};
 
 use super::method::{Method, Param};
 use super::result;
+use crate::methods::by_category;
 
 /// The OpenRPC specification version that the document follows.
 const OPENRPC_VERSION: &str = "1.3.2";
@@ -13,10 +14,10 @@ const OPENRPC_VERSION: &str = "1.3.2";
 /// The OpenRPC document, returned by `rpc.discover` and served at `/openrpc.json`.
 #[must_use]
 pub fn openrpc() -> Value {
-    let methods = by_category().into_iter().flat_map(|(category, methods)| {
-        let described = move |method| describe(category, method);
-        methods.into_iter().map(described)
-    });
+    let mut methods = Vec::new();
+    for (category, members) in by_category() {
+        methods.extend(members.into_iter().map(|method| describe_method(category, method)));
+    }
     json!({
         "openrpc": OPENRPC_VERSION,
         "info": {
@@ -25,18 +26,18 @@ pub fn openrpc() -> Value {
             "description": "Bitcoin Core-compatible JSON-RPC for a P2PKH-only chain",
         },
         "servers": [{ "name": "default", "url": "http://127.0.0.1:7668/" }],
-        "methods": methods.collect::<Vec<_>>(),
+        "methods": methods,
     })
 }
 
-fn describe(category: &str, method: &Method) -> Value {
-    let params: Vec<Value> = method.params.iter().map(param).collect();
-    let samples = method.sample_params();
-    let example = method
+fn describe_method(category: &str, method: &Method) -> Value {
+    let params: Vec<Value> = method.params.iter().map(describe_param).collect();
+    let example_params: Vec<Value> = method
         .params
         .iter()
-        .zip(samples)
-        .map(|(param, sample)| json!({ "name": param.name, "value": from_json(sample) }));
+        .zip(method.sample_params())
+        .map(|(param, sample)| json!({ "name": param.name, "value": from_json(sample) }))
+        .collect();
     json!({
         "name": method.name,
         "summary": method.description,
@@ -49,11 +50,11 @@ fn describe(category: &str, method: &Method) -> Value {
             // An unparsable description yields an empty schema, which a test detects.
             "schema": result::schema(method.result).unwrap_or_else(|| json!({})),
         },
-        "examples": [{ "name": method.name, "params": example.collect::<Vec<_>>() }],
+        "examples": [{ "name": method.name, "params": example_params }],
     })
 }
 
-fn param(param: &Param) -> Value {
+fn describe_param(param: &Param) -> Value {
     let mut fields = json!({
         "name": param.name,
         "description": param.description,
@@ -69,11 +70,13 @@ fn param(param: &Param) -> Value {
 fn schema_of(param: &Param) -> Map<String, Value> {
     let mut schema = Map::new();
     let mut types = param.kind.json_types().to_vec();
-    types.extend(param.allows_boolean.then_some("boolean"));
+    if param.allows_boolean {
+        types.push("boolean");
+    }
     match types.as_slice() {
         [] => {}
-        [one] => {
-            schema.insert("type".into(), json!(one));
+        [single] => {
+            schema.insert("type".into(), json!(single));
         }
         several => {
             schema.insert("type".into(), json!(several));
@@ -82,13 +85,15 @@ fn schema_of(param: &Param) -> Map<String, Value> {
     if let Some(default) = param.default {
         schema.insert("default".into(), from_json(default));
     }
-    let described = |option: &'static Param| {
-        let mut schema = schema_of(option);
-        schema.insert("description".into(), json!(option.description));
-        let names = [Some(option.name), option.alias].into_iter().flatten();
-        names.map(move |name| (name.to_owned(), Value::Object(schema.clone())))
-    };
-    let options: Map<String, Value> = param.all_options().flat_map(described).collect();
+
+    let mut options = Map::new();
+    for option in param.all_options() {
+        let mut option_schema = schema_of(option);
+        option_schema.insert("description".into(), json!(option.description));
+        for name in iter::once(option.name).chain(option.alias) {
+            options.insert(name.to_owned(), Value::Object(option_schema.clone()));
+        }
+    }
     if !options.is_empty() {
         schema.insert("properties".into(), Value::Object(options));
         schema.insert("additionalProperties".into(), json!(false));

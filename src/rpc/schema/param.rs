@@ -2,6 +2,12 @@
 
 use serde_json::Value;
 
+/// A regtest address, for examples.
+pub(crate) const SAMPLE_ADDRESS: &str = r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#;
+/// The regtest genesis block hash, for examples.
+pub(crate) const SAMPLE_BLOCK: &str =
+    r#""0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e2206""#;
+
 /// A parameter of an RPC method, or a member of an options object.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Param {
@@ -104,16 +110,16 @@ impl Kind {
 
     /// Whether the value has an accepted JSON type. Integrality is checked when it is read.
     pub(crate) fn accepts(self, value: &Value) -> bool {
-        let found = match value {
-            Value::Null => "null",
-            Value::Bool(_) => "boolean",
-            Value::Number(_) => "number",
-            Value::String(_) => "string",
-            Value::Array(_) => "array",
-            Value::Object(_) => "object",
-        };
-        let fits = |taken: &&str| *taken == found || (*taken == "integer" && found == "number");
-        self == Self::Any || self.json_types().iter().any(fits)
+        let accepts_type = |json_type: JsonType| self.json_types().contains(&json_type);
+        match value {
+            _ if self == Self::Any => true,
+            Value::Null => false,
+            Value::Bool(_) => accepts_type("boolean"),
+            Value::Number(_) => accepts_type("number") || accepts_type("integer"),
+            Value::String(_) => accepts_type("string"),
+            Value::Array(_) => accepts_type("array"),
+            Value::Object(_) => accepts_type("object"),
+        }
     }
 
     /// An example value, as JSON.
@@ -207,17 +213,11 @@ impl Param {
 
     /// The type and optionality for help texts, such as `(numeric, optional, default=1)`.
     pub(crate) fn type_summary(&self) -> String {
-        let need = match (self.required, self.default) {
+        let optionality = match (self.required, self.default) {
             (true, _) => "required".to_owned(),
             (false, None) => "optional".to_owned(),
             (false, Some(default)) => format!("optional, default={default}"),
         };
-        format!("({}, {need})", self.kind.name())
+        format!("({}, {optionality})", self.kind.name())
     }
 }
-
-/// A regtest address, for examples.
-pub(crate) const SAMPLE_ADDRESS: &str = r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#;
-/// The regtest genesis block hash, for examples.
-pub(crate) const SAMPLE_BLOCK: &str =
-    r#""0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e2206""#;

@@ -80,8 +80,8 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 pub fn reference() -> String {
     let mut text = HEAD.to_owned();
     text += "\n## Error codes\n\n| code | meaning |\n|---|---|\n";
-    for (code, when) in CODES {
-        let _ = writeln!(text, "| {code} | {} |", when.trim());
+    for (code, meaning) in CODES {
+        let _ = writeln!(text, "| {code} | {} |", meaning.trim());
     }
     for (category, methods) in by_category() {
         let _ = writeln!(text, "\n## {category}");
@@ -102,7 +102,8 @@ pub fn reference() -> String {
 /// The table row of a parameter. For an option, `prefix` is the parent parameter's name and a dot.
 fn row(prefix: &str, param: &Param) -> String {
     let alias = param.alias.map_or_else(String::new, |alias| format!(" or `{alias}`"));
-    let (name, type_summary, description) = (param.name, param.type_summary(), param.description);
+    let Param { name, description, .. } = param;
+    let type_summary = param.type_summary();
     format!("| `{prefix}{name}`{alias} | {type_summary} | {description} |\n")
 }
 
@@ -117,7 +118,7 @@ fn section(method: &Method) -> String {
             }
         }
     }
-    let [example, _] = method.examples();
+    let example = method.cli_example();
     let _ = writeln!(text, "\n```text\n{}\n```\n\n```console\n$ {example}\n```", method.result);
     text
 }

@@ -142,7 +142,8 @@ impl<'a> Parser<'a> {
     }
 
     fn object(&mut self) -> Option<Value> {
-        let (mut members, mut required) = (Map::new(), Vec::new());
+        let mut members = Map::new();
+        let mut required = Vec::new();
         let mut others = json!(false);
         while !self.consume("}") {
             if self.consume("...") {
