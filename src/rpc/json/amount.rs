@@ -7,6 +7,13 @@ use serde_json::{Number, Value};
 /// Largest accepted exponent in scientific notation. Valid amounts span 1e-8 to 21e6, so this
 /// leaves ample margin for padding zeros.
 const MAX_EXPONENT: i32 = 40;
+/// Longest accepted mantissa in scientific notation, in bytes.
+const MAX_MANTISSA_LEN: usize = 64;
+
+/// Converts satoshis to an amount, capped at `MAX_MONEY`.
+pub(crate) fn capped_amount(units: u64) -> Amount {
+    Amount::from_units(units).unwrap_or(Amount::MAX)
+}
 
 /// Formats an amount as a JSON number of coins with eight decimals.
 pub(crate) fn amount(amount: Amount) -> Value {
@@ -17,10 +24,9 @@ pub(crate) fn amount(amount: Amount) -> Value {
 
 /// Formats a signed satoshi count as a JSON number of coins with eight decimals.
 pub(crate) fn signed_amount(units: i128) -> Value {
-    let whole = u64::try_from(units.unsigned_abs()).unwrap_or(u64::MAX);
-    let value = Amount::from_units(whole).unwrap_or(Amount::MAX);
+    let magnitude = capped_amount(u64::try_from(units.unsigned_abs()).unwrap_or(u64::MAX));
     let sign = if units < 0 { "-" } else { "" };
-    let number: Number = format!("{sign}{}", value.to_decimal_string8())
+    let number: Number = format!("{sign}{}", magnitude.to_decimal_string8())
         .parse()
         .expect("a signed decimal string is a valid JSON number");
     Value::Number(number)
@@ -30,21 +36,21 @@ pub(crate) fn signed_amount(units: i128) -> Value {
 /// clients emit.
 ///
 /// # Errors
-/// The same as parsing an [`Amount`].
+/// The text is not a number, or the number is not a valid [`Amount`].
 pub(crate) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
         return text.parse();
     };
     let not_a_number = || AmountError::NotANumber(excerpt(text));
     let exponent: i32 = exponent.parse().map_err(|_| not_a_number())?;
-    if exponent.abs() > MAX_EXPONENT || mantissa.len() > 64 {
+    if exponent.abs() > MAX_EXPONENT || mantissa.len() > MAX_MANTISSA_LEN {
         return Err(not_a_number());
     }
-    shift(mantissa, exponent).ok_or_else(not_a_number)?.parse()
+    shift_decimal_point(mantissa, exponent).ok_or_else(not_a_number)?.parse()
 }
 
 /// Shifts the decimal point by `digits_right` positions (left if negative).
-fn shift(mantissa: &str, digits_right: i32) -> Option<String> {
+fn shift_decimal_point(mantissa: &str, digits_right: i32) -> Option<String> {
     let (sign, digits) = match mantissa.strip_prefix('-') {
         Some(digits) => ("-", digits),
         None => ("", mantissa),
@@ -57,12 +63,12 @@ fn shift(mantissa: &str, digits_right: i32) -> Option<String> {
     let count = usize::try_from(digits_right.unsigned_abs()).ok()?;
     let zeros = "0".repeat(count);
     let shifted = if digits_right >= 0 {
-        let all = format!("{fraction}{zeros}");
-        let (left, right) = all.split_at(count);
+        let padded = format!("{fraction}{zeros}");
+        let (left, right) = padded.split_at(count);
         format!("{sign}{whole}{left}.{right}")
     } else {
-        let all = format!("{zeros}{whole}");
-        let (left, right) = all.split_at(all.len() - count);
+        let padded = format!("{zeros}{whole}");
+        let (left, right) = padded.split_at(padded.len() - count);
         format!("{sign}{left}.{right}{fraction}")
     };
     Some(shifted)

@@ -13,14 +13,16 @@ use quarry_core::primitives::{
 use quarry_wallet::with_checksum;
 use serde::{Serialize, Serializer};
 
-use super::script_asm::asm;
+use super::script_asm::{script_pubkey_asm, script_sig_asm};
 use crate::results::{
     CoinbaseSummary, DecimalAmount, DecodedInput, DecodedOutput, DecodedTransaction, GetBlock,
     GetBlockHeader, GetRawTransaction, OutputValue, Prevout, ScriptPubKey, ScriptSig,
 };
 
 /// Weight units per non-witness byte (BIP141).
-pub(crate) const WEIGHT: usize = 4;
+pub(crate) const WITNESS_SCALE_FACTOR: usize = 4;
+/// The opcode that ends a P2PK script.
+const OP_CHECKSIG: u8 = 0xac;
 
 /// The difficulty of a compact target; 0 if the encoding is invalid, which no accepted header's is.
 pub(crate) fn difficulty(bits: CompactTarget) -> f64 {
@@ -35,7 +37,7 @@ pub(crate) fn target(bits: CompactTarget) -> String {
 /// A block's confirmation count, including the block itself; -1 if it is not on the active chain.
 pub(crate) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
     match tip.height.checked_sub(info.height) {
-        Some(above) if info.in_active_chain => i64::from(above) + 1,
+        Some(depth) if info.in_active_chain => i64::from(depth) + 1,
         Some(_) | None => -1,
     }
 }
@@ -43,7 +45,7 @@ pub(crate) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
 /// The `getblockheader` result, which is also the start of the `getblock` result.
 pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetBlockHeader {
     let HeaderInfo { header, height, .. } = *info;
-    let next = height.checked_add(1).filter(|_| info.in_active_chain);
+    let next_height = height.checked_add(1).filter(|_| info.in_active_chain);
     GetBlockHeader {
         hash: info.hash,
         confirmations: confirmations(info, tip),
@@ -60,7 +62,7 @@ pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetB
         chainwork: info.chainwork,
         tx_count: info.tx_count.unwrap_or(0) as usize,
         previousblockhash: (height > 0).then_some(header.prev_block),
-        nextblockhash: next.and_then(|next| reader.hash_at(next)),
+        nextblockhash: next_height.and_then(|height| reader.hash_at(height)),
     }
 }
 
@@ -71,54 +73,10 @@ pub(crate) fn block<T>(header: GetBlockHeader, block: &Block, tx: Vec<T>) -> Get
         header: GetBlockHeader { tx_count: block.transactions.len(), ..header },
         strippedsize: size,
         size,
-        weight: size * WEIGHT,
+        weight: size * WITNESS_SCALE_FACTOR,
         coinbase_tx: block.transactions.first().and_then(coinbase_summary),
         tx,
     }
-}
-
-/// A transaction that is decoded only while it is serialized, so that a block's reply holds one
-/// decoded transaction at a time.
-pub(crate) struct BlockTransaction<'a> {
-    view: TxView<'a>,
-    version: u8,
-}
-
-impl Serialize for BlockTransaction<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        raw_transaction(&self.view, self.version).serialize(serializer)
-    }
-}
-
-/// The transactions of a verbose block. `spent` holds the coins that the block spends, in block
-/// order, if undo data is available.
-pub(crate) fn block_transactions<'a>(
-    block: &'a Block,
-    mut spent: Option<&'a [Coin]>,
-    with_prevouts: bool,
-    version: u8,
-) -> Vec<BlockTransaction<'a>> {
-    let with_coins = |tx: &'a Transaction| {
-        let rest = spent.as_mut().filter(|_| !tx.is_coinbase());
-        let view = TxView {
-            tx,
-            txid: tx.txid(),
-            spent: rest.and_then(|rest| rest.split_off(..tx.inputs.len())),
-            with_prevouts,
-        };
-        BlockTransaction { view, version }
-    };
-    block.transactions.iter().map(with_coins).collect()
-}
-
-fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {
-    let input = coinbase.inputs.first()?;
-    Some(CoinbaseSummary {
-        version: coinbase.version.cast_unsigned(),
-        locktime: coinbase.lock_time,
-        sequence: input.sequence,
-        coinbase: HEXLOWER.encode(input.script_sig.as_bytes()),
-    })
 }
 
 /// A transaction and the data needed to render it as JSON.
@@ -131,24 +89,67 @@ pub(crate) struct TxView<'a> {
     pub(crate) with_prevouts: bool,
 }
 
+/// A transaction that is decoded only while it is serialized, so that a block's reply holds one
+/// decoded transaction at a time.
+pub(crate) struct BlockTransaction<'a> {
+    view: TxView<'a>,
+    address_version: u8,
+}
+
+impl Serialize for BlockTransaction<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        raw_transaction(&self.view, self.address_version).serialize(serializer)
+    }
+}
+
+/// The transactions of a verbose block. `spent` holds the coins that the block spends, in block
+/// order, if undo data is available.
+pub(crate) fn block_transactions<'a>(
+    block: &'a Block,
+    mut spent: Option<&'a [Coin]>,
+    with_prevouts: bool,
+    address_version: u8,
+) -> Vec<BlockTransaction<'a>> {
+    let mut transactions = Vec::with_capacity(block.transactions.len());
+    for tx in &block.transactions {
+        let coins = match &mut spent {
+            Some(remaining) if !tx.is_coinbase() => remaining.split_off(..tx.inputs.len()),
+            Some(_) | None => None,
+        };
+        let view = TxView { tx, txid: tx.txid(), spent: coins, with_prevouts };
+        transactions.push(BlockTransaction { view, address_version });
+    }
+    transactions
+}
+
+fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {
+    let input = coinbase.inputs.first()?;
+    Some(CoinbaseSummary {
+        version: coinbase.version.cast_unsigned(),
+        locktime: coinbase.lock_time,
+        sequence: input.sequence,
+        coinbase: HEXLOWER.encode(input.script_sig.as_bytes()),
+    })
+}
+
 /// Renders a transaction without the coins that it spends.
-pub(crate) fn decoded(tx: &Transaction, version: u8) -> DecodedTransaction {
+pub(crate) fn decoded(tx: &Transaction, address_version: u8) -> DecodedTransaction {
     let view = TxView { tx, txid: tx.txid(), spent: None, with_prevouts: false };
-    transaction(&view, version)
+    transaction(&view, address_version)
 }
 
 /// The decoded transaction, without the fields that describe its block.
-fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
-    let TxView { tx, txid, spent, with_prevouts } = *rendered;
+fn transaction(view: &TxView<'_>, address_version: u8) -> DecodedTransaction {
+    let TxView { tx, txid, spent, with_prevouts } = *view;
     let size = tx.encoded_len();
     let inputs = tx.inputs.iter().enumerate().map(|(index, txin)| {
         let coin = spent.and_then(|spent| spent.get(index)).filter(|_| with_prevouts);
-        input(tx, txin, coin, version)
+        input(tx, txin, coin, address_version)
     });
     let outputs = tx.outputs.iter().enumerate().map(|(n, output)| DecodedOutput {
         value: output_value(output),
         n,
-        script_pubkey: script_pubkey(&output.script_pubkey, version),
+        script_pubkey: script_pubkey(&output.script_pubkey, address_version),
     });
     DecodedTransaction {
         txid,
@@ -156,7 +157,7 @@ fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
         version: tx.version.cast_unsigned(),
         size,
         vsize: size,
-        weight: size * WEIGHT,
+        weight: size * WITNESS_SCALE_FACTOR,
         locktime: tx.lock_time,
         vin: inputs.collect(),
         vout: outputs.collect(),
@@ -165,10 +166,10 @@ fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
 }
 
 /// The decoded transaction and its hex, without the fields that describe its block.
-pub(crate) fn raw_transaction(rendered: &TxView<'_>, version: u8) -> GetRawTransaction {
+pub(crate) fn raw_transaction(view: &TxView<'_>, address_version: u8) -> GetRawTransaction {
     GetRawTransaction {
-        decoded: transaction(rendered, version),
-        hex: HEXLOWER.encode(&rendered.tx.to_bytes()),
+        decoded: transaction(view, address_version),
+        hex: HEXLOWER.encode(&view.tx.to_bytes()),
         in_active_chain: None,
         blockhash: None,
         confirmations: None,
@@ -191,13 +192,13 @@ pub(crate) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
     if spent.len() != tx.inputs.len() {
         return None;
     }
-    let inputs = Amount::checked_sum(spent.iter().map(|coin| coin.value))?;
-    let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
-    let outputs = Amount::checked_sum(outputs.collect::<Option<Vec<_>>>()?)?;
-    inputs.checked_sub(outputs)
+    let total_in = Amount::checked_sum(spent.iter().map(|coin| coin.value))?;
+    let output_values: Vec<Amount> =
+        tx.outputs.iter().map(|output| output.value.check().ok()).collect::<Option<_>>()?;
+    total_in.checked_sub(Amount::checked_sum(output_values)?)
 }
 
-fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> DecodedInput {
+fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, address_version: u8) -> DecodedInput {
     let script = HEXLOWER.encode(input.script_sig.as_bytes());
     if tx.is_coinbase() {
         return DecodedInput::Coinbase { coinbase: script, sequence: input.sequence };
@@ -205,12 +206,12 @@ fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> De
     DecodedInput::Spend {
         txid: input.previous_output.txid,
         vout: input.previous_output.vout,
-        script_sig: ScriptSig { asm: asm(input.script_sig.as_bytes(), true), hex: script },
+        script_sig: ScriptSig { asm: script_sig_asm(input.script_sig.as_bytes()), hex: script },
         prevout: coin.map(|coin| Prevout {
             generated: coin.is_coinbase,
             height: coin.height,
             value: DecimalAmount(coin.value),
-            script_pubkey: script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version),
+            script_pubkey: script_pubkey(&Script::p2pkh(&coin.pubkey_hash), address_version),
         }),
         sequence: input.sequence,
     }
@@ -225,14 +226,14 @@ fn output_value(output: &TxOut) -> OutputValue {
 }
 
 /// The `scriptPubKey` object.
-pub(crate) fn script_pubkey(script: &Script, version: u8) -> ScriptPubKey {
+pub(crate) fn script_pubkey(script: &Script, address_version: u8) -> ScriptPubKey {
     let bytes = script.as_bytes();
     let hex = HEXLOWER.encode(bytes);
-    let address = script.as_p2pkh().map(|hash| Address::new(hash, version));
-    let address = address.map(|address| address.to_string());
+    let address = script.as_p2pkh().map(|hash| Address::new(hash, address_version).to_string());
     // Bitcoin's genesis output is P2PK, the only non-P2PKH output that can be in the chain.
+    // Its first byte pushes a key of 33 or 65 bytes.
     let bare_key = match bytes {
-        [65, key @ .., 0xac] | [33, key @ .., 0xac] => Some(HEXLOWER.encode(key)),
+        [33 | 65, key @ .., OP_CHECKSIG] => Some(HEXLOWER.encode(key)),
         _ => None,
     };
     let (kind, descriptor) = match (&address, bare_key) {
@@ -241,7 +242,7 @@ pub(crate) fn script_pubkey(script: &Script, version: u8) -> ScriptPubKey {
         (None, None) => ("nonstandard", format!("raw({hex})")),
     };
     ScriptPubKey {
-        asm: asm(bytes, false),
+        asm: script_pubkey_asm(bytes),
         desc: with_checksum(descriptor),
         hex,
         address,

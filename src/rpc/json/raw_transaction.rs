@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, SighashCache, parse_script_sig, verify};
 use quarry_core::primitives::{
@@ -21,8 +22,7 @@ use crate::schema::param::{Kind, Param, optional, required};
 /// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
 const MIN_SCRIPT_SIG_BYTES: usize = 1 + 64 + 34;
 
-/// Default transaction version.
-const VERSION: i32 = 2;
+const DEFAULT_TX_VERSION: i32 = 2;
 
 pub(crate) const OUTPUTS: Param = required(
     "outputs",
@@ -75,8 +75,8 @@ pub(crate) fn assemble(
 
 /// Reads the [`LOCKTIME`] argument or option.
 pub(crate) fn lock_time(args: &Arguments<'_>) -> Result<Option<u32>, RpcError> {
-    let time = args.integer::<i64>(LOCKTIME.name)?;
-    time.map(u32::try_from)
+    args.integer::<i64>(LOCKTIME.name)?
+        .map(u32::try_from)
         .transpose()
         .map_err(|_| RpcError::invalid_parameter("Invalid parameter, locktime out of range"))
 }
@@ -88,15 +88,22 @@ pub(crate) fn inputs(
     replaceable: Option<bool>,
     lock_time: u32,
 ) -> Result<Vec<TxIn>, RpcError> {
-    let sequence = match (replaceable.unwrap_or(true), lock_time) {
-        (true, _) => SEQUENCE_REPLACEABLE,
-        (false, 0) => SEQUENCE_FINAL,
-        (false, _) => SEQUENCE_LOCKED,
+    let default_sequence = if replaceable.unwrap_or(true) {
+        SEQUENCE_REPLACEABLE
+    } else if lock_time == 0 {
+        SEQUENCE_FINAL
+    } else {
+        SEQUENCE_LOCKED
     };
-    let inputs = args.list(INPUTS.name).unwrap_or_default().iter();
-    let inputs: Vec<TxIn> = inputs.map(|value| input(value, sequence)).collect::<Result<_, _>>()?;
-    let is_final = |input: &TxIn| input.sequence > SEQUENCE_REPLACEABLE;
-    if replaceable == Some(true) && !inputs.is_empty() && inputs.iter().all(is_final) {
+    let inputs: Vec<TxIn> = args
+        .list(INPUTS.name)
+        .unwrap_or_default()
+        .iter()
+        .map(|value| input(value, default_sequence))
+        .collect::<Result<_, _>>()?;
+
+    let signals_replacement = inputs.iter().any(|input| input.sequence <= SEQUENCE_REPLACEABLE);
+    if replaceable == Some(true) && !inputs.is_empty() && !signals_replacement {
         return Err(RpcError::invalid_parameter(
             "Invalid parameter combination: Sequence number(s) contradict replaceable option",
         ));
@@ -107,34 +114,34 @@ pub(crate) fn inputs(
 /// Reads the [`TX_VERSION`] argument or option.
 pub(crate) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
     match args.integer::<i64>(TX_VERSION.name)? {
-        None => Ok(VERSION),
+        None => Ok(DEFAULT_TX_VERSION),
         Some(1) => Ok(1),
         Some(2) => Ok(2),
         Some(_) => Err(RpcError::invalid_parameter("Invalid parameter, version out of range(1~2)")),
     }
 }
 
-/// Parses `{"txid": …, "vout": …, "sequence": …}`. `sequence` is the default sequence number.
-fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
-    let previous_output = named_outpoint(value)?;
+/// Parses `{"txid": …, "vout": …, "sequence": …}`.
+fn input(value: &Value, default_sequence: u32) -> Result<TxIn, RpcError> {
+    let previous_output = input_outpoint(value)?;
     let sequence = match value.get("sequence") {
-        None | Some(Value::Null) => sequence,
-        Some(value) => whole(value, "sequence number")?,
+        None | Some(Value::Null) => default_sequence,
+        Some(value) => parse_u32(value, "sequence number")?,
     };
     Ok(TxIn { previous_output, script_sig: Script::default(), sequence })
 }
 
 /// Parses the outpoint of an input, with the errors of Bitcoin Core's `AddInputs`.
-pub(crate) fn named_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
-    let not_a = |expected: &str, found: &Value| {
-        let found = type_name(found);
+pub(crate) fn input_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
+    let type_error = |expected: &str, value: &Value| {
+        let actual = type_name(value);
         RpcError::wrong_type(format!(
-            "JSON value of type {found} is not of expected type {expected}"
+            "JSON value of type {actual} is not of expected type {expected}"
         ))
     };
-    let fields = value.as_object().ok_or_else(|| not_a("object", value))?;
+    let fields = value.as_object().ok_or_else(|| type_error("object", value))?;
     if !value["txid"].is_string() {
-        return Err(not_a("string", &value["txid"]));
+        return Err(type_error("string", &value["txid"]));
     }
     Arguments::txid_in("txid", &value["txid"])?;
     if !value["vout"].is_number() {
@@ -155,68 +162,64 @@ pub(crate) fn outpoint(fields: &Map<String, Value>) -> Result<OutPoint, RpcError
         let message = "Invalid parameter, vout cannot be negative";
         return Err(RpcError::invalid_parameter(message));
     }
-    let vout = whole(vout, "vout")?;
+    let vout = parse_u32(vout, "vout")?;
     Ok(OutPoint { txid, vout })
 }
 
-fn whole(value: &Value, name: &str) -> Result<u32, RpcError> {
+fn parse_u32(value: &Value, name: &str) -> Result<u32, RpcError> {
     if !value.is_number() {
         return Err(RpcError::wrong_type(format!("{name}: expected a number")));
     }
-    let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
-    number.ok_or_else(|| {
+    value.as_u64().and_then(|number| u32::try_from(number).ok()).ok_or_else(|| {
         RpcError::invalid_parameter(format!("Invalid parameter, {name} is out of range"))
     })
 }
 
 /// Parses an object that maps addresses to amounts, or an array of single-entry objects.
 fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, RpcError> {
-    let mut pairs: Vec<(&String, &Value)> = Vec::new();
-    match value {
-        Some(Value::Object(fields)) => pairs.extend(fields),
-        Some(Value::Array(list)) => {
-            for value in list {
-                let wrong = match value.as_object() {
-                    Some(fields) if fields.len() == 1 => {
-                        pairs.extend(fields);
-                        continue;
-                    }
-                    Some(_) => "must contain exactly one key",
-                    None => "not an object as expected",
-                };
-                let message = format!("Invalid parameter, key-value pair {wrong}");
-                return Err(RpcError::invalid_parameter(message));
-            }
-        }
-        Some(_) | None => {
+    let mut outputs = Vec::new();
+    let mut seen = HashSet::new();
+    for (address, amount) in output_pairs(value)? {
+        if address == "data" {
             return Err(RpcError::invalid_parameter(
-                "Invalid parameter, output argument must be non-null",
+                "Invalid parameter, data outputs are not supported on this chain",
             ));
         }
+        let hash = listed_address(address, address_version)?;
+        if !seen.insert(hash) {
+            let message = format!("Invalid parameter, duplicated address: {address}");
+            return Err(RpcError::invalid_parameter(message));
+        }
+        let value = output_amount(amount)?.into();
+        outputs.push(TxOut { value, script_pubkey: Script::p2pkh(&hash) });
     }
-    let mut seen = HashSet::new();
-    pairs
-        .into_iter()
-        .map(|(name, value)| {
-            if name == "data" {
-                return Err(RpcError::invalid_parameter(
-                    "Invalid parameter, data outputs are not supported on this chain",
-                ));
-            }
-            let to = listed_address(name, address_version)?;
-            if !seen.insert(to) {
-                let message = format!("Invalid parameter, duplicated address: {name}");
-                return Err(RpcError::invalid_parameter(message));
-            }
-            Ok(TxOut { value: output_amount(value)?.into(), script_pubkey: Script::p2pkh(&to) })
-        })
-        .collect()
+    Ok(outputs)
+}
+
+/// Flattens both forms of the `outputs` argument into unparsed addresses and amounts.
+fn output_pairs(value: Option<&Value>) -> Result<Vec<(&String, &Value)>, RpcError> {
+    match value {
+        Some(Value::Object(fields)) => Ok(fields.iter().collect()),
+        Some(Value::Array(list)) => list.iter().map(single_pair).collect(),
+        Some(_) | None => {
+            Err(RpcError::invalid_parameter("Invalid parameter, output argument must be non-null"))
+        }
+    }
+}
+
+/// Returns the only member of an object.
+fn single_pair(value: &Value) -> Result<(&String, &Value), RpcError> {
+    let invalid = |problem: &str| {
+        RpcError::invalid_parameter(format!("Invalid parameter, key-value pair {problem}"))
+    };
+    let fields = value.as_object().ok_or_else(|| invalid("not an object as expected"))?;
+    fields.iter().exactly_one().map_err(|_| invalid("must contain exactly one key"))
 }
 
 /// Parses an address that may be one of many, so the error names it.
 pub(crate) fn listed_address(text: &str, version: u8) -> Result<PubkeyHash, RpcError> {
-    let address = Address::parse(trim(text), version);
-    let address = address.map_err(|error| RpcError::invalid_address(text, &error))?;
+    let address = Address::parse(trim(text), version)
+        .map_err(|error| RpcError::invalid_address(text, &error))?;
     Ok(address.pubkey_hash())
 }
 
@@ -244,10 +247,10 @@ pub(crate) fn decode(hex_text: &str) -> Result<Transaction, RpcError> {
 /// `fundrawtransaction`. On the wire a zero input count would be the segwit marker; Bitcoin Core's
 /// `DecodeHexTx` makes the same exception.
 pub(crate) fn decode_unfunded(hex_text: &str) -> Result<Transaction, RpcError> {
-    decode(hex_text).or_else(|error| without_inputs(hex_text).ok_or(error))
+    decode(hex_text).or_else(|error| decode_without_inputs(hex_text).ok_or(error))
 }
 
-fn without_inputs(hex_text: &str) -> Option<Transaction> {
+fn decode_without_inputs(hex_text: &str) -> Option<Transaction> {
     let bytes = hex::decode(hex_text.trim()).ok()?;
     let mut reader = Reader::new(&bytes);
     let tx = Transaction {
@@ -266,17 +269,21 @@ fn without_inputs(hex_text: &str) -> Option<Transaction> {
 /// # Errors
 /// -26 if the transaction is too large.
 pub(crate) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcError> {
-    let scripts = tx.inputs.iter().map(|input| input.script_sig.len());
-    let missing: usize = scripts.map(|len| MIN_SCRIPT_SIG_BYTES.saturating_sub(len)).sum();
-    let (size, most) = (tx.encoded_len() + missing, spec.max_tx_size());
-    if u32::try_from(size).is_ok_and(|size| size <= most) {
+    let missing_bytes: usize = tx
+        .inputs
+        .iter()
+        .map(|input| MIN_SCRIPT_SIG_BYTES.saturating_sub(input.script_sig.len()))
+        .sum();
+    let size = tx.encoded_len() + missing_bytes;
+    let max_size = spec.max_tx_size();
+    if u32::try_from(size).is_ok_and(|size| size <= max_size) {
         return Ok(());
     }
     Err(RpcError::new(
         code::VERIFY_REJECTED,
         format!(
             "bad-txns-oversize, the signed transaction would be at least {size} bytes; the \
-             maximum is {most}"
+             maximum is {max_size}"
         ),
     ))
 }
@@ -289,10 +296,12 @@ pub(crate) fn is_signed(
     index: usize,
     hash: &PubkeyHash,
 ) -> bool {
-    let script = tx.inputs.get(index).map(|input| &input.script_sig);
-    let parsed = script.and_then(|script| parse_script_sig(script).ok());
-    parsed.is_some_and(|(signature, key)| {
-        let digest = || digests.signature_hash(index, &Script::p2pkh(hash));
-        key.pubkey_hash() == *hash && verify(&key, &digest(), &signature)
-    })
+    let Some(input) = tx.inputs.get(index) else {
+        return false;
+    };
+    let Ok((signature, key)) = parse_script_sig(&input.script_sig) else {
+        return false;
+    };
+    key.pubkey_hash() == *hash
+        && verify(&key, &digests.signature_hash(index, &Script::p2pkh(hash)), &signature)
 }

@@ -6,22 +6,37 @@ use data_encoding::HEXLOWER;
 use itertools::Itertools;
 use quarry_core::keys::SIGHASH_ALL;
 
-/// Disassembles a script. In a scriptSig, the sighash type is shown as `[ALL]` (Bitcoin Core,
-/// `ScriptToAsmStr`).
-pub(crate) fn asm(script: &[u8], is_input: bool) -> String {
-    let instructions = Script::from_bytes(script).instructions();
-    instructions
-        .map(|parsed| parsed.map_or_else(|_| "[error]".to_owned(), |it| word(it, is_input)))
+/// The first byte of a DER signature.
+const DER_SEQUENCE: u8 = 0x30;
+
+/// Disassembles the script of an input. A signature's sighash type is shown as `[ALL]`.
+pub(crate) fn script_sig_asm(script: &[u8]) -> String {
+    asm(script, true)
+}
+
+/// Disassembles the script of an output.
+pub(crate) fn script_pubkey_asm(script: &[u8]) -> String {
+    asm(script, false)
+}
+
+/// Follows Bitcoin Core's `ScriptToAsmStr`.
+fn asm(script: &[u8], is_input: bool) -> String {
+    Script::from_bytes(script)
+        .instructions()
+        .map(|parsed| match parsed {
+            Ok(instruction) => instruction_asm(instruction, is_input),
+            Err(_) => "[error]".to_owned(),
+        })
         .join(" ")
 }
 
-fn word(instruction: Instruction<'_>, is_input: bool) -> String {
+fn instruction_asm(instruction: Instruction<'_>, is_input: bool) -> String {
     if let Some(number) = instruction.script_num() {
         return number.to_string();
     }
     match instruction {
         Instruction::PushBytes(data) => match data.as_bytes() {
-            [signature @ .., SIGHASH_ALL] if is_input && signature.starts_with(&[0x30]) => {
+            [signature @ .., SIGHASH_ALL] if is_input && signature.starts_with(&[DER_SEQUENCE]) => {
                 format!("{}[ALL]", HEXLOWER.encode(signature))
             }
             data => HEXLOWER.encode(data),

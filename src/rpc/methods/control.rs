@@ -17,11 +17,14 @@ use crate::schema::method::{
 };
 use crate::schema::openrpc::openrpc;
 
+/// Maximum `delta_time` of `mockscheduler`, in seconds.
+const MAX_SCHEDULER_DELTA: i64 = 3600;
+
 const fn argument(name: &'static str) -> Param {
     optional(name, Kind::Any, "Any value")
 }
 
-const ARGUMENTS: &[Param] = &[
+const ECHO_ARGUMENTS: &[Param] = &[
     argument("arg0"),
     argument("arg1"),
     argument("arg2"),
@@ -36,7 +39,7 @@ const ARGUMENTS: &[Param] = &[
 
 const ECHO: Method = Method {
     name: "echo",
-    params: ARGUMENTS,
+    params: ECHO_ARGUMENTS,
     description: "Returns its arguments unchanged, for testing clients.",
     result: "[*, ...] (array)",
     run: echo,
@@ -141,37 +144,40 @@ fn help(call: &Call<'_>) -> RpcResult {
         return Ok(json!(overview()));
     };
     match find(name) {
-        Some(method) => Ok(json!(of_network(method.help().trim_end(), call.context.spec()))),
+        Some(method) => Ok(json!(adapt_examples(method.help().trim_end(), call.context.spec()))),
         // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
         None => {
-            let rendered = excerpt(name);
+            let quoted = excerpt(name);
             let note =
                 reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
-            Ok(json!(format!("help: unknown command: {rendered}{note}")))
+            Ok(json!(format!("help: unknown command: {quoted}{note}")))
         }
     }
 }
 
 /// Replaces the regtest address and genesis hash in the examples with this network's.
-fn of_network(text: &str, spec: &ChainSpec) -> String {
-    let (address, block) = (SAMPLE_ADDRESS.trim_matches('"'), SAMPLE_BLOCK.trim_matches('"'));
-    let first = spec.genesis_block().hash().to_string();
-    let text = text.replace(block, &first);
-    match Address::parse(address, ChainSpec::regtest().address_version) {
+fn adapt_examples(text: &str, spec: &ChainSpec) -> String {
+    let regtest_address = SAMPLE_ADDRESS.trim_matches('"');
+    let genesis_hash = spec.genesis_block().hash().to_string();
+    let text = text.replace(SAMPLE_BLOCK.trim_matches('"'), &genesis_hash);
+    match Address::parse(regtest_address, ChainSpec::regtest().address_version) {
         Ok(sample) => {
-            let ours = Address::new(sample.pubkey_hash(), spec.address_version);
-            text.replace(address, &ours.to_string())
+            let reencoded = Address::new(sample.pubkey_hash(), spec.address_version);
+            text.replace(regtest_address, &reencoded.to_string())
         }
         Err(_) => text,
     }
 }
 
 fn getrpcinfo(call: &Call<'_>) -> RpcResult {
-    let active = call.context.active.list();
-    let rendered = active
+    let commands: Vec<Value> = call
+        .context
+        .active
+        .list()
         .into_iter()
-        .map(|(method, duration)| json!({ "method": method, "duration": micros(duration) }));
-    Ok(json!({ "active_commands": rendered.collect::<Vec<_>>(), "logpath": "" }))
+        .map(|(method, duration)| json!({ "method": method, "duration": micros(duration) }))
+        .collect();
+    Ok(json!({ "active_commands": commands, "logpath": "" }))
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -194,11 +200,11 @@ fn discover(_: &Call<'_>) -> RpcResult {
 }
 
 fn overview() -> String {
-    let section = |(category, methods): (&str, Vec<&Method>)| {
+    let mut sections = Vec::new();
+    for (category, methods) in by_category() {
         let lines: Vec<String> = methods.into_iter().map(Method::usage).collect();
-        format!("== {category} ==\n{}", lines.join("\n"))
-    };
-    let sections: Vec<String> = by_category().into_iter().map(section).collect();
+        sections.push(format!("== {category} ==\n{}", lines.join("\n")));
+    }
     sections.join("\n\n")
 }
 
@@ -230,25 +236,33 @@ macro_rules! log_categories {
 log_categories!("chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc");
 
 fn logging(call: &Call<'_>) -> RpcResult {
-    for (list, debug) in [("include", true), ("exclude", false)] {
-        if call.args.list(list).is_none() {
-            continue;
-        }
-        let wanted = call.args.required_texts(list)?;
-        let is_all = |name: &str| matches!(name, "all" | "1");
-        let unknown = |name: &&&str| !is_all(name) && !LOG_CATEGORIES.contains(*name);
-        if let Some(unknown) = wanted.iter().find(unknown) {
-            let unknown = excerpt(unknown);
-            let message = format!("unknown logging category {unknown}");
-            return Err(RpcError::invalid_parameter(message));
-        }
-        for category in LOG_CATEGORIES {
-            if wanted.iter().any(|name| name == category || is_all(name)) {
-                (call.context.set_debug_log)(category, debug);
-            }
-        }
+    let set_debug_log = call.context.set_debug_log;
+    for category in listed_categories(call, "include")? {
+        set_debug_log(category, true);
+    }
+    for category in listed_categories(call, "exclude")? {
+        set_debug_log(category, false);
     }
     Ok(debug_categories())
+}
+
+/// The logging categories that the argument `param` selects; none if it is omitted.
+fn listed_categories(call: &Call<'_>, param: &str) -> Result<Vec<&'static str>, RpcError> {
+    if call.args.list(param).is_none() {
+        return Ok(Vec::new());
+    }
+    let mut selects_all = false;
+    let names = call.args.required_texts(param)?;
+    for name in &names {
+        if matches!(*name, "all" | "1") {
+            selects_all = true;
+        } else if !LOG_CATEGORIES.contains(name) {
+            let message = format!("unknown logging category {}", excerpt(name));
+            return Err(RpcError::invalid_parameter(message));
+        }
+    }
+    let is_selected = |category: &&str| selects_all || names.contains(category);
+    Ok(LOG_CATEGORIES.iter().copied().filter(is_selected).collect())
 }
 
 fn mockscheduler(call: &Call<'_>) -> RpcResult {
@@ -257,7 +271,7 @@ fn mockscheduler(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::new(code::MISC_ERROR, message));
     }
     let seconds: i64 = call.args.required_integer("delta_time")?;
-    if !(1..=3600).contains(&seconds) {
+    if !(1..=MAX_SCHEDULER_DELTA).contains(&seconds) {
         let message = "delta_time must be between 1 and 3600 seconds (1 hr)";
         return Err(RpcError::new(code::MISC_ERROR, message));
     }

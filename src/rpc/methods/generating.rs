@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};
 
 use quarry_chain::PreparedBlock;
+use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use quarry_core::util::input::{trim, truncate};
@@ -17,8 +18,12 @@ use serde_json::json;
 
 use crate::context::RpcContext;
 use crate::error::{RpcError, code};
+use crate::json::scan_objects::first_hash;
 use crate::results::GenerateBlock;
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+/// Maximum characters of a hex transaction quoted in an error message.
+const MAX_QUOTED_CHARS: usize = 80;
 
 const MAXTRIES: Param = optional(
     "maxtries",
@@ -119,24 +124,24 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
             "Ranged descriptor not accepted. Maybe pass through deriveaddresses first?",
         ));
     }
-    let no_key = || RpcError::invalid_parameter("Cannot derive a key from the descriptor");
-    descriptor.hashes(0, 1).first().copied().ok_or_else(no_key)
+    first_hash(descriptor)
+        .ok_or_else(|| RpcError::invalid_parameter("Cannot derive a key from the descriptor"))
 }
 
 fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
-    let wanted = GenerateOptions {
+    let options = GenerateOptions {
         more: call.args.integer("more")?.unwrap_or(0),
         tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
         dating: dating(context),
         ..GenerateOptions::new(payout, count)
     };
     let throttle = throttle(context)?;
-    let found = until_cancelled(call, |cancel| {
+    let hashes = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_throttled(&context.chain, mempool, &wanted, &context.clock, cancel, throttle)
+        generate_throttled(&context.chain, mempool, &options, &context.clock, cancel, throttle)
     })?;
-    Ok(json!(found))
+    Ok(json!(hashes))
 }
 
 /// Returns the limit on a guest of a paced network. Fails for a guest that does not mine.
@@ -147,7 +152,7 @@ fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
     miner.throttle().map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
 }
 
-/// Blocks are backdated only on the real clock.
+/// How generated blocks are timestamped. They are backdated only on the system clock.
 pub(super) fn dating(context: &RpcContext) -> Dating {
     match &context.mock_time {
         Some(clock) if clock.is_mocked() => Dating::StartNow,
@@ -156,20 +161,12 @@ pub(super) fn dating(context: &RpcContext) -> Dating {
 }
 
 fn generateblock(call: &Call<'_>) -> RpcResult {
-    let (text, spec) = (call.args.required_text("output")?, call.context.spec());
-    let payout =
-        match (Address::parse(trim(text), spec.address_version), Descriptor::parse(text, spec)) {
-            (Ok(address), _) => address.pubkey_hash(),
-            (Err(_), Ok(descriptor)) => payout_of(&descriptor)?,
-            (Err(error), Err(_)) => {
-                let message = format!("Error: Invalid address or descriptor ({error})");
-                return Err(RpcError::not_found(message));
-            }
-        };
+    let payout = parse_payout(call.args.required_text("output")?, call.context.spec())?;
     let texts = call.args.required_texts("transactions")?;
     let submit = call.args.boolean("submit").unwrap_or(true);
     let transactions =
         texts.into_iter().map(|text| transaction(call, text)).collect::<Result<_, _>>()?;
+
     let context = call.context;
     let throttle = throttle(context)?;
     let block = until_cancelled(call, |cancel| {
@@ -182,6 +179,7 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
             throttle,
         )
     })?;
+
     let hash = block.hash();
     if !submit {
         let hex = Some(hex::encode(block.to_bytes()));
@@ -190,6 +188,18 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
     // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
     context.chain.submit_prepared_blocking(PreparedBlock::mined(block))?;
     Ok(json!(GenerateBlock { hash, hex: None }))
+}
+
+/// Parses an address or an unranged descriptor.
+fn parse_payout(text: &str, spec: &ChainSpec) -> Result<PubkeyHash, RpcError> {
+    let address_error = match Address::parse(trim(text), spec.address_version) {
+        Ok(address) => return Ok(address.pubkey_hash()),
+        Err(error) => error,
+    };
+    let descriptor = Descriptor::parse(text, spec).map_err(|_| {
+        RpcError::not_found(format!("Error: Invalid address or descriptor ({address_error})"))
+    })?;
+    payout_of(&descriptor)
 }
 
 /// Resolves a mempool txid or decodes a hex transaction.
@@ -202,11 +212,11 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
             .ok_or_else(|| RpcError::not_found(format!("Transaction {text} not in mempool.")));
     }
     let failed = |error: &dyn std::fmt::Display| {
-        let rendered = truncate(text, MAX_QUOTED_CHARS);
+        let quoted = truncate(text, MAX_QUOTED_CHARS);
         RpcError::new(
             code::DESERIALIZATION_ERROR,
             format!(
-                "Transaction decode failed for {rendered}. Make sure the tx has at least one \
+                "Transaction decode failed for {quoted}. Make sure the tx has at least one \
                  input. ({error})"
             ),
         )
@@ -216,15 +226,15 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
     Ok(Arc::new(tx))
 }
 
-/// Maximum characters of a hex transaction quoted in an error message.
-const MAX_QUOTED_CHARS: usize = 80;
-
+/// A waker that only sets a flag.
 #[derive(Default)]
-struct SetOnWake(AtomicBool);
+struct SetOnWake {
+    is_set: AtomicBool,
+}
 
 impl Wake for SetOnWake {
     fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
+        self.is_set.store(true, Ordering::Relaxed);
     }
 }
 
@@ -233,15 +243,16 @@ fn until_cancelled<T>(
     call: &Call<'_>,
     mine: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
 ) -> Result<T, RpcError> {
-    // A task that waited for the token would wake the runtime twice for each call.
+    // Polling the token once registers the flag as its waker. A task that waited for the token
+    // instead would wake the runtime twice for each call.
     let flag = Arc::new(SetOnWake::default());
     let mut cancelled = pin!(call.cancelled.cancelled());
     let waker = Waker::from(Arc::clone(&flag));
     if cancelled.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
         waker.wake();
     }
-    let found = mine(&flag.0);
-    found.map_err(|error| match error {
+
+    mine(&flag.is_set).map_err(|error| match error {
         GenerateError::Submit(error) => error.into(),
         GenerateError::Proposal { reason, message } => RpcError::new(
             code::VERIFY_ERROR,

@@ -1,20 +1,18 @@
 //! Mempool methods.
 
 use std::collections::{HashMap, HashSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
-use quarry_core::util::input::trim;
 use quarry_mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code, db_read, stopped};
-use crate::json::amount::signed_amount;
-use crate::json::core_types::WEIGHT;
+use crate::json::amount::{capped_amount, signed_amount};
+use crate::json::core_types::WITNESS_SCALE_FACTOR;
 use crate::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
-use crate::schema::arguments::Arguments;
+use crate::schema::arguments::{Arguments, parse_path};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 const VERBOSE: &str = "true for an object of entries keyed by txid, false for an array of txids";
@@ -198,6 +196,59 @@ pub(crate) static METHODS: &[Method] = &[
     },
 ];
 
+/// The result of `getmempoolentry`.
+#[derive(Serialize)]
+struct MempoolEntry<'a> {
+    vsize: u64,
+    weight: u64,
+    time: u64,
+    height: u32,
+    descendantcount: u64,
+    descendantsize: u64,
+    ancestorcount: u64,
+    ancestorsize: u64,
+    wtxid: Txid,
+    fees: EntryFees,
+    depends: &'a [Txid],
+    spentby: &'a [Txid],
+    #[serde(rename = "bip125-replaceable")]
+    bip125_replaceable: bool,
+    unbroadcast: bool,
+}
+
+/// The fees of an entry, in coins. A fee delta can make all but `base` negative.
+#[derive(Serialize)]
+struct EntryFees {
+    base: DecimalAmount,
+    modified: Value,
+    ancestor: Value,
+    descendant: Value,
+}
+
+fn describe_entry<'a>(entry: &'a EntryInfo, unbroadcast: &HashSet<Txid>) -> MempoolEntry<'a> {
+    MempoolEntry {
+        vsize: entry.size,
+        weight: entry.size.saturating_mul(WITNESS_SCALE_FACTOR as u64),
+        time: entry.time,
+        height: entry.height,
+        descendantcount: entry.descendants.count,
+        descendantsize: entry.descendants.size,
+        ancestorcount: entry.ancestors.count,
+        ancestorsize: entry.ancestors.size,
+        wtxid: entry.txid,
+        fees: EntryFees {
+            base: DecimalAmount(entry.fee),
+            modified: signed_amount(i128::from(entry.fee.units()) + i128::from(entry.priority)),
+            ancestor: signed_amount(entry.ancestors.fee),
+            descendant: signed_amount(entry.descendants.fee),
+        },
+        depends: &entry.depends,
+        spentby: &entry.spent_by,
+        bip125_replaceable: true,
+        unbroadcast: unbroadcast.contains(&entry.txid),
+    }
+}
+
 fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
     Ok(json!(GetMempoolInfo {
@@ -207,9 +258,9 @@ fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
         usage: info.usage,
         total_fee: DecimalAmount(info.total_fee),
         maxmempool: info.max_usage,
-        mempoolminfee: units(info.min_fee_rate),
-        minrelaytxfee: units(info.min_relay_fee),
-        incrementalrelayfee: units(info.incremental_fee),
+        mempoolminfee: DecimalAmount(capped_amount(info.min_fee_rate)),
+        minrelaytxfee: DecimalAmount(capped_amount(info.min_relay_fee)),
+        incrementalrelayfee: DecimalAmount(capped_amount(info.incremental_fee)),
         unbroadcastcount: call.context.mempool.with_unbroadcast(HashSet::len),
         permitbaremultisig: false,
         maxdatacarriersize: 0,
@@ -230,7 +281,7 @@ fn getrawmempool(call: &Call<'_>) -> RpcResult {
         return Ok(json!({ "txids": txids, "mempool_sequence": sequence }));
     }
     if is_verbose {
-        listed(call, &mempool.entries_blocking(), true)
+        verbose_entries(call, &mempool.entries_blocking())
     } else {
         call.typed_result(&mempool.ids_blocking())
     }
@@ -242,40 +293,39 @@ fn getorphantxs(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::invalid_parameter(format!("Invalid verbosity value {verbosity}")));
     }
     let orphans = call.context.mempool.orphans_blocking();
+    if verbosity == 0 {
+        return Ok(orphans.iter().map(|orphan| json!(orphan.txid)).collect());
+    }
+
     let peers = match &call.context.network {
-        Some(network) if verbosity > 0 => call.runtime.block_on(network.peers()),
-        Some(_) | None => Vec::new(),
+        Some(network) => call.runtime.block_on(network.peers()),
+        None => Vec::new(),
     };
-    let peers = peers.into_iter().map(|peer| (peer.peer_id, peer.number));
-    let numbers: HashMap<String, u64> = peers.collect();
-    let show = |orphan: &OrphanInfo| {
-        if verbosity == 0 {
-            return json!(orphan.txid);
-        }
+    let peer_numbers: HashMap<String, u64> =
+        peers.into_iter().map(|peer| (peer.peer_id, peer.number)).collect();
+    let describe_orphan = |orphan: &OrphanInfo| {
         let size = orphan.tx.encoded_len();
-        let mut rendered = json!({
+        let sender = peer_numbers.get(&*orphan.peer);
+        let mut fields = json!({
             "txid": orphan.txid,
             "wtxid": orphan.txid,
             "bytes": size,
             "vsize": size,
-            "weight": size * WEIGHT,
-            "from": Vec::from_iter(numbers.get(&*orphan.peer)),
+            "weight": size * WITNESS_SCALE_FACTOR,
+            "from": sender.as_slice(),
         });
         if verbosity == 2 {
-            rendered["hex"] = json!(hex::encode(orphan.tx.to_bytes()));
+            fields["hex"] = json!(hex::encode(orphan.tx.to_bytes()));
         }
-        rendered
+        fields
     };
-    Ok(orphans.iter().map(show).collect())
+    Ok(orphans.iter().map(describe_orphan).collect())
 }
 
-/// Formats entries as an object keyed by txid if verbose, or else as an array of txids.
-fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> RpcResult {
-    if !is_verbose {
-        return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
-    }
+/// Formats entries as an object keyed by txid.
+fn verbose_entries(call: &Call<'_>, entries: &[EntryInfo]) -> RpcResult {
     let unbroadcast = call.context.mempool.with_unbroadcast(HashSet::clone);
-    let members = entries.iter().map(|entry| (entry.txid, describe(entry, &unbroadcast)));
+    let members = entries.iter().map(|entry| (entry.txid, describe_entry(entry, &unbroadcast)));
     let mut serializer = serde_json::Serializer::new(Vec::new());
     serializer.collect_map(members).map_err(RpcError::internal)?;
     call.raw_result(String::from_utf8(serializer.into_inner()).map_err(RpcError::internal)?)
@@ -291,17 +341,22 @@ fn getmempooldescendants(call: &Call<'_>) -> RpcResult {
     relatives(call, call.context.mempool.descendants_blocking(txid))
 }
 
-fn relatives(call: &Call<'_>, found: Option<Vec<EntryInfo>>) -> RpcResult {
-    let is_verbose = call.args.boolean("verbose").unwrap_or(false);
-    listed(call, &found.ok_or_else(not_in_mempool)?, is_verbose)
+/// Formats the ancestors or descendants of a transaction. `entries` is `None` if that transaction is
+/// not in the mempool.
+fn relatives(call: &Call<'_>, entries: Option<Vec<EntryInfo>>) -> RpcResult {
+    let entries = entries.ok_or_else(not_in_mempool)?;
+    if call.args.boolean("verbose").unwrap_or(false) {
+        verbose_entries(call, &entries)
+    } else {
+        Ok(entries.iter().map(|entry| json!(entry.txid)).collect())
+    }
 }
 
 fn getmempoolentry(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    let entry = call.context.mempool.entry_blocking(txid);
-    let entry = entry.ok_or_else(not_in_mempool)?;
     let mempool = &call.context.mempool;
-    call.typed_result(&mempool.with_unbroadcast(|unbroadcast| describe(&entry, unbroadcast)))
+    let entry = mempool.entry_blocking(txid).ok_or_else(not_in_mempool)?;
+    call.typed_result(&mempool.with_unbroadcast(|unbroadcast| describe_entry(&entry, unbroadcast)))
 }
 
 fn not_in_mempool() -> RpcError {
@@ -313,27 +368,29 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     if list.is_empty() {
         return Err(RpcError::invalid_parameter("Invalid parameter, outputs are missing"));
     }
-    let outpoints: Vec<OutPoint> = list.iter().map(outpoint).collect::<Result<_, _>>()?;
+    let outpoints: Vec<OutPoint> = list.iter().map(parse_outpoint).collect::<Result<_, _>>()?;
     let options = call.args.options("options")?;
     let mempool_only = options.boolean("mempool_only").unwrap_or(true);
     let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
+
     let wanted = outpoints.clone();
     let (unconfirmed, reader) = call.context.mempool_and_view(move |pool| {
         let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();
         wanted.iter().map(spender).collect::<Vec<_>>()
     })?;
-    let mut lines = Vec::with_capacity(outpoints.len());
+
+    let mut entries = Vec::with_capacity(outpoints.len());
     for (outpoint, unconfirmed) in outpoints.iter().zip(unconfirmed) {
         call.check_cancelled()?;
         let (spender, blockhash) = match unconfirmed {
             Some(tx) => (Some(tx), None),
             None if mempool_only => (None, None),
-            None => {
-                let found = db_read(reader.spender(outpoint))?;
-                found.map(|it| (Arc::new(it.tx), it.block)).unzip()
-            }
+            None => match db_read(reader.spender(outpoint))? {
+                Some(location) => (Some(Arc::new(location.tx)), Some(location.block)),
+                None => (None, None),
+            },
         };
-        lines.push(SpenderEntry {
+        entries.push(SpenderEntry {
             txid: outpoint.txid,
             vout: outpoint.vout,
             spendingtxid: spender.as_ref().map(|tx| tx.txid()),
@@ -341,23 +398,20 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
             blockhash,
         });
     }
-    Ok(json!(lines))
+    Ok(json!(entries))
 }
 
-fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
-    let txid = Arguments::txid_in("txid", value.get("txid").unwrap_or(&Value::Null))?;
-    match value.get("vout").and_then(Value::as_i64) {
-        Some(vout) => match u32::try_from(vout) {
-            Ok(vout) => Ok(OutPoint { txid, vout }),
-            Err(_) => {
-                Err(RpcError::invalid_parameter("Invalid parameter, vout cannot be negative"))
-            }
-        },
-        None => Err(RpcError::wrong_type(
+fn parse_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
+    let txid = Arguments::txid_in("txid", &value["txid"])?;
+    let Some(vout) = value["vout"].as_i64() else {
+        return Err(RpcError::wrong_type(
             "JSON value of type null is not of expected type number: each output must be \
              {\"txid\": \"hex\", \"vout\": n}",
-        )),
-    }
+        ));
+    };
+    let vout = u32::try_from(vout)
+        .map_err(|_| RpcError::invalid_parameter("Invalid parameter, vout cannot be negative"))?;
+    Ok(OutPoint { txid, vout })
 }
 
 fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
@@ -367,8 +421,9 @@ fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
             "Priority is no longer supported, dummy argument to prioritisetransaction must be 0.",
         ));
     }
-    let delta: Option<i64> = call.args.integer("fee_delta")?;
-    let delta = delta
+    let delta: i64 = call
+        .args
+        .integer("fee_delta")?
         .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing fee_delta (third parameter)"))?;
     match call.context.mempool.prioritise_blocking(txid, delta) {
         Ok(()) => Ok(json!(true)),
@@ -377,109 +432,47 @@ fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
 }
 
 fn getprioritisedtransactions(call: &Call<'_>) -> RpcResult {
-    let mut lines = Map::new();
+    let mut entries = Map::new();
     for priority in call.context.mempool.priorities_blocking() {
-        let mut line = json!({ "fee_delta": priority.delta, "in_mempool": priority.fee.is_some() });
+        let mut entry =
+            json!({ "fee_delta": priority.delta, "in_mempool": priority.fee.is_some() });
         if let Some(fee) = priority.fee {
             let modified = i128::from(fee.units()) + i128::from(priority.delta);
-            line["modified_fee"] = json!(modified);
+            entry["modified_fee"] = json!(modified);
         }
-        lines.insert(priority.txid.to_string(), line);
+        entries.insert(priority.txid.to_string(), entry);
     }
-    Ok(Value::Object(lines))
+    Ok(Value::Object(entries))
 }
 
 fn savemempool(call: &Call<'_>) -> RpcResult {
-    match call.context.mempool.save_blocking() {
-        Ok((path, warning)) => {
-            let mut result = json!({ "filename": path.display().to_string() });
-            if let Some(warning) = warning {
-                result["warnings"] = json!([warning]);
-            }
-            Ok(result)
-        }
-        Err(error) => {
-            Err(RpcError::new(code::MISC_ERROR, format!("Unable to dump mempool to disk: {error}")))
-        }
+    let (path, warning) = call.context.mempool.save_blocking().map_err(|error| {
+        RpcError::new(code::MISC_ERROR, format!("Unable to dump mempool to disk: {error}"))
+    })?;
+    let mut result = json!({ "filename": path.display().to_string() });
+    if let Some(warning) = warning {
+        result["warnings"] = json!([warning]);
     }
+    Ok(result)
 }
 
 fn importmempool(call: &Call<'_>) -> RpcResult {
-    let typed = call.args.required_text("filepath")?;
-    let path = Some(PathBuf::from(typed)).filter(|it| it.exists());
-    let path = path.unwrap_or_else(|| trim(typed).into());
+    let path = parse_path(call.args.required_text("filepath")?);
     let options = call.args.options("options")?;
     let options = ImportOptions {
         use_current_time: options.boolean("use_current_time").unwrap_or(true),
         apply_fee_deltas: options.boolean("apply_fee_delta_priority").unwrap_or(false),
         keep_local: options.boolean("apply_unbroadcast_set").unwrap_or(true),
     };
-    match call.context.mempool.import_blocking(&path, options) {
-        Ok(0) => Ok(json!({})),
-        Ok(skipped) => Ok(json!({ "warnings": [format!(
-            "{skipped} of the file's transactions did not enter the mempool, because they are \
-             confirmed, expired or rejected"
-        )] })),
-        Err(error) => {
-            Err(RpcError::new(code::MISC_ERROR, format!("Unable to import mempool file: {error}")))
-        }
+    let skipped = call.context.mempool.import_blocking(path, options).map_err(|error| {
+        RpcError::new(code::MISC_ERROR, format!("Unable to import mempool file: {error}"))
+    })?;
+    if skipped == 0 {
+        return Ok(json!({}));
     }
-}
-
-/// The result of `getmempoolentry`.
-#[derive(Serialize)]
-struct Described<'a> {
-    vsize: u64,
-    weight: u64,
-    time: u64,
-    height: u32,
-    descendantcount: u64,
-    descendantsize: u64,
-    ancestorcount: u64,
-    ancestorsize: u64,
-    wtxid: Txid,
-    fees: Fees,
-    depends: &'a [Txid],
-    spentby: &'a [Txid],
-    #[serde(rename = "bip125-replaceable")]
-    bip125_replaceable: bool,
-    unbroadcast: bool,
-}
-
-/// Numbers of coins. A fee delta can make all but `base` negative.
-#[derive(Serialize)]
-struct Fees {
-    base: DecimalAmount,
-    modified: Value,
-    ancestor: Value,
-    descendant: Value,
-}
-
-fn describe<'a>(entry: &'a EntryInfo, unbroadcast: &HashSet<Txid>) -> Described<'a> {
-    Described {
-        vsize: entry.size,
-        weight: entry.size.saturating_mul(4),
-        time: entry.time,
-        height: entry.height,
-        descendantcount: entry.descendants.count,
-        descendantsize: entry.descendants.size,
-        ancestorcount: entry.ancestors.count,
-        ancestorsize: entry.ancestors.size,
-        wtxid: entry.txid,
-        fees: Fees {
-            base: DecimalAmount(entry.fee),
-            modified: signed_amount(i128::from(entry.fee.units()) + i128::from(entry.priority)),
-            ancestor: signed_amount(entry.ancestors.fee),
-            descendant: signed_amount(entry.descendants.fee),
-        },
-        depends: &entry.depends,
-        spentby: &entry.spent_by,
-        bip125_replaceable: true,
-        unbroadcast: unbroadcast.contains(&entry.txid),
-    }
-}
-
-/// Formats satoshis as coins.
-fn units(units: u64) -> DecimalAmount {
-    DecimalAmount(Amount::from_units(units).unwrap_or(Amount::MAX))
+    let warning = format!(
+        "{skipped} of the file's transactions did not enter the mempool, because they are \
+         confirmed, expired or rejected"
+    );
+    Ok(json!({ "warnings": [warning] }))
 }

@@ -45,8 +45,7 @@ static CATEGORIES: &[(&str, &[Method])] = &[
 
 /// Looks up a method by name.
 pub(crate) fn find(name: &str) -> Option<&'static Method> {
-    let mut all = CATEGORIES.iter().flat_map(|(_, methods)| methods.iter());
-    all.find(|method| method.name == name)
+    CATEGORIES.iter().flat_map(|(_, methods)| methods.iter()).find(|method| method.name == name)
 }
 
 /// Whether a method only reads the tip, which is in memory. It never waits, and costs a fraction of
@@ -61,21 +60,20 @@ pub(crate) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
 /// The handler for consecutive batch requests to a method, if it has a faster one. The results are
 /// the same as for sequential calls.
 pub(crate) fn batch_handler(name: &str) -> Option<BatchHandler> {
-    (name == "sendrawtransaction").then_some(raw_transactions::relay::send)
+    (name == "sendrawtransaction").then_some(raw_transactions::relay::send_batch)
 }
 
 /// All categories, each with its methods sorted by name.
 pub(crate) fn by_category() -> Vec<(&'static str, Vec<&'static Method>)> {
-    let mut sorted: Vec<(&str, Vec<&Method>)> = Vec::new();
+    let mut categories: Vec<(&str, Vec<&Method>)> = Vec::new();
     for (category, methods) in CATEGORIES {
-        let known = sorted.iter_mut().find(|(name, _)| name == category);
-        match known {
-            Some((_, list)) => list.extend(*methods),
-            None => sorted.push((category, methods.iter().collect())),
+        match categories.iter_mut().find(|(name, _)| name == category) {
+            Some((_, members)) => members.extend(*methods),
+            None => categories.push((category, methods.iter().collect())),
         }
     }
-    for (_, list) in &mut sorted {
-        list.sort_by_key(|method| method.name);
+    for (_, members) in &mut categories {
+        members.sort_by_key(|method| method.name);
     }
-    sorted
+    categories
 }

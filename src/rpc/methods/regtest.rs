@@ -9,7 +9,7 @@ use quarry_core::primitives::{Amount, COIN, PubkeyHash, Txid};
 use quarry_core::util::input::trim;
 use quarry_miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
 use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::generating::dating;
 use crate::context::RpcContext;
@@ -23,9 +23,11 @@ const MAX_RECIPIENTS: usize = 1000;
 
 /// The keys of the accounts that `quarry up --fund` pays, and as many of their change keys.
 static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
-    let branches = [Branch::External, Branch::Change].into_iter();
-    let keys = branches.flat_map(|branch| test_keys(branch, MAX_TEST_ACCOUNTS));
-    keys.map(|key| (key.public_key().pubkey_hash(), key)).collect()
+    [Branch::External, Branch::Change]
+        .into_iter()
+        .flat_map(|branch| test_keys(branch, MAX_TEST_ACCOUNTS))
+        .map(|key| (key.public_key().pubkey_hash(), key))
+        .collect()
 });
 
 const PAYOUT: Param = optional(
@@ -104,16 +106,17 @@ pub(crate) fn with_automine(
         return handle();
     };
     let mempool = &context.mempool;
-    let changes = || *mempool.changed().borrow();
-    let before = changes();
+    let change_count = || *mempool.changed().borrow();
+    let count_before = change_count();
     let results = handle();
-    let has_changed = changes() != before;
+    let mempool_changed = change_count() != count_before;
+
     let tools = miner.regtest(&context.chain, mempool);
     let confirm = |result: RpcResult| {
         let result = result?;
-        let sent = sent_txids(&result, has_changed);
+        let sent = sent_txids(&result, mempool_changed);
         // Sending a transaction that is already in the mempool changes nothing.
-        if has_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
+        if mempool_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
             tools.confirm(&sent)?;
         }
         Ok(result)
@@ -123,12 +126,16 @@ pub(crate) fn with_automine(
 
 /// Returns the txids in the result of a method that sends transactions: the result itself, the keys
 /// of `tx-results`, or `txid`. Queries have that key too, so it counts only if the mempool changed.
-fn sent_txids(result: &Value, has_changed: bool) -> Vec<Txid> {
-    let member = result["txid"].as_str().filter(|_| has_changed);
-    let package = result["tx-results"].as_object().into_iter();
-    let package = package.flat_map(Map::keys).map(String::as_str);
-    let texts = result.as_str().into_iter().chain(member).chain(package);
-    texts.filter_map(|text| text.parse().ok()).collect()
+fn sent_txids(result: &Value, mempool_changed: bool) -> Vec<Txid> {
+    let mut texts: Vec<&str> = Vec::new();
+    texts.extend(result.as_str());
+    if mempool_changed {
+        texts.extend(result["txid"].as_str());
+    }
+    if let Some(package) = result["tx-results"].as_object() {
+        texts.extend(package.keys().map(String::as_str));
+    }
+    texts.into_iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Returns the miner and its tools, or an error on another network.
@@ -164,9 +171,7 @@ fn setautomine(call: &Call<'_>) -> RpcResult {
 
 fn setblocktime(call: &Call<'_>) -> RpcResult {
     let (miner, tools) = tools(call)?;
-    let seconds = call.args.any("seconds");
-    let seconds = seconds.and_then(|value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
-    let block_time = match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
+    let block_time = match call.args.any("seconds").and_then(parse_seconds) {
         Some(Duration::ZERO) => None,
         Some(time) if AutoMining::BLOCK_TIMES.contains(&time) => Some(time),
         Some(_) | None => {
@@ -180,22 +185,18 @@ fn setblocktime(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
+/// Parses a duration in seconds from a JSON number or string.
+fn parse_seconds(value: &Value) -> Option<Duration> {
+    let seconds = match value {
+        Value::String(text) => text.parse().ok()?,
+        other => other.as_f64()?,
+    };
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
 fn faucet(call: &Call<'_>) -> RpcResult {
     let (_, tools) = tools(call)?;
-    let texts = match (call.args.text("address"), call.args.list("address")) {
-        (Some(text), _) => vec![text],
-        (None, Some(list)) if (1..=MAX_RECIPIENTS).contains(&list.len()) => {
-            call.args.required_texts("address")?
-        }
-        (None, _) => {
-            let message = format!(
-                "address must be an address or an array of 1 to {MAX_RECIPIENTS} addresses"
-            );
-            return Err(RpcError::invalid_parameter(message));
-        }
-    };
-    let recipients = texts.into_iter().map(|text| parse_address(call, text));
-    let recipients = recipients.collect::<Result<Vec<_>, _>>()?;
+    let recipients = faucet_recipients(call)?;
     let value = match call.args.any("amount") {
         Some(_) => call.args.positive_amount("amount")?,
         None => Amount::from_units(COIN).expect("one coin is below the maximum"),
@@ -210,6 +211,20 @@ fn faucet(call: &Call<'_>) -> RpcResult {
     }))
 }
 
+/// Parses the `address` of `faucet`, which is one address or an array of addresses.
+fn faucet_recipients(call: &Call<'_>) -> Result<Vec<PubkeyHash>, RpcError> {
+    if let Some(text) = call.args.text("address") {
+        return Ok(vec![parse_address(call, text)?]);
+    }
+    let count = call.args.list("address").unwrap_or_default().len();
+    if !(1..=MAX_RECIPIENTS).contains(&count) {
+        let message =
+            format!("address must be an address or an array of 1 to {MAX_RECIPIENTS} addresses");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    call.args.required_texts("address")?.into_iter().map(|text| parse_address(call, text)).collect()
+}
+
 fn reorg(call: &Call<'_>) -> RpcResult {
     let (_, tools) = tools(call)?;
     let depth = call.args.required_integer("depth")?;
@@ -218,9 +233,9 @@ fn reorg(call: &Call<'_>) -> RpcResult {
         double_spend: txids(call, "double_spend")?,
         unconfirm: txids(call, "unconfirm")?,
     };
-    let keys =
+    let key_for =
         |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
-    Ok(json!(tools.reorg(depth, &changes, &keys)?))
+    Ok(json!(tools.reorg(depth, &changes, &key_for)?))
 }
 
 fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
@@ -232,7 +247,8 @@ fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
 fn wallet_key(context: &RpcContext, hash: &PubkeyHash) -> Option<SecretKey> {
     context.wallet.names().iter().find_map(|name| {
         let wallet = context.wallet.select(Some(name)).ok()?;
-        wallet.with_keys(|wallet| wallet.secret_key_for(hash)).ok()?.ok()?
+        let lookup = wallet.with_keys(|wallet| wallet.secret_key_for(hash)).ok()?;
+        lookup.ok().flatten()
     })
 }
 

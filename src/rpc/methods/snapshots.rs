@@ -63,7 +63,7 @@ fn snapshots(call: &Call<'_>) -> Snapshots {
     Snapshots::of(database.parent().unwrap_or(database))
 }
 
-fn failure(error: SnapshotError) -> RpcError {
+fn snapshot_error(error: SnapshotError) -> RpcError {
     let code = match error {
         SnapshotError::Name | SnapshotError::NotFound(_) | SnapshotError::Exists(_) => {
             code::INVALID_PARAMETER
@@ -80,28 +80,32 @@ fn failure(error: SnapshotError) -> RpcError {
 
 fn deletesnapshot(call: &Call<'_>) -> RpcResult {
     let name = trim(call.args.required_text("name")?);
-    snapshots(call).delete(name).map_err(failure)?;
+    snapshots(call).delete(name).map_err(snapshot_error)?;
     Ok(Value::Null)
 }
 
 fn listsnapshots(call: &Call<'_>) -> RpcResult {
-    Ok(json!(snapshots(call).list().map_err(failure)?))
+    Ok(json!(snapshots(call).list().map_err(snapshot_error)?))
 }
 
 fn restoresnapshot(call: &Call<'_>) -> RpcResult {
-    let (name, snapshots) = (trim(call.args.required_text("name")?), snapshots(call));
-    let lock = snapshots.lock().map_err(failure)?;
+    let name = trim(call.args.required_text("name")?);
+    let snapshots = snapshots(call);
+    let lock = snapshots.lock().map_err(snapshot_error)?;
     check_peers(call, &snapshots, name)?;
+
     let (clock, restored_time) = if call.args.boolean("clock").unwrap_or(false) {
-        let saved = snapshots.mock_time(name).map_err(failure)?;
+        let saved = snapshots.mock_time(name).map_err(snapshot_error)?;
         (ClockChange::Set(saved), saved)
     } else {
         (ClockChange::Keep, mock_time(call))
     };
     let forgets_ids = call.args.boolean(FORGET_IDS.name).unwrap_or(false);
-    let mut snapshot =
-        snapshots.begin_restore(&lock, name, call.context.spec(), forgets_ids).map_err(failure)?;
+    let mut snapshot = snapshots
+        .begin_restore(&lock, name, call.context.spec(), forgets_ids)
+        .map_err(snapshot_error)?;
     snapshot.compare_clock(restored_time);
+
     // The rest of a batch must not run on the old state.
     call.cancelled.cancel();
     // Either way the response is still sent, because the node waits for requests in flight.
@@ -120,8 +124,8 @@ fn check_peers(call: &Call<'_>, snapshots: &Snapshots, name: &str) -> Result<(),
         return Ok(());
     }
     let tip = call.context.reader().tip().hash;
-    let saved = snapshots.list().map_err(failure)?;
-    if saved.iter().any(|it| it.name == name && it.hash != tip) {
+    let saved = snapshots.list().map_err(snapshot_error)?;
+    if saved.iter().any(|snapshot| snapshot.name == name && snapshot.hash != tip) {
         return Err(RpcError::new(
             code::MISC_ERROR,
             "this node's peers would undo the restore: call `setnetworkactive false` on every \
@@ -133,18 +137,17 @@ fn check_peers(call: &Call<'_>, snapshots: &Snapshots, name: &str) -> Result<(),
 
 /// Returns the node's mock time, or 0 for the system clock.
 fn mock_time(call: &Call<'_>) -> u64 {
-    let clock = call.context.mock_time.as_ref();
-    clock.map_or(0, SettableClock::mock_time)
+    call.context.mock_time.as_ref().map_or(0, SettableClock::mock_time)
 }
 
 fn savesnapshot(call: &Call<'_>) -> RpcResult {
     let name = trim(call.args.required_text("name")?);
-    let saved = call.context.mempool.save_blocking();
-    let (_, warning) = saved.map_err(|reason| {
+    let (_, warning) = call.context.mempool.save_blocking().map_err(|reason| {
         RpcError::new(code::MISC_ERROR, format!("cannot save the mempool: {reason}"))
     })?;
-    let saved = snapshots(call).save(name, call.context.reader(), mock_time(call));
-    let mut snapshot = saved.map_err(failure)?;
+    let mut snapshot = snapshots(call)
+        .save(name, call.context.reader(), mock_time(call))
+        .map_err(snapshot_error)?;
     snapshot.warnings.extend(warning);
     Ok(json!(snapshot))
 }

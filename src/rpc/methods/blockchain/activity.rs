@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use quarry_chain::{ChainReader, HeaderInfo};
 use quarry_core::primitives::{
-    Amount, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
+    Amount, Coin, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
 };
 use quarry_mempool::Pool;
 use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code, db_read};
 use crate::json::amount::amount;
-use crate::json::{core_types, scan_objects};
+use crate::json::core_types;
+use crate::json::scan_objects::{self, ScanObject};
 use crate::schema::arguments::Arguments;
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required, wrap_in_place};
 
@@ -44,63 +45,223 @@ pub(crate) static METHODS: &[Method] = &[Method {
     run: getdescriptoractivity,
 }];
 
+/// The block of an event in the mempool.
+const UNCONFIRMED: Option<&HeaderInfo> = None;
+
+/// The value and the address of a P2PKH output.
+#[derive(Clone, Copy)]
+struct P2pkhOutput {
+    value: Amount,
+    owner: PubkeyHash,
+}
+
+impl P2pkhOutput {
+    fn from_coin(coin: &Coin) -> Self {
+        Self { value: coin.value, owner: coin.pubkey_hash }
+    }
+
+    /// Returns `None` unless `output` is a valid P2PKH output.
+    fn from_output(output: &TxOut) -> Option<Self> {
+        Some(Self { value: output.value.check().ok()?, owner: output.script_pubkey.as_p2pkh()? })
+    }
+}
+
+/// Collects the events that match the descriptors.
+struct Activity {
+    addresses: Arc<HashSet<PubkeyHash>>,
+    address_version: u8,
+    /// JSON objects, each followed by a comma. As `Value`s, they would take ten times the memory.
+    events: String,
+}
+
+impl Activity {
+    /// Records the events of an active-chain block.
+    fn scan_block(&mut self, reader: &ChainReader, info: &HeaderInfo) -> Result<(), RpcError> {
+        let block = db_read(reader.block(&info.hash))?
+            .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Block not available"))?;
+        // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
+        let undo = db_read(reader.undo(&info.hash))?;
+        let mut spent = undo.iter().flat_map(|undo| &undo.spent);
+        for tx in &block.transactions {
+            let txid = tx.txid();
+            if !tx.is_coinbase() {
+                for (vin, input) in tx.inputs.iter().enumerate() {
+                    let coin = spent.next().ok_or_else(not_in_chain)?;
+                    self.record_spend(Some(info), txid, vin, input, P2pkhOutput::from_coin(coin));
+                }
+            }
+            self.record_receives(Some(info), txid, tx);
+        }
+        Ok(())
+    }
+
+    /// Records the events of mempool transactions.
+    fn scan_mempool(
+        &mut self,
+        call: &Call<'_>,
+        view: &ChainReader,
+        transactions: &[(Txid, Arc<Transaction>)],
+    ) -> Result<(), RpcError> {
+        let by_txid: HashMap<Txid, &Transaction> =
+            transactions.iter().map(|(txid, tx)| (*txid, &**tx)).collect();
+        let unconfirmed_output = |outpoint: &OutPoint| {
+            let parent = by_txid.get(&outpoint.txid)?;
+            P2pkhOutput::from_output(parent.outputs.get(outpoint.vout as usize)?)
+        };
+
+        for (txid, tx) in transactions {
+            call.check_cancelled()?;
+            let outpoints: Vec<OutPoint> =
+                tx.inputs.iter().map(|input| input.previous_output).collect();
+            let coins = db_read(view.coins(&outpoints))?;
+            for (vin, (input, coin)) in tx.inputs.iter().zip(coins).enumerate() {
+                let prevout = match coin {
+                    Some(coin) => Some(P2pkhOutput::from_coin(&coin)),
+                    None => unconfirmed_output(&input.previous_output),
+                };
+                // During a download, the mempool can be behind the block that has spent the coin.
+                if let Some(prevout) = prevout {
+                    self.record_spend(UNCONFIRMED, *txid, vin, input, prevout);
+                }
+            }
+            self.record_receives(UNCONFIRMED, *txid, tx);
+        }
+        Ok(())
+    }
+
+    /// Records a spend event if the spent output matches.
+    fn record_spend(
+        &mut self,
+        block: Option<&HeaderInfo>,
+        txid: Txid,
+        vin: usize,
+        input: &TxIn,
+        prevout: P2pkhOutput,
+    ) {
+        if !self.addresses.contains(&prevout.owner) {
+            return;
+        }
+        let mut event = common_fields("spend", prevout.value, block);
+        let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
+        put("spend_txid", json!(txid));
+        put("spend_vin", json!(vin));
+        put("prevout_txid", json!(input.previous_output.txid));
+        put("prevout_vout", json!(input.previous_output.vout));
+        put("prevout_spk", self.script_pubkey(&prevout.owner));
+        self.events += &format!("{},", Value::Object(event));
+    }
+
+    /// Records a receive event for each matching output.
+    fn record_receives(&mut self, block: Option<&HeaderInfo>, txid: Txid, tx: &Transaction) {
+        for (vout, output) in tx.outputs.iter().enumerate() {
+            let Some(P2pkhOutput { value, owner }) = P2pkhOutput::from_output(output) else {
+                continue;
+            };
+            if !self.addresses.contains(&owner) {
+                continue;
+            }
+            let mut event = common_fields("receive", value, block);
+            let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
+            put("txid", json!(txid));
+            put("vout", json!(vout));
+            put("output_spk", self.script_pubkey(&owner));
+            self.events += &format!("{},", Value::Object(event));
+        }
+    }
+
+    fn script_pubkey(&self, owner: &PubkeyHash) -> Value {
+        json!(core_types::script_pubkey(&Script::p2pkh(owner), self.address_version))
+    }
+
+    /// The serialized result of `getdescriptoractivity`.
+    fn into_json(mut self) -> String {
+        // Remove the comma after the last event.
+        self.events.pop();
+        wrap_in_place(r#"{"activity":["#, self.events, "]}")
+    }
+}
+
+/// The fields common to spend and receive events.
+fn common_fields(kind: &str, value: Amount, block: Option<&HeaderInfo>) -> Map<String, Value> {
+    let mut event = Map::new();
+    event.insert("type".to_owned(), json!(kind));
+    event.insert("amount".to_owned(), amount(value));
+    if let Some(block) = block {
+        event.insert("blockhash".to_owned(), json!(block.hash));
+        event.insert("height".to_owned(), json!(block.height));
+    }
+    event
+}
+
 fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
-    let wanted = wanted(call).map(Arc::new);
-    let (unconfirmed, view) = match &wanted {
-        Ok(wanted) if call.args.boolean("include_mempool").unwrap_or(true) => {
-            let wanted = Arc::clone(wanted);
-            call.context.mempool_and_view(move |pool| involving(pool, &wanted))?
+    let include_mempool = call.args.boolean("include_mempool").unwrap_or(true);
+    let addresses = requested_addresses(call).map(Arc::new);
+    let (unconfirmed, view) = match &addresses {
+        Ok(addresses) if include_mempool => {
+            let addresses = Arc::clone(addresses);
+            call.context.mempool_and_view(move |pool| transactions_involving(pool, &addresses))?
         }
         Ok(_) | Err(_) => (Vec::new(), call.context.view()),
     };
     // An invalid block is reported before an invalid descriptor.
-    let blocks = blocks(call, &view)?;
-    let mut found = Activity {
-        wanted: wanted?,
-        address_version: call.context.spec().address_version,
-        events: String::new(),
-    };
+    let blocks = requested_blocks(call, &view)?;
+    let addresses = addresses?;
+
+    let address_version = call.context.spec().address_version;
+    let mut activity = Activity { addresses, address_version, events: String::new() };
     for info in blocks.values() {
         call.check_cancelled()?;
-        in_block(&view, info, &mut found)?;
+        activity.scan_block(&view, info)?;
     }
-    in_mempool(call, &view, &unconfirmed, &mut found)?;
-    found.events.pop();
-    call.raw_result(wrap_in_place(r#"{"activity":["#, found.events, "]}"))
+    activity.scan_mempool(call, &view, &unconfirmed)?;
+    call.raw_result(activity.into_json())
 }
 
 /// The addresses of the requested descriptors.
-fn wanted(call: &Call<'_>) -> Result<HashSet<PubkeyHash>, RpcError> {
+fn requested_addresses(call: &Call<'_>) -> Result<HashSet<PubkeyHash>, RpcError> {
     let objects = call.args.list("scanobjects").unwrap_or_default();
     scan_objects::check_count(objects)?;
-    let mut wanted = HashSet::new();
+    let mut addresses = HashSet::new();
     for object in objects {
         call.check_cancelled()?;
-        let (descriptors, first, end) = scan_objects::read(call, object)?;
-        wanted.extend(descriptors.iter().flat_map(|one| one.hashes(first, end)));
+        let ScanObject { descriptors, range } = ScanObject::parse(object, call.context.spec())?;
+        for descriptor in descriptors {
+            addresses.extend(descriptor.hashes(range.start, range.end));
+        }
     }
-    Ok(wanted)
+    Ok(addresses)
 }
 
-/// The transactions that pay or spend from any of the addresses, in the order of the whole mempool.
-fn involving(pool: &Pool, wanted: &HashSet<PubkeyHash>) -> Vec<(Txid, Arc<Transaction>, u64)> {
-    let found = wanted.iter().flat_map(|it| pool.address_transactions(it));
-    let txids: HashSet<Txid> = found.map(|(txid, _)| txid).collect();
+/// The mempool transactions that pay or spend from any of the addresses, parents first.
+fn transactions_involving(
+    pool: &Pool,
+    addresses: &HashSet<PubkeyHash>,
+) -> Vec<(Txid, Arc<Transaction>)> {
+    let txids: HashSet<Txid> = addresses
+        .iter()
+        .flat_map(|address| pool.address_transactions(address))
+        .map(|(txid, _)| txid)
+        .collect();
     if txids.is_empty() {
         return Vec::new();
     }
-    let mut all = pool.transactions();
-    all.retain(|(txid, ..)| txids.contains(txid));
-    all
+    pool.transactions()
+        .into_iter()
+        .filter(|(txid, ..)| txids.contains(txid))
+        .map(|(txid, tx, _time)| (txid, tx))
+        .collect()
 }
 
 /// The requested blocks, deduplicated and keyed by height.
-fn blocks(call: &Call<'_>, reader: &ChainReader) -> Result<BTreeMap<u32, HeaderInfo>, RpcError> {
+fn requested_blocks(
+    call: &Call<'_>,
+    reader: &ChainReader,
+) -> Result<BTreeMap<u32, HeaderInfo>, RpcError> {
     let mut blocks = BTreeMap::new();
     for value in call.args.list("blockhashes").unwrap_or_default() {
         let hash = Arguments::block_hash_in("blockhash", value)?;
-        let info = reader.header_info(&hash);
-        let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
+        let info =
+            reader.header_info(&hash).ok_or_else(|| RpcError::not_found("Block not found"))?;
         if !info.in_active_chain {
             return Err(not_in_chain());
         }
@@ -111,122 +272,4 @@ fn blocks(call: &Call<'_>, reader: &ChainReader) -> Result<BTreeMap<u32, HeaderI
 
 fn not_in_chain() -> RpcError {
     RpcError::invalid_parameter("Block is not in main chain")
-}
-
-fn in_block(reader: &ChainReader, info: &HeaderInfo, found: &mut Activity) -> Result<(), RpcError> {
-    let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
-    // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
-    let undo = db_read(reader.undo(&info.hash))?;
-    let mut spent = undo.iter().flat_map(|undo| &undo.spent);
-    for tx in &block.transactions {
-        let txid = tx.txid();
-        if !tx.is_coinbase() {
-            for (at, input) in tx.inputs.iter().enumerate() {
-                let coin = spent.next().ok_or_else(not_in_chain)?;
-                let coin = (coin.value, coin.pubkey_hash);
-                found.spend(Some(info), txid, (at, input), coin);
-            }
-        }
-        found.receive(Some(info), txid, tx);
-    }
-    Ok(())
-}
-
-fn in_mempool(
-    call: &Call<'_>,
-    view: &ChainReader,
-    unconfirmed: &[(Txid, Arc<Transaction>, u64)],
-    found: &mut Activity,
-) -> Result<(), RpcError> {
-    let by_id: HashMap<Txid, &Transaction> =
-        unconfirmed.iter().map(|(txid, tx, _)| (*txid, &**tx)).collect();
-    for (txid, tx, _) in unconfirmed {
-        call.check_cancelled()?;
-        let points: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
-        let coins = db_read(view.coins(&points))?;
-        for ((at, input), coin) in tx.inputs.iter().enumerate().zip(coins) {
-            let in_chain = coin.map(|coin| (coin.value, coin.pubkey_hash));
-            let coin = in_chain.or_else(|| {
-                let OutPoint { txid, vout } = input.previous_output;
-                owned(by_id.get(&txid)?.outputs.get(usize::try_from(vout).ok()?)?)
-            });
-            // During a download, the mempool can be behind the block that has spent the coin.
-            if let Some(coin) = coin {
-                found.spend(None, *txid, (at, input), coin);
-            }
-        }
-        found.receive(None, *txid, tx);
-    }
-    Ok(())
-}
-
-/// The value and public key hash of an output; `None` unless it is a valid P2PKH output.
-fn owned(output: &TxOut) -> Option<(Amount, PubkeyHash)> {
-    Some((output.value.check().ok()?, output.script_pubkey.as_p2pkh()?))
-}
-
-/// Collects the events that match the descriptors.
-struct Activity {
-    wanted: Arc<HashSet<PubkeyHash>>,
-    address_version: u8,
-    /// JSON objects, each followed by a comma. As `Value`s, they would take ten times the memory.
-    events: String,
-}
-
-impl Activity {
-    /// Records a spend event if the spent coin matches.
-    fn spend(
-        &mut self,
-        block: Option<&HeaderInfo>,
-        txid: Txid,
-        (at, input): (usize, &TxIn),
-        (value, owner): (Amount, PubkeyHash),
-    ) {
-        if !self.wanted.contains(&owner) {
-            return;
-        }
-        let mut event = begin("spend", value, block);
-        let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
-        put("spend_txid", json!(txid));
-        put("spend_vin", json!(at));
-        put("prevout_txid", json!(input.previous_output.txid));
-        put("prevout_vout", json!(input.previous_output.vout));
-        put("prevout_spk", self.script(&owner));
-        self.events += &format!("{},", Value::Object(event));
-    }
-
-    /// Records a receive event for each matching output.
-    fn receive(&mut self, block: Option<&HeaderInfo>, txid: Txid, tx: &Transaction) {
-        for (at, output) in tx.outputs.iter().enumerate() {
-            let Some((value, owner)) = owned(output) else {
-                continue;
-            };
-            if !self.wanted.contains(&owner) {
-                continue;
-            }
-            let mut event = begin("receive", value, block);
-            let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
-            put("txid", json!(txid));
-            put("vout", json!(at));
-            put("output_spk", self.script(&owner));
-            self.events += &format!("{},", Value::Object(event));
-        }
-    }
-
-    fn script(&self, owner: &PubkeyHash) -> Value {
-        json!(core_types::script_pubkey(&Script::p2pkh(owner), self.address_version))
-    }
-}
-
-/// The fields common to spend and receive events.
-fn begin(kind: &str, value: Amount, block: Option<&HeaderInfo>) -> Map<String, Value> {
-    let mut event = Map::new();
-    event.insert("type".to_owned(), json!(kind));
-    event.insert("amount".to_owned(), amount(value));
-    if let Some(block) = block {
-        event.insert("blockhash".to_owned(), json!(block.hash));
-        event.insert("height".to_owned(), json!(block.height));
-    }
-    event
 }

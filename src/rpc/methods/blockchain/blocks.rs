@@ -11,7 +11,10 @@ use crate::json::core_types;
 use crate::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
-const STATS_SECONDS: u32 = 30 * 24 * 60 * 60;
+const DEFAULT_WINDOW_SECONDS: u32 = 30 * 24 * 60 * 60;
+/// Buffer bytes for each byte of a decoded block. The JSON of a transaction has about ten times its
+/// size.
+const JSON_BYTES_PER_BLOCK_BYTE: usize = 12;
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -101,8 +104,7 @@ pub(crate) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, Rp
 
 fn header_in(reader: &ChainReader, call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
     let hash: BlockHash = call.args.required_block_hash(name)?;
-    let found = reader.header_info(&hash);
-    found.ok_or_else(|| RpcError::not_found("Block not found"))
+    reader.header_info(&hash).ok_or_else(|| RpcError::not_found("Block not found"))
 }
 
 fn getblockheader(call: &Call<'_>) -> RpcResult {
@@ -123,6 +125,7 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     if verbosity == 0 {
         return call.hex_result(&raw);
     }
+
     let block = db_read(Block::from_bytes(&raw))?;
     let tip = &reader.tip();
     let header = core_types::header(reader, &info, tip);
@@ -130,13 +133,15 @@ fn getblock(call: &Call<'_>) -> RpcResult {
         let txids = block.transactions.iter().map(Transaction::txid).collect();
         return call.typed_result(&core_types::block(header, &block, txids));
     }
+
     // Only active-chain blocks have undo data, which fees and prevouts require.
     let undo = db_read(reader.undo(&hash))?;
     let spent = undo.as_ref().map(|undo| &undo.spent[..]);
-    let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
-    let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
-    // The JSON of a payment has about ten times its size.
-    call.sized_result(&core_types::block(header, &block, decoded), 12 * raw.len())
+    let with_prevouts = verbosity >= 3;
+    let address_version = reader.spec().address_version;
+    let decoded = core_types::block_transactions(&block, spent, with_prevouts, address_version);
+    let result = core_types::block(header, &block, decoded);
+    call.sized_result(&result, JSON_BYTES_PER_BLOCK_BYTE * raw.len())
 }
 
 fn not_available() -> RpcError {
@@ -152,11 +157,15 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
     }
     let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
     let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
-    let stats = stats(&info, &block, &undo.spent, reader.spec().subsidy_at(info.height))?;
-    let Some(names) = call.args.list("stats").filter(|names| !names.is_empty()) else {
-        return Ok(Value::Object(stats));
-    };
-    let mut chosen = Map::new();
+    let stats = all_stats(&info, &block, &undo.spent, reader.spec().subsidy_at(info.height))?;
+    match call.args.list("stats") {
+        None | Some([]) => Ok(Value::Object(stats)),
+        Some(names) => select_stats(&stats, names),
+    }
+}
+
+fn select_stats(stats: &Map<String, Value>, names: &[Value]) -> RpcResult {
+    let mut selected = Map::new();
     for name in names {
         let Some(name) = name.as_str() else {
             let message = "stats: each statistic name must be a string";
@@ -167,9 +176,9 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
             let message = format!("Invalid selected statistic '{name}'");
             return Err(RpcError::invalid_parameter(message));
         };
-        chosen.insert(name.to_owned(), value.clone());
+        selected.insert(name.to_owned(), value.clone());
     }
-    Ok(Value::Object(chosen))
+    Ok(Value::Object(selected))
 }
 
 fn block_by_hash_or_height(
@@ -186,23 +195,21 @@ fn block_by_hash_or_height(
         return Err(RpcError::invalid_parameter(message));
     }
     let hash = u32::try_from(height).ok().and_then(|height| reader.hash_at(height));
-    let above = || {
+    hash.and_then(|hash| reader.header_info(&hash)).ok_or_else(|| {
         let message = format!("Target block height {height} after current tip {}", tip.height);
         RpcError::invalid_parameter(message)
-    };
-    let hash = hash.ok_or_else(above)?;
-    reader.header_info(&hash).ok_or_else(above)
+    })
 }
 
-fn stats(
+fn all_stats(
     info: &HeaderInfo,
     block: &Block,
     spent: &[Coin],
     subsidy: Amount,
 ) -> Result<Map<String, Value>, RpcError> {
-    let damaged =
-        || RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block");
-    let stats = BlockStats::of(block, spent).ok_or_else(damaged)?;
+    let stats = BlockStats::of(block, spent).ok_or_else(|| {
+        RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block")
+    })?;
     let mut fields = stats.to_json();
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
     put("blockhash", json!(info.hash));
@@ -210,15 +217,17 @@ fn stats(
     put("mediantime", json!(info.median_time_past));
     put("subsidy", json!(subsidy.units()));
     put("time", json!(info.header.time));
+
     // The `_actual` values exclude unspendable outputs. Only the genesis block can have one.
     let outputs = block.transactions.iter().flat_map(|tx| &tx.outputs);
-    let (mut lost, mut lost_bytes) = (0_i64, 0_i64);
+    let mut unspendable = 0;
+    let mut unspendable_bytes = 0;
     for output in outputs.filter(|output| output.script_pubkey.as_p2pkh().is_none()) {
-        lost += 1;
-        lost_bytes += utxo_bytes(output.encoded_len());
+        unspendable += 1;
+        unspendable_bytes += utxo_bytes(output.encoded_len());
     }
-    put("utxo_increase_actual", json!(stats.utxo_increase - lost));
-    put("utxo_size_inc_actual", json!(stats.utxo_bytes - lost_bytes));
+    put("utxo_increase_actual", json!(stats.utxo_increase - unspendable));
+    put("utxo_size_inc_actual", json!(stats.utxo_bytes - unspendable_bytes));
     fields.sort_keys();
     Ok(fields)
 }
@@ -226,18 +235,20 @@ fn stats(
 fn getchaintxstats(call: &Call<'_>) -> RpcResult {
     let reader = &call.context.view();
     let tip = &reader.tip();
-    let last = call.args.block_hash("blockhash")?.unwrap_or(tip.hash);
-    let last = reader.header_info(&last).ok_or_else(|| RpcError::not_found("Block not found"))?;
+    let last_hash = call.args.block_hash("blockhash")?.unwrap_or(tip.hash);
+    let last =
+        reader.header_info(&last_hash).ok_or_else(|| RpcError::not_found("Block not found"))?;
     if !last.in_active_chain {
         return Err(RpcError::invalid_parameter("Block is not in main chain"));
     }
-    let blocks = window(call, last.height)?;
+    let blocks = window_size(call, last.height)?;
     let first_height = last.height.saturating_sub(blocks);
     let first = reader
         .hash_at(first_height)
         .and_then(|hash| reader.header_info(&hash))
         .ok_or_else(|| RpcError::internal("the active chain has a gap"))?;
-    let before = reader.transactions_up_to(first_height);
+
+    let before_window = reader.transactions_up_to(first_height);
     let total = reader.transactions_up_to(last.height);
     let mut fields = json!({
         "time": last.header.time,
@@ -248,10 +259,13 @@ fn getchaintxstats(call: &Call<'_>) -> RpcResult {
     });
     if blocks > 0 {
         let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
-        let count = total.saturating_sub(before);
+        let count = total.saturating_sub(before_window);
         fields["window_interval"] = json!(seconds);
         fields["window_tx_count"] = json!(count);
-        if let (Ok(seconds @ 1..), Ok(count)) = (u32::try_from(seconds), u32::try_from(count)) {
+        if seconds > 0
+            && let Ok(seconds) = u32::try_from(seconds)
+            && let Ok(count) = u32::try_from(count)
+        {
             let rate = f64::from(count) / f64::from(seconds);
             fields["txrate"] = json!(rate);
         }
@@ -260,15 +274,15 @@ fn getchaintxstats(call: &Call<'_>) -> RpcResult {
 }
 
 /// The size in blocks of the window that ends at `height`.
-fn window(call: &Call<'_>, height: u32) -> Result<u32, RpcError> {
-    let Some(wanted) = call.args.integer::<i64>("nblocks")? else {
-        let month = STATS_SECONDS / call.context.spec().target_spacing.max(1);
-        return Ok(month.min(height.saturating_sub(1)));
+fn window_size(call: &Call<'_>, height: u32) -> Result<u32, RpcError> {
+    let Some(requested) = call.args.integer::<i64>("nblocks")? else {
+        let blocks_per_month = DEFAULT_WINDOW_SECONDS / call.context.spec().target_spacing.max(1);
+        return Ok(blocks_per_month.min(height.saturating_sub(1)));
     };
-    let wanted = u32::try_from(wanted).ok();
-    wanted.filter(|wanted| *wanted == 0 || *wanted < height).ok_or_else(|| {
-        RpcError::invalid_parameter(
+    match u32::try_from(requested) {
+        Ok(blocks) if blocks == 0 || blocks < height => Ok(blocks),
+        Ok(_) | Err(_) => Err(RpcError::invalid_parameter(
             "Invalid block count: should be between 0 and the block's height - 1",
-        )
-    })
+        )),
+    }
 }

@@ -24,7 +24,8 @@ const TIMEOUT: Param =
     optional("timeout", Kind::Integer, "The time to wait in milliseconds, or 0 for no timeout")
         .with_default("0");
 
-const RESULT: &str = "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
+const WAIT_RESULT: &str =
+    "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -111,7 +112,7 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
         name: "waitforblock",
         params: &[required("blockhash", Kind::Text, "The block hash"), TIMEOUT],
         description: "Waits until the given block is the chain tip.",
-        result: RESULT,
+        result: WAIT_RESULT,
         run: waitforblock,
     },
     Method {
@@ -121,7 +122,7 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
             TIMEOUT,
         ],
         description: "Waits until the chain reaches at least the given height.",
-        result: RESULT,
+        result: WAIT_RESULT,
         run: waitforblockheight,
     },
     Method {
@@ -135,7 +136,7 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
             ),
         ],
         description: "Waits until the chain tip changes.",
-        result: RESULT,
+        result: WAIT_RESULT,
         run: waitfornewblock,
     },
 ];
@@ -151,22 +152,22 @@ fn getblockcount(call: &Call<'_>) -> RpcResult {
 fn getblockhash(call: &Call<'_>) -> RpcResult {
     let height: i64 = call.args.required_integer("height")?;
     let hash = u32::try_from(height).ok().and_then(|height| call.context.view().hash_at(height));
-    hash.map(|hash| json!(hash))
-        .ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))
+    let hash = hash.ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))?;
+    Ok(json!(hash))
 }
 
 fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
     let reader = &call.context.view();
     let tip = reader.tip();
-    let best = reader.best_header();
+    let best_header = reader.best_header();
     let network = call.context.network.as_ref();
     let sync = SyncProgress::with(network, reader);
-    let share_of_headers = f64::from(tip.height + 1) / f64::from(best.height + 1);
+    let share_of_headers = f64::from(tip.height + 1) / f64::from(best_header.height + 1);
     Ok(json!(GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),
         blocks: tip.height,
-        headers: best.height,
+        headers: best_header.height,
         bestblockhash: tip.hash,
         bits: tip.header.bits.to_string(),
         target: core_types::target(tip.header.bits),
@@ -180,7 +181,7 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
         size_on_disk: size_on_disk(&call.context.database),
         pruned: false,
         warnings: warnings(call.context),
-        conditions: network.map_or_else(Vec::new, |it| it.conditions(reader)),
+        conditions: network.map_or_else(Vec::new, |network| network.conditions(reader)),
     }))
 }
 
@@ -211,7 +212,9 @@ fn getchaintips(call: &Call<'_>) -> RpcResult {
     let tips = call.context.reader().tips();
     // A chain with frequent forks has thousands of tips, so serialize them directly.
     let rendered = join_with_commas(tips.into_iter().map(|tip| {
-        let (height, hash, length) = (tip.height, tip.hash, tip.branch_len);
+        let height = tip.height;
+        let hash = tip.hash;
+        let length = tip.branch_len;
         let status = status_name(tip.status);
         format!(r#"{{"height":{height},"hash":"{hash}","branchlen":{length},"status":"{status}"}}"#)
     }));
@@ -254,14 +257,17 @@ pub(crate) fn size_on_disk(dir: &Path) -> u64 {
     let Ok(files) = fs::read_dir(dir) else {
         return 0;
     };
-    let sizes = files.filter_map(|file| file.ok()?.metadata().ok());
-    sizes.filter(fs::Metadata::is_file).map(|file| file.len()).sum()
+    files
+        .filter_map(|file| file.ok()?.metadata().ok())
+        .filter(fs::Metadata::is_file)
+        .map(|metadata| metadata.len())
+        .sum()
 }
 
 fn waitfornewblock(call: &Call<'_>) -> RpcResult {
     let given = call.args.block_hash("current_tip")?;
-    let known: BlockHash = given.unwrap_or_else(|| call.context.view().tip().hash);
-    wait_for_tip(call, |tip| tip.hash != known)
+    let current_tip: BlockHash = given.unwrap_or_else(|| call.context.view().tip().hash);
+    wait_for_tip(call, |tip| tip.hash != current_tip)
 }
 
 fn waitforblock(call: &Call<'_>) -> RpcResult {
@@ -279,18 +285,19 @@ fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult 
     let milliseconds: i64 = call.args.integer("timeout")?.unwrap_or(0);
     let milliseconds = u64::try_from(milliseconds)
         .map_err(|_| RpcError::new(code::MISC_ERROR, "Negative timeout"))?;
-    let limit = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+    let timeout = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+
     let reader = call.context.reader();
     // Subscribe before the first check, so that no tip change is missed.
     let mut events = call.context.chain.subscribe();
-    let changed = async {
+    let tip_is_wanted = async {
         while !is_wanted(&reader.view().tip()) {
             // Missed events do not matter, as the tip is checked again.
             let _ = events.next().await;
         }
     };
     if !is_wanted(&reader.view().tip()) {
-        call.long_poll(|| call.wait(limit, changed))?;
+        call.long_poll(|| call.wait(timeout, tip_is_wanted))?;
     }
     let tip = reader.view().tip();
     Ok(json!({ "hash": tip.hash, "height": tip.height }))

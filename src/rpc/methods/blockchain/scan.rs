@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script};
+use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script};
 use quarry_core::util::input::excerpt;
 use quarry_wallet::Descriptor;
 use serde_json::{Value, json};
 
 use crate::error::{RpcError, code, db_read};
-use crate::json::scan_objects;
+use crate::json::scan_objects::{self, ScanObject, derive_hashes};
 use crate::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
@@ -58,48 +58,51 @@ fn start(call: &Call<'_>) -> RpcResult {
         RpcError::new(code::MISC_ERROR, "scanobjects argument is required for the start action")
     })?;
     scan_objects::check_count(objects)?;
-    let mut wanted = ScanTargets::default();
+    let spec = call.context.spec();
+    let mut targets = ScanTargets::default();
     for object in objects {
         call.check_cancelled()?;
-        wanted.add(call, object)?;
+        targets.add(ScanObject::parse(object, spec)?);
     }
-    let (reader, spec) = (call.context.view(), call.context.spec());
-    let (tip, count) = (reader.tip(), db_read(reader.coin_stats())?.coins);
-    let mut coins: Vec<(OutPoint, Coin, Option<BlockHash>)> = Vec::new();
-    for hash in wanted.origins.keys() {
+
+    let reader = call.context.view();
+    let tip = reader.tip();
+    let utxo_count = db_read(reader.coin_stats())?.coins;
+    let mut coins: Vec<(OutPoint, Coin)> = Vec::new();
+    for hash in targets.origins.keys() {
         call.check_cancelled()?;
-        let found = db_read(reader.address_coins(hash))?.into_iter();
-        coins.extend(found.map(|(point, coin)| (point, coin, reader.hash_at(coin.height))));
+        coins.extend(db_read(reader.address_coins(hash))?);
     }
-    coins.sort_by_key(|(point, ..)| *point);
-    let mut texts: HashMap<PubkeyHash, Option<String>> = HashMap::new();
+    coins.sort_by_key(|(outpoint, _)| *outpoint);
+
+    let mut descriptor_texts: HashMap<PubkeyHash, Option<String>> = HashMap::new();
     let mut unspents = Vec::with_capacity(coins.len());
-    for (point, coin, block) in &coins {
+    for (outpoint, coin) in &coins {
         let owner = coin.pubkey_hash;
-        let text = texts.entry(owner).or_insert_with(|| wanted.text(&owner, spec));
-        let script = Script::p2pkh(&owner);
+        let descriptor =
+            descriptor_texts.entry(owner).or_insert_with(|| targets.descriptor_text(&owner, spec));
         unspents.push(ScannedUtxo {
-            txid: point.txid,
-            vout: point.vout,
-            script_pubkey: hex::encode(script.as_bytes()),
-            desc: text.clone(),
+            txid: outpoint.txid,
+            vout: outpoint.vout,
+            script_pubkey: hex::encode(Script::p2pkh(&owner).as_bytes()),
+            desc: descriptor.clone(),
             amount: DecimalAmount(coin.value),
             coinbase: coin.is_coinbase,
             height: coin.height,
-            blockhash: *block,
+            blockhash: reader.hash_at(coin.height),
             confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
         });
     }
-    let total = Amount::checked_sum(coins.into_iter().map(|(_, coin, _)| coin.value));
-    let result = ScanTxOutSet {
+
+    let total = Amount::checked_sum(coins.iter().map(|(_, coin)| coin.value));
+    call.typed_result(&ScanTxOutSet {
         success: true,
-        txouts: count,
+        txouts: utxo_count,
         height: tip.height,
         bestblock: tip.hash,
         unspents,
         total_amount: DecimalAmount(total.unwrap_or(Amount::MAX)),
-    };
-    call.typed_result(&result)
+    })
 }
 
 /// The addresses to scan for. Derivation takes about 50 µs, so each is derived once, and its
@@ -107,27 +110,32 @@ fn start(call: &Call<'_>) -> RpcResult {
 #[derive(Default)]
 struct ScanTargets {
     descriptors: Vec<Descriptor>,
-    /// For each address, the index of the first descriptor that has it, and its derivation index.
-    origins: HashMap<PubkeyHash, (usize, u32)>,
+    /// For each address, the first descriptor that derives it.
+    origins: HashMap<PubkeyHash, Origin>,
+}
+
+/// Where an address is derived.
+struct Origin {
+    /// The position in [`ScanTargets::descriptors`].
+    position: usize,
+    derivation_index: u32,
 }
 
 impl ScanTargets {
     /// Adds the addresses of one scan object.
-    fn add(&mut self, call: &Call<'_>, object: &Value) -> Result<(), RpcError> {
-        let (descriptors, first, end) = scan_objects::read(call, object)?;
-        for descriptor in descriptors {
-            let number = self.descriptors.len();
-            for (index, hash) in (first..end).zip(descriptor.hashes(first, end)) {
-                self.origins.entry(hash).or_insert((number, index));
+    fn add(&mut self, object: ScanObject) {
+        for descriptor in object.descriptors {
+            let position = self.descriptors.len();
+            for (derivation_index, hash) in derive_hashes(&descriptor, &object.range) {
+                self.origins.entry(hash).or_insert(Origin { position, derivation_index });
             }
             self.descriptors.push(descriptor);
         }
-        Ok(())
     }
 
     /// The descriptor of a single address.
-    fn text(&self, hash: &PubkeyHash, spec: &ChainSpec) -> Option<String> {
-        let (number, index) = self.origins.get(hash)?;
-        Some(self.descriptors.get(*number)?.text_at(*index, spec))
+    fn descriptor_text(&self, hash: &PubkeyHash, spec: &ChainSpec) -> Option<String> {
+        let origin = self.origins.get(hash)?;
+        Some(self.descriptors.get(origin.position)?.text_at(origin.derivation_index, spec))
     }
 }

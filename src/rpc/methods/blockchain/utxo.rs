@@ -1,6 +1,7 @@
 //! UTXO set queries and Merkle inclusion proofs.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use quarry_core::primitives::{
     Amount, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, Txid,
@@ -11,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
 use crate::error::{RpcError, code, db_read};
-use crate::json::amount::amount;
+use crate::json::amount::{amount, capped_amount};
 use crate::json::core_types;
 use crate::results::{DecimalAmount, GetTxOut};
 use crate::schema::arguments::Arguments;
@@ -85,47 +86,71 @@ pub(crate) static METHODS: &[Method] = &[
     },
 ];
 
+/// What the mempool knows about an outpoint.
+#[derive(Default)]
+struct MempoolLookup {
+    /// Whether a mempool transaction spends the outpoint.
+    is_spent: bool,
+    /// The mempool transaction with the outpoint's txid.
+    creator: Option<Arc<Transaction>>,
+}
+
+impl MempoolLookup {
+    fn of(pool: &Pool, outpoint: &OutPoint) -> Self {
+        Self {
+            is_spent: pool.spender(outpoint).is_some(),
+            creator: pool.get(&outpoint.txid).cloned(),
+        }
+    }
+}
+
 fn gettxout(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let vout: u32 = call.args.required_integer("n")?;
     let outpoint = OutPoint { txid, vout };
-    let with_mempool = call.args.boolean("include_mempool").unwrap_or(true);
-    let ((spender, parent), reader) = if with_mempool {
-        let query = move |pool: &Pool| (pool.spender(&outpoint), pool.get(&txid).cloned());
-        call.context.mempool_and_view(query)?
+    let include_mempool = call.args.boolean("include_mempool").unwrap_or(true);
+    let (in_mempool, reader) = if include_mempool {
+        call.context.mempool_and_view(move |pool| MempoolLookup::of(pool, &outpoint))?
     } else {
-        ((None, None), call.context.view())
+        (MempoolLookup::default(), call.context.view())
     };
-    let tip = &reader.tip();
-    if spender.is_some() {
+    if in_mempool.is_spent {
         return Ok(Value::Null);
     }
-    let unconfirmed = parent.as_ref().and_then(|tx| tx.outputs.get(vout as usize));
-    let (confirmations, value, script, coinbase) = if let Some(output) = unconfirmed {
-        let value = output.value.check().unwrap_or(Amount::ZERO);
-        (0, value, output.script_pubkey.clone(), false)
-    } else if let Some(Some(coin)) = db_read(reader.coins(&[outpoint]))?.pop() {
-        let confirmations = (u64::from(tip.height) + 1).saturating_sub(coin.height.into());
-        let script = Script::p2pkh(&coin.pubkey_hash);
-        (confirmations, coin.value, script, coin.is_coinbase)
-    } else {
+
+    let tip = reader.tip();
+    let address_version = reader.spec().address_version;
+    if let Some(tx) = &in_mempool.creator
+        && let Some(output) = tx.outputs.get(vout as usize)
+    {
+        return Ok(json!(GetTxOut {
+            bestblock: tip.hash,
+            confirmations: 0,
+            value: DecimalAmount(output.value.check().unwrap_or(Amount::ZERO)),
+            script_pubkey: core_types::script_pubkey(&output.script_pubkey, address_version),
+            coinbase: false,
+        }));
+    }
+
+    let Some(coin) = db_read(reader.coins(&[outpoint]))?.pop().flatten() else {
         return Ok(Value::Null);
     };
+    let script = Script::p2pkh(&coin.pubkey_hash);
     Ok(json!(GetTxOut {
         bestblock: tip.hash,
-        confirmations,
-        value: DecimalAmount(value),
-        script_pubkey: core_types::script_pubkey(&script, reader.spec().address_version),
-        coinbase,
+        confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
+        value: DecimalAmount(coin.value),
+        script_pubkey: core_types::script_pubkey(&script, address_version),
+        coinbase: coin.is_coinbase,
     }))
 }
 
 fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
     let hash_type = call.args.text("hash_type").unwrap_or("hash_serialized_3");
     let hash = SetHash::named(hash_type).ok_or_else(|| {
-        let other = excerpt(hash_type);
+        let hash_type = excerpt(hash_type);
         RpcError::invalid_parameter(format!(
-            "'{other}' is not a valid hash_type; expected hash_serialized_3, muhash or none"
+            "'{hash_type}' is not a valid hash_type; expected hash_serialized_3, muhash or none"
         ))
     })?;
     if call.args.any("hash_or_height").is_some() {
@@ -133,26 +158,27 @@ fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
             "Querying specific block heights requires coinstatsindex, which is not supported",
         ));
     }
+
     let view = call.context.view();
     let (stats, coins) = db_read(view.all_coins())?;
-    let mut set = SetDigest::new(hash);
+    let mut digest = SetDigest::new(hash);
     for coin in coins {
         call.check_cancelled()?;
         let (outpoint, coin) = db_read(coin)?;
-        set.add(&outpoint, &coin);
+        digest.add(&outpoint, &coin);
     }
-    let total = Amount::from_units(stats.total).unwrap_or(Amount::MAX);
+
     let mut fields = Map::new();
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
     put("height", json!(stats.height));
     put("bestblock", json!(stats.tip));
     put("txouts", json!(stats.coins));
-    put("bogosize", json!(set.bogosize));
-    let transactions = set.transactions;
-    if let Some((name, hash)) = set.hash() {
+    put("bogosize", json!(digest.bogosize));
+    let transactions = digest.transactions;
+    if let Some((name, hash)) = digest.hash() {
         put(name, json!(hash));
     }
-    put("total_amount", json!(amount(total)));
+    put("total_amount", amount(capped_amount(stats.total)));
     put("transactions", json!(transactions));
     put("disk_size", json!(super::chain::size_on_disk(&call.context.database)));
     put("accumulator", json!(stats.accumulator.to_hex()));
@@ -171,6 +197,7 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
     let Some(first) = wanted.first() else {
         return Err(RpcError::invalid_parameter("Parameter 'txids' cannot be empty"));
     };
+
     let reader = &call.context.view();
     let hash = match call.args.block_hash("blockhash")? {
         Some(hash) if reader.header_info(&hash).is_none() => {
@@ -182,11 +209,12 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
             location.ok_or_else(|| RpcError::not_found("Transaction not yet in block"))?.block
         }
     };
-    let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
+    let block = db_read(reader.block(&hash))?
+        .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Block not available"))?;
+
     let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
-    let found = txids.iter().filter(|txid| wanted.contains(txid)).count();
-    if found != wanted.len() {
+    let included = txids.iter().filter(|txid| wanted.contains(txid)).count();
+    if included != wanted.len() {
         return Err(RpcError::not_found(
             "Not all transactions found in specified or retrieved block",
         ));
@@ -204,9 +232,12 @@ fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
     let Some(proven) = proof.txids() else {
         return Ok(json!([]));
     };
-    let info = call.context.view().header_info(&proof.header.hash());
-    let info = info.filter(|info| info.in_active_chain);
-    let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
+    let info = call
+        .context
+        .view()
+        .header_info(&proof.header.hash())
+        .filter(|info| info.in_active_chain)
+        .ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
     // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
     if info.tx_count == Some(proof.count) { Ok(json!(proven)) } else { Ok(json!([])) }
 }

@@ -5,7 +5,8 @@ use quarry_core::primitives::{
 };
 use sha2::{Digest, Sha256};
 
-/// Per-UTXO overhead in `bogosize`, Bitcoin Core's database-independent size metric.
+/// Per-UTXO overhead in `bogosize`, Bitcoin Core's database-independent size metric: the txid,
+/// vout, height with coinbase flag, amount and script length.
 const BOGO_OVERHEAD: u64 = 32 + 4 + 4 + 8 + 2;
 
 /// The running state of the requested UTXO set hash.
@@ -32,7 +33,8 @@ impl SetHash {
     fn add(&mut self, outpoint: &OutPoint, coin: &Coin, script_pubkey: Script) {
         let encoded = || {
             let mut bytes = outpoint.to_bytes();
-            (coin.height << 1 | u32::from(coin.is_coinbase)).encode(&mut bytes);
+            let height_and_coinbase = (coin.height << 1) | u32::from(coin.is_coinbase);
+            height_and_coinbase.encode(&mut bytes);
             let output = TxOut { value: coin.value.into(), script_pubkey };
             output.encode(&mut bytes);
             bytes
@@ -48,7 +50,7 @@ impl SetHash {
 /// Accumulates the hash and totals. Coins must be added in outpoint order.
 pub(crate) struct SetDigest {
     hash: SetHash,
-    last: Option<Txid>,
+    last_txid: Option<Txid>,
     /// Database-independent size of the UTXO set.
     pub(crate) bogosize: u64,
     /// Number of transactions with unspent outputs.
@@ -57,21 +59,23 @@ pub(crate) struct SetDigest {
 
 impl SetDigest {
     pub(crate) const fn new(hash: SetHash) -> Self {
-        Self { hash, last: None, bogosize: 0, transactions: 0 }
+        Self { hash, last_txid: None, bogosize: 0, transactions: 0 }
     }
 
     pub(crate) fn add(&mut self, outpoint: &OutPoint, coin: &Coin) {
         let script_pubkey = Script::p2pkh(&coin.pubkey_hash);
         self.bogosize += BOGO_OVERHEAD + script_pubkey.len() as u64;
-        self.transactions += u64::from(self.last != Some(outpoint.txid));
-        self.last = Some(outpoint.txid);
+        if self.last_txid != Some(outpoint.txid) {
+            self.transactions += 1;
+        }
+        self.last_txid = Some(outpoint.txid);
         self.hash.add(outpoint, coin, script_pubkey);
     }
 
     /// The result key and value of the hash. It is typed as a block hash to display byte-reversed.
     pub(crate) fn hash(self) -> Option<(&'static str, BlockHash)> {
         let (name, hash) = match self.hash {
-            SetHash::Serialized(once) => ("hash_serialized_3", sha256(&once.finalize())),
+            SetHash::Serialized(hasher) => ("hash_serialized_3", sha256(&hasher.finalize())),
             SetHash::MuHash(hash) => ("muhash", hash.finish()),
             SetHash::None => return None,
         };

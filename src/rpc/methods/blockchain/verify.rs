@@ -1,6 +1,7 @@
 //! `verifychain`: reads active-chain blocks back from disk and revalidates them.
 
 use std::collections::{HashMap, HashSet};
+use std::error::Error;
 use std::sync::Arc;
 
 use quarry_chain::ChainReader;
@@ -15,8 +16,12 @@ use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
 const DEFAULT_BLOCKS: u32 = 6;
-/// The most thorough `checklevel`.
-const HIGHEST_LEVEL: u8 = 4;
+
+// The lowest `checklevel` that includes each check.
+const CONTEXT_FREE_LEVEL: i64 = 1;
+const UNDO_DATA_LEVEL: i64 = 2;
+const CONTEXTUAL_LEVEL: i64 = 3;
+const SIGNATURE_LEVEL: i64 = 4;
 
 pub(crate) static METHODS: &[Method] = &[Method {
     name: "verifychain",
@@ -43,20 +48,18 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn verifychain(call: &Call<'_>) -> RpcResult {
-    let level: u8 = call
-        .args
-        .integer::<i64>("checklevel")?
-        .map_or(3, |level| u8::try_from(level.clamp(0, HIGHEST_LEVEL.into())).unwrap_or(0));
-    let wanted: i64 = call.args.integer("nblocks")?.unwrap_or(DEFAULT_BLOCKS.into());
+    let level: i64 = call.args.integer("checklevel")?.unwrap_or(CONTEXTUAL_LEVEL);
+    let requested: i64 = call.args.integer("nblocks")?.unwrap_or(DEFAULT_BLOCKS.into());
     let reader = &call.context.view();
-    let tip = reader.tip().height;
-    let blocks = match u32::try_from(wanted) {
-        Ok(0) | Err(_) => tip,
-        Ok(blocks) => blocks.min(tip),
+    let tip_height = reader.tip().height;
+    let blocks = match u32::try_from(requested) {
+        Ok(0) | Err(_) => tip_height,
+        Ok(blocks) => blocks.min(tip_height),
     };
-    for height in (tip - blocks + 1..=tip).rev() {
+    for height in (tip_height - blocks + 1..=tip_height).rev() {
         call.check_cancelled()?;
-        if let Err(reason) = verify(reader, height, level) {
+        if let Err(error) = verify(reader, height, level) {
+            let reason = error.to_string();
             log::error!(height, reason, "verifychain: block failed verification");
             return Ok(json!(false));
         }
@@ -65,53 +68,61 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
 }
 
 /// Fails with the reason why a block or its undo data is corrupt or invalid.
-fn verify(reader: &ChainReader, height: u32, level: u8) -> Result<(), String> {
-    let broken = |error: &dyn std::error::Error| error.to_string();
+fn verify(reader: &ChainReader, height: u32, level: i64) -> Result<(), Box<dyn Error>> {
     let missing = |what: &str| format!("the {what} is missing");
     let hash = reader.hash_at(height).ok_or_else(|| missing("block"))?;
-    let block = reader.block(&hash).map_err(|error| broken(&error))?;
-    let block = Arc::new(block.ok_or_else(|| missing("block"))?);
-    if level < 1 {
+    let block = reader.block(&hash)?.ok_or_else(|| missing("block"))?;
+    if level < CONTEXT_FREE_LEVEL {
         return Ok(());
     }
+
     let spec = reader.spec();
-    let checked = check_block_context_free(spec, block).map_err(|error| broken(&error))?;
-    if level < 2 {
+    let checked = check_block_context_free(spec, Arc::new(block))?;
+    if level < UNDO_DATA_LEVEL {
         return Ok(());
     }
-    let undo = reader.undo(&hash).map_err(|error| broken(&error))?;
-    let undo = undo.ok_or_else(|| missing("undo data"))?;
-    if level < 3 {
+
+    let undo = reader.undo(&hash)?.ok_or_else(|| missing("undo data"))?;
+    if level < CONTEXTUAL_LEVEL {
         return Ok(());
     }
+
     let parent = checked.block().header.prev_block;
     let median_time_past = reader.header_info(&parent).map_or(0, |info| info.median_time_past);
-    check_block_contextual(&checked, height, median_time_past).map_err(|error| broken(&error))?;
+    check_block_contextual(&checked, height, median_time_past)?;
     let coins = spent_coins(&checked, &undo).ok_or("the undo data does not match the block")?;
     let context = ConnectContext {
         height,
         median_time_past,
         median_time_at: &|height| reader.median_time_at(height),
     };
-    let effect = connect_block(spec, &checked, &context, &coins, &|_| false)
-        .map_err(|error| broken(&error))?;
+    let is_verified = |_: &Txid| false;
+    let effect = connect_block(spec, &checked, &context, &coins, &is_verified)?;
     if effect.undo != undo {
-        return Err("the undo data differs from the coins that the block spent".to_owned());
+        return Err("the undo data differs from the coins that the block spent".into());
     }
-    if level < HIGHEST_LEVEL {
+    if level < SIGNATURE_LEVEL {
         return Ok(());
     }
+
     for (_, scripts) in effect.script_checks {
-        scripts.verify().map_err(|error| broken(&error))?;
+        scripts.verify()?;
     }
     Ok(())
 }
 
-/// The coins from earlier blocks that a block spent, keyed by outpoint.
+/// The coins from earlier blocks that a block spent, keyed by outpoint. Returns `None` unless the
+/// undo data has one coin for each input.
 fn spent_coins(block: &CheckedBlock, undo: &BlockUndo) -> Option<HashMap<OutPoint, Coin>> {
-    let own: HashSet<&Txid> = block.txids().iter().collect();
+    let block_txids: HashSet<&Txid> = block.txids().iter().collect();
     let outpoints: Vec<OutPoint> = block.spent_outpoints().collect();
-    let pairs = (outpoints.len() == undo.spent.len())
-        .then(|| outpoints.into_iter().zip(undo.spent.iter().copied()))?;
-    Some(pairs.filter(|(outpoint, _)| !own.contains(&outpoint.txid)).collect())
+    if outpoints.len() != undo.spent.len() {
+        return None;
+    }
+    let coins = outpoints
+        .into_iter()
+        .zip(undo.spent.iter().copied())
+        .filter(|(outpoint, _)| !block_txids.contains(&outpoint.txid))
+        .collect();
+    Some(coins)
 }

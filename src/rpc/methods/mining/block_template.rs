@@ -22,16 +22,15 @@ use tokio::time::sleep;
 use super::{EMPTY_BLOCK, decode_prefix};
 use crate::context::RpcContext;
 use crate::error::{RpcError, code, db_read};
-use crate::json::core_types;
+use crate::json::core_types::{self, WITNESS_SCALE_FACTOR};
+use crate::schema::arguments::HASH_HEX_LEN;
 use crate::schema::method::{Call, RpcResult};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
 /// Template lifetime in seconds, unless the target changes sooner.
-const EXPIRES: u64 = 120;
-/// Weight units per non-witness byte (BIP141).
-const WEIGHT: u64 = 4;
-/// Room in the reply for the fields of a transaction besides its `data`.
+const EXPIRY_SECONDS: u64 = 120;
+/// Buffer space in the response for the fields of a transaction besides its `data`.
 const OTHER_FIELDS_BYTES: usize = 256;
 
 #[derive(Serialize)]
@@ -73,8 +72,8 @@ struct TemplateEntry {
 }
 
 pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
-    let none = Map::new();
-    let request = call.args.object("template_request").unwrap_or(&none);
+    let empty_request = Map::new();
+    let request = call.args.object("template_request").unwrap_or(&empty_request);
     match request.get("mode") {
         None | Some(Value::Null) => {}
         Some(Value::String(mode)) if mode == "template" => {}
@@ -123,7 +122,7 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
     })?;
     let block: Block = decode_prefix(&bytes, "Block decode failed")?;
     let is_empty = block.transactions.is_empty();
-    let now = (call.context.clock)();
+    let now = call.context.now();
     match call.context.reader().check_proposal(block, now) {
         Ok(()) => Ok(Value::Null),
         Err(ProposalError::Rule(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
@@ -134,7 +133,7 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
 
 fn template(call: &Call<'_>) -> RpcResult {
     let context = call.context;
-    let now = (context.clock)();
+    let now = context.now();
     // Read the counter before building, so that a concurrent change ends a long poll on this ID.
     let changes = *context.mempool.changed().borrow();
     // The miner builds its own coinbase, so this payout address is never used.
@@ -147,8 +146,8 @@ fn template(call: &Call<'_>) -> RpcResult {
     )
     .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
     let result = describe_template(context.spec(), &template, changes, now);
-    let entries = result.transactions.iter();
-    let bytes: usize = entries.map(|it| it.data.len() + OTHER_FIELDS_BYTES).sum();
+    let bytes: usize =
+        result.transactions.iter().map(|entry| entry.data.len() + OTHER_FIELDS_BYTES).sum();
     call.sized_result(&result, bytes + OTHER_FIELDS_BYTES)
 }
 
@@ -158,9 +157,9 @@ fn describe_template(
     changes: u64,
     now: u64,
 ) -> GetBlockTemplate {
-    let (mintime, last) = template.times(spec).into_inner();
-    let drift = now.saturating_add(spec.max_future_drift.into());
-    let maxtime = drift.min(last.into());
+    let (mintime, last_with_same_bits) = template.times(spec).into_inner();
+    let future_limit = now.saturating_add(spec.max_future_drift.into());
+    let maxtime = future_limit.min(last_with_same_bits.into());
     GetBlockTemplate {
         capabilities: &["proposal"],
         version: template.version(),
@@ -180,37 +179,39 @@ fn describe_template(
         noncerange: "00000000ffffffff",
         sigoplimit: spec.max_block_sigops,
         sizelimit: spec.max_block_size,
-        weightlimit: u64::from(spec.max_block_size) * WEIGHT,
+        weightlimit: u64::from(spec.max_block_size) * WITNESS_SCALE_FACTOR as u64,
         curtime: template.time(),
         bits: template.bits().to_string(),
         height: template.height(),
-        expires: EXPIRES.min(maxtime.saturating_sub(template.time().into())),
+        expires: EXPIRY_SECONDS.min(maxtime.saturating_sub(template.time().into())),
     }
 }
 
 fn transactions(template: &Template) -> Vec<TemplateEntry> {
     let count = template.transactions().len();
     let mut positions: HashMap<Txid, usize> = HashMap::with_capacity(count);
-    let mut rendered = Vec::with_capacity(count);
-    for (index, entry) in (1..).zip(template.transactions()) {
-        let inputs = entry.tx.inputs.iter();
-        let mut depends: Vec<usize> = inputs
+    let mut entries = Vec::with_capacity(count);
+    for (position, entry) in (1..).zip(template.transactions()) {
+        let mut depends: Vec<usize> = entry
+            .tx
+            .inputs
+            .iter()
             .filter_map(|input| positions.get(&input.previous_output.txid).copied())
             .collect();
         depends.sort_unstable();
         depends.dedup();
-        positions.insert(entry.txid, index);
-        rendered.push(TemplateEntry {
+        positions.insert(entry.txid, position);
+        entries.push(TemplateEntry {
             data: HEXLOWER.encode(&entry.tx.to_bytes()),
             txid: entry.txid,
             hash: entry.txid,
             depends,
             fee: entry.fee.units(),
             sigops: entry.sigops,
-            weight: entry.size * WEIGHT,
+            weight: entry.size * WITNESS_SCALE_FACTOR as u64,
         });
     }
-    rendered
+    entries
 }
 
 /// The `longpollid`: the tip hash followed by the mempool's change counter.
@@ -220,7 +221,7 @@ fn long_poll_id(tip: &BlockHash, changes: u64) -> String {
 
 /// The inverse of [`long_poll_id`].
 fn read_long_poll_id(id: &str) -> Option<(BlockHash, u64)> {
-    let (tip, changes) = id.split_at_checked(64)?;
+    let (tip, changes) = id.split_at_checked(HASH_HEX_LEN)?;
     Some((tip.parse().ok()?, changes.parse().ok()?))
 }
 

@@ -9,8 +9,12 @@ use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
 
 /// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
 pub(crate) const HASH_RATE_BLOCKS: u32 = 120;
-/// Bitcoin Core's retarget interval on regtest, used for `nblocks` = -1.
-const PERIOD: u32 = 144;
+/// Bitcoin Core's retarget interval on regtest.
+const RETARGET_INTERVAL: u32 = 144;
+/// The `nblocks` that selects the blocks since the last multiple of [`RETARGET_INTERVAL`].
+const SINCE_RETARGET: i64 = -1;
+/// The `height` that selects the tip.
+const AT_TIP: i64 = -1;
 
 pub(crate) static METHODS: &[Method] = &[Method {
     name: "getnetworkhashps",
@@ -32,36 +36,37 @@ pub(crate) static METHODS: &[Method] = &[Method {
 }];
 
 fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
-    let blocks: i64 = call.args.integer("nblocks")?.unwrap_or(HASH_RATE_BLOCKS.into());
-    let height: i64 = call.args.integer("height")?.unwrap_or(-1);
-    let since_period = blocks == -1;
-    let blocks = u32::try_from(if since_period { 1 } else { blocks }).ok();
-    let blocks = blocks.filter(|blocks| *blocks > 0).ok_or_else(|| {
-        RpcError::invalid_parameter("Invalid nblocks. Must be a positive number or -1.")
-    })?;
-    let reader = &call.context.view();
-    let tip = &reader.tip();
-    let last = match height {
-        -1 => Some(tip.height),
-        other => u32::try_from(other).ok(),
+    let nblocks: i64 = call.args.integer("nblocks")?.unwrap_or(HASH_RATE_BLOCKS.into());
+    let height: i64 = call.args.integer("height")?.unwrap_or(AT_TIP);
+    let fixed_window = match u32::try_from(nblocks) {
+        Ok(blocks) if blocks > 0 => Some(blocks),
+        _ if nblocks == SINCE_RETARGET => None,
+        _ => {
+            let message = "Invalid nblocks. Must be a positive number or -1.";
+            return Err(RpcError::invalid_parameter(message));
+        }
     };
-    let last = last
-        .filter(|last| *last <= tip.height)
-        .ok_or_else(|| RpcError::invalid_parameter("Block does not exist at specified height"))?;
-    let blocks = if since_period { last % PERIOD + 1 } else { blocks };
-    Ok(json!(hash_rate(reader, last, blocks)))
+
+    let reader = &call.context.view();
+    let tip_height = reader.tip().height;
+    let last_height = match u32::try_from(height) {
+        Ok(height) if height <= tip_height => height,
+        _ if height == AT_TIP => tip_height,
+        _ => return Err(RpcError::invalid_parameter("Block does not exist at specified height")),
+    };
+    let blocks = fixed_window.unwrap_or(last_height % RETARGET_INTERVAL + 1);
+    Ok(json!(hash_rate(reader, last_height, blocks)))
 }
 
 /// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.
 pub(crate) fn hash_rate(reader: &ChainReader, height: u32, blocks: u32) -> f64 {
     let first = height.saturating_sub(blocks);
-    let info = |height| reader.header_info(&reader.hash_at(height)?);
-    let (Some(lowest), Some(highest)) = (info(first), info(height)) else {
+    let header_at = |height| reader.header_info(&reader.hash_at(height)?);
+    let (Some(lowest), Some(highest)) = (header_at(first), header_at(height)) else {
         return 0.0;
     };
-    let times = (first..=height).filter_map(info).map(|it| it.header.time);
-    let span = times.minmax().into_option();
-    let seconds = span.map_or(0, |(earliest, latest)| latest - earliest);
+    let times = (first..=height).filter_map(header_at).map(|info| info.header.time);
+    let seconds = times.minmax().into_option().map_or(0, |(earliest, latest)| latest - earliest);
     let work = highest.chainwork.saturating_sub(lowest.chainwork).to_f64();
     match seconds {
         0 => 0.0,

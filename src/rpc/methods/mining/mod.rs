@@ -119,25 +119,25 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn getmininginfo(call: &Call<'_>) -> RpcResult {
-    let unconfirmed = call.context.mempool.info_blocking().map_or(0, |info| info.count);
-    let mut info = mining_info(call, unconfirmed);
+    let mempool_count = call.context.mempool.info_blocking().map_or(0, |info| info.count);
+    let mut info = mining_info(call, mempool_count);
     if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
         let bytes = bytes + CoinbaseReserve::external(call.context.spec()).bytes();
         let bytes = bytes.min(call.context.spec().max_block_size.into());
-        info.currentblockweight = Some(bytes * core_types::WEIGHT as u64);
+        info.currentblockweight = Some(bytes * core_types::WITNESS_SCALE_FACTOR as u64);
         info.currentblocktx = Some(count);
     }
     Ok(json!(info))
 }
 
-fn mining_info(call: &Call<'_>, unconfirmed: usize) -> GetMiningInfo {
+fn mining_info(call: &Call<'_>, mempool_count: usize) -> GetMiningInfo {
     let reader = &call.context.view();
-    let (tip, parent) = (reader.tip(), reader.parent_context());
-    let now = u32::try_from((call.context.clock)())
-        .unwrap_or(u32::MAX)
-        .max(parent.median_time_past.saturating_add(1));
-    let next = required_bits(reader.spec(), &parent, now).bits;
+    let tip = reader.tip();
+    let parent = reader.parent_context();
+    let now = u32::try_from(call.context.now()).unwrap_or(u32::MAX);
+    let next_time = now.max(parent.median_time_past.saturating_add(1));
+    let next_bits = required_bits(reader.spec(), &parent, next_time).bits;
     GetMiningInfo {
         blocks: tip.height,
         bits: tip.header.bits.to_string(),
@@ -145,14 +145,14 @@ fn mining_info(call: &Call<'_>, unconfirmed: usize) -> GetMiningInfo {
         target: core_types::target(tip.header.bits),
         networkhashps: hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
         miner: miner_status(call),
-        pooledtx: unconfirmed,
+        pooledtx: mempool_count,
         blockmintxfee: DecimalAmount(Amount::ZERO),
         chain: reader.spec().name.clone(),
         next: NextBlock {
             height: tip.height.saturating_add(1),
-            bits: next.to_string(),
-            difficulty: difficulty(next),
-            target: core_types::target(next),
+            bits: next_bits.to_string(),
+            difficulty: difficulty(next_bits),
+            target: core_types::target(next_bits),
         },
         warnings: warnings(call.context),
         currentblockweight: None,
@@ -170,11 +170,15 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
         let message = "rate is required: hashes per second, or null to remove pacing";
         return Err(RpcError::invalid_parameter(message));
     }
-    let rate = call.args.any("rate").map(HashRate::deserialize).transpose();
-    let rate = rate.map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
+    let rate = call
+        .args
+        .any("rate")
+        .map(HashRate::deserialize)
+        .transpose()
+        .map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
     check_guest_limit(call, rate)?;
-    let miner = call.context.miner.as_ref();
-    let Some(miner) = miner.filter(|miner| miner.status().payout.is_some()) else {
+    let Some(miner) = call.context.miner.as_ref().filter(|miner| miner.status().payout.is_some())
+    else {
         let message = "The CPU miner is off; restart the node with --hash-rate 0";
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
@@ -183,7 +187,7 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
-/// Rejects a rate at which a guest of a paced network would not mine.
+/// Fails if this node is a guest of a paced network that may not mine at `rate`.
 fn check_guest_limit(call: &Call<'_>, rate: Option<HashRate>) -> Result<(), RpcError> {
     let share = guest_share(call.context.spec(), &call.context.reader().parent_context());
     let message = match call.context.miner.as_ref().and_then(MinerHandle::guest) {
@@ -233,7 +237,7 @@ fn getstratuminfo(call: &Call<'_>) -> RpcResult {
         return Ok(json!({ "enabled": false, "workers": [] }));
     };
     let info = stratum.info();
-    let worker = |worker: &WorkerInfo| {
+    let describe_worker = |worker: &WorkerInfo| {
         json!({
             "name": worker.name,
             "address": call.context.address(worker.payout),
@@ -261,7 +265,7 @@ fn getstratuminfo(call: &Call<'_>) -> RpcResult {
         "rejected": info.rejected,
         "blocks_found": info.blocks_found,
         "stale_blocks": info.stale_blocks,
-        "workers": stratum.workers().iter().map(worker).collect::<Vec<_>>(),
+        "workers": stratum.workers().iter().map(describe_worker).collect::<Vec<_>>(),
     }))
 }
 

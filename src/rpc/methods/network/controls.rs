@@ -11,6 +11,10 @@ use crate::error::RpcError;
 use crate::results::LinkEntry;
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
+const NANOS_PER_MILLI: u32 = 1_000_000;
+/// The members of a link object.
+const LINK_KEYS: [&str; 4] = ["peer", "latency", "jitter", "bandwidth"];
+
 pub(super) const GET_ALLOWED_PEERS: Method = Method {
     name: "getallowedpeers",
     params: &[],
@@ -99,10 +103,12 @@ fn setallowedpeers(call: &Call<'_>) -> RpcResult {
         let message = "Missing peers: pass an array, or null to allow all peers";
         return Err(RpcError::invalid_parameter(message));
     }
-    let list = call.args.list("peers");
-    let peers = list.map(|list| list.iter().map(allowed_peer).collect()).transpose()?;
-    let done = call.runtime.block_on(network.set_allowed_peers(peers));
-    done.map(|()| Value::Null).map_err(invalid)
+    let peers = match call.args.list("peers") {
+        Some(list) => Some(list.iter().map(allowed_peer).collect::<Result<_, _>>()?),
+        None => None,
+    };
+    call.runtime.block_on(network.set_allowed_peers(peers)).map_err(invalid)?;
+    Ok(Value::Null)
 }
 
 fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
@@ -112,24 +118,18 @@ fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
 }
 
 fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
-    let text = entry.as_str();
-    let text = text.ok_or_else(|| RpcError::wrong_type("Each allowed peer must be a string"))?;
+    let text =
+        entry.as_str().ok_or_else(|| RpcError::wrong_type("Each allowed peer must be a string"))?;
     text.parse().map_err(invalid)
 }
 
 fn getlinks(call: &Call<'_>) -> RpcResult {
     let controls = network(call)?.controls();
-    Ok(json!(Vec::from_iter(controls.links.iter().map(describe))))
+    let links: Vec<LinkEntry> = controls.links.iter().map(describe).collect();
+    Ok(json!(links))
 }
 
 pub(super) fn describe(rule: &LinkRule) -> LinkEntry {
-    let milliseconds = |time: Duration| {
-        let number = match time.as_nanos() {
-            nanos if nanos % 1_000_000 == 0 => Number::from_u128(time.as_millis()),
-            nanos => Number::from_f64(nanos as f64 / 1e6),
-        };
-        number.expect("a link's delay is a small, finite number")
-    };
     let shape = rule.shape();
     LinkEntry {
         peer: rule.peer_text(),
@@ -139,12 +139,22 @@ pub(super) fn describe(rule: &LinkRule) -> LinkEntry {
     }
 }
 
+/// Formats a delay in milliseconds, without a fraction if it is a whole number.
+fn milliseconds(delay: Duration) -> Number {
+    let number = if delay.subsec_nanos().is_multiple_of(NANOS_PER_MILLI) {
+        Number::from_u128(delay.as_millis())
+    } else {
+        Number::from_f64(delay.as_nanos() as f64 / f64::from(NANOS_PER_MILLI))
+    };
+    number.expect("a link's delay is a small, finite number")
+}
+
 fn setlinks(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     let list = call.args.list("links").unwrap_or_default();
     let rules = list.iter().map(link_rule).collect::<Result<_, _>>()?;
-    let done = network.set_links(rules, call.args.integer("seed")?);
-    done.map(|()| Value::Null).map_err(invalid)
+    network.set_links(rules, call.args.integer("seed")?).map_err(invalid)?;
+    Ok(Value::Null)
 }
 
 fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
@@ -153,24 +163,31 @@ fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
             "Each link must be an object whose peer is a peer ID or \"*\"",
         ));
     };
-    let known = ["peer", "latency", "jitter", "bandwidth"];
-    if let Some(key) = fields.keys().find(|key| !known.contains(&key.as_str())) {
+    if let Some(key) = fields.keys().find(|key| !LINK_KEYS.contains(&key.as_str())) {
         return Err(RpcError::wrong_type(format!("Unexpected key {}", excerpt(key))));
     }
-    let number = |name: &str| match entry[name].as_f64() {
-        Some(number) if number >= 0.0 => Ok(Some(number)),
-        Some(_) => Err(RpcError::invalid_parameter(format!("{name} must not be negative"))),
-        None if entry[name].is_null() => Ok(None),
-        None => Err(RpcError::wrong_type(format!("{name} must be a number"))),
-    };
+
     // The casts saturate, and the rule rejects values that large.
-    let time = |ms: Option<f64>| Duration::from_nanos((ms.unwrap_or(0.0) * 1e6).round() as u64);
+    let delay = |name: &str| -> Result<Duration, RpcError> {
+        let millis = non_negative(entry, name)?.unwrap_or(0.0);
+        Ok(Duration::from_nanos((millis * f64::from(NANOS_PER_MILLI)).round() as u64))
+    };
     let shape = Shape {
-        latency: time(number("latency")?),
-        jitter: time(number("jitter")?),
-        bandwidth: number("bandwidth")?.map(|bits| bits.round() as u64),
+        latency: delay("latency")?,
+        jitter: delay("jitter")?,
+        bandwidth: non_negative(entry, "bandwidth")?.map(|bits| bits.round() as u64),
     };
     LinkRule::new(peer, shape).map_err(invalid)
+}
+
+/// Reads an optional member of a link object, which must be a number that is not negative.
+fn non_negative(link: &Value, name: &str) -> Result<Option<f64>, RpcError> {
+    match link[name].as_f64() {
+        Some(number) if number >= 0.0 => Ok(Some(number)),
+        Some(_) => Err(RpcError::invalid_parameter(format!("{name} must not be negative"))),
+        None if link[name].is_null() => Ok(None),
+        None => Err(RpcError::wrong_type(format!("{name} must be a number"))),
+    }
 }
 
 #[cfg(test)]

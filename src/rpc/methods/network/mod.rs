@@ -16,10 +16,24 @@ use serde_json::{Value, json};
 
 use crate::RpcContext;
 use crate::error::{RpcError, code};
+use crate::json::amount::capped_amount;
 use crate::results::{
     ConnectionType, DecimalAmount, GetNetworkInfo, LocalAddress, PeerEntry, Reachability,
 };
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+/// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
+const CORE_VERSION: u32 = 310_000;
+/// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
+const FORMAT_VERSION: u32 = 70_016;
+/// The service flags of every node, in hex: it serves all blocks (`NODE_NETWORK`).
+const SERVICES: &str = "0000000000000001";
+/// Bitcoin Core's name for the flag in [`SERVICES`].
+const SERVICE_NAME: &str = "NETWORK";
+/// [`SERVICES`] as a number.
+const NODE_NETWORK: u64 = 1;
+/// The length of Bitcoin Core's upload target cycle, in seconds.
+const UPLOAD_TIMEFRAME: u64 = 24 * 60 * 60;
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -114,20 +128,17 @@ pub(crate) static METHODS: &[Method] = &[
     controls::SET_LINKS,
 ];
 
+/// Returns the P2P network, or error -31 if it is disabled.
 pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError> {
-    let none = || {
-        RpcError::new(
-            code::CLIENT_P2P_DISABLED,
-            "Error: Peer-to-peer functionality missing or disabled",
-        )
-    };
-    call.context.network.as_ref().ok_or_else(none)
+    call.context.network.as_ref().ok_or_else(|| {
+        let message = "Error: Peer-to-peer functionality missing or disabled";
+        RpcError::new(code::CLIENT_P2P_DISABLED, message)
+    })
 }
 
 /// The `warnings` of a result: the conditions that are not part of normal operation.
 pub(crate) fn warnings(context: &RpcContext) -> Vec<String> {
-    let network = context.network.as_ref();
-    network.map_or_else(Vec::new, NetworkHandle::warnings)
+    context.network.as_ref().map_or_else(Vec::new, NetworkHandle::warnings)
 }
 
 fn setnetworkactive(call: &Call<'_>) -> RpcResult {
@@ -141,40 +152,30 @@ fn getconnectioncount(call: &Call<'_>) -> RpcResult {
     Ok(json!(peers))
 }
 
-/// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
-const CORE_VERSION: u32 = 310_000;
-/// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
-const FORMAT_VERSION: u32 = 70_016;
-/// The service flags of every node, in hex: it serves all blocks (`NODE_NETWORK`).
-const SERVICES: &str = "0000000000000001";
-/// Bitcoin Core's name for the flag in [`SERVICES`].
-const SERVICE_NAME: &str = "NETWORK";
-
 fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
-    let status = network(call).map(|network| network.status().borrow().clone()).ok();
-    let (peers, inbound) = status.as_ref().map_or((0, 0), |status| (status.peers, status.inbound));
+    let network = call.context.network.as_ref();
+    let status = network.map(|network| network.status().borrow().clone());
+    let peers = status.as_ref().map_or(0, |status| status.peers);
+    let inbound = status.as_ref().map_or(0, |status| status.inbound);
     let active = status.as_ref().is_some_and(|status| status.active);
-    let reached = status.map_or_else(Vec::new, |status| {
-        let all = status.external.into_iter().chain(status.listening);
-        all.unique().collect()
-    });
-    let sockets = reached.iter().filter_map(|address| socket(address));
-    // TCP and QUIC may listen on the same port.
-    let local: Vec<LocalAddress> =
-        sockets.unique().map(|(address, port)| LocalAddress { address, port, score: 1 }).collect();
-    let info = call.context.mempool.info_blocking();
-    let (relay_fee, incremental_fee) =
-        info.map_or((0, 0), |info| (info.min_relay_fee, info.incremental_fee));
-    let rate = |units: u64| DecimalAmount(Amount::from_units(units).unwrap_or(Amount::MAX));
-    let net = |name: &str| Reachability {
+    let multiaddresses: Vec<String> = match status {
+        Some(status) => status.external.into_iter().chain(status.listening).unique().collect(),
+        None => Vec::new(),
+    };
+
+    let mempool = call.context.mempool.info_blocking();
+    let relay_fee = mempool.as_ref().map_or(0, |info| info.min_relay_fee);
+    let incremental_fee = mempool.as_ref().map_or(0, |info| info.incremental_fee);
+
+    let reachability = |name: &str| Reachability {
         name: name.to_owned(),
         limited: false,
-        reachable: call.context.network.is_some(),
+        reachable: network.is_some(),
         proxy: String::new(),
         proxy_randomize_credentials: false,
     };
-    let alone = network(call).ok().and_then(|network| network.diagnosis().alone);
-    let invitation = network(call).ok().and_then(NetworkHandle::invitation);
+    let why_alone = network.and_then(|network| network.diagnosis().alone);
+    let invitation = network.and_then(NetworkHandle::invitation);
     Ok(json!(GetNetworkInfo {
         version: CORE_VERSION,
         subversion: subversion(),
@@ -187,42 +188,60 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         connections: peers,
         connections_in: inbound,
         connections_out: peers.saturating_sub(inbound),
-        networks: vec![net("ipv4"), net("ipv6")],
-        relayfee: rate(relay_fee),
-        incrementalfee: rate(incremental_fee),
-        localaddresses: local,
-        multiaddresses: reached,
+        networks: vec![reachability("ipv4"), reachability("ipv6")],
+        relayfee: DecimalAmount(capped_amount(relay_fee)),
+        incrementalfee: DecimalAmount(capped_amount(incremental_fee)),
+        localaddresses: local_addresses(&multiaddresses),
+        multiaddresses,
         warnings: warnings(call.context),
-        why_no_peers: alone.filter(|_| peers == 0),
+        why_no_peers: why_alone.filter(|_| peers == 0),
         invitation: invitation.map(|invitation| invitation.to_string()),
     }))
+}
+
+/// The distinct IP addresses and ports among `multiaddresses`. TCP and QUIC may listen on the same
+/// port.
+fn local_addresses(multiaddresses: &[String]) -> Vec<LocalAddress> {
+    multiaddresses
+        .iter()
+        .filter_map(|multiaddress| socket(multiaddress))
+        .unique()
+        .map(|(address, port)| LocalAddress { address, port, score: 1 })
+        .collect()
 }
 
 /// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
 /// a version too old for `maxfeerate` and `testmempoolaccept`.
 fn subversion() -> String {
-    let (major, minor, build) =
-        (CORE_VERSION / 10_000, CORE_VERSION / 100 % 100, CORE_VERSION % 100);
-    let own = env!("CARGO_PKG_VERSION");
-    format!("/Satoshi:{major}.{minor}.{build}/Quarry:{own}/")
+    let major = CORE_VERSION / 10_000;
+    let minor = CORE_VERSION / 100 % 100;
+    let build = CORE_VERSION % 100;
+    let quarry_version = env!("CARGO_PKG_VERSION");
+    format!("/Satoshi:{major}.{minor}.{build}/Quarry:{quarry_version}/")
 }
 
 /// The IP address and port of a multiaddress such as `/ip4/10.0.0.7/tcp/7667`.
 pub(crate) fn socket(multiaddress: &str) -> Option<(IpAddr, u16)> {
     let mut parts = multiaddress.split('/').skip(2);
     let address = parts.next()?.parse().ok()?;
-    matches!(parts.next()?, "tcp" | "udp").then_some(())?;
-    Some((address, parts.next()?.parse().ok()?))
+    if !matches!(parts.next()?, "tcp" | "udp") {
+        return None;
+    }
+    let port = parts.next()?.parse().ok()?;
+    Some((address, port))
 }
 
 /// Formats a multiaddress as `IP:PORT` like Bitcoin Core, or returns it unchanged if it has none.
 pub(crate) fn socket_text(multiaddress: &str) -> String {
-    let socket = socket(multiaddress).map(SocketAddr::from);
-    socket.map_or_else(|| multiaddress.to_owned(), |socket| socket.to_string())
+    match socket(multiaddress) {
+        Some(socket) => SocketAddr::from(socket).to_string(),
+        None => multiaddress.to_owned(),
+    }
 }
 
 fn ping(call: &Call<'_>) -> RpcResult {
-    network(call).map(|_| Value::Null)
+    network(call)?;
+    Ok(Value::Null)
 }
 
 fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
@@ -235,44 +254,48 @@ fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
         let message = format!("Network not recognized: {other}");
         return Err(RpcError::invalid_parameter(message));
     }
-    let known = call.runtime.block_on(network(call)?.known_peers());
-    let rendered = known.iter().filter_map(|peer| {
-        let (address, port) = socket(&peer.address)?;
-        let network = network_name(&peer.address);
-        wanted.is_none_or(|wanted| wanted == network).then(|| {
-            json!({
+
+    let known_peers = call.runtime.block_on(network(call)?.known_peers());
+    let entries = known_peers
+        .iter()
+        .filter(|peer| wanted.is_none_or(|wanted| wanted == network_name(&peer.address)))
+        .filter_map(|peer| {
+            let (address, port) = socket(&peer.address)?;
+            Some(json!({
                 "time": peer.last_seen,
-                "services": 1,
+                "services": NODE_NETWORK,
                 "address": address,
                 "port": port,
-                "network": network,
+                "network": network_name(&peer.address),
                 "peerid": peer.peer_id,
                 "multiaddress": format!("{}/p2p/{}", peer.address, peer.peer_id),
-            })
-        })
-    });
-    let most = if count == 0 { usize::MAX } else { count };
-    Ok(rendered.take(most).collect())
+            }))
+        });
+    let limit = if count == 0 { usize::MAX } else { count };
+    Ok(entries.take(limit).collect())
 }
 
 fn getpeerinfo(call: &Call<'_>) -> RpcResult {
     let mut peers = call.runtime.block_on(network(call)?.peers());
-    peers.sort_by(|a, b| (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id)));
-    let now = (call.context.clock)();
-    let entries = peers.into_iter().map(|peer| describe(peer, now));
-    Ok(json!(Vec::from_iter(entries)))
+    // The oldest connection comes first.
+    peers.sort_by(|a, b| {
+        b.connected_seconds.cmp(&a.connected_seconds).then_with(|| a.peer_id.cmp(&b.peer_id))
+    });
+    let now = call.context.now();
+    let entries: Vec<PeerEntry> = peers.into_iter().map(|peer| peer_entry(peer, now)).collect();
+    Ok(json!(entries))
 }
 
 fn getnettotals(call: &Call<'_>) -> RpcResult {
     let bytes = network(call)?.traffic();
-    let seconds = (call.context.clock)();
+    let seconds = call.context.now();
     Ok(json!({
         "totalbytesrecv": bytes.received,
         "totalbytessent": bytes.sent,
         "timemillis": seconds.saturating_mul(1_000),
         // There is no upload limit.
         "uploadtarget": {
-            "timeframe": 86_400,
+            "timeframe": UPLOAD_TIMEFRAME,
             "target": 0,
             "target_reached": false,
             "serve_historical_blocks": true,
@@ -282,8 +305,15 @@ fn getnettotals(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn describe(peer: PeerInfo, now: u64) -> PeerEntry {
+fn peer_entry(peer: PeerInfo, now: u64) -> PeerEntry {
     let seconds = |milliseconds| Duration::from_millis(milliseconds).as_secs_f64();
+    let connection_type = if peer.inbound {
+        ConnectionType::Inbound
+    } else if peer.reserved {
+        ConnectionType::Manual
+    } else {
+        ConnectionType::OutboundFullRelay
+    };
     PeerEntry {
         id: peer.number,
         addr: socket_text(&peer.address),
@@ -304,11 +334,7 @@ fn describe(peer: PeerInfo, now: u64) -> PeerEntry {
         startingheight: peer.height,
         synced_headers: peer.height,
         synced_blocks: peer.height,
-        connection_type: match (peer.inbound, peer.reserved) {
-            (true, _) => ConnectionType::Inbound,
-            (false, true) => ConnectionType::Manual,
-            (false, false) => ConnectionType::OutboundFullRelay,
-        },
+        connection_type,
         peerid: peer.peer_id,
         best_hash: peer.best_hash,
         chainwork: peer.work,
@@ -341,12 +367,9 @@ fn describe(peer: PeerInfo, now: u64) -> PeerEntry {
     }
 }
 
-/// Prefix of IPv6 multiaddresses.
-const IPV6: &str = "/ip6/";
-
 /// Bitcoin Core's network name for a multiaddress.
 pub(crate) fn network_name(multiaddress: &str) -> &'static str {
-    if multiaddress.starts_with(IPV6) { "ipv6" } else { "ipv4" }
+    if multiaddress.starts_with("/ip6/") { "ipv6" } else { "ipv4" }
 }
 
 #[cfg(test)]

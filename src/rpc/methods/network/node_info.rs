@@ -21,28 +21,28 @@ pub(super) const GET_NODE_INFO: Method = Method {
 };
 
 fn getnodeinfo(call: &Call<'_>) -> RpcResult {
-    let (node, spec) = (call.context, call.context.spec());
-    let time = SystemTime::now().duration_since(UNIX_EPOCH);
-    let miner = call.context.miner.as_ref();
-    let auto = miner.map(MinerHandle::auto_mining).unwrap_or_default();
-    let mock_time = call.context.mock_time.as_ref();
+    let context = call.context;
+    let network = network(call)?;
+    let spec = context.spec();
+    let system_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let auto_mining = context.miner.as_ref().map(MinerHandle::auto_mining).unwrap_or_default();
     Ok(json!(GetNodeInfo {
-        name: node.name.clone(),
-        peerid: network(call)?.local_peer_id().to_owned(),
+        name: context.name.clone(),
+        peerid: network.local_peer_id().to_owned(),
         chain: spec.name.clone(),
         chainid: spec.chain_id(),
-        networkkey: network(call)?.has_network_key,
-        p2p: node.p2p,
-        explorer: node.explorer,
-        time: time.unwrap_or_default().as_secs_f64(),
-        uptime: call.context.started.elapsed().as_secs_f64(),
-        mocktime: mock_time.map_or(0, SettableClock::mock_time),
-        automine: auto.automine,
-        blocktime: auto.block_time.map(|time| time.as_secs_f64()),
+        networkkey: network.has_network_key,
+        p2p: context.p2p,
+        explorer: context.explorer,
+        time: system_time.as_secs_f64(),
+        uptime: context.started.elapsed().as_secs_f64(),
+        mocktime: context.mock_time.as_ref().map_or(0, SettableClock::mock_time),
+        automine: auto_mining.automine,
+        blocktime: auto_mining.block_time.map(|time| time.as_secs_f64()),
         configured: ConfiguredControls {
-            allowedpeers: allowed_list(node.controls.allowed.as_deref()),
-            links: node.controls.links.iter().map(describe).collect(),
-            hashrate: node.hash_rate.map(HashRate::get),
+            allowedpeers: allowed_list(context.controls.allowed.as_deref()),
+            links: context.controls.links.iter().map(describe).collect(),
+            hashrate: context.hash_rate.map(HashRate::get),
         },
     }))
 }

@@ -1,7 +1,7 @@
 //! Manual peers, disconnection and bans.
 
 use quarry_core::util::input::{excerpt, trim};
-use quarry_network::{BanTarget, canonical_peer_address};
+use quarry_network::{BanTarget, NetworkHandle, canonical_peer_address};
 use serde_json::{Value, json};
 
 use super::{network, socket_text};
@@ -10,7 +10,7 @@ use crate::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// Default duration of a manual ban in seconds, as in Bitcoin Core.
-const BAN_TIME: u64 = 86_400;
+const DEFAULT_BAN_SECONDS: u64 = 86_400;
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -112,8 +112,11 @@ fn addnode(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
     match trim(call.args.required_text("command")?) {
         "add" => {
-            let added = call.runtime.block_on(network.add_peer(node));
-            if !added.map_err(|error| RpcError::invalid_parameter(error.to_string()))? {
+            let is_new = call
+                .runtime
+                .block_on(network.add_peer(node))
+                .map_err(|error| RpcError::invalid_parameter(error.to_string()))?;
+            if !is_new {
                 let message = "Error: Node already added";
                 return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
             }
@@ -125,17 +128,18 @@ fn addnode(call: &Call<'_>) -> RpcResult {
             }
         }
         "onetry" => {
-            let tried = call.runtime.block_on(network.try_peer(node));
-            tried.map_err(|error| RpcError::invalid_parameter(error.to_string()))?;
+            call.runtime
+                .block_on(network.try_peer(node))
+                .map_err(|error| RpcError::invalid_parameter(error.to_string()))?;
         }
         other => return Err(unknown_command(other, "'add', 'remove' or 'onetry'")),
     }
     Ok(Value::Null)
 }
 
-fn unknown_command(command: &str, right: &str) -> RpcError {
+fn unknown_command(command: &str, expected: &str) -> RpcError {
     let command = excerpt(command);
-    RpcError::invalid_parameter(format!("Invalid command '{command}': expected {right}"))
+    RpcError::invalid_parameter(format!("Invalid command '{command}': expected {expected}"))
 }
 
 fn disconnectnode(call: &Call<'_>) -> RpcResult {
@@ -143,7 +147,7 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
     let number: Option<u64> = call.args.integer("nodeid")?;
     // Bitcoin Core accepts an empty address together with a node ID.
     let address = call.args.text("address").map(trim).filter(|text| !text.is_empty());
-    let found = match (address, number) {
+    let was_connected = match (address, number) {
         (Some(address), None) => call.runtime.block_on(network.disconnect(address)),
         (None, Some(number)) => call.runtime.block_on(network.disconnect_number(number)),
         (Some(_), Some(_)) | (None, None) => {
@@ -151,7 +155,7 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
             return Err(RpcError::new(code::INVALID_PARAMS, message));
         }
     };
-    if !found {
+    if !was_connected {
         let message = "Node not found in connected nodes";
         return Err(RpcError::new(code::CLIENT_NODE_NOT_CONNECTED, message));
     }
@@ -172,62 +176,44 @@ fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
         address: socket_text(address),
         connected: if *inbound { "inbound" } else { "outbound" }.to_owned(),
     };
-    let entries = added.into_iter().map(|peer| AddedNodeEntry {
-        addednode: peer.address,
-        connected: !peer.connections.is_empty(),
-        addresses: peer.connections.iter().map(connection).collect(),
-    });
-    Ok(json!(Vec::from_iter(entries)))
+    let entries: Vec<AddedNodeEntry> = added
+        .into_iter()
+        .map(|peer| AddedNodeEntry {
+            addednode: peer.address,
+            connected: !peer.connections.is_empty(),
+            addresses: peer.connections.iter().map(connection).collect(),
+        })
+        .collect();
+    Ok(json!(entries))
 }
 
 fn listbanned(call: &Call<'_>) -> RpcResult {
     let bans = call.runtime.block_on(network(call)?.bans());
     let now = call.context.now();
-    let entries = bans.into_iter().map(|ban| BanEntry {
-        address: ban.target,
-        ban_created: ban.created,
-        banned_until: ban.until,
-        ban_duration: ban.until.saturating_sub(ban.created),
-        time_remaining: ban.until.saturating_sub(now),
-    });
-    Ok(json!(Vec::from_iter(entries)))
+    let entries: Vec<BanEntry> = bans
+        .into_iter()
+        .map(|ban| BanEntry {
+            address: ban.target,
+            ban_created: ban.created,
+            banned_until: ban.until,
+            ban_duration: ban.until.saturating_sub(ban.created),
+            time_remaining: ban.until.saturating_sub(now),
+        })
+        .collect();
+    Ok(json!(entries))
 }
 
 fn setban(call: &Call<'_>) -> RpcResult {
     let network = network(call)?;
-    let invalid = |message: String| RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message);
     let text = trim(call.args.required_text("subnet")?);
-    let target: BanTarget = text.parse().map_err(|_| invalid(no_ban_target(text)))?;
+    let target: BanTarget = text.parse().map_err(|_| invalid_ban_target(text))?;
     match trim(call.args.required_text("command")?) {
-        "add" => {
-            let now = call.context.now();
-            let time: u64 = call.args.integer("bantime")?.unwrap_or(0);
-            let until = match call.args.boolean("absolute") {
-                Some(true) if time < now => {
-                    let message = "Error: Absolute timestamp is in the past";
-                    return Err(RpcError::invalid_parameter(message));
-                }
-                Some(true) => time,
-                _ if time == 0 => now.saturating_add(BAN_TIME),
-                _ => now.saturating_add(time),
-            };
-            let rendered = target.to_string();
-            let bans = call.runtime.block_on(network.bans());
-            if bans.iter().any(|ban| ban.target == rendered) {
-                let message = "Error: IP/Subnet already banned";
-                return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
-            }
-            if !call.runtime.block_on(network.ban(target, until)) {
-                let message = "Cannot ban a manual peer or an allowed peer: remove it first \
-                    (addnode, `quarry peers remove` or setallowedpeers), then ban it by peer ID";
-                return Err(RpcError::invalid_parameter(message));
-            }
-        }
+        "add" => add_ban(call, network, target)?,
         "remove" => {
             if !call.runtime.block_on(network.unban(target)) {
                 let message = "Error: Unban failed. Requested address/subnet was not previously \
                     manually banned.";
-                return Err(invalid(message.into()));
+                return Err(RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message));
             }
         }
         other => return Err(unknown_command(other, "'add' or 'remove'")),
@@ -235,12 +221,43 @@ fn setban(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
-fn no_ban_target(text: &str) -> String {
-    let rendered = excerpt(text);
-    format!(
-        "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such \
+fn add_ban(call: &Call<'_>, network: &NetworkHandle, target: BanTarget) -> Result<(), RpcError> {
+    let until = ban_expiry(call)?;
+    let target_text = target.to_string();
+    let bans = call.runtime.block_on(network.bans());
+    if bans.iter().any(|ban| ban.target == target_text) {
+        let message = "Error: IP/Subnet already banned";
+        return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
+    }
+    if !call.runtime.block_on(network.ban(target, until)) {
+        let message = "Cannot ban a manual peer or an allowed peer: remove it first \
+            (addnode, `quarry peers remove` or setallowedpeers), then ban it by peer ID";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    Ok(())
+}
+
+/// The Unix time at which a new ban ends, from the arguments `bantime` and `absolute`.
+fn ban_expiry(call: &Call<'_>) -> Result<u64, RpcError> {
+    let now = call.context.now();
+    let ban_time: u64 = call.args.integer("bantime")?.unwrap_or(0);
+    if call.args.boolean("absolute").unwrap_or(false) {
+        if ban_time < now {
+            return Err(RpcError::invalid_parameter("Error: Absolute timestamp is in the past"));
+        }
+        return Ok(ban_time);
+    }
+    let duration = if ban_time == 0 { DEFAULT_BAN_SECONDS } else { ban_time };
+    Ok(now.saturating_add(duration))
+}
+
+fn invalid_ban_target(text: &str) -> RpcError {
+    let text = excerpt(text);
+    let message = format!(
+        "Error: Invalid IP/Subnet: '{text}'; expected an IP such as 10.0.0.7, a subnet such \
          as 10.0.0.0/8, or a peer ID"
-    )
+    );
+    RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message)
 }
 
 fn clearbanned(call: &Call<'_>) -> RpcResult {

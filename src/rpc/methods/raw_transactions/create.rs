@@ -69,12 +69,12 @@ fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
 fn decodescript(call: &Call<'_>) -> RpcResult {
     let bytes = call.args.required_hex("hexstring", "argument must be hexadecimal string")?;
     let version = call.context.spec().address_version;
-    let mut rendered = json!(core_types::script_pubkey(&Script::from(bytes), version));
-    if let Some(fields) = rendered.as_object_mut() {
+    let mut decoded = json!(core_types::script_pubkey(&Script::from(bytes), version));
+    if let Some(fields) = decoded.as_object_mut() {
         // `decodescript` does not echo its input.
         fields.remove("hex");
     }
-    Ok(rendered)
+    Ok(decoded)
 }
 
 fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
@@ -95,6 +95,7 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
         ));
     }
     check_size(&combined, call.context.spec())?;
+
     let outpoints: Vec<OutPoint> =
         combined.inputs.iter().map(|input| input.previous_output).collect();
     let coins = spend::coins_at(&call.wallet_context(), &outpoints)?;

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
+use crate::json::amount::{amount, capped_amount};
 use crate::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
 use crate::schema::method::{Call, Kind, Method, RpcResult, required};
 
@@ -46,27 +46,31 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
-    let offers = offers(call, "rawtxs")?;
-    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
-    if let Some(error) = Policy::package_error(&offers, &txids) {
-        let entry = |txid: &Txid| MempoolAcceptEntry {
-            package_error: Some(error.to_owned()),
-            ..MempoolAcceptEntry::untested(*txid)
-        };
-        return Ok(json!(Vec::from_iter(txids.iter().map(entry))));
+    let submissions = parse_submissions(call, "rawtxs")?;
+    let txids: Vec<Txid> = submissions.iter().map(|submission| submission.tx.txid()).collect();
+    if let Some(error) = Policy::package_error(&submissions, &txids) {
+        let entries: Vec<MempoolAcceptEntry> = txids
+            .iter()
+            .map(|txid| MempoolAcceptEntry {
+                package_error: Some(error.to_owned()),
+                ..MempoolAcceptEntry::untested(*txid)
+            })
+            .collect();
+        return Ok(json!(entries));
     }
-    let responses = call.context.mempool.test_accept_blocking(offers);
+
+    let responses = call.context.mempool.test_accept_blocking(submissions);
     let mut entries = Vec::new();
-    let mut failed = false;
+    let mut has_rejection = false;
     for (txid, response) in txids.into_iter().zip(responses) {
         // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
         // on it.
-        entries.push(if failed {
-            MempoolAcceptEntry::untested(txid)
+        if has_rejection {
+            entries.push(MempoolAcceptEntry::untested(txid));
         } else {
-            acceptance(txid, &response)
-        });
-        failed |= response.is_err();
+            entries.push(acceptance(txid, &response));
+            has_rejection = response.is_err();
+        }
     }
     Ok(json!(entries))
 }
@@ -77,8 +81,7 @@ fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAc
     match response {
         Ok(accepted) => {
             entry.vsize = Some(accepted.size);
-            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
-            entry.fees = Some(fees(accepted.fee, rate, &[txid]));
+            entry.fees = Some(individual_fees(txid, accepted));
         }
         Err(error) => {
             let reason = error.reject_reason();
@@ -91,26 +94,33 @@ fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAc
     entry
 }
 
-fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> EffectiveFees {
-    let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
+/// The fees of a transaction that was accepted at the combined `rate` of the transactions `included`.
+fn effective_fees(base: Amount, rate: FeeRate, included: &[Txid]) -> EffectiveFees {
     EffectiveFees {
         base: DecimalAmount(base),
-        effective_feerate: DecimalAmount(rate),
-        effective_includes: together.to_vec(),
+        effective_feerate: DecimalAmount(capped_amount(rate.per_kilobyte())),
+        effective_includes: included.to_vec(),
     }
 }
 
+/// The fees of a transaction that was accepted at its own fee rate.
+fn individual_fees(txid: Txid, accepted: &Accepted) -> EffectiveFees {
+    let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
+    effective_fees(accepted.fee, rate, &[txid])
+}
+
 fn submitpackage(call: &Call<'_>) -> RpcResult {
+    // The amount has no effect, but must be valid.
     call.args.amount(MAX_BURN_AMOUNT.name)?;
-    let offers = offers(call, "package")?;
-    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
-    if !Policy::is_child_with_parents(&offers, &txids) {
+    let submissions = parse_submissions(call, "package")?;
+    let txids: Vec<Txid> = submissions.iter().map(|submission| submission.tx.txid()).collect();
+    if !Policy::is_child_with_parents(&submissions, &txids) {
         return Err(RpcError::new(
             code::VERIFY_ERROR,
             "package topology disallowed. not child-with-parents or parents depend on each other.",
         ));
     }
-    if let Some(error) = Policy::package_error(&offers, &txids) {
+    if let Some(error) = Policy::package_error(&submissions, &txids) {
         let entry = |txid: &Txid| {
             let entry = json!({ "txid": txid, "error": "package-not-validated" });
             (txid.to_string(), entry)
@@ -120,12 +130,14 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
             json!({ "package_msg": error, "tx-results": entries, "replaced-transactions": [] }),
         );
     }
-    let outcome = call.context.mempool.submit_package_blocking(offers);
+
+    let outcome = call.context.mempool.submit_package_blocking(submissions);
     let message =
         if outcome.answers.iter().all(Result::is_ok) { "success" } else { "transaction failed" };
-    let entries = txids.iter().zip(&outcome.answers);
-    let entries: Map<String, Value> = entries
-        .map(|(txid, response)| (txid.to_string(), result(txid, response, &outcome)))
+    let entries: Map<String, Value> = txids
+        .iter()
+        .zip(&outcome.answers)
+        .map(|(txid, response)| (txid.to_string(), package_entry(txid, response, &outcome)))
         .collect();
     Ok(json!({
         "package_msg": message,
@@ -134,7 +146,11 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageResult) -> Value {
+fn package_entry(
+    txid: &Txid,
+    response: &Result<Accepted, RejectError>,
+    outcome: &PackageResult,
+) -> Value {
     let accepted = match response {
         Ok(accepted) => accepted,
         Err(error) => {
@@ -144,12 +160,9 @@ fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &Packa
     };
     let fees = match outcome.rate {
         Some(rate) if outcome.together.contains(txid) => {
-            json!(fees(accepted.fee, rate, &outcome.together))
+            json!(effective_fees(accepted.fee, rate, &outcome.together))
         }
-        Some(_) | None if accepted.newly => {
-            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
-            json!(fees(accepted.fee, rate, &[*txid]))
-        }
+        Some(_) | None if accepted.newly => json!(individual_fees(*txid, accepted)),
         // For a transaction that was already in the mempool, Bitcoin Core reports only the base
         // fee.
         Some(_) | None => json!({ "base": amount(accepted.fee) }),
@@ -158,7 +171,7 @@ fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &Packa
 }
 
 /// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.
-fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
+fn parse_submissions(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
     let max_fee_rate = max_fee_rate(call)?;
     let list = call.args.list(name).unwrap_or_default();
     if list.is_empty() || list.len() > Policy::MAX_PACKAGE_COUNT {
@@ -167,20 +180,25 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
             Policy::MAX_PACKAGE_COUNT
         )));
     }
-    let decode = |value: &Value| {
+
+    let mut submissions = Vec::with_capacity(list.len());
+    for value in list {
         let Some(text) = value.as_str() else {
             let message = format!("{name}: each transaction must be a hex string");
             return Err(RpcError::wrong_type(message));
         };
-        let failed = || {
-            let rendered = excerpt(text);
-            let message =
-                format!("TX decode failed: {rendered} Make sure the tx has at least one input.");
-            RpcError::new(code::DESERIALIZATION_ERROR, message)
-        };
-        let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
-        let tx = Transaction::from_bytes(&bytes).map_err(|_| failed())?;
-        Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
+        submissions.push(TxSubmission { tx: Arc::new(decode_transaction(text)?), max_fee_rate });
+    }
+    Ok(submissions)
+}
+
+fn decode_transaction(text: &str) -> Result<Transaction, RpcError> {
+    let failed = || {
+        let quoted = excerpt(text);
+        let message =
+            format!("TX decode failed: {quoted} Make sure the tx has at least one input.");
+        RpcError::new(code::DESERIALIZATION_ERROR, message)
     };
-    list.iter().map(decode).collect()
+    let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
+    Transaction::from_bytes(&bytes).map_err(|_| failed())
 }

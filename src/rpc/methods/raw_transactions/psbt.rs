@@ -1,6 +1,6 @@
 //! Creating, combining and finalizing PSBTs (BIP174, BIP370), without a wallet.
 
-use quarry_core::primitives::Encode;
+use quarry_core::primitives::{Encode, Transaction, Txid};
 use quarry_wallet::psbt::version2::PsbtVersion;
 use quarry_wallet::psbt::without_signatures;
 use quarry_wallet::{InputState, Psbt};
@@ -14,41 +14,9 @@ use crate::json::raw_transaction::{
 use crate::schema::arguments::Arguments;
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
-pub(crate) const JOINPSBTS: Method = Method {
-    name: "joinpsbts",
-    params: &[required(
-        "txs",
-        Kind::List,
-        "Two or more base64-encoded version 0 PSBTs with no inputs in common",
-    )
-    .with_example(r#"["PSBT1", "PSBT2"]"#)],
-    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
-    result: "\"str\" (string) the base64-encoded PSBT",
-    run: joinpsbts,
-};
-
-fn joinpsbts(call: &Call<'_>) -> RpcResult {
-    let texts = call.args.required_texts("txs")?;
-    if texts.len() < 2 {
-        return Err(RpcError::invalid_parameter("At least two PSBTs are required to join PSBTs."));
-    }
-    let mut parts = Vec::with_capacity(texts.len());
-    for text in texts {
-        let part = Psbt::parse(text)?;
-        if part.version() != PsbtVersion::V0 {
-            let message = "joinpsbts only operates on version 0 PSBTs";
-            return Err(RpcError::invalid_parameter(message));
-        }
-        parts.push(part);
-    }
-    let mut salt = [0_u8; 32];
-    getrandom::fill(&mut salt).map_err(RpcError::internal)?;
-    Ok(json!(Psbt::join(&parts, &salt)?.to_text()))
-}
-
 /// Maximum total size of the previous transactions added to one PSBT. Each input embeds a whole
 /// transaction, so a request could otherwise exhaust memory at a cost of 42 bytes per input.
-pub(crate) const MAX_PREVIOUS: usize = 64 << 20;
+const MAX_PREVIOUS_TX_BYTES: usize = 64 << 20;
 
 pub(crate) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
 
@@ -89,6 +57,19 @@ pub(crate) const COMBINEPSBT: Method = Method {
     run: combinepsbt,
 };
 
+pub(crate) const JOINPSBTS: Method = Method {
+    name: "joinpsbts",
+    params: &[required(
+        "txs",
+        Kind::List,
+        "Two or more base64-encoded version 0 PSBTs with no inputs in common",
+    )
+    .with_example(r#"["PSBT1", "PSBT2"]"#)],
+    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
+    result: "\"str\" (string) the base64-encoded PSBT",
+    run: joinpsbts,
+};
+
 pub(crate) const FINALIZEPSBT: Method = Method {
     name: "finalizepsbt",
     params: &[
@@ -123,34 +104,73 @@ pub(crate) fn psbt_argument(call: &Call<'_>) -> Result<Psbt, RpcError> {
 /// Adds each input's previous transaction, if the chain or the mempool has it.
 ///
 /// # Errors
-/// The transactions exceed [`MAX_PREVIOUS`], or the call was cancelled.
+/// The transactions exceed [`MAX_PREVIOUS_TX_BYTES`], or the call was cancelled.
 pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
-    let mut budget = MAX_PREVIOUS;
+    let mut budget = MAX_PREVIOUS_TX_BYTES;
     for input in 0..psbt.transaction().inputs.len() {
         call.check_cancelled()?;
-        let Some(point) = psbt.point(input) else {
+        let Some(outpoint) = psbt.point(input) else {
             continue;
         };
         // Avoid `Psbt::state` here: it verifies the signature, which is slow and irrelevant.
         if psbt.is_final(input) || psbt.coin(input).is_some() {
             continue;
         }
-        let unconfirmed = call.context.mempool.get_blocking(point.txid);
-        let previous = match unconfirmed {
-            Some(unconfirmed) => Some((*unconfirmed).clone()),
-            None => db_read(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
+        let Some(previous) = find_transaction(call, outpoint.txid)? else {
+            continue;
         };
-        if let Some(previous) = previous {
-            let left = budget.checked_sub(previous.encoded_len());
-            budget = left.ok_or_else(|| {
-                RpcError::invalid_parameter(
-                    "the previous transactions of the PSBT's inputs are too large in total",
-                )
-            })?;
-            psbt.put_previous(input, &previous);
-        }
+        budget = budget.checked_sub(previous.encoded_len()).ok_or_else(|| {
+            RpcError::invalid_parameter(
+                "the previous transactions of the PSBT's inputs are too large in total",
+            )
+        })?;
+        psbt.put_previous(input, &previous);
     }
     Ok(())
+}
+
+/// Looks for a transaction in the mempool, and then in the active chain.
+fn find_transaction(call: &Call<'_>, txid: Txid) -> Result<Option<Transaction>, RpcError> {
+    if let Some(unconfirmed) = call.context.mempool.get_blocking(txid) {
+        return Ok(Some(Transaction::clone(&unconfirmed)));
+    }
+    let location = db_read(call.context.reader().transaction(&txid))?;
+    Ok(location.map(|location| location.tx))
+}
+
+/// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
+/// just signed ones, because clients then expect `hex`.
+pub(crate) fn signing_result(psbt: &Psbt) -> Value {
+    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
+    if let Some(tx) = psbt.extract() {
+        response["hex"] = json!(hex::encode(tx.to_bytes()));
+    }
+    response
+}
+
+/// The signing state of each input.
+///
+/// # Errors
+/// The call was cancelled.
+pub(crate) fn input_states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
+    let mut states = Vec::new();
+    for input in 0..psbt.transaction().inputs.len() {
+        call.check_cancelled()?;
+        states.push(psbt.state(input));
+    }
+    Ok(states)
+}
+
+/// Finalizes every signed input. Returns whether the PSBT is complete.
+///
+/// # Errors
+/// The call was cancelled.
+pub(crate) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
+    for input in 0..psbt.transaction().inputs.len() {
+        call.check_cancelled()?;
+        psbt.finalize(input);
+    }
+    Ok(psbt.is_complete())
 }
 
 fn createpsbt(call: &Call<'_>) -> RpcResult {
@@ -167,38 +187,6 @@ fn converttopsbt(call: &Call<'_>) -> RpcResult {
     Ok(json!(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
 }
 
-/// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
-/// just signed ones, because clients then expect `hex`.
-pub(crate) fn processed(psbt: &Psbt) -> Value {
-    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
-    if let Some(tx) = psbt.extract() {
-        response["hex"] = json!(hex::encode(tx.to_bytes()));
-    }
-    response
-}
-
-/// The signing state of each input.
-///
-/// # Errors
-/// The call was cancelled.
-pub(crate) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
-    let inputs = 0..psbt.transaction().inputs.len();
-    let state = |input| call.check_cancelled().map(|()| psbt.state(input));
-    inputs.map(state).collect()
-}
-
-/// Finalizes every signed input. Returns whether the PSBT is complete.
-///
-/// # Errors
-/// The call was cancelled.
-pub(crate) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
-    for input in 0..psbt.transaction().inputs.len() {
-        call.check_cancelled()?;
-        psbt.finalize(input);
-    }
-    Ok(psbt.is_complete())
-}
-
 fn combinepsbt(call: &Call<'_>) -> RpcResult {
     let list = call.args.list("txs").unwrap_or_default();
     let mut combined: Option<Psbt> = None;
@@ -206,14 +194,34 @@ fn combinepsbt(call: &Call<'_>) -> RpcResult {
         let text = value
             .as_str()
             .ok_or_else(|| RpcError::wrong_type("txs: each PSBT must be a string"))?;
-        let one = Psbt::parse(text)?;
+        let psbt = Psbt::parse(text)?;
         match &mut combined {
-            Some(all) => all.combine(&one)?,
-            none => *none = Some(one),
+            Some(combined) => combined.combine(&psbt)?,
+            None => combined = Some(psbt),
         }
     }
-    let none = || RpcError::invalid_parameter("Parameter 'txs' cannot be empty");
-    Ok(json!(combined.ok_or_else(none)?.to_text()))
+    let combined =
+        combined.ok_or_else(|| RpcError::invalid_parameter("Parameter 'txs' cannot be empty"))?;
+    Ok(json!(combined.to_text()))
+}
+
+fn joinpsbts(call: &Call<'_>) -> RpcResult {
+    let texts = call.args.required_texts("txs")?;
+    if texts.len() < 2 {
+        return Err(RpcError::invalid_parameter("At least two PSBTs are required to join PSBTs."));
+    }
+    let mut parts = Vec::with_capacity(texts.len());
+    for text in texts {
+        let part = Psbt::parse(text)?;
+        if part.version() != PsbtVersion::V0 {
+            let message = "joinpsbts only operates on version 0 PSBTs";
+            return Err(RpcError::invalid_parameter(message));
+        }
+        parts.push(part);
+    }
+    let mut shuffle_salt = [0_u8; 32];
+    getrandom::fill(&mut shuffle_salt).map_err(RpcError::internal)?;
+    Ok(json!(Psbt::join(&parts, &shuffle_salt)?.to_text()))
 }
 
 fn finalizepsbt(call: &Call<'_>) -> RpcResult {

@@ -2,14 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 
+use quarry_core::keys::SecretKey;
 use quarry_core::primitives::PubkeyHash;
 use quarry_wallet::{DerivedKey, Psbt};
 use serde_json::json;
 
-use super::psbt::{PSBT, fill_previous, finalize_all, processed, psbt_argument};
+use super::psbt::{PSBT, fill_previous, finalize_all, psbt_argument, signing_result};
 use super::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::error::RpcError;
-use crate::json::scan_objects;
+use crate::json::scan_objects::{self, ScanObject, derive_hashes};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
@@ -50,58 +51,62 @@ pub(crate) const UTXOUPDATEPSBT: Method = Method {
     run: utxoupdatepsbt,
 };
 
+/// What the descriptors add to a PSBT.
+#[derive(Clone, Copy)]
+struct Additions {
+    key_origins: bool,
+    signatures: bool,
+}
+
 fn descriptorprocesspsbt(call: &Call<'_>) -> RpcResult {
     let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
-    let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
+    let key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
     let finalize = call.args.boolean("finalize").unwrap_or(true);
-    apply_descriptors(call, &mut psbt, with_keys, true)?;
+    apply_descriptors(call, &mut psbt, Additions { key_origins, signatures: true })?;
     if finalize {
         finalize_all(call, &mut psbt)?;
     }
-    Ok(processed(&psbt))
+    Ok(signing_result(&psbt))
 }
 
 fn utxoupdatepsbt(call: &Call<'_>) -> RpcResult {
     let mut psbt = psbt_argument(call)?;
-    apply_descriptors(call, &mut psbt, true, false)?;
+    apply_descriptors(call, &mut psbt, Additions { key_origins: true, signatures: false })?;
     Ok(json!(psbt.to_text()))
 }
 
-/// Adds previous transactions to a PSBT, plus the descriptors' key origins if `with_keys` and their
-/// signatures if `signs`.
+/// Adds the previous transactions to a PSBT, and then the `additions` of the call's descriptors.
 fn apply_descriptors(
     call: &Call<'_>,
     psbt: &mut Psbt,
-    with_keys: bool,
-    signs: bool,
+    additions: Additions,
 ) -> Result<(), RpcError> {
     let objects = call.args.list("descriptors").unwrap_or_default();
     scan_objects::check_count(objects)?;
     fill_previous(call, psbt)?;
-    let owners = owners(psbt);
+
+    let uses_by_key = uses_by_key(psbt);
     // Descriptors may share keys. Signing every input again for each duplicate could take minutes.
     let mut signed = HashSet::new();
     for object in objects {
         call.check_cancelled()?;
-        let (descriptors, first, end) = scan_objects::read(call, object)?;
-        let keys = descriptors.iter().flat_map(|descriptor| {
-            let hashes = (first..end).zip(descriptor.hashes(first, end));
-            hashes.map(move |(index, hash)| (descriptor, index, hash))
-        });
-        for (descriptor, index, hash) in keys {
-            let Some(owned) = owners.get(&hash) else {
-                continue;
-            };
-            if let Some(key) = descriptor.public_key(index).filter(|_| with_keys) {
-                owned.put_key(call, psbt, &key)?;
-            }
-            if let Some(key) = signs.then(|| descriptor.secret_key(index)).flatten()
-                && signed.insert(hash)
-            {
-                for input in &owned.inputs {
-                    call.check_cancelled()?;
-                    psbt.sign(*input, &key);
+        let ScanObject { descriptors, range } = ScanObject::parse(object, call.context.spec())?;
+        for descriptor in &descriptors {
+            for (index, hash) in derive_hashes(descriptor, &range) {
+                let Some(uses) = uses_by_key.get(&hash) else {
+                    continue;
+                };
+                if additions.key_origins
+                    && let Some(key) = descriptor.public_key(index)
+                {
+                    uses.put_key(call, psbt, &key)?;
+                }
+                if additions.signatures
+                    && let Some(key) = descriptor.secret_key(index)
+                    && signed.insert(hash)
+                {
+                    uses.sign(call, psbt, &key)?;
                 }
             }
         }
@@ -109,30 +114,30 @@ fn apply_descriptors(
     Ok(())
 }
 
+/// A PSBT's inputs and outputs, indexed by public key hash.
+fn uses_by_key(psbt: &Psbt) -> HashMap<PubkeyHash, KeyUses> {
+    let mut uses_by_key = HashMap::<_, KeyUses>::new();
+    for input in 0..psbt.transaction().inputs.len() {
+        if let Some((_, hash)) = psbt.coin(input) {
+            uses_by_key.entry(hash).or_default().inputs.push(input);
+        }
+    }
+    for (index, output) in psbt.transaction().outputs.iter().enumerate() {
+        if let Some(hash) = output.script_pubkey.as_p2pkh() {
+            uses_by_key.entry(hash).or_default().outputs.push(index);
+        }
+    }
+    uses_by_key
+}
+
 /// The input and output indexes that belong to one key.
 #[derive(Default)]
-struct Owned {
+struct KeyUses {
     inputs: Vec<usize>,
     outputs: Vec<usize>,
 }
 
-/// A PSBT's inputs and outputs, indexed by public key hash.
-fn owners(psbt: &Psbt) -> HashMap<PubkeyHash, Owned> {
-    let mut owners = HashMap::<_, Owned>::new();
-    for input in 0..psbt.transaction().inputs.len() {
-        if let Some((_, hash)) = psbt.coin(input) {
-            owners.entry(hash).or_default().inputs.push(input);
-        }
-    }
-    for (at, output) in psbt.transaction().outputs.iter().enumerate() {
-        if let Some(hash) = output.script_pubkey.as_p2pkh() {
-            owners.entry(hash).or_default().outputs.push(at);
-        }
-    }
-    owners
-}
-
-impl Owned {
+impl KeyUses {
     /// Adds the key's origin to its outputs and to its inputs that are not yet finalized.
     fn put_key(&self, call: &Call<'_>, psbt: &mut Psbt, key: &DerivedKey) -> Result<(), RpcError> {
         for input in &self.inputs {
@@ -143,6 +148,15 @@ impl Owned {
         }
         for output in &self.outputs {
             psbt.put_output_key(*output, key);
+        }
+        Ok(())
+    }
+
+    /// Signs the key's inputs.
+    fn sign(&self, call: &Call<'_>, psbt: &mut Psbt, key: &SecretKey) -> Result<(), RpcError> {
+        for input in &self.inputs {
+            call.check_cancelled()?;
+            psbt.sign(*input, key);
         }
         Ok(())
     }

@@ -64,44 +64,51 @@ blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: 
 ];
 
 /// A transaction and its location.
-struct Found {
+struct LocatedTx {
+    /// The chain at the tip at which the transaction was found.
     view: ChainReader,
     tx: Transaction,
-    /// The containing block and the index in it; `None` for a mempool transaction.
-    location: Option<(BlockHash, usize)>,
+    /// `None` for a mempool transaction.
+    position: Option<BlockPosition>,
+}
+
+/// Where a transaction is in a block.
+#[derive(Clone, Copy)]
+struct BlockPosition {
+    block: BlockHash,
+    index: usize,
 }
 
 fn getrawtransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbosity = call.args.verbosity("verbosity", 0)?;
-    let block = call.args.block_hash("blockhash")?;
-    let found = match block {
-        Some(hash) => find_in_block(call, &txid, hash)?,
-        None => find(call, &txid)?,
+    let requested_block = call.args.block_hash("blockhash")?;
+    let located = match requested_block {
+        Some(hash) => find_in_block(call, txid, hash)?,
+        None => find(call, txid)?,
     };
     if verbosity == 0 {
-        return call.hex_result(&found.tx.to_bytes());
+        return call.hex_result(&located.tx.to_bytes());
     }
-    let reader = &found.view;
-    let spent = if verbosity >= 2 { spent_coins(&found)? } else { None };
-    let rendered = TxView { tx: &found.tx, txid, spent: spent.as_deref(), with_prevouts: true };
-    let mut result = core_types::raw_transaction(&rendered, call.context.spec().address_version);
-    if let Some((hash, _)) = found.location {
-        let tip = reader.tip();
-        if let Some(info) = reader.header_info(&hash) {
-            result.in_active_chain = block.is_some().then_some(info.in_active_chain);
-            core_types::put_block_fields(&mut result, &info, &tip);
-        }
+
+    let spent = if verbosity >= 2 { spent_coins(&located)? } else { None };
+    let tx_view = TxView { tx: &located.tx, txid, spent: spent.as_deref(), with_prevouts: true };
+    let mut result = core_types::raw_transaction(&tx_view, call.context.spec().address_version);
+    if let Some(position) = located.position
+        && let Some(info) = located.view.header_info(&position.block)
+    {
+        result.in_active_chain = requested_block.is_some().then_some(info.in_active_chain);
+        core_types::put_block_fields(&mut result, &info, &located.view.tip());
     }
     call.typed_result(&result)
 }
 
 /// Searches the chain, then the mempool. Only a miss waits for the mempool thread, because the
 /// transaction may be on its way between the two.
-fn find(call: &Call<'_>, &txid: &Txid) -> Result<Found, RpcError> {
+fn find(call: &Call<'_>, txid: Txid) -> Result<LocatedTx, RpcError> {
     let cached = call.context.mempool.get_cached(&txid);
-    if let Some(found) = find_at(call.context.view(), &txid, cached.as_deref())? {
-        return Ok(found);
+    if let Some(located) = find_at(call.context.view(), &txid, cached.as_deref())? {
+        return Ok(located);
     }
     let (unconfirmed, view) =
         call.context.mempool_and_view(move |pool| pool.get(&txid).cloned())?;
@@ -113,84 +120,98 @@ fn find(call: &Call<'_>, &txid: &Txid) -> Result<Found, RpcError> {
     })
 }
 
+/// Searches the active chain, and falls back to the transaction's `unconfirmed` copy.
 fn find_at(
     view: ChainReader,
     txid: &Txid,
     unconfirmed: Option<&Transaction>,
-) -> Result<Option<Found>, RpcError> {
-    let found = match db_read(view.transaction(txid))? {
-        Some(found) => Some((found.tx, Some((found.block, found.index as usize)))),
-        None => unconfirmed.map(|tx| (tx.clone(), None)),
+) -> Result<Option<LocatedTx>, RpcError> {
+    let Some(location) = db_read(view.transaction(txid))? else {
+        return Ok(unconfirmed.map(|tx| LocatedTx { view, tx: tx.clone(), position: None }));
     };
-    Ok(found.map(|(tx, location)| Found { view, tx, location }))
+    let position = BlockPosition { block: location.block, index: location.index as usize };
+    Ok(Some(LocatedTx { view, tx: location.tx, position: Some(position) }))
 }
 
-fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found, RpcError> {
-    let reader = call.context.view();
-    if reader.header_info(&hash).is_none() {
+fn find_in_block(call: &Call<'_>, txid: Txid, hash: BlockHash) -> Result<LocatedTx, RpcError> {
+    let view = call.context.view();
+    if view.header_info(&hash).is_none() {
         return Err(RpcError::not_found("Block hash not found"));
     }
-    // The index covers only the active chain.
-    let indexed = find_at(reader.clone(), txid, None)?;
-    if let Some(found) = indexed.filter(|it| it.location.is_some_and(|(block, _)| block == hash)) {
-        return Ok(found);
+    if let Some(location) = db_read(view.transaction(&txid))?
+        && location.block == hash
+    {
+        let position = BlockPosition { block: hash, index: location.index as usize };
+        return Ok(LocatedTx { view, tx: location.tx, position: Some(position) });
     }
-    let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
-    let block: Block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
-    let found = block.transactions.into_iter().enumerate().find(|(_, tx)| tx.txid() == *txid);
-    let (index, tx) = found
-        .ok_or_else(|| RpcError::not_found("No such transaction found in the provided block"))?;
-    Ok(Found { tx, location: Some((hash, index)), view: reader })
+
+    // The index covers only the active chain, so search the block itself.
+    let block: Block = db_read(view.block(&hash))?
+        .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Block not available"))?;
+    let (index, tx) =
+        block.transactions.into_iter().enumerate().find(|(_, tx)| tx.txid() == txid).ok_or_else(
+            || RpcError::not_found("No such transaction found in the provided block"),
+        )?;
+    Ok(LocatedTx { view, tx, position: Some(BlockPosition { block: hash, index }) })
 }
 
 /// The coins that a transaction spent, from its block's undo data. Only available on the active
 /// chain.
-fn spent_coins(found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
-    let Some((hash, index)) = found.location.filter(|_| !found.tx.is_coinbase()) else {
+fn spent_coins(located: &LocatedTx) -> Result<Option<Vec<Coin>>, RpcError> {
+    let LocatedTx { view, tx, position } = located;
+    let Some(position) = position else {
         return Ok(None);
     };
-    let reader = &found.view;
-    let (Some(undo), Some(block)) = (db_read(reader.undo(&hash))?, db_read(reader.block(&hash))?)
-    else {
+    if tx.is_coinbase() {
+        return Ok(None);
+    }
+    let undo = db_read(view.undo(&position.block))?;
+    let block = db_read(view.block(&position.block))?;
+    let (Some(undo), Some(block)) = (undo, block) else {
         return Ok(None);
     };
+
     // Undo data lists the spent coins of all non-coinbase transactions in block order.
-    let before =
-        block.transactions.iter().take(index).skip(1).map(|tx| tx.inputs.len()).sum::<usize>();
-    let coins = undo.spent.get(before..).and_then(|rest| rest.get(..found.tx.inputs.len()));
-    Ok(coins.map(<[Coin]>::to_vec))
+    let earlier = block.transactions.iter().take(position.index).skip(1);
+    let start: usize = earlier.map(|tx| tx.inputs.len()).sum();
+    Ok(undo.spent.get(start..start + tx.inputs.len()).map(<[Coin]>::to_vec))
 }
 
 fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
-    let mut responses = send(std::slice::from_ref(call));
-    responses.pop().unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
+    send_batch(std::slice::from_ref(call))
+        .pop()
+        .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
 }
 
 /// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
 /// their signatures are verified in parallel.
-pub(crate) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
+pub(crate) fn send_batch(calls: &[Call<'_>]) -> Vec<RpcResult> {
     let Some(first) = calls.first() else {
         return Vec::new();
     };
-    let offers: Vec<Result<TxSubmission, RpcError>> = calls.iter().map(offer).collect();
-    let sent = offers.iter().flatten().cloned().collect();
+    let submissions: Vec<Result<TxSubmission, RpcError>> =
+        calls.iter().map(parse_submission).collect();
+    let valid = submissions.iter().flatten().cloned().collect();
     let mempool = &first.context.mempool;
-    let mut outcomes = mempool.submit_with_fee_limits_blocking(sent, TxSource::Local).into_iter();
-    let response = |offer: Result<TxSubmission, RpcError>| {
-        offer?;
-        match outcomes.next() {
+    let mut outcomes = mempool.submit_with_fee_limits_blocking(valid, TxSource::Local).into_iter();
+
+    // Only the valid submissions have an outcome.
+    let mut results = Vec::with_capacity(submissions.len());
+    for submission in submissions {
+        results.push(submission.and_then(|_| match outcomes.next() {
             Some(Ok(accepted)) => Ok(json!(accepted.txid)),
             Some(Err(error)) => Err(rejected(&error)),
             None => Err(rejected(&RejectError::Stopped)),
-        }
-    };
-    offers.into_iter().map(response).collect()
+        }));
+    }
+    results
 }
 
-fn offer(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
+fn parse_submission(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
     const FAILED: &str = "TX decode failed. Make sure the tx has at least one input.";
     let bytes = call.args.required_hex("hexstring", FAILED)?;
     let max_fee_rate = max_fee_rate(call)?;
+    // The amount has no effect, but must be valid.
     call.args.amount(MAX_BURN_AMOUNT.name)?;
     let tx = Transaction::from_bytes(&bytes).map_err(|error| {
         RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
@@ -214,29 +235,22 @@ pub(crate) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
 /// Maps a mempool rejection like Bitcoin Core's `JSONRPCTransactionError` and
 /// `TransactionErrorString`.
 fn rejected(error: &RejectError) -> RpcError {
-    let code = match error.class() {
+    let with_reason = |code| RpcError::new(code, format!("{}, {error}", error.reject_reason()));
+    match error.class() {
         RejectClass::MissingInputs => {
-            return RpcError::new(
-                code::VERIFY_ERROR,
-                format!("bad-txns-inputs-missingorspent, {error}"),
-            );
+            RpcError::new(code::VERIFY_ERROR, format!("bad-txns-inputs-missingorspent, {error}"))
         }
-        RejectClass::InChain => {
-            return RpcError::new(
-                code::VERIFY_ALREADY_IN_UTXO_SET,
-                "Transaction outputs already in utxo set",
-            );
+        RejectClass::InChain => RpcError::new(
+            code::VERIFY_ALREADY_IN_UTXO_SET,
+            "Transaction outputs already in utxo set",
+        ),
+        RejectClass::AboveFeeLimit => RpcError::new(
+            code::VERIFY_ERROR,
+            format!("Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate): {error}"),
+        ),
+        RejectClass::Stopped => with_reason(code::MISC_ERROR),
+        RejectClass::Invalid | RejectClass::Conflict | RejectClass::NotNow => {
+            with_reason(code::VERIFY_REJECTED)
         }
-        RejectClass::AboveFeeLimit => {
-            return RpcError::new(
-                code::VERIFY_ERROR,
-                format!(
-                    "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate): {error}"
-                ),
-            );
-        }
-        RejectClass::Stopped => code::MISC_ERROR,
-        RejectClass::Invalid | RejectClass::Conflict | RejectClass::NotNow => code::VERIFY_REJECTED,
-    };
-    RpcError::new(code, format!("{}, {error}", error.reject_reason()))
+    }
 }

@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use quarry_core::keys::{SecretKey, SighashCache, signed_script};
-use quarry_core::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction};
+use quarry_core::primitives::{
+    Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction, TxIn,
+};
 use quarry_core::util::input::trim;
 use quarry_wallet::service::spend;
 use serde_json::{Value, json};
@@ -41,7 +43,7 @@ pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
     run: signrawtransactionwithkey,
 };
 
-pub(crate) fn key_of(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError> {
+pub(crate) fn parse_private_key(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError> {
     SecretKey::from_wif(trim(text), call.context.spec().wif_version).map_err(|error| {
         let message = format!("Invalid private key: {error}");
         RpcError::new(code::INVALID_ADDRESS_OR_KEY, message)
@@ -57,44 +59,47 @@ pub(crate) fn check_hash_type(call: &Call<'_>) -> Result<(), RpcError> {
 }
 
 /// The coins that a transaction spends, from the chain, the mempool and `prevtxs`.
-fn coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
-    let points: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
-    let mut coins = spend::previous_coins(&call.wallet_context(), &points)?;
-    for value in call.args.list("prevtxs").unwrap_or_default() {
-        let fields = value
-            .as_object()
-            .ok_or_else(|| RpcError::wrong_type("prevtxs: each entry must be an object"))?;
-        let needed = ["txid", "vout", "scriptPubKey"];
-        if let Some(missing) = needed.iter().find(|name| !fields.contains_key(**name)) {
-            let message = format!("Missing {missing}");
-            return Err(RpcError::wrong_type(message));
-        }
-        let point = outpoint(fields)?;
-        let script = fields.get("scriptPubKey").and_then(Value::as_str);
-        let script = script.and_then(|text| hex::decode(text).ok()).map(Script::from);
-        let hash = script.and_then(|script| script.as_p2pkh()).ok_or_else(|| {
-            let message = "scriptPubKey must be a hex-encoded P2PKH script";
-            RpcError::new(code::DESERIALIZATION_ERROR, message)
-        })?;
-        if coins.get(&point).is_some_and(|coin| coin.pubkey_hash != hash) {
-            return Err(RpcError::new(
-                code::DESERIALIZATION_ERROR,
-                "Previous output scriptPubKey mismatch",
-            ));
-        }
-        let value = match fields.get("amount") {
-            Some(value) => amount_of("amount", value)?,
-            // Legacy signature hashes do not commit to the amount.
-            None => Amount::ZERO,
-        };
-        coins.entry(point).or_insert(Coin {
-            value,
-            pubkey_hash: hash,
-            height: 0,
-            is_coinbase: false,
-        });
+fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
+    let outpoints: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
+    let mut coins = spend::previous_coins(&call.wallet_context(), &outpoints)?;
+    for entry in call.args.list("prevtxs").unwrap_or_default() {
+        add_prevtx(&mut coins, entry)?;
     }
     Ok(coins)
+}
+
+/// Adds the coin of one `prevtxs` entry, unless its outpoint is already known.
+fn add_prevtx(coins: &mut HashMap<OutPoint, Coin>, entry: &Value) -> Result<(), RpcError> {
+    let fields = entry
+        .as_object()
+        .ok_or_else(|| RpcError::wrong_type("prevtxs: each entry must be an object"))?;
+    for name in ["txid", "vout", "scriptPubKey"] {
+        if !fields.contains_key(name) {
+            return Err(RpcError::wrong_type(format!("Missing {name}")));
+        }
+    }
+
+    let outpoint = outpoint(fields)?;
+    let pubkey_hash = parse_p2pkh_script(&entry["scriptPubKey"]).ok_or_else(|| {
+        let message = "scriptPubKey must be a hex-encoded P2PKH script";
+        RpcError::new(code::DESERIALIZATION_ERROR, message)
+    })?;
+    if coins.get(&outpoint).is_some_and(|coin| coin.pubkey_hash != pubkey_hash) {
+        let message = "Previous output scriptPubKey mismatch";
+        return Err(RpcError::new(code::DESERIALIZATION_ERROR, message));
+    }
+    let value = match fields.get("amount") {
+        Some(value) => amount_of("amount", value)?,
+        // Legacy signature hashes do not commit to the amount.
+        None => Amount::ZERO,
+    };
+    coins.entry(outpoint).or_insert(Coin { value, pubkey_hash, height: 0, is_coinbase: false });
+    Ok(())
+}
+
+fn parse_p2pkh_script(script_hex: &Value) -> Option<PubkeyHash> {
+    let bytes = hex::decode(script_hex.as_str()?).ok()?;
+    Script::from(bytes).as_p2pkh()
 }
 
 /// Signs every input for which `key_for` returns a key, and reports the others in `errors`.
@@ -105,47 +110,42 @@ pub(crate) fn sign(
 ) -> RpcResult {
     check_hash_type(call)?;
     check_size(&tx, call.context.spec())?;
-    let coins = coins(call, &tx)?;
+    let coins = spent_coins(call, &tx)?;
+
     // The signature hash excludes scriptSigs, so the cache stays valid while signing.
     let digests = SighashCache::new(&tx);
     let mut errors = Vec::new();
     for index in 0..tx.inputs.len() {
         call.check_cancelled()?;
-        let Some(input) = tx.inputs.get(index) else {
+        let input = &tx.inputs[index];
+        let Some(coin) = coins.get(&input.previous_output) else {
+            errors.push(signing_error(input, "Input not found or already spent"));
             continue;
         };
-        let (point, sequence) = (input.previous_output, input.sequence);
-        let problem = match coins.get(&point) {
-            None => Some("Input not found or already spent"),
-            Some(coin) => {
-                let hash = coin.pubkey_hash;
-                let is_signed = match key_for(&hash)? {
-                    Some(key) => {
-                        tx.inputs[index].script_sig = signed_script(&digests, index, &key);
-                        true
-                    }
-                    None => is_signed(&tx, &digests, index, &hash),
-                };
-                (!is_signed)
-                    .then_some("Unable to sign input, invalid stack size (possibly missing key)")
-            }
-        };
-        if let (Some(problem), Some(input)) = (problem, tx.inputs.get(index)) {
-            errors.push(SigningError {
-                txid: point.txid,
-                vout: point.vout,
-                witness: Vec::new(),
-                script_sig: hex::encode(input.script_sig.as_bytes()),
-                sequence,
-                error: problem.to_owned(),
-            });
+        if let Some(key) = key_for(&coin.pubkey_hash)? {
+            tx.inputs[index].script_sig = signed_script(&digests, index, &key);
+        } else if !is_signed(&tx, &digests, index, &coin.pubkey_hash) {
+            let message = "Unable to sign input, invalid stack size (possibly missing key)";
+            errors.push(signing_error(input, message));
         }
     }
+
     Ok(json!(SignRawTransaction {
         hex: hex::encode(tx.to_bytes()),
         complete: errors.is_empty(),
         errors,
     }))
+}
+
+fn signing_error(input: &TxIn, message: &str) -> SigningError {
+    SigningError {
+        txid: input.previous_output.txid,
+        vout: input.previous_output.vout,
+        witness: Vec::new(),
+        script_sig: hex::encode(input.script_sig.as_bytes()),
+        sequence: input.sequence,
+        error: message.to_owned(),
+    }
 }
 
 fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {
@@ -155,7 +155,7 @@ fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {
         let text = value
             .as_str()
             .ok_or_else(|| RpcError::wrong_type("privkeys: each key must be a string"))?;
-        let key = key_of(call, text)?;
+        let key = parse_private_key(call, text)?;
         keys.insert(key.public_key().pubkey_hash(), key);
     }
     sign(call, tx, |hash| Ok(keys.get(hash).cloned()))

@@ -4,7 +4,7 @@ use quarry_wallet::Descriptor;
 use serde_json::{Value, json};
 
 use crate::error::RpcError;
-use crate::json::scan_objects::{check_length, range_of};
+use crate::json::scan_objects::{UNRANGED, check_length, parse_range};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) const GETDESCRIPTORINFO: Method = Method {
@@ -34,7 +34,8 @@ fn getdescriptorinfo(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("descriptor")?;
     let spec = call.context.spec();
     let descriptors = Descriptor::parse_all(text, spec)?;
-    let texts: Vec<String> = descriptors.iter().map(|one| one.to_text(spec)).collect();
+    let texts: Vec<String> =
+        descriptors.iter().map(|descriptor| descriptor.to_text(spec)).collect();
     let mut info = json!({
         "descriptor": texts.first(),
         "checksum": Descriptor::checksum_of(text)?,
@@ -51,29 +52,29 @@ fn getdescriptorinfo(call: &Call<'_>) -> RpcResult {
 fn deriveaddresses(call: &Call<'_>) -> RpcResult {
     let text = call.args.required_text("descriptor")?;
     let descriptors = Descriptor::parse_checked(text, call.context.spec())?;
-    let range = call.args.any("range");
     let is_ranged = descriptors.iter().any(Descriptor::is_ranged);
-    let (first, end) = match (range, is_ranged) {
-        (Some(_), false) => {
+    let range = match call.args.any("range") {
+        Some(range) if is_ranged => parse_range(range)?,
+        Some(_) => {
             return Err(RpcError::invalid_parameter(
                 "Range should not be specified for an un-ranged descriptor",
             ));
         }
-        (None, true) => {
+        None if is_ranged => {
             return Err(RpcError::invalid_parameter(
                 "Range must be specified for a ranged descriptor",
             ));
         }
-        (Some(range), true) => range_of(range)?,
-        (None, false) => (0, 1),
+        None => UNRANGED,
     };
-    check_length(&descriptors, first, end)?;
-    let show = |descriptor: &Descriptor| -> Value {
-        let hashes = descriptor.hashes(first, end);
+    check_length(&descriptors, &range)?;
+
+    let addresses_of = |descriptor: &Descriptor| -> Value {
+        let hashes = descriptor.hashes(range.start, range.end);
         hashes.into_iter().map(|hash| json!(call.context.address(hash))).collect()
     };
-    match &descriptors[..] {
-        [one] => Ok(show(one)),
-        several => Ok(several.iter().map(show).collect()),
+    match descriptors.as_slice() {
+        [descriptor] => Ok(addresses_of(descriptor)),
+        multipath => Ok(multipath.iter().map(addresses_of).collect()),
     }
 }

@@ -6,8 +6,11 @@ use quarry_core::keys::{SecretKey, message_signer, sign_message};
 use serde_json::{Value, json};
 
 use crate::error::RpcError;
-use crate::methods::raw_transactions::sign::key_of;
+use crate::methods::raw_transactions::sign::parse_private_key;
 use crate::schema::method::{Call, Kind, Method, RpcResult, required};
+
+/// Size of a recoverable signature: a header byte, `r` and `s`.
+const SIGNATURE_BYTES: usize = 65;
 
 pub(crate) const SIGNMESSAGEWITHPRIVKEY: Method = Method {
     name: "signmessagewithprivkey",
@@ -39,17 +42,17 @@ pub(crate) fn signature_of(key: &SecretKey, message: &str) -> Value {
 fn signmessagewithprivkey(call: &Call<'_>) -> RpcResult {
     let key = call.args.required_text("privkey")?;
     let message = call.args.required_text("message")?;
-    Ok(signature_of(&key_of(call, key)?, message))
+    Ok(signature_of(&parse_private_key(call, key)?, message))
 }
 
 fn verifymessage(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let hash = call.args.required_address("address", version)?;
-    let signature = STANDARD.decode(call.args.required_text("signature")?);
-    let malformed = || RpcError::wrong_type("Malformed base64 encoding");
-    let signature = signature.map_err(|_| malformed())?;
+    let signature = STANDARD
+        .decode(call.args.required_text("signature")?)
+        .map_err(|_| RpcError::wrong_type("Malformed base64 encoding"))?;
     let message = call.args.required_text("message")?;
-    let signer = <[u8; 65]>::try_from(signature)
+    let signer = <[u8; SIGNATURE_BYTES]>::try_from(signature)
         .ok()
         .and_then(|signature| message_signer(&signature, message.as_bytes()));
     Ok(json!(signer == Some(hash)))

@@ -4,14 +4,17 @@ pub(crate) mod descriptors;
 pub(crate) mod messages;
 
 use quarry_core::keys::Address;
-use quarry_core::primitives::{Amount, Script};
+use quarry_core::primitives::Script;
 use quarry_mempool::MAX_TARGET;
 use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
+use crate::json::amount::{amount, capped_amount};
 use crate::schema::arguments::amount_of;
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+/// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
+const MAX_CONF_TARGET: u32 = 1008;
 
 pub(crate) const ESTIMATE_MODE: Param = optional(
     "estimate_mode",
@@ -78,19 +81,16 @@ pub(crate) static METHODS: &[Method] = &[
     },
 ];
 
-/// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
-const MAX_CONF_TARGET: u32 = 1008;
-
 fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
     let target: u32 = call.args.required_integer("conf_target")?;
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
     let block_size = call.context.reader().spec().max_block_size;
     match call.context.mempool.estimate_fee_blocking(target, block_size) {
-        Some(found) => {
-            let rate = Amount::from_units(found.rate).unwrap_or(Amount::MAX);
-            Ok(json!({ "feerate": amount(rate), "blocks": found.blocks }))
-        }
+        Some(estimate) => Ok(json!({
+            "feerate": amount(capped_amount(estimate.rate)),
+            "blocks": estimate.blocks,
+        })),
         None => Ok(json!({
             "errors": ["Insufficient data or no feerate found"],
             "blocks": target,
@@ -103,8 +103,7 @@ fn setfeeestimate(call: &Call<'_>) -> RpcResult {
         let message = "The fee estimate can be set only for regression testing (--chain regtest)";
         return Err(RpcError::new(code::MISC_ERROR, message));
     }
-    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose();
-    let rate = rate.map_err(|_| {
+    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose().map_err(|_| {
         let message = "Invalid fee_rate: expected sat/vB, not negative and with up to 3 decimals";
         RpcError::wrong_type(message)
     })?;
@@ -128,8 +127,8 @@ pub(crate) fn sat_per_kvb(fee_rate: &Value) -> Result<u64, RpcError> {
 ///
 /// # Errors
 /// -8 if the target is out of range.
-pub(crate) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
-    let blocks = asked.and_then(|blocks| u32::try_from(blocks).ok());
+pub(crate) fn conf_target(requested: Option<u64>) -> Result<u32, RpcError> {
+    let blocks = requested.and_then(|blocks| u32::try_from(blocks).ok());
     match blocks.filter(|blocks| (1..=MAX_CONF_TARGET).contains(blocks)) {
         Some(blocks) => Ok(blocks.min(MAX_TARGET)),
         None => Err(RpcError::invalid_parameter("Invalid conf_target, must be between 1 and 1008")),
@@ -139,23 +138,25 @@ pub(crate) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
 /// Rejects an unknown `estimate_mode`.
 pub(crate) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> {
     const MODES: [&str; 3] = ["unset", "economical", "conservative"];
-    let is_known = |mode: &str| MODES.contains(&mode.to_lowercase().as_str());
-    match mode.filter(|mode| !mode.is_null()) {
-        Some(mode) if !mode.as_str().is_some_and(is_known) => Err(RpcError::invalid_parameter(
+    match mode {
+        None | Some(Value::Null) => Ok(()),
+        Some(Value::String(mode)) if MODES.contains(&mode.to_lowercase().as_str()) => Ok(()),
+        Some(_) => Err(RpcError::invalid_parameter(
             "Invalid estimate_mode parameter, must be one of: \"unset\", \"economical\", \"conservative\"",
         )),
-        Some(_) | None => Ok(()),
     }
 }
 
 fn getindexinfo(call: &Call<'_>) -> RpcResult {
     let height = call.context.reader().tip().height;
     let wanted = call.args.text("index_name").filter(|name| !name.is_empty());
-    let names = ["txindex", "txospenderindex", "addressindex"].into_iter();
-    let found = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
-    let state = json!({ "synced": true, "best_block_height": height });
-    let rendered: Map<String, Value> = found.map(|name| (name.to_owned(), state.clone())).collect();
-    Ok(Value::Object(rendered))
+    let mut indexes = Map::new();
+    for name in ["txindex", "txospenderindex", "addressindex"] {
+        if wanted.is_none_or(|wanted| wanted == name) {
+            indexes.insert(name.to_owned(), json!({ "synced": true, "best_block_height": height }));
+        }
+    }
+    Ok(Value::Object(indexes))
 }
 
 fn setmocktime(call: &Call<'_>) -> RpcResult {

@@ -5,7 +5,6 @@ use std::collections::{BTreeSet, HashSet};
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_core::util::input::{excerpt, trim};
 use quarry_core::util::limits::small_in_tests;
-use quarry_wallet::service::OpenWallet;
 use quarry_wallet::service::addresses::{draw, groupings, labelled};
 use quarry_wallet::{
     AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, Wallet, check_label,
@@ -20,7 +19,7 @@ use crate::results::{DecimalAmount, GetAddressBalance};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// The wildcard label, which cannot be assigned to an address.
-const ANY_LABEL: &str = "*";
+pub(super) const ANY_LABEL: &str = "*";
 
 const ANY_ADDRESS: Param = required("address", Kind::Text, "Any address on this network");
 const ADDRESS_TYPE: Param =
@@ -112,21 +111,65 @@ pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
     run: listaddressgroupings,
 };
 
+/// The number of transactions above which an address's balance is read from a loaded wallet that
+/// owns the address. A shorter history is read from the chain as fast, without waiting for a wallet.
+fn many_transactions() -> usize {
+    small_in_tests(2_000, 100)
+}
+
+/// The state of one address.
+struct AddressBalance {
+    /// The number of confirmed transactions that involve the address.
+    transactions: usize,
+    confirmed: Amount,
+    breakdown: Balances,
+}
+
+/// Reads the balance of any address. A wallet may be at a later tip than the mempool was; a
+/// transaction that was mined in between counts once, as confirmed.
+fn address_balance(context: &RpcContext, address: PubkeyHash) -> Result<AddressBalance, RpcError> {
+    let (pending, reader) =
+        context.mempool_and_view(move |pool| pool.address_transactions(&address))?;
+    let has_long_history =
+        reader.each_history_since(&address, 0).nth(many_transactions()).is_some();
+    let involved = AddressCoins::involved(&pending);
+
+    let query = |store: &TxStore| store.address_coins(address, &involved);
+    if has_long_history
+        && let Some((transactions, coins)) =
+            context.wallet.find_in_stores(&context.wallet_context(), &address, query)
+    {
+        let (confirmed, breakdown) = coins.balances(&pending)?;
+        return Ok(AddressBalance { transactions, confirmed, breakdown });
+    }
+
+    let balance_context = BalanceContext {
+        tip_height: reader.tip().height,
+        coinbase_maturity: quarry_wallet::coinbase_confirmations(context.spec()),
+    };
+    let coins =
+        AddressCoins::read(balance_context, address, reader.each_address_coin(&address), &involved);
+    let transactions = db_read(reader.history_len(&address))?;
+    let (confirmed, breakdown) = db_read(coins)?.balances(&pending)?;
+    Ok(AddressBalance { transactions, confirmed, breakdown })
+}
+
 fn getaddressbalance(call: &Call<'_>) -> RpcResult {
     let address = call.args.required_address("address", call.context.spec().address_version)?;
-    let (transactions, (balance, sums)) = address_balance(call.context, address)?;
+    let AddressBalance { transactions, confirmed, breakdown } =
+        address_balance(call.context, address)?;
     Ok(json!(GetAddressBalance {
         address: call.context.address(address),
-        balance: DecimalAmount(balance),
-        spendable: DecimalAmount(sums.spendable),
-        immature: DecimalAmount(sums.immature),
-        pending: DecimalAmount(sums.pending),
-        being_spent: DecimalAmount(sums.being_spent),
+        balance: DecimalAmount(confirmed),
+        spendable: DecimalAmount(breakdown.spendable),
+        immature: DecimalAmount(breakdown.immature),
+        pending: DecimalAmount(breakdown.pending),
+        being_spent: DecimalAmount(breakdown.being_spent),
         transactions,
     }))
 }
 
-fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
+fn check_address_type(call: &Call<'_>) -> Result<(), RpcError> {
     match call.args.text("address_type") {
         Some(kind) if kind != "legacy" => {
             let kind = excerpt(kind);
@@ -161,11 +204,10 @@ fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
 }
 
 fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult {
-    check_type(call)?;
+    check_address_type(call)?;
     let context = call.wallet_context();
     // Sync first, so that an address already used by another copy of the wallet is skipped.
-    let new = |open: &mut OpenWallet<'_>| Ok(draw(&context, open, branch, label)?);
-    let hash = call.wallet()?.with_synced(new)?;
+    let hash = call.wallet()?.with_synced(|open| Ok(draw(&context, open, branch, label)?))?;
     Ok(json!(call.context.address(hash)))
 }
 
@@ -174,8 +216,8 @@ fn listaddresses(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
-    let rendered = addresses.iter().filter(|address| with_change || !address.is_change());
-    Ok(rendered.map(|address| json!(call.context.address(address.hash))).collect())
+    let listed = addresses.iter().filter(|address| with_change || !address.is_change());
+    Ok(listed.map(|address| json!(call.context.address(address.hash))).collect())
 }
 
 fn getaddressinfo(call: &Call<'_>) -> RpcResult {
@@ -183,49 +225,51 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     let hash = call.args.required_address("address", spec.address_version)?;
     call.wallet()?.with_keys(|wallet| {
         let owned = wallet.address(spec.coin_type, &hash);
-        let mut fields = Map::new();
-        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        put("address", json!(call.context.address(hash)));
-        let script = Script::p2pkh(&hash);
-        put("scriptPubKey", json!(hex::encode(script.as_bytes())));
-        put("ismine", json!(owned.is_some()));
         let descriptor = wallet.descriptor_of(&hash).filter(|_| owned.is_some());
-        let is_solvable = descriptor.as_ref().is_some_and(|(one, _)| one.is_solvable());
-        put("solvable", json!(is_solvable));
-        put("iswatchonly", json!(false));
-        put("isscript", json!(false));
-        put("iswitness", json!(false));
+        let is_solvable =
+            descriptor.as_ref().is_some_and(|(descriptor, _)| descriptor.is_solvable());
+        let mut fields = json!({
+            "address": call.context.address(hash),
+            "scriptPubKey": hex::encode(Script::p2pkh(&hash).as_bytes()),
+            "ismine": owned.is_some(),
+            "solvable": is_solvable,
+            "iswatchonly": false,
+            "isscript": false,
+            "iswitness": false,
+        });
         if let Some((descriptor, index)) = &descriptor {
-            put("desc", json!(descriptor.text_at(*index, spec)));
-            put("parent_desc", json!(descriptor.to_text(spec)));
+            fields["desc"] = json!(descriptor.text_at(*index, spec));
+            fields["parent_desc"] = json!(descriptor.to_text(spec));
             put_key(&mut fields, wallet, &hash);
         }
-        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+
+        let label = wallet.label(&hash);
         // As in Bitcoin Core, a labelled address is assumed to have been shared and is not change.
-        let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change);
-        let is_change = is_change && wallet.label(&hash).is_none();
-        put("ischange", json!(is_change));
+        let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change) && label.is_none();
+        fields["ischange"] = json!(is_change);
         if let Some(owned) = &owned {
-            put("timestamp", json!(owned.created));
+            fields["timestamp"] = json!(owned.created);
         }
-        let is_listed = owned.as_ref().is_some_and(|owned| !owned.is_change());
-        let label = wallet.label(&hash).or(is_listed.then_some(""));
-        put("labels", label.into_iter().collect());
-        Ok(Value::Object(fields))
+        let is_receiving = owned.as_ref().is_some_and(|owned| !owned.is_change());
+        fields["labels"] = match label {
+            Some(label) => json!([label]),
+            None if is_receiving => json!([""]),
+            None => json!([]),
+        };
+        Ok(fields)
     })
 }
 
-fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) {
+fn put_key(fields: &mut Value, wallet: &Wallet, hash: &PubkeyHash) {
     let Some(key) = wallet.public_key(hash) else {
         return;
     };
-    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-    put("pubkey", json!(hex::encode(key.public.to_bytes())));
-    put("iscompressed", json!(true));
+    fields["pubkey"] = json!(hex::encode(key.public.to_bytes()));
+    fields["iscompressed"] = json!(true);
     let path = key.origin.path_text();
     if !path.is_empty() {
-        put("hdkeypath", json!(format!("m/{path}")));
-        put("hdmasterfingerprint", json!(hex::encode(key.origin.fingerprint)));
+        fields["hdkeypath"] = json!(format!("m/{path}"));
+        fields["hdmasterfingerprint"] = json!(hex::encode(key.origin.fingerprint));
     }
 }
 
@@ -237,8 +281,8 @@ fn setlabel(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
-const fn purpose(is_own: bool) -> &'static str {
-    if is_own { "receive" } else { "send" }
+const fn purpose(is_mine: bool) -> &'static str {
+    if is_mine { "receive" } else { "send" }
 }
 
 fn listlabels(call: &Call<'_>) -> RpcResult {
@@ -253,7 +297,7 @@ fn listlabels(call: &Call<'_>) -> RpcResult {
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let labels: BTreeSet<String> = labelled
         .into_values()
-        .filter(|(_, is_own)| wanted.is_none_or(|wanted| wanted == purpose(*is_own)))
+        .filter(|(_, is_mine)| wanted.is_none_or(|wanted| wanted == purpose(*is_mine)))
         .map(|(label, _)| label)
         .collect();
     Ok(json!(labels))
@@ -264,20 +308,20 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
-    let found: Map<String, Value> = labelled
+    let addresses: Map<String, Value> = labelled
         .into_iter()
         .filter(|(_, (label, _))| trim(label) == trim(wanted))
-        .map(|(hash, (_, is_own))| {
-            let fields = json!({ "purpose": purpose(is_own) });
+        .map(|(hash, (_, is_mine))| {
+            let fields = json!({ "purpose": purpose(is_mine) });
             (call.context.address(hash), fields)
         })
         .collect();
-    if found.is_empty() {
+    if addresses.is_empty() {
         let wanted = excerpt(wanted);
         let message = format!("No addresses with label {wanted}");
         return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
     }
-    Ok(Value::Object(found))
+    Ok(Value::Object(addresses))
 }
 
 fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
@@ -289,36 +333,42 @@ fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
             fields.extend(labels.get(&hash).map(|(label, _)| json!(label)));
             Value::Array(fields)
         };
-        let groups = groupings(open).into_iter();
-        Ok(groups.map(|group| Value::Array(group.into_iter().map(entry).collect())).collect())
+        let mut groups = Vec::new();
+        for group in groupings(open) {
+            groups.push(Value::Array(group.into_iter().map(entry).collect()));
+        }
+        Ok(Value::Array(groups))
     })
 }
 
 /// Parses an array of addresses.
-pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
+pub(crate) fn parse_addresses(
+    call: &Call<'_>,
+    list: &[Value],
+) -> Result<Vec<PubkeyHash>, RpcError> {
     let version = call.context.spec().address_version;
-    let read = |value: &Value| {
+    let parse = |value: &Value| {
         let text =
             value.as_str().ok_or_else(|| RpcError::wrong_type("addresses must be strings"))?;
         listed_address(text, version)
     };
-    list.iter().map(read).collect()
+    list.iter().map(parse).collect()
 }
 
 /// Collects addresses into a set, rejecting duplicates.
-pub(crate) fn unique(
+pub(crate) fn unique_addresses(
     call: &Call<'_>,
-    all: impl IntoIterator<Item = PubkeyHash>,
+    hashes: impl IntoIterator<Item = PubkeyHash>,
 ) -> Result<HashSet<PubkeyHash>, RpcError> {
     let mut seen = HashSet::new();
-    match all.into_iter().find(|hash| !seen.insert(*hash)) {
-        None => Ok(seen),
-        Some(twice) => {
-            let address = call.context.address(twice);
+    for hash in hashes {
+        if !seen.insert(hash) {
+            let address = call.context.address(hash);
             let message = format!("Invalid parameter, duplicated address: {address}");
-            Err(RpcError::invalid_parameter(message))
+            return Err(RpcError::invalid_parameter(message));
         }
     }
+    Ok(seen)
 }
 
 /// Parses a recipient address.
@@ -327,35 +377,4 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
         return Err(RpcError::invalid_parameter("data outputs are not supported on this chain"));
     }
     listed_address(text, call.context.spec().address_version)
-}
-
-/// Transactions from which on an address's balance is taken from a loaded wallet that has it.
-/// Reading fewer from the chain is as fast, and waits for no wallet.
-fn many_transactions() -> usize {
-    small_in_tests(2_000, 100)
-}
-
-/// The number of transactions and the balances of any address. A wallet may be at a later tip than
-/// the mempool was; a transaction that was mined in between counts once, as confirmed.
-fn address_balance(
-    context: &RpcContext,
-    address: PubkeyHash,
-) -> Result<(usize, (Amount, Balances)), RpcError> {
-    let (pending, reader) =
-        context.mempool_and_view(move |pool| pool.address_transactions(&address))?;
-    let is_large = reader.each_history_since(&address, 0).nth(many_transactions()).is_some();
-    let involved = AddressCoins::involved(&pending);
-    let query = |store: &TxStore| store.address_coins(address, &involved);
-    if is_large
-        && let Some((count, coins)) =
-            context.wallet.find_in_stores(&context.wallet_context(), &address, query)
-    {
-        return Ok((count, coins.balances(&pending)?));
-    }
-    let at = BalanceContext {
-        tip_height: reader.tip().height,
-        coinbase_maturity: quarry_wallet::coinbase_confirmations(context.spec()),
-    };
-    let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
-    Ok((db_read(reader.history_len(&address))?, db_read(coins)?.balances(&pending)?))
 }

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use quarry_core::util::input;
 use quarry_wallet::{GAP_LIMIT, KdfParams, Wallet, WalletError};
 use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code};
 use crate::json::amount::amount;
+use crate::schema::arguments::parse_path;
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
@@ -151,47 +151,106 @@ pub(crate) const RESTOREWALLET: Method = Method {
 };
 
 fn wallet_name<'a>(call: &'a Call<'_>, parameter: &str) -> Result<&'a str, RpcError> {
-    let typed = call.args.required_text(parameter)?;
-    Ok(call.context.wallet.meant_name(typed))
+    let name = call.args.required_text(parameter)?;
+    Ok(call.context.wallet.meant_name(name))
+}
+
+/// The arguments of `createwallet` that describe the new wallet.
+struct CreateOptions<'a> {
+    is_watch_only: bool,
+    is_blank: bool,
+    avoids_reuse: bool,
+    passphrase: Option<&'a str>,
+}
+
+impl<'a> CreateOptions<'a> {
+    /// Reads the arguments, and rejects those that ask for an unsupported kind of wallet.
+    fn parse(call: &Call<'a>) -> Result<Self, RpcError> {
+        if call.args.boolean("descriptors") == Some(false) {
+            return Err(RpcError::new(
+                code::WALLET_ERROR,
+                "descriptors argument must be set to \"true\"; it is no longer possible to create a \
+                 legacy wallet.",
+            ));
+        }
+        if call.args.boolean("external_signer").unwrap_or(false) {
+            let message = "external signers are not supported; use PSBTs";
+            return Err(RpcError::new(code::WALLET_ERROR, message));
+        }
+        let options = Self {
+            is_watch_only: call.args.boolean("disable_private_keys").unwrap_or(false),
+            is_blank: call.args.boolean("blank").unwrap_or(false),
+            avoids_reuse: call.args.boolean("avoid_reuse").unwrap_or(false),
+            passphrase: call.args.text("passphrase"),
+        };
+        if options.avoids_reuse && !options.is_watch_only {
+            let message = "avoid_reuse is not supported for wallets with private keys";
+            return Err(RpcError::new(code::WALLET_ERROR, message));
+        }
+        Ok(options)
+    }
+
+    fn warnings(&self) -> Vec<&'static str> {
+        let mut warnings = Vec::new();
+        if self.passphrase == Some("") {
+            warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
+        }
+        if self.is_blank && !self.is_watch_only {
+            warnings.push(
+                "The wallet is not blank: it has a recovery phrase, from which it derives new \
+                 addresses unless an active descriptor is imported.",
+            );
+        }
+        if self.avoids_reuse {
+            warnings.push("avoid_reuse has no effect on a watch-only wallet.");
+        }
+        warnings
+    }
 }
 
 fn createwallet(call: &Call<'_>) -> RpcResult {
     let name = wallet_name(call, "wallet_name")?;
-    if call.args.boolean("descriptors") == Some(false) {
+    let options = CreateOptions::parse(call)?;
+    check_load_on_startup(call, name)?;
+
+    let mut wallet = create_wallet_file(call, name, &options)?;
+    if !options.is_blank {
+        ensure_account(call, &mut wallet)?;
+    }
+    let loaded = call.context.wallet.load(name, wallet)?;
+    loaded.set_created_blank(options.is_blank);
+    update_startup_list(call, name)?;
+
+    let mut response = json!({ "name": loaded.name() });
+    let warnings = options.warnings();
+    if !warnings.is_empty() {
+        response["warnings"] = json!(warnings);
+    }
+    Ok(response)
+}
+
+fn create_wallet_file(
+    call: &Call<'_>,
+    name: &str,
+    options: &CreateOptions<'_>,
+) -> Result<Wallet, RpcError> {
+    let path = call.context.wallet.path_of(name)?;
+    let passphrase = options.passphrase.filter(|passphrase| !passphrase.is_empty());
+    if options.is_watch_only && passphrase.is_some() {
         return Err(RpcError::new(
             code::WALLET_ERROR,
-            "descriptors argument must be set to \"true\"; it is no longer possible to create a \
-             legacy wallet.",
+            "Passphrase provided but private keys are disabled. A passphrase is only used \
+             to encrypt private keys, so cannot be used for wallets with private keys \
+             disabled.",
         ));
     }
-    if call.args.boolean("external_signer").unwrap_or(false) {
-        let message = "external signers are not supported; use PSBTs";
-        return Err(RpcError::new(code::WALLET_ERROR, message));
-    }
-    let watches = call.args.boolean("disable_private_keys") == Some(true);
-    let avoids_reuse = call.args.boolean("avoid_reuse") == Some(true);
-    if avoids_reuse && !watches {
-        let message = "avoid_reuse is not supported for wallets with private keys";
-        return Err(RpcError::new(code::WALLET_ERROR, message));
-    }
-    check_startup(call, name)?;
-    let passphrase = call.args.text("passphrase").filter(|text| !text.is_empty());
-    let path = call.context.wallet.path_of(name)?;
-    let made = match (watches, passphrase) {
-        (true, Some(_)) => {
-            return Err(RpcError::new(
-                code::WALLET_ERROR,
-                "Passphrase provided but private keys are disabled. A passphrase is only used \
-                 to encrypt private keys, so cannot be used for wallets with private keys \
-                 disabled.",
-            ));
-        }
-        (true, None) => Wallet::create_watch_only(&path, call.context.now()),
-        (false, passphrase) => {
-            Wallet::create_with(&path, passphrase, KdfParams::DEFAULT, call.context.now())
-        }
+
+    let created = if options.is_watch_only {
+        Wallet::create_watch_only(&path, call.context.now())
+    } else {
+        Wallet::create_with(&path, passphrase, KdfParams::DEFAULT, call.context.now())
     };
-    let mut wallet = made.map_err(|error| match error {
+    created.map_err(|error| match error {
         WalletError::AlreadyExists { path } => RpcError::new(
             code::WALLET_ERROR,
             format!(
@@ -201,37 +260,12 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
             ),
         ),
         other => other.into(),
-    })?;
-    let is_blank = call.args.boolean("blank") == Some(true);
-    if !is_blank {
-        begin_addresses(call, &mut wallet)?;
-    }
-    let loaded = call.context.wallet.load(name, wallet)?;
-    loaded.set_created_blank(is_blank);
-    update_startup_list(call, name)?;
-    let mut response = json!({ "name": loaded.name() });
-    let mut warnings = Vec::new();
-    if call.args.text("passphrase") == Some("") {
-        warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
-    }
-    if is_blank && !watches {
-        warnings.push(
-            "The wallet is not blank: it has a recovery phrase, from which it derives new \
-             addresses unless an active descriptor is imported.",
-        );
-    }
-    if avoids_reuse {
-        warnings.push("avoid_reuse has no effect on a watch-only wallet.");
-    }
-    if !warnings.is_empty() {
-        response["warnings"] = json!(warnings);
-    }
-    Ok(response)
+    })
 }
 
 /// Derives the wallet's account for this network if its keys are available, so that its addresses
 /// are watched from now on.
-fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError> {
+fn ensure_account(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError> {
     if wallet.has_private_keys() && !wallet.is_locked() {
         wallet.ensure_account(call.context.spec().coin_type)?;
     }
@@ -239,7 +273,7 @@ fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError>
 }
 
 /// Checks up front that `load_on_startup` can be applied. The default wallet is always loaded.
-fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
+fn check_load_on_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     match call.args.boolean(LOAD_ON_STARTUP.name) {
         Some(false) if name.is_empty() => Err(RpcError::invalid_parameter(
             "load_on_startup=false is not supported for the default wallet, which is loaded \
@@ -252,16 +286,17 @@ fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
 
 /// Updates the startup list if the call sets `load_on_startup`.
 fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
-    let wanted = call.args.boolean(LOAD_ON_STARTUP.name);
-    match wanted.filter(|_| !name.is_empty()) {
-        Some(wanted) => Ok(call.context.wallet.load_on_startup(name, wanted)?),
-        None => Ok(()),
+    if let Some(load_on_startup) = call.args.boolean(LOAD_ON_STARTUP.name)
+        && !name.is_empty()
+    {
+        call.context.wallet.load_on_startup(name, load_on_startup)?;
     }
+    Ok(())
 }
 
 fn loadwallet(call: &Call<'_>) -> RpcResult {
     let name = wallet_name(call, "filename")?;
-    check_startup(call, name)?;
+    check_load_on_startup(call, name)?;
     let loaded = call.context.wallet.load_from_disk(name)?;
     update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
@@ -269,7 +304,7 @@ fn loadwallet(call: &Call<'_>) -> RpcResult {
 
 fn unloadwallet(call: &Call<'_>) -> RpcResult {
     let name = match (wallet_name(call, "wallet_name").ok(), call.wallet) {
-        (Some(name), Some(path)) if name != path => {
+        (Some(name), Some(endpoint_name)) if name != endpoint_name => {
             return Err(RpcError::invalid_parameter(
                 "The RPC endpoint wallet and the wallet name parameter specify different wallets",
             ));
@@ -281,7 +316,7 @@ fn unloadwallet(call: &Call<'_>) -> RpcResult {
             ));
         }
     };
-    check_startup(call, &name)?;
+    check_load_on_startup(call, &name)?;
     call.context.wallet.unload(&name)?;
     update_startup_list(call, &name)?;
     Ok(Value::Object(Map::new()))
@@ -306,26 +341,27 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
     let wallet = call.wallet()?;
     wallet.with_synced(|open| {
         let (hash, height) = open.tx_store.tip();
-        let sums = open.tx_store.balances();
+        let balances = open.tx_store.balances();
         let coin_type = call.context.spec().coin_type;
         let is_blank = !open.wallet.coin_types().contains(&coin_type)
             && (open.wallet.has_private_keys() || wallet.loaded.is_created_blank());
         // Bitcoin Core's names, in its order. A wallet file stores the xpub of each account.
-        let flags = [
+        let all_flags = [
             ("last_hardened_xpub_cached", true),
             ("disable_private_keys", !open.wallet.has_private_keys()),
             ("blank", is_blank),
             ("descriptor_wallet", true),
         ];
-        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
-        let flags: Vec<&str> = flags.map(|(name, _)| name).collect();
+        let flags: Vec<&str> =
+            all_flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name).collect();
+
         let mut info = json!({
             "walletname": wallet.loaded.name(),
             "walletversion": WALLET_VERSION,
             "format": format!("quarry-wallet-{}", open.wallet.format_version()),
-            "balance": amount(sums.trusted),
-            "unconfirmed_balance": amount(sums.pending),
-            "immature_balance": amount(sums.immature),
+            "balance": amount(balances.trusted),
+            "unconfirmed_balance": amount(balances.pending),
+            "immature_balance": amount(balances.immature),
             "txcount": open.tx_store.transaction_count(),
             "keypoolsize": GAP_LIMIT,
             "keypoolsize_hd_internal": GAP_LIMIT,
@@ -348,9 +384,8 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
 }
 
 /// Requires an absolute path, because the node's working directory differs from the client's.
-fn absolute(text: &str) -> Result<&Path, RpcError> {
-    let path = Some(Path::new(text)).filter(|path| path.exists());
-    let path = path.unwrap_or_else(|| Path::new(input::trim(text)));
+fn absolute_path(text: &str) -> Result<&Path, RpcError> {
+    let path = parse_path(text);
     if path.is_absolute() {
         Ok(path)
     } else {
@@ -361,11 +396,11 @@ fn absolute(text: &str) -> Result<&Path, RpcError> {
 }
 
 fn backupwallet(call: &Call<'_>) -> RpcResult {
-    let destination = absolute(call.args.required_text("destination")?)?;
+    let destination = absolute_path(call.args.required_text("destination")?)?;
     let wallet = call.wallet()?;
-    let file = match (destination.is_dir(), wallet.loaded.path().file_name()) {
-        (true, Some(name)) => destination.join(name),
-        _ => destination.to_owned(),
+    let file = match wallet.loaded.path().file_name() {
+        Some(name) if destination.is_dir() => destination.join(name),
+        Some(_) | None => destination.to_owned(),
     };
     wallet.with_keys(|wallet| Ok(wallet.back_up(&file)?))?;
     Ok(Value::Null)
@@ -373,21 +408,22 @@ fn backupwallet(call: &Call<'_>) -> RpcResult {
 
 fn restorewallet(call: &Call<'_>) -> RpcResult {
     let name = wallet_name(call, "wallet_name")?;
-    let copy = absolute(call.args.required_text("backup_file")?)?;
+    let backup = absolute_path(call.args.required_text("backup_file")?)?;
     let path = call.context.wallet.path_of(name)?;
-    if !copy.exists() {
+    if !backup.exists() {
         return Err(RpcError::invalid_parameter("Backup file does not exist"));
     }
-    check_startup(call, name)?;
+    check_load_on_startup(call, name)?;
     if path.exists() {
         return Err(WalletError::AlreadyExists { path }.into());
     }
-    if let Err(error) = Wallet::open(copy) {
+    if let Err(error) = Wallet::open(backup) {
         let message = format!("Wallet file verification failed. {error}");
         return Err(RpcError::new(code::WALLET_NOT_FOUND, message));
     }
-    let mut wallet = Wallet::restore_file(path, call.context.wallet.data_dir(), copy)?;
-    begin_addresses(call, &mut wallet)?;
+
+    let mut wallet = Wallet::restore_file(path, call.context.wallet.data_dir(), backup)?;
+    ensure_account(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;
     let warning = "A backup lacks the payment IDs that were used after it was made. The wallet \
@@ -396,6 +432,7 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
 }
 
 fn keypoolrefill(call: &Call<'_>) -> RpcResult {
+    // There is nothing to refill, but an invalid size or a missing wallet is still an error.
     call.args.integer::<u32>("newsize")?;
     call.wallet()?;
     Ok(Value::Null)

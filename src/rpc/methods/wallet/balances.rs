@@ -1,13 +1,13 @@
 //! Balances and coin locking.
 
 use quarry_core::primitives::{Amount, OutPoint};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::addresses::address_of;
-use super::descriptors::outpoints;
 use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
 use crate::error::{RpcError, code};
 use crate::json::amount::amount;
+use crate::json::raw_transaction::outpoint;
 use crate::results::{BlockId, DecimalAmount, GetBalances, GetWalletBalance, WalletBalances};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
@@ -16,6 +16,7 @@ pub(crate) const MIN_CONFIRMATIONS: Param = optional(
     Kind::Integer,
     "Only include amounts with at least this many confirmations (default: 1)",
 );
+
 pub(crate) const GETBALANCE: Method = Method {
     name: "getbalance",
     params: &[
@@ -97,25 +98,25 @@ fn getbalance(call: &Call<'_>) -> RpcResult {
         ));
     }
     check_avoid_reuse(call)?;
-    let minimum: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(0);
     call.wallet()?.with_synced(|open| {
-        if minimum <= 0 {
+        if min_confirmations <= 0 {
             return Ok(amount(open.tx_store.balances().trusted));
         }
-        let minimum = u32::try_from(minimum).unwrap_or(u32::MAX);
-        Ok(amount(open.tx_store.spendable(minimum)))
+        let min_confirmations = u32::try_from(min_confirmations).unwrap_or(u32::MAX);
+        Ok(amount(open.tx_store.spendable(min_confirmations)))
     })
 }
 
 fn getbalances(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
-        let sums = open.tx_store.balances();
+        let balances = open.tx_store.balances();
         let (hash, height) = open.tx_store.tip();
         Ok(json!(GetBalances {
             mine: WalletBalances {
-                trusted: DecimalAmount(sums.trusted),
-                untrusted_pending: DecimalAmount(sums.pending),
-                immature: DecimalAmount(sums.immature),
+                trusted: DecimalAmount(balances.trusted),
+                untrusted_pending: DecimalAmount(balances.pending),
+                immature: DecimalAmount(balances.immature),
                 // Bitcoin Core counts the coins that inactive transactions spend in the balances
                 // above, and subtracts them here. Released clients rely on their being omitted.
                 nonmempool: DecimalAmount(Amount::ZERO),
@@ -126,8 +127,7 @@ fn getbalances(call: &Call<'_>) -> RpcResult {
 }
 
 fn getwalletbalance(call: &Call<'_>) -> RpcResult {
-    let address = call.args.text("address").map(|it| address_of(call, it));
-    let address = address.transpose()?;
+    let address = call.args.text("address").map(|text| address_of(call, text)).transpose()?;
     call.read_wallet(|open| {
         let funds = open.tx_store.funds(address, open.locked_coins);
         Ok(json!(GetWalletBalance {
@@ -146,17 +146,29 @@ fn getwalletbalance(call: &Call<'_>) -> RpcResult {
 
 fn lockunspent(call: &Call<'_>) -> RpcResult {
     let unlock = call.args.boolean("unlock").unwrap_or(false);
-    let points = call.args.list("transactions").map(outpoints).transpose()?;
+    let outpoints = call.args.list("transactions").map(parse_outpoints).transpose()?;
     let persistent = call.args.boolean("persistent").unwrap_or(false);
     call.wallet()?.with_synced(|open| {
-        open.set_coin_locks(points, unlock, persistent)?;
+        open.set_coin_locks(outpoints, unlock, persistent)?;
         Ok(json!(true))
     })
 }
 
+/// Parses `[{"txid": …, "vout": …}, …]`.
+fn parse_outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
+    let parse = |value: &Value| {
+        let fields = value.as_object().ok_or_else(|| {
+            RpcError::wrong_type("each outpoint must be an object with txid and vout")
+        })?;
+        outpoint(fields)
+    };
+    list.iter().map(parse).collect()
+}
+
 fn listlockunspent(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
-        let show = |point: &OutPoint| json!({ "txid": point.txid, "vout": point.vout });
-        Ok(open.locked_coins.iter().map(show).collect())
+        let describe =
+            |outpoint: &OutPoint| json!({ "txid": outpoint.txid, "vout": outpoint.vout });
+        Ok(open.locked_coins.iter().map(describe).collect())
     })
 }

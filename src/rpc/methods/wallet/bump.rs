@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::fees;
 use super::fees::{FEES, FeeReason, OLD_CONF_TARGET};
-use super::psbt::fill;
+use super::psbt::update_psbt;
 use super::send::recipients;
 use crate::error::{RpcError, code};
 use crate::json::amount::amount;
@@ -18,7 +18,7 @@ use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, requ
 
 const TXID: Param = required("txid", Kind::Text, "The id of an unconfirmed wallet transaction");
 const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options");
-const REPLACEMENT: &[Param] = &[
+const REPLACEMENT_OPTIONS: &[Param] = &[
     OLD_CONF_TARGET,
     REPLACEABLE,
     optional(
@@ -37,7 +37,7 @@ const REPLACEMENT: &[Param] = &[
 
 pub(crate) const BUMPFEE: Method = Method {
     name: "bumpfee",
-    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT])],
+    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT_OPTIONS])],
     description: "Replaces an unconfirmed transaction with one that pays a higher fee. The fee \
         comes from the change, and inputs are added if necessary.",
     result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
@@ -46,7 +46,7 @@ pub(crate) const BUMPFEE: Method = Method {
 
 pub(crate) const PSBTBUMPFEE: Method = Method {
     name: "psbtbumpfee",
-    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT, &[PSBT_VERSION]])],
+    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT_OPTIONS, &[PSBT_VERSION]])],
     description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may \
         belong to others.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
@@ -86,12 +86,12 @@ fn bumpfee(call: &Call<'_>) -> RpcResult {
         }
         let request = bump_request(call)?;
         spend::check_unlocked(open)?;
-        let (old, prepared) = replacement(call, open, &txid, &request)?;
+        let (original_fee, prepared) = prepare_replacement(call, open, &txid, &request)?;
         let metadata = fee_bump::replacement_metadata(open, txid);
         let signed = spend::send(&call.wallet_context(), open, prepared, metadata)?;
         Ok(json!({
             "txid": signed.txid,
-            "origfee": amount(old),
+            "origfee": amount(original_fee),
             "fee": amount(signed.fee),
             "errors": [],
         }))
@@ -103,12 +103,12 @@ fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
     let version = psbt_version(call.args.options("options")?)?;
     let request = BumpRequest { allows_foreign_inputs: true, ..bump_request(call)? };
     call.wallet()?.with_synced(|open| {
-        let (old, prepared) = replacement(call, open, &txid, &request)?;
+        let (original_fee, prepared) = prepare_replacement(call, open, &txid, &request)?;
         let mut psbt = Psbt::of_version(&prepared.tx, version)?;
-        fill(call, open, &mut psbt, true)?;
+        update_psbt(call, open, &mut psbt)?;
         Ok(json!({
             "psbt": psbt.to_text(),
-            "origfee": amount(old),
+            "origfee": amount(original_fee),
             "fee": amount(prepared.fee),
             "errors": [],
         }))
@@ -117,8 +117,8 @@ fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
 
 fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
-    let rate = fees::per_byte(asked)?;
+    let fee_rate = call.args.any("fee_rate").unwrap_or(&Value::Null);
+    let rate = fees::per_byte(fee_rate)?;
     call.wallet()?.with_synced(|open| {
         spend::check_unlocked(open)?;
         let max_fee = call.context.wallet.max_tx_fee();
@@ -130,21 +130,21 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
 /// Reads the options of `bumpfee`.
 fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
     let options = call.args.options("options")?;
-    let rate = match fees::requested_rate(call, Some(options))? {
+    let rate = match fees::requested_rate_with_options(call, options)? {
         (rate, FeeReason::Explicit) => BumpRate::Exactly(rate),
         (rate, _) => BumpRate::AtLeast(rate),
     };
-    let outputs = options.any("outputs").map(|it| recipients(call, it));
-    let outputs = outputs.transpose()?;
+    let outputs = options.any("outputs").map(|outputs| recipients(call, outputs)).transpose()?;
     if outputs.as_ref().is_some_and(Vec::is_empty) {
         return Err(RpcError::invalid_parameter(
             "Invalid parameter, output argument cannot be an empty array",
         ));
     }
-    let index = options.integer::<i128>("original_change_index")?;
-    let change_index = index.map(usize::try_from).transpose();
-    let change_index =
-        change_index.map_err(|_| RpcError::new(code::MISC_ERROR, "JSON integer out of range"))?;
+    let change_index = options
+        .integer::<i128>("original_change_index")?
+        .map(usize::try_from)
+        .transpose()
+        .map_err(|_| RpcError::new(code::MISC_ERROR, "JSON integer out of range"))?;
     if outputs.is_some() && change_index.is_some() {
         return Err(RpcError::invalid_parameter(
             "The options 'outputs' and 'original_change_index' are incompatible. You can only \
@@ -162,7 +162,7 @@ fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
 }
 
 /// Builds the replacement. Also returns the original fee.
-fn replacement(
+fn prepare_replacement(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
     txid: &Txid,

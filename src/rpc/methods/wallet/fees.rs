@@ -1,6 +1,5 @@
 //! Fee rate arguments: an explicit rate, a confirmation target, or the mempool minimum.
 
-use quarry_core::primitives::Amount;
 use quarry_wallet::FeeRate;
 use serde_json::Value;
 
@@ -55,39 +54,48 @@ impl FeeReason {
     }
 }
 
-/// The fee rate requested by the call's arguments or options.
-pub(crate) fn requested_rate(
+/// The fee rate that the call's arguments request.
+pub(crate) fn requested_rate(call: &Call<'_>) -> Result<(FeeRate, FeeReason), RpcError> {
+    resolve_rate(call, |name| Ok(call.args.any(name)))
+}
+
+/// The fee rate that the call's arguments or its `options` object request.
+pub(crate) fn requested_rate_with_options(
     call: &Call<'_>,
-    options: Option<&Arguments<'_>>,
+    options: &Arguments<'_>,
 ) -> Result<(FeeRate, FeeReason), RpcError> {
-    let value = |name| {
-        let within = options.and_then(|options| options.any(name));
-        match (call.args.any(name), within) {
-            (Some(_), Some(_)) => Err(RpcError::invalid_parameter(format!(
-                "Pass {name} either as an argument or in the options object, but not both"
-            ))),
-            (outside, within) => Ok(outside.or(within)),
-        }
-    };
-    let (target, mode) = (value("conf_target")?, value("estimate_mode")?);
-    let old_target = value(OLD_CONF_TARGET.name)?;
+    resolve_rate(call, |name| match (call.args.any(name), options.any(name)) {
+        (Some(_), Some(_)) => Err(RpcError::invalid_parameter(format!(
+            "Pass {name} either as an argument or in the options object, but not both"
+        ))),
+        (argument, option) => Ok(argument.or(option)),
+    })
+}
+
+/// Determines the fee rate from the fee parameters, whose values `lookup` returns by name.
+fn resolve_rate<'a>(
+    call: &Call<'_>,
+    lookup: impl Fn(&str) -> Result<Option<&'a Value>, RpcError>,
+) -> Result<(FeeRate, FeeReason), RpcError> {
+    let target = lookup("conf_target")?;
+    let mode = lookup("estimate_mode")?;
+    let old_target = lookup(OLD_CONF_TARGET.name)?;
     if target.is_some() && old_target.is_some() {
         return Err(RpcError::invalid_parameter(
             "confTarget and conf_target options should not both be set. Use conf_target (confTarget is deprecated).",
         ));
     }
     let target = target.or(old_target);
-    let (name, rate) = match (value("fee_rate")?, value("feeRate")?) {
+
+    // A conflict between parameters is reported before a malformed rate.
+    let (name, parsed_rate) = match (lookup("fee_rate")?, lookup("feeRate")?) {
         (Some(_), Some(_)) => {
             return Err(RpcError::invalid_parameter(
                 "Cannot specify both fee_rate (sat/vB) and feeRate (BTC/kvB)",
             ));
         }
         (Some(rate), None) => ("fee_rate", per_byte(rate)),
-        (None, Some(rate)) => {
-            let rate = amount_of("feeRate", rate).map(Amount::units);
-            ("feeRate", rate.map(FeeRate::per_kilobyte))
-        }
+        (None, Some(rate)) => ("feeRate", per_kilobyte(rate)),
         (None, None) => {
             check_estimate_mode(mode)?;
             return automatic_rate(call, target);
@@ -98,12 +106,11 @@ pub(crate) fn requested_rate(
             "Cannot specify both conf_target and {name}. Please provide either a confirmation target in blocks for automatic fee estimation, or an explicit fee rate."
         )));
     }
-    let mode = mode.and_then(Value::as_str);
-    if mode.is_some_and(|mode| !mode.eq_ignore_ascii_case("unset")) {
+    if mode.and_then(Value::as_str).is_some_and(|mode| !mode.eq_ignore_ascii_case("unset")) {
         let message = format!("Cannot specify both estimate_mode and {name}");
         return Err(RpcError::invalid_parameter(message));
     }
-    Ok((rate?, FeeReason::Explicit))
+    Ok((parsed_rate?, FeeReason::Explicit))
 }
 
 /// The estimate for `target`, but at least the mempool's minimum, which rises when it is full.
@@ -111,11 +118,11 @@ fn automatic_rate(
     call: &Call<'_>,
     target: Option<&Value>,
 ) -> Result<(FeeRate, FeeReason), RpcError> {
-    let (mempool, block_size) = (&call.context.mempool, call.context.spec().max_block_size);
-    let blocks = target.map(|it| conf_target(it.as_u64())).transpose()?;
+    let mempool = &call.context.mempool;
+    let block_size = call.context.spec().max_block_size;
+    let blocks = target.map(|target| conf_target(target.as_u64())).transpose()?;
     let estimate = blocks.and_then(|blocks| mempool.estimate_fee_blocking(blocks, block_size));
-    let minimum = call.wallet_context().minimum_fee_rate();
-    let minimum = minimum.units_per_kilobyte();
+    let minimum = call.wallet_context().minimum_fee_rate().units_per_kilobyte();
     let (rate, reason) = match estimate {
         Some(estimate) if estimate.rate >= minimum => (estimate.rate, FeeReason::Estimate),
         None if minimum == 0 => (0, FeeReason::Fallback),
@@ -127,4 +134,9 @@ fn automatic_rate(
 /// Parses a fee rate in sat/vB with up to 3 decimals.
 pub(crate) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
     sat_per_kvb(value).map(FeeRate::per_kilobyte)
+}
+
+/// Parses a fee rate in coins/kvB.
+fn per_kilobyte(value: &Value) -> Result<FeeRate, RpcError> {
+    Ok(FeeRate::per_kilobyte(amount_of("feeRate", value)?.units()))
 }

@@ -3,12 +3,14 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use quarry_core::primitives::{ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
+use quarry_core::primitives::{Amount, BlockHash, ChainId, Encode, PubkeyHash, Transaction};
 use quarry_core::util::input::trim;
 use quarry_wallet::service::{OpenWallet, abandon, wallet_transaction};
+use quarry_wallet::spend::tx_builder::SEQUENCE_REPLACEABLE;
 use quarry_wallet::{Payee, Source, TxStatus, WalletTx};
 use serde_json::{Map, Value, json};
 
+use super::addresses::ANY_LABEL;
 use super::options::INCLUDE_WATCHONLY;
 use crate::error::{RpcError, code, db_read};
 use crate::json::amount::{amount, signed_amount};
@@ -16,9 +18,6 @@ use crate::json::core_types;
 use crate::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
-
-/// The wildcard that matches every label.
-const ANY_LABEL: &str = "*";
 
 pub(crate) const LISTTRANSACTIONS: Method = Method {
     name: "listtransactions",
@@ -90,29 +89,35 @@ pub(crate) const ABANDONTRANSACTION: Method = Method {
 };
 
 /// Formats history entries, adding the wallet's labels and comments.
-struct View<'a, 'w> {
+struct HistoryView<'a, 'w> {
     call: &'a Call<'a>,
     open: &'a OpenWallet<'w>,
     chain: ChainId,
     include_change: bool,
     /// Whether transactions that a block conflicts with have receive entries.
     include_conflicted: bool,
+    /// If set, only receive entries with this label are listed.
     label: Option<&'a str>,
     /// The text of each wallet descriptor used so far.
     descriptors: RefCell<HashMap<Source, Option<String>>>,
 }
 
-impl<'a, 'w> View<'a, 'w> {
-    fn new(call: &'a Call<'a>, open: &'a OpenWallet<'w>, label: Option<&'a str>) -> Self {
+impl<'a, 'w> HistoryView<'a, 'w> {
+    fn new(call: &'a Call<'a>, open: &'a OpenWallet<'w>) -> Self {
         Self {
             call,
             open,
             chain: call.context.spec().chain_id(),
             include_change: false,
             include_conflicted: false,
-            label: label.map(trim).filter(|label| *label != ANY_LABEL),
+            label: None,
             descriptors: RefCell::default(),
         }
+    }
+
+    /// Restricts the view to `label`, unless that is omitted or the wildcard.
+    fn with_label(self, label: Option<&'a str>) -> Self {
+        Self { label: label.map(trim).filter(|label| *label != ANY_LABEL), ..self }
     }
 
     /// Whether an output is change: part of an outgoing transaction, to an address that is not in
@@ -122,61 +127,82 @@ impl<'a, 'w> View<'a, 'w> {
     }
 
     /// The history entries of a transaction, sends before receives as in Bitcoin Core. They lack
-    /// the common fields.
+    /// the fields that [`Self::put_common`] adds.
     fn entries(&self, tx: &WalletTx) -> Vec<Map<String, Value>> {
-        let mut entries = Vec::new();
-        let rendered: Vec<&Payee> = tx
+        let credits: Vec<&Payee> = tx
             .credits
             .iter()
             .filter(|credit| self.include_change || !self.is_change(tx, credit))
             .collect();
+
+        let mut entries = Vec::new();
         if tx.is_outgoing() && self.label.is_none() {
-            let mut sent: Vec<&Payee> = tx.payees.iter().chain(rendered.iter().copied()).collect();
+            let mut sent: Vec<&Payee> = tx.payees.iter().chain(credits.iter().copied()).collect();
             sent.sort_by_key(|payee| payee.vout);
-            for payee in sent {
-                let mut entry = self.entry(payee, "send");
-                let value = -i128::from(payee.value.units());
-                entry.insert("amount".into(), signed_amount(value));
-                if let Some(fee) = tx.fee {
-                    let fee = -i128::from(fee.units());
-                    entry.insert("fee".into(), signed_amount(fee));
-                }
-                entries.push(entry);
-            }
+            entries.extend(sent.into_iter().map(|payee| self.send_entry(tx, payee)));
         }
-        let category = match tx.place {
-            TxStatus::Block { height, .. } if tx.is_coinbase => {
-                if self.open.tx_store.is_immature(height) { "immature" } else { "generate" }
-            }
-            _ if tx.is_coinbase => "orphan",
-            _ => "receive",
-        };
         // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
-        let is_viable = self.include_conflicted || self.open.tx_store.confirmations(tx.place) >= 0;
-        for payee in rendered.into_iter().filter(|_| is_viable) {
-            if self
-                .label
-                .is_some_and(|wanted| self.open.label(&payee.hash).map(trim) != Some(wanted))
-            {
-                continue;
-            }
-            let mut entry = self.entry(payee, category);
-            entry.insert("amount".into(), amount(payee.value));
-            let parents = Vec::from_iter(self.parent_descriptor(&payee.hash));
-            entry.insert("parent_descs".into(), json!(parents));
-            entries.push(entry);
+        if self.include_conflicted || self.open.tx_store.confirmations(tx.place) >= 0 {
+            let received = credits.into_iter().filter(|payee| self.matches_label(payee));
+            entries.extend(received.map(|payee| self.receive_entry(tx, payee)));
         }
+
+        let is_abandoned = tx.place == TxStatus::Abandoned;
         for entry in &mut entries {
-            let is_abandoned = tx.place == TxStatus::Abandoned;
             entry.insert("abandoned".into(), json!(is_abandoned));
         }
         entries
+    }
+
+    fn matches_label(&self, payee: &Payee) -> bool {
+        self.label.is_none_or(|wanted| self.open.label(&payee.hash).map(trim) == Some(wanted))
+    }
+
+    fn send_entry(&self, tx: &WalletTx, payee: &Payee) -> Map<String, Value> {
+        let negated = |value: Amount| signed_amount(-i128::from(value.units()));
+        let mut entry = self.entry(payee, "send", negated(payee.value));
+        if let Some(fee) = tx.fee {
+            entry.insert("fee".into(), negated(fee));
+        }
+        entry
+    }
+
+    fn receive_entry(&self, tx: &WalletTx, payee: &Payee) -> Map<String, Value> {
+        let mut entry = self.entry(payee, self.receive_category(tx), amount(payee.value));
+        let parent = self.parent_descriptor(&payee.hash);
+        entry.insert("parent_descs".into(), json!(parent.as_slice()));
+        entry
+    }
+
+    fn receive_category(&self, tx: &WalletTx) -> &'static str {
+        if !tx.is_coinbase {
+            return "receive";
+        }
+        match tx.place {
+            TxStatus::Block { height, .. } if self.open.tx_store.is_immature(height) => "immature",
+            TxStatus::Block { .. } => "generate",
+            _ => "orphan",
+        }
+    }
+
+    fn entry(&self, payee: &Payee, category: &str, amount: Value) -> Map<String, Value> {
+        let mut entry = Map::new();
+        let mut put = |name: &str, value: Value| entry.insert(name.to_owned(), value);
+        put("address", json!(self.call.context.address(payee.hash)));
+        put("category", json!(category));
+        put("amount", amount);
+        if let Some(label) = self.open.label(&payee.hash) {
+            put("label", json!(label));
+        }
+        put("vout", json!(payee.vout));
+        entry
     }
 
     /// Completes an entry and serializes it. Text takes a fraction of the memory of a [`Value`].
     fn render(&self, entry: &Map<String, Value>, tx: &WalletTx) -> String {
         const INFALLIBLE: &str = "JSON values serialize to UTF-8";
         let mut text = serde_json::to_vec(entry).expect(INFALLIBLE);
+        // Reopen the object by removing its closing brace.
         text.pop();
         // Inserting these fields into the map would cost more than serializing them.
         self.put_common(tx, |name, value| {
@@ -190,29 +216,15 @@ impl<'a, 'w> View<'a, 'w> {
     }
 
     fn rendered_entries(&self, tx: &WalletTx) -> Vec<String> {
-        let entries = self.entries(tx).into_iter();
-        entries.map(|entry| self.render(&entry, tx)).collect()
+        self.entries(tx).into_iter().map(|entry| self.render(&entry, tx)).collect()
     }
 
     fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
         let wallet = &self.open.wallet;
         let (source, _) = wallet.source_of(hash)?;
         let text = || Some(wallet.descriptor(source)?.to_text(self.call.context.spec()));
-        let mut known = self.descriptors.borrow_mut();
-        known.entry(source).or_insert_with(text).clone()
-    }
-
-    fn entry(&self, payee: &Payee, category: &str) -> Map<String, Value> {
-        let mut entry = Map::new();
-        let mut put = |name: &str, value: Value| entry.insert(name.to_owned(), value);
-        put("address", json!(self.call.context.address(payee.hash)));
-        put("category", json!(category));
-        put("amount", Value::Null);
-        if let Some(label) = self.open.label(&payee.hash) {
-            put("label", json!(label));
-        }
-        put("vout", json!(payee.vout));
-        entry
+        let mut cache = self.descriptors.borrow_mut();
+        cache.entry(source).or_insert_with(text).clone()
     }
 
     /// Adds the fields common to all entries of a transaction.
@@ -261,22 +273,29 @@ impl<'a, 'w> View<'a, 'w> {
 
     /// Whether an unconfirmed transaction signals BIP125, itself or through a mempool ancestor.
     fn replaceability(&self, tx: &WalletTx) -> &'static str {
-        let signals =
-            |tx: &Transaction| tx.inputs.iter().any(|it| it.sequence < SEQUENCE_FINAL - 1);
-        let Some(whole) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
+        let Some(unconfirmed) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
             return "no";
         };
-        if signals(&whole) {
+        if signals_replacement(&unconfirmed) {
             return "yes";
         }
         if tx.place != TxStatus::Mempool {
             return "unknown";
         }
         let mempool = &self.call.context.mempool;
-        let ancestors = mempool.ancestors_blocking(tx.txid).unwrap_or_default();
-        let mut ancestors = ancestors.iter().filter_map(|it| mempool.get_cached(&it.txid));
-        if ancestors.any(|it| signals(&it)) { "yes" } else { "no" }
+        let is_inherited = mempool
+            .ancestors_blocking(tx.txid)
+            .unwrap_or_default()
+            .iter()
+            .filter_map(|entry| mempool.get_cached(&entry.txid))
+            .any(|ancestor| signals_replacement(&ancestor));
+        if is_inherited { "yes" } else { "no" }
     }
+}
+
+/// Whether one of the transaction's own inputs signals BIP125 replaceability.
+fn signals_replacement(tx: &Transaction) -> bool {
+    tx.inputs.iter().any(|input| input.sequence <= SEQUENCE_REPLACEABLE)
 }
 
 fn listtransactions(call: &Call<'_>) -> RpcResult {
@@ -288,12 +307,13 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
             "Label argument must be a valid label name or \"*\".",
         ));
     }
-    let count = usize::try_from(count);
-    let count = count.map_err(|_| RpcError::invalid_parameter("Negative count"))?;
-    let skip = usize::try_from(skip);
-    let mut skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
+    let count =
+        usize::try_from(count).map_err(|_| RpcError::invalid_parameter("Negative count"))?;
+    let mut skip =
+        usize::try_from(skip).map_err(|_| RpcError::invalid_parameter("Negative from"))?;
+
     call.wallet()?.with_synced(|open| {
-        let view = View::new(call, open, label);
+        let view = HistoryView::new(call, open).with_label(label);
         let mut newest = Vec::new();
         for tx in open.tx_store.newest_first() {
             if newest.len() == count {
@@ -312,80 +332,114 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
 /// Whether the transaction conflicts with a block at or below `height`.
 fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
-    tx.place.conflicting_block().is_some_and(|(_, at)| at <= height)
+    tx.place.conflicting_block().is_some_and(|(_, conflict_height)| conflict_height <= height)
 }
 
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
     let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
-    let target = u32::try_from(target).ok().filter(|target| *target > 0);
-    let target = target.ok_or_else(|| RpcError::invalid_parameter("Invalid parameter"))?;
-    let include_removed = call.args.boolean("include_removed").unwrap_or(true);
-    let since = match call.args.text("blockhash").filter(|text| !text.is_empty()) {
-        Some(_) => call.args.block_hash("blockhash")?,
-        None => None,
+    let Ok(target @ 1..) = u32::try_from(target) else {
+        return Err(RpcError::invalid_parameter("Invalid parameter"));
     };
-    let reader = call.context.reader();
+    let include_removed = call.args.boolean("include_removed").unwrap_or(true);
+    let since = match call.args.text("blockhash") {
+        None | Some("") => None,
+        Some(_) => call.args.block_hash("blockhash")?,
+    };
+
     call.wallet()?.with_synced(|open| {
-        let mut view = View::new(call, open, call.args.text("label"));
+        let mut view = HistoryView::new(call, open).with_label(call.args.text("label"));
         view.include_change = call.args.boolean("include_change").unwrap_or(false);
-        // Walk back from the given block to the wallet's chain.
+
+        // A removed transaction is listed even if the active chain conflicts with it.
         view.include_conflicted = true;
-        let (mut at, mut fork, mut removed) = (since, None, Vec::new());
-        while let Some(hash) = at {
-            let info = reader.header_info(&hash);
-            let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
-            if reader.ancestor(&open.tx_store.tip().0, info.height) == Some(hash) {
-                fork = Some(info.height);
-                break;
-            }
-            if include_removed {
-                let unreadable =
-                    || RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk");
-                let block = db_read(reader.block(&hash))?.ok_or_else(unreadable)?;
-                let known = block
-                    .transactions
-                    .iter()
-                    .filter_map(|tx| open.tx_store.transaction(&tx.txid()));
-                removed.extend(known.flat_map(|tx| view.rendered_entries(&tx)));
-            }
-            at = Some(info.header.prev_block);
+        let mut removed = Vec::new();
+        let mut fork_height = None;
+        if let Some(since) = since {
+            fork_height = Some(walk_back_to_fork(call, open, since, |stale_block| {
+                if include_removed {
+                    removed.extend(entries_in_block(&view, stale_block)?);
+                }
+                Ok(())
+            })?);
         }
         view.include_conflicted = false;
-        let first = fork.map_or(0, |height| height.saturating_add(1));
-        let newer = open.tx_store.history_since(first);
+
+        let first_height = fork_height.map_or(0, |height| height.saturating_add(1));
         // Conflicts at or below the fork point were reported by an earlier call.
-        let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
-        let mut lists = join_with_commas(newer.flat_map(|tx| view.rendered_entries(&tx)));
+        let entries = open
+            .tx_store
+            .history_since(first_height)
+            .filter(|tx| fork_height.is_none_or(|height| !conflicts_at_or_below(tx, height)))
+            .flat_map(|tx| view.rendered_entries(&tx));
+        let mut lists = join_with_commas(entries);
         if include_removed {
             lists.push_str(r#"],"removed":["#);
             lists.push_str(&join_with_commas(removed));
         }
+
         // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
-        let (tip, height) = open.tx_store.tip();
-        let height = height.saturating_add(1).saturating_sub(target);
-        let last = reader.ancestor(&tip, height);
-        let last = last.unwrap_or(tip);
-        let end = format!(r#"],"lastblock":"{last}"}}"#);
+        let (tip, tip_height) = open.tx_store.tip();
+        let last_height = tip_height.saturating_add(1).saturating_sub(target);
+        let last_block = call.context.reader().ancestor(&tip, last_height).unwrap_or(tip);
+        let end = format!(r#"],"lastblock":"{last_block}"}}"#);
         call.raw_result(wrap_in_place(r#"{"transactions":["#, lists, &end))
     })
+}
+
+/// Walks back from the block `start` to the wallet's chain, and returns the height at which they
+/// meet. Calls `visit_stale` with each block on the way that is not in the wallet's chain.
+fn walk_back_to_fork(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    start: BlockHash,
+    mut visit_stale: impl FnMut(&BlockHash) -> Result<(), RpcError>,
+) -> Result<u32, RpcError> {
+    let reader = call.context.reader();
+    let (wallet_tip, _) = open.tx_store.tip();
+    let mut hash = start;
+    loop {
+        let info =
+            reader.header_info(&hash).ok_or_else(|| RpcError::not_found("Block not found"))?;
+        if reader.ancestor(&wallet_tip, info.height) == Some(hash) {
+            return Ok(info.height);
+        }
+        visit_stale(&hash)?;
+        hash = info.header.prev_block;
+    }
+}
+
+/// The serialized history entries of the wallet's transactions in a block.
+fn entries_in_block(view: &HistoryView<'_, '_>, hash: &BlockHash) -> Result<Vec<String>, RpcError> {
+    let block = db_read(view.call.context.reader().block(hash))?
+        .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
+    let entries = block
+        .transactions
+        .iter()
+        .filter_map(|tx| view.open.tx_store.transaction(&tx.txid()))
+        .flat_map(|tx| view.rendered_entries(&tx))
+        .collect();
+    Ok(entries)
 }
 
 fn gettransaction(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let verbose = call.args.boolean("verbose").unwrap_or(false);
     call.wallet()?.with_synced(|open| {
-        let tx = open.tx_store.transaction(&txid);
-        let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
-        let view = View::new(call, open, None);
+        let tx = open
+            .tx_store
+            .transaction(&txid)
+            .ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
+        let view = HistoryView::new(call, open);
+
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
-        let is_young = match tx.place {
+        let is_immature_coinbase = match tx.place {
             TxStatus::Block { height, .. } => tx.is_coinbase && open.tx_store.is_immature(height),
             _ => tx.is_coinbase,
         };
         // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
-        let change = if is_young { 0 } else { tx.balance_change() + fee };
-        fields.insert("amount".into(), signed_amount(change));
+        let net_amount = if is_immature_coinbase { 0 } else { tx.balance_change() + fee };
+        fields.insert("amount".into(), signed_amount(net_amount));
         if tx.fee.is_some() {
             fields.insert("fee".into(), signed_amount(-fee));
         }
@@ -394,20 +448,22 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         });
         let details = view.entries(&tx).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
-        if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
-            fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
+
+        if let Some(raw_tx) = wallet_transaction(&call.wallet_context(), open, &txid)? {
+            fields.insert("hex".into(), json!(hex::encode(raw_tx.to_bytes())));
             if verbose {
                 let version = call.context.spec().address_version;
-                let mut decoded = json!(core_types::decoded(&whole, version));
-                for change in tx.credits.iter().filter(|it| open.is_change(&it.hash)) {
+                let mut decoded = json!(core_types::decoded(&raw_tx, version));
+                for change in tx.credits.iter().filter(|credit| open.is_change(&credit.hash)) {
                     decoded["vout"][change.vout as usize]["ischange"] = json!(true);
                 }
                 fields.insert("decoded".into(), decoded);
             }
         }
+
         let (hash, height) = open.tx_store.tip();
-        let last = json!({ "hash": hash, "height": height });
-        fields.insert("lastprocessedblock".into(), last);
+        let last_processed = json!({ "hash": hash, "height": height });
+        fields.insert("lastprocessedblock".into(), last_processed);
         Ok(Value::Object(fields))
     })
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quarry_core::keys::{PublicKey, SecretKey};
+use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input::trim;
-use quarry_wallet::KdfParams;
-use quarry_wallet::{Descriptor, WalletError};
+use quarry_wallet::{Descriptor, KdfParams, WalletError};
 use serde_json::{Value, json};
 
 use super::addresses::address_of;
@@ -108,6 +108,17 @@ pub(crate) const IMPORTPUBKEY: Method = Method {
     run: importpubkey,
 };
 
+pub(crate) const SIGNMESSAGE: Method = Method {
+    name: "signmessage",
+    params: &[
+        required("address", Kind::Text, "The wallet address whose key signs"),
+        required("message", Kind::Text, "The message to sign"),
+    ],
+    description: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
+    result: "\"str\" (string) the base64-encoded signature",
+    run: signmessage,
+};
+
 fn encryptwallet(call: &Call<'_>) -> RpcResult {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
@@ -160,8 +171,9 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::invalid_parameter("passphrase cannot be empty"));
     }
     let duration = Duration::from_secs(seconds.min(MAX_UNLOCK_SECONDS));
-    let (stop, runtime) = (call.context.stop.clone(), call.runtime);
-    wallet.loaded.unlock(passphrase, duration, call.context.clock.clone(), stop, runtime)?;
+    let clock = call.context.clock.clone();
+    let stop = call.context.stop.clone();
+    wallet.loaded.unlock(passphrase, duration, clock, stop, call.runtime)?;
     Ok(Value::Null)
 }
 
@@ -189,21 +201,24 @@ fn walletlock(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
+/// The selected wallet's private key for an address, if it has one. Fails if the wallet is locked.
+fn secret_key(call: &Call<'_>, hash: &PubkeyHash) -> Result<Option<SecretKey>, RpcError> {
+    call.wallet()?.with_keys(|wallet| {
+        if wallet.is_locked() {
+            return Err(WalletError::Locked.into());
+        }
+        Ok(wallet.secret_key_for(hash)?)
+    })
+}
+
 fn dumpprivkey(call: &Call<'_>) -> RpcResult {
     let spec = call.context.spec();
     let text = call.args.required_text("address")?;
     let hash = address_of(call, text)?;
-    let key = call.wallet()?.with_keys(|wallet| {
-        if wallet.is_locked() {
-            return Err(WalletError::Locked.into());
-        }
-        Ok(wallet.secret_key_for(&hash)?)
-    })?;
-    let unknown = || {
+    let key = secret_key(call, &hash)?.ok_or_else(|| {
         let message = format!("Private key for address {text} is not known");
         RpcError::new(code::WALLET_ERROR, message)
-    };
-    let key = key.ok_or_else(unknown)?;
+    })?;
     Ok(json!(key.to_wif(spec.wif_version).as_str()))
 }
 
@@ -228,8 +243,7 @@ fn importaddress(call: &Call<'_>) -> RpcResult {
 }
 
 fn importpubkey(call: &Call<'_>) -> RpcResult {
-    const WRONG: &str = "Pubkey must be a hex string";
-    let bytes = call.args.required_hex("pubkey", WRONG)?;
+    let bytes = call.args.required_hex("pubkey", "Pubkey must be a hex string")?;
     let key = PublicKey::from_bytes(&bytes).map_err(|error| {
         let message = format!("Pubkey is not a valid public key: {error}");
         RpcError::new(code::INVALID_ADDRESS_OR_KEY, message)
@@ -237,27 +251,11 @@ fn importpubkey(call: &Call<'_>) -> RpcResult {
     import_one(call, Descriptor::of_public(key))
 }
 
-pub(crate) const SIGNMESSAGE: Method = Method {
-    name: "signmessage",
-    params: &[
-        required("address", Kind::Text, "The wallet address whose key signs"),
-        required("message", Kind::Text, "The message to sign"),
-    ],
-    description: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
-    result: "\"str\" (string) the base64-encoded signature",
-    run: signmessage,
-};
-
 fn signmessage(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
     let hash = call.args.required_address("address", version)?;
     let message = call.args.required_text("message")?;
-    let key = call.wallet()?.with_keys(|wallet| {
-        if wallet.is_locked() {
-            return Err(WalletError::Locked.into());
-        }
-        Ok(wallet.secret_key_for(&hash)?)
-    })?;
-    let key = key.ok_or_else(|| RpcError::new(code::WALLET_ERROR, "Private key not available"))?;
+    let key = secret_key(call, &hash)?
+        .ok_or_else(|| RpcError::new(code::WALLET_ERROR, "Private key not available"))?;
     Ok(signature_of(&key, message))
 }

@@ -8,11 +8,13 @@ use quarry_core::util::input::excerpt;
 use quarry_wallet::service::OpenWallet;
 use quarry_wallet::service::spend::SpendRequest;
 use quarry_wallet::{Descriptor, WalletCoin};
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 use super::addresses::address_of;
 use crate::error::{RpcError, code};
+use crate::json::core_types::WITNESS_SCALE_FACTOR;
 use crate::json::raw_transaction::{self, REPLACEABLE};
+use crate::json::scan_objects::first_hash;
 use crate::schema::arguments::{Arguments, type_name};
 use crate::schema::method::{Call, Kind, Param, optional};
 
@@ -24,17 +26,6 @@ pub(crate) const INCLUDE_WATCHONLY: Param = optional(
 );
 pub(crate) const AVOID_REUSE: Param =
     optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
-
-/// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
-pub(crate) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
-    match call.args.boolean(AVOID_REUSE.name) {
-        Some(true) => Err(RpcError::new(
-            code::WALLET_ERROR,
-            "wallet does not have the \"avoid reuse\" feature enabled",
-        )),
-        Some(false) | None => Ok(()),
-    }
-}
 
 /// Confirmation limits for automatic coin selection.
 pub(crate) const CONFIRMATIONS: &[Param] = &[
@@ -123,6 +114,17 @@ const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
 /// Valid range of an input's weight: from an input without a script to `MAX_STANDARD_TX_WEIGHT`.
 const INPUT_WEIGHTS: RangeInclusive<i64> = 165..=400_000;
 
+/// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
+pub(crate) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
+    match call.args.boolean(AVOID_REUSE.name) {
+        Some(true) => Err(RpcError::new(
+            code::WALLET_ERROR,
+            "wallet does not have the \"avoid reuse\" feature enabled",
+        )),
+        Some(false) | None => Ok(()),
+    }
+}
+
 /// Parses the [`CONFIRMATIONS`] options into a range.
 pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
     let min: i64 = options.integer("minconf")?.unwrap_or(0);
@@ -140,8 +142,8 @@ pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u3
 
 /// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
 pub(crate) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
-    let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
-    if max < 0 { RangeInclusive::new(1, 0) } else { whole(min)..=whole(max) }
+    let clamp = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
+    if max < 0 { RangeInclusive::new(1, 0) } else { clamp(min)..=clamp(max) }
 }
 
 /// Applies the [`FUNDING`], [`TX_OPTIONS`] and [`CONFIRMATIONS`] options to a spend request.
@@ -151,18 +153,14 @@ pub(crate) fn apply_options(
     request: &mut SpendRequest,
 ) -> Result<(), RpcError> {
     if let Some(address) = options.text("change_address") {
-        request.change = Some(address_of(call, address).map_err(|error| {
+        let hash = address_of(call, address).map_err(|error| {
             let message = "Change address must be a valid bitcoin address";
             RpcError::not_found(format!("{message}: {}", error.message))
-        })?);
+        })?;
+        request.change = Some(hash);
     }
-    // Older Bitcoin Core clients pass -1 for "any position".
-    let position: Option<i64> = options.integer("change_position")?;
-    if let Some(position) = position.filter(|at| *at != -1) {
-        let at = usize::try_from(position).ok();
-        let at = at.filter(|at| *at <= request.recipients.len());
-        let outside = || RpcError::invalid_parameter("changePosition out of bounds");
-        request.change_position = Some(at.ok_or_else(outside)?);
+    if let Some(position) = change_position(options, request.recipients.len())? {
+        request.change_position = Some(position);
     }
     let payers = options.list("subtract_fee_from_outputs");
     request.fee_payers = fee_payers(call, &request.recipients, payers.unwrap_or_default())?;
@@ -171,15 +169,10 @@ pub(crate) fn apply_options(
     request.lock_time = raw_transaction::lock_time(options)?.or(request.lock_time);
     request.replaceable = options.boolean(REPLACEABLE.name).unwrap_or(true);
     request.max_fee = call.context.wallet.max_tx_fee();
-    if let Some(weight) = options.integer::<i64>("max_tx_weight")? {
-        let weight = u64::try_from(weight).ok();
-        let weight = weight.filter(|weight| MAX_WEIGHTS.contains(weight));
-        let outside = || {
-            let message = "Maximum transaction weight must be between 260 and 400000";
-            RpcError::new(code::WALLET_ERROR, message)
-        };
-        request.max_bytes = weight.ok_or_else(outside)? / 4;
+    if let Some(weight) = max_tx_weight(options)? {
+        request.max_bytes = weight / WITNESS_SCALE_FACTOR as u64;
     }
+
     if options.text("change_type").is_some() && request.change.is_some() {
         return Err(RpcError::invalid_parameter(
             "Cannot specify both change address and address type options",
@@ -190,6 +183,36 @@ pub(crate) fn apply_options(
     }
     request.add_inputs = options.boolean("add_inputs").unwrap_or(request.add_inputs);
     Ok(())
+}
+
+/// Reads the `change_position` option of a transaction that has `output_count` other outputs.
+fn change_position(
+    options: &Arguments<'_>,
+    output_count: usize,
+) -> Result<Option<usize>, RpcError> {
+    let position = match options.integer::<i64>("change_position")? {
+        // Older Bitcoin Core clients pass -1 for "any position".
+        None | Some(-1) => return Ok(None),
+        Some(position) => position,
+    };
+    match usize::try_from(position) {
+        Ok(position) if position <= output_count => Ok(Some(position)),
+        Ok(_) | Err(_) => Err(RpcError::invalid_parameter("changePosition out of bounds")),
+    }
+}
+
+/// Reads the `max_tx_weight` option.
+fn max_tx_weight(options: &Arguments<'_>) -> Result<Option<u64>, RpcError> {
+    let Some(weight) = options.integer::<i64>("max_tx_weight")? else {
+        return Ok(None);
+    };
+    match u64::try_from(weight) {
+        Ok(weight) if MAX_WEIGHTS.contains(&weight) => Ok(Some(weight)),
+        Ok(_) | Err(_) => {
+            let message = "Maximum transaction weight must be between 260 and 400000";
+            Err(RpcError::new(code::WALLET_ERROR, message))
+        }
+    }
 }
 
 /// Requires a weight or a public key for each of `coins` that is not the wallet's, as Bitcoin Core
@@ -213,7 +236,8 @@ pub(crate) fn check_solvable<'a>(
     let Some(coin) = coins.iter().find(is_unsolvable) else {
         return Ok(());
     };
-    let (txid, vout) = (coin.outpoint.txid.to_string(), coin.outpoint.vout);
+    let txid = coin.outpoint.txid.to_string();
+    let vout = coin.outpoint.vout;
     let message = format!(
         "Not solvable pre-selected input COutPoint({txid:.10}, {vout}): it is not the wallet's; \
          give its public key in solving_data"
@@ -224,17 +248,17 @@ pub(crate) fn check_solvable<'a>(
 /// Checks an input's weight and returns its outpoint. The weight is not used, because all inputs
 /// have the same maximum size.
 fn check_input_weight(value: &Value) -> Result<OutPoint, RpcError> {
-    let point = raw_transaction::named_outpoint(value)?;
-    let (least, most) = INPUT_WEIGHTS.into_inner();
-    let wrong = match value["weight"].as_i64() {
+    let outpoint = raw_transaction::input_outpoint(value)?;
+    let (min_weight, max_weight) = INPUT_WEIGHTS.into_inner();
+    let problem = match value["weight"].as_i64() {
         None => "missing weight key".to_owned(),
-        Some(weight) if weight < least => format!("weight cannot be less than {least}"),
-        Some(weight) if weight > most => {
-            format!("weight cannot be greater than the maximum standard tx weight of {most}")
+        Some(weight) if weight < min_weight => format!("weight cannot be less than {min_weight}"),
+        Some(weight) if weight > max_weight => {
+            format!("weight cannot be greater than the maximum standard tx weight of {max_weight}")
         }
-        Some(_) => return Ok(point),
+        Some(_) => return Ok(outpoint),
     };
-    let message = format!("Invalid parameter, {wrong}");
+    let message = format!("Invalid parameter, {problem}");
     Err(RpcError::invalid_parameter(message))
 }
 
@@ -255,15 +279,15 @@ fn solvable_hashes(
     };
     let mut hashes = HashSet::new();
     for text in texts("pubkeys")? {
-        let wrong = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", excerpt(text)));
-        let key = hex::decode(text).map_err(|_| wrong("must be a hex string"))?;
+        let invalid = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", excerpt(text)));
+        let key = hex::decode(text).map_err(|_| invalid("must be a hex string"))?;
         if !matches!(key.len(), 33 | 65) {
-            return Err(wrong("must have a length of either 33 or 65 bytes"));
+            return Err(invalid("must have a length of either 33 or 65 bytes"));
         }
         hashes.insert(hash160(&key));
     }
     // No script helps to spend a P2PKH output, so scripts are only checked.
-    if let Some(text) = texts("scripts")?.iter().find(|it| hex::decode(it).is_err()) {
+    if let Some(text) = texts("scripts")?.iter().find(|text| hex::decode(text).is_err()) {
         let text = excerpt(text);
         return Err(RpcError::not_found(format!("'{text}' is not hex")));
     }
@@ -272,8 +296,8 @@ fn solvable_hashes(
         let descriptors = Descriptor::parse_all(text, call.context.spec()).map_err(|error| {
             RpcError::invalid_parameter(format!("Unable to parse descriptor: {error}"))
         })?;
-        let solvable = descriptors.iter().filter(|it| it.is_solvable());
-        hashes.extend(solvable.flat_map(|descriptor| descriptor.hashes(0, 1)));
+        let solvable = descriptors.iter().filter(|descriptor| descriptor.is_solvable());
+        hashes.extend(solvable.filter_map(first_hash));
     }
     Ok(hashes)
 }
@@ -285,53 +309,62 @@ pub(crate) fn fee_payers(
     recipients: &[(PubkeyHash, Amount)],
     list: &[Value],
 ) -> Result<Vec<usize>, RpcError> {
-    let wrong = |what: String| {
-        let message = format!("Invalid parameter 'subtract fee from output', {what}");
-        Err(RpcError::invalid_parameter(message))
-    };
-    let mut found = Vec::with_capacity(list.len());
-    let mut seen = HashSet::new();
     // Use a map, as both lists may have 100,000 entries. A repeated address means its first output.
-    let positions = recipients.iter().enumerate().rev();
-    let positions: HashMap<PubkeyHash, usize> =
-        positions.map(|(at, (hash, _))| (*hash, at)).collect();
-    for payer in list {
-        let at = match payer {
-            Value::String(address) => {
-                let hash = address_of(call, address).ok();
-                match hash.and_then(|hash| positions.get(&hash)) {
-                    Some(at) => *at,
-                    None => {
-                        let address = excerpt(address);
-                        return wrong(format!("destination {address} not found in tx outputs"));
-                    }
-                }
-            }
-            Value::Number(number) => {
-                let at = number.as_u64().and_then(|at| usize::try_from(at).ok());
-                match at.filter(|at| *at < recipients.len()) {
-                    Some(at) => at,
-                    None if number.as_i64().is_some_and(|at| at < 0) => {
-                        return wrong(format!("negative position: {number}"));
-                    }
-                    None => return wrong(format!("position too large: {number}")),
-                }
-            }
-            other => return wrong(format!("invalid value type: {}", type_name(other))),
-        };
-        if !seen.insert(at) {
-            return wrong(format!("duplicated position: {at}"));
-        }
-        found.push(at);
+    let mut positions: HashMap<PubkeyHash, usize> = HashMap::with_capacity(recipients.len());
+    for (position, (hash, _)) in recipients.iter().enumerate() {
+        positions.entry(*hash).or_insert(position);
     }
-    Ok(found)
+
+    let mut payers = Vec::with_capacity(list.len());
+    let mut seen = HashSet::new();
+    for payer in list {
+        let position = match payer {
+            Value::String(address) => position_of_address(call, &positions, address)?,
+            Value::Number(number) => parse_position(number, recipients.len())?,
+            other => {
+                return Err(invalid_payer(format!("invalid value type: {}", type_name(other))));
+            }
+        };
+        if !seen.insert(position) {
+            return Err(invalid_payer(format!("duplicated position: {position}")));
+        }
+        payers.push(position);
+    }
+    Ok(payers)
+}
+
+fn position_of_address(
+    call: &Call<'_>,
+    positions: &HashMap<PubkeyHash, usize>,
+    address: &str,
+) -> Result<usize, RpcError> {
+    if let Ok(hash) = address_of(call, address)
+        && let Some(position) = positions.get(&hash)
+    {
+        return Ok(*position);
+    }
+    Err(invalid_payer(format!("destination {} not found in tx outputs", excerpt(address))))
+}
+
+fn parse_position(number: &Number, output_count: usize) -> Result<usize, RpcError> {
+    match number.as_u64().and_then(|position| usize::try_from(position).ok()) {
+        Some(position) if position < output_count => Ok(position),
+        _ if number.as_i64().is_some_and(i64::is_negative) => {
+            Err(invalid_payer(format!("negative position: {number}")))
+        }
+        _ => Err(invalid_payer(format!("position too large: {number}"))),
+    }
+}
+
+fn invalid_payer(problem: String) -> RpcError {
+    RpcError::invalid_parameter(format!("Invalid parameter 'subtract fee from output', {problem}"))
 }
 
 /// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
 pub(crate) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
     if options.boolean("lock_unspents").unwrap_or(false) {
-        let used = tx.inputs.iter().map(|input| input.previous_output);
-        open.locked_coins.extend(used);
+        let outpoints = tx.inputs.iter().map(|input| input.previous_output);
+        open.locked_coins.extend(outpoints);
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use itertools::Either;
 use quarry_wallet::service::fate::{
     ChangeLog, Effect, Fate, PaymentState, Since, id_of, received_by_address,
 };
@@ -18,8 +17,9 @@ use crate::results::{
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 /// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
-const MAX_WAIT: u64 = 600;
-/// The end of a download wakes no client, so a held change is checked at this interval.
+const MAX_WAIT_SECONDS: u64 = 600;
+/// How often a call whose changes are held back checks whether the download has ended. No event
+/// signals that.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) const GETPAYMENT: Method = Method {
@@ -84,38 +84,50 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
 fn getpayment(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     call.read_wallet(|open| {
-        let tx = open.tx_store.transaction(&txid);
-        Ok(json!(entry(call, open, &*tx.ok_or(Error::UnknownTransaction)?)))
+        let tx = open.tx_store.transaction(&txid).ok_or(Error::UnknownTransaction)?;
+        Ok(json!(payment_entry(call, open, &tx)))
     })
 }
 
 fn listpayments(call: &Call<'_>) -> RpcResult {
     let count: usize = call.args.integer("count")?.unwrap_or(20);
     call.read_wallet(|open| {
-        let store = &*open.tx_store;
-        let (listed, all, [kept, lost]) = match call.args.text("id") {
-            Some(id) => {
-                let found = idempotency::find(&call.wallet_context(), open, id).into_iter();
-                let all = found.len();
-                (Either::Left(found), all, [Total::default(); 2])
-            }
-            None => (
-                Either::Right(store.newest_payments()),
-                store.transaction_count(),
-                store.reward_totals(),
-            ),
+        let result = match call.args.text("id") {
+            Some(id) => payment_with_id(call, open, id, count),
+            None => latest_payments(call, open, count),
         };
-        let mut payments: Vec<_> = listed.take(count).map(|tx| entry(call, open, &tx)).collect();
-        payments.reverse();
-        let omitted = all.saturating_sub(kept.count + lost.count + payments.len());
-        let rewards = RewardTotals {
-            count: kept.count,
-            amount: DecimalAmount(kept.amount()),
-            lost_count: lost.count,
-            lost_amount: DecimalAmount(lost.amount()),
-        };
-        Ok(json!(ListPayments { payments, omitted, rewards }))
+        Ok(json!(result))
     })
+}
+
+/// Lists the payment with an idempotency key, unless `count` is 0, and no rewards.
+fn payment_with_id(call: &Call<'_>, open: &OpenWallet<'_>, id: &str, count: usize) -> ListPayments {
+    let payment = idempotency::find(&call.wallet_context(), open, id);
+    let payments: Vec<PaymentEntry> =
+        payment.iter().take(count).map(|tx| payment_entry(call, open, tx)).collect();
+    let omitted = usize::from(payment.is_some()) - payments.len();
+    ListPayments { payments, omitted, rewards: reward_totals(Total::default(), Total::default()) }
+}
+
+/// Lists the last `count` payments, oldest first, and sums up the rewards.
+fn latest_payments(call: &Call<'_>, open: &OpenWallet<'_>, count: usize) -> ListPayments {
+    let store = &*open.tx_store;
+    let mut payments: Vec<PaymentEntry> =
+        store.newest_payments().take(count).map(|tx| payment_entry(call, open, &tx)).collect();
+    payments.reverse();
+    let [active, lost] = store.reward_totals();
+    let omitted =
+        store.transaction_count().saturating_sub(active.count + lost.count + payments.len());
+    ListPayments { payments, omitted, rewards: reward_totals(active, lost) }
+}
+
+fn reward_totals(active: Total, lost: Total) -> RewardTotals {
+    RewardTotals {
+        count: active.count,
+        amount: DecimalAmount(active.amount()),
+        lost_count: lost.count,
+        lost_amount: DecimalAmount(lost.amount()),
+    }
 }
 
 fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
@@ -125,39 +137,45 @@ fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
     if confirmations == 0 {
         return Err(RpcError::invalid_parameter("confirmations must be at least 1"));
     }
-    if wait > MAX_WAIT {
+    if wait > MAX_WAIT_SECONDS {
         return Err(RpcError::invalid_parameter(format!(
-            "wait must be at most {MAX_WAIT} seconds"
+            "wait must be at most {MAX_WAIT_SECONDS} seconds"
         )));
     }
+
     let deadline = Instant::now() + Duration::from_secs(wait);
-    let poll = || {
-        let mut cursor = cursor.to_owned();
-        loop {
-            let (found, changed) = changes(call, &cursor, confirmations)?;
-            let left = deadline.saturating_duration_since(Instant::now());
-            let has_changed = async {
-                match found.syncing {
-                    true => sleep(SYNC_CHECK_INTERVAL).await,
-                    false => changed.wait().await,
-                }
-            };
-            if !found.payments.is_empty()
-                || left.is_zero()
-                || cursor.trim() == "now"
-                || call.wait(Some(left), has_changed).is_none()
-            {
-                return call.typed_result(&found);
-            }
-            cursor = found.cursor;
-        }
-    };
-    // A long poll has no permit while it reads either, because a rescan may hold the wallet for minutes.
+    let poll = || poll_changes(call, cursor, confirmations, deadline);
+    // A long poll also releases its permit while it reads, because a rescan may hold the wallet for
+    // minutes.
     if wait == 0 { poll() } else { call.long_poll(poll)? }
 }
 
-/// Returns the changes since a cursor, and the means to wait for more.
-fn changes(
+/// Returns the changes since `cursor` as soon as there are any, or an empty result at `deadline`.
+fn poll_changes(call: &Call<'_>, cursor: &str, confirmations: u32, deadline: Instant) -> RpcResult {
+    let mut cursor = cursor.to_owned();
+    loop {
+        let (changes, next_change) = read_changes(call, &cursor, confirmations)?;
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if !changes.payments.is_empty() || remaining.is_zero() || cursor.trim() == "now" {
+            return call.typed_result(&changes);
+        }
+
+        let time_to_check = async {
+            if changes.syncing {
+                sleep(SYNC_CHECK_INTERVAL).await;
+            } else {
+                next_change.wait().await;
+            }
+        };
+        if call.wait(Some(remaining), time_to_check).is_none() {
+            return call.typed_result(&changes);
+        }
+        cursor = changes.cursor;
+    }
+}
+
+/// Returns the changes since a cursor, and a handle that waits for the next change.
+fn read_changes(
     call: &Call<'_>,
     cursor: &str,
     confirmations: u32,
@@ -168,24 +186,24 @@ fn changes(
         )
     })?;
     let context = call.wallet_context();
-    // The download may end between the sync of the wallet and a later check.
+    // Check this before the wallet syncs, because the download may end right after that sync.
     let is_partial = context.peers.is_chain_partial();
     let read = |open: &OpenWallet<'_>, log: &mut ChangeLog| -> Result<_, Error> {
-        let (payments, next) = log.since(&context, open, &since, confirmations)?;
+        let (payments, next_cursor) = log.since(&context, open, &since, confirmations)?;
         let mut states = payments.iter().map(|tx| Fate::of(&context, open, tx).state());
-        let syncing = is_partial && states.any(PaymentState::has_failed);
-        let (payments, cursor) = match syncing {
-            true => (Vec::new(), cursor.to_owned()),
-            false => (payments, next.to_string()),
-        };
-        let payments = payments.iter().map(|tx| entry(call, open, tx)).collect();
-        Ok(ListPaymentChanges { payments, cursor, syncing })
+        if is_partial && states.any(PaymentState::has_failed) {
+            // The failure may only be due to missing blocks, so hold all changes back.
+            let cursor = cursor.to_owned();
+            return Ok(ListPaymentChanges { payments: Vec::new(), cursor, syncing: true });
+        }
+        let payments = payments.iter().map(|tx| payment_entry(call, open, tx)).collect();
+        Ok(ListPaymentChanges { payments, cursor: next_cursor.to_string(), syncing: false })
     };
-    let (found, changed) = call.context.wallet.follow(&context, call.wallet, read)?;
-    Ok((found?, changed))
+    let (changes, next_change) = call.context.wallet.follow(&context, call.wallet, read)?;
+    Ok((changes?, next_change))
 }
 
-fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
+fn payment_entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
     let Effect { direction, outputs, amount } = Effect::of(open, tx);
     let context = call.wallet_context();
     let fate = Fate::of(&context, open, tx);
@@ -200,7 +218,7 @@ fn entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry 
     PaymentEntry {
         txid: tx.txid,
         direction,
-        addresses: (outputs.iter().map(|it| call.context.address(it.hash))).collect(),
+        addresses: outputs.iter().map(|output| call.context.address(output.hash)).collect(),
         amount: DecimalAmount(amount),
         received,
         fee: tx.fee.map(DecimalAmount),

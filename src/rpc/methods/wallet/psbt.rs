@@ -11,7 +11,7 @@ use crate::error::RpcError;
 use crate::json::amount::amount;
 use crate::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
 use crate::methods::raw_transactions::psbt::{
-    PSBT, PSBT_VERSION, fill_previous, finalize_all, processed, psbt_argument, psbt_version,
+    PSBT, PSBT_VERSION, fill_previous, finalize_all, psbt_argument, psbt_version, signing_result,
 };
 use crate::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
@@ -59,25 +59,36 @@ pub(crate) const WALLETPROCESSPSBT: Method = Method {
     run: walletprocesspsbt,
 };
 
-/// Adds the previous transactions and, if `with_keys`, the origins of the wallet's keys.
-pub(crate) fn fill(
+/// Adds the previous transactions and the origins of the wallet's keys (BIP174's updater role).
+pub(crate) fn update_psbt(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
     psbt: &mut Psbt,
-    with_keys: bool,
+) -> Result<(), RpcError> {
+    add_previous_transactions(call, open, psbt)?;
+    add_key_origins(open, psbt);
+    Ok(())
+}
+
+/// Adds each input's previous transaction, from the chain, the mempool or the wallet.
+fn add_previous_transactions(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    psbt: &mut Psbt,
 ) -> Result<(), RpcError> {
     fill_previous(call, psbt)?;
     // The wallet also has its transactions that are neither in the chain nor in the mempool.
     for input in 0..psbt.transaction().inputs.len() {
-        let point = psbt.point(input).filter(|point| open.tx_store.output(point).is_some());
-        if let Some(point) = point.filter(|_| !psbt.is_final(input) && psbt.coin(input).is_none())
-            && let Some(previous) = wallet_transaction(&call.wallet_context(), open, &point.txid)?
-        {
+        let Some(outpoint) = psbt.point(input) else {
+            continue;
+        };
+        let is_wallet_output = open.tx_store.output(&outpoint).is_some();
+        if !is_wallet_output || psbt.is_final(input) || psbt.coin(input).is_some() {
+            continue;
+        }
+        if let Some(previous) = wallet_transaction(&call.wallet_context(), open, &outpoint.txid)? {
             psbt.put_previous(input, &previous);
         }
-    }
-    if with_keys {
-        add_key_origins(open, psbt);
     }
     Ok(())
 }
@@ -86,11 +97,15 @@ fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
     let replaceable = call.args.options("options")?.boolean(REPLACEABLE.name);
     let version = psbt_version(call.args)?;
     let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
-    let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
+    let with_key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
     call.wallet()?.with_synced(|open| {
-        let funded = fund_raw(call, open, &tx, tx.inputs.is_empty())?;
+        let add_inputs_by_default = tx.inputs.is_empty();
+        let funded = fund_raw(call, open, &tx, add_inputs_by_default)?;
         let mut psbt = Psbt::of_version(&funded.tx, version)?;
-        fill(call, open, &mut psbt, with_keys)?;
+        add_previous_transactions(call, open, &mut psbt)?;
+        if with_key_origins {
+            add_key_origins(open, &mut psbt);
+        }
         Ok(json!({
             "psbt": psbt.to_text(),
             "fee": amount(funded.fee),
@@ -103,10 +118,13 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
     let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
     let sign = call.args.boolean("sign").unwrap_or(true);
-    let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
+    let with_key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
     let finalize = call.args.boolean("finalize").unwrap_or(true);
     call.wallet()?.with_synced(|open| {
-        fill(call, open, &mut psbt, with_keys)?;
+        add_previous_transactions(call, open, &mut psbt)?;
+        if with_key_origins {
+            add_key_origins(open, &mut psbt);
+        }
         if sign && open.wallet.has_private_keys() {
             spend::check_unlocked(open)?;
             sign_all(call, open, &mut psbt)?;
@@ -114,7 +132,7 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
         if finalize {
             finalize_all(call, &mut psbt)?;
         }
-        Ok(processed(&psbt))
+        Ok(signing_result(&psbt))
     })
 }
 
@@ -122,11 +140,11 @@ fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
 pub(crate) fn complete_psbt(
     call: &Call<'_>,
     open: &OpenWallet<'_>,
-    prepared: &Transaction,
+    unsigned: &Transaction,
     signed: &Transaction,
 ) -> Result<Psbt, RpcError> {
-    let mut psbt = Psbt::of(prepared)?;
-    fill(call, open, &mut psbt, true)?;
+    let mut psbt = Psbt::of(unsigned)?;
+    update_psbt(call, open, &mut psbt)?;
     psbt.finalize_as(signed)?;
     Ok(psbt)
 }

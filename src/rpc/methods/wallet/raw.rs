@@ -17,6 +17,9 @@ use crate::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
 use crate::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
+const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not cover the transaction target. \
+Please allow other inputs to be automatically selected or include more coins manually";
+
 pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
     name: "signrawtransactionwithwallet",
     params: &[
@@ -75,7 +78,8 @@ fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
 fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     call.wallet()?.with_synced(|open| {
-        let funded = fund_raw(call, open, &tx, true)?;
+        let add_inputs_by_default = true;
+        let funded = fund_raw(call, open, &tx, add_inputs_by_default)?;
         Ok(json!({
             "hex": hex::encode(funded.tx.to_bytes()),
             "fee": amount(funded.fee),
@@ -86,7 +90,7 @@ fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
 
 /// The index of the change output, or -1 if there is none.
 pub(crate) fn change_position(funded: &PreparedTransaction) -> i64 {
-    let position = funded.change_position.and_then(|at| i64::try_from(at).ok());
+    let position = funded.change_position.and_then(|index| i64::try_from(index).ok());
     position.unwrap_or(-1)
 }
 
@@ -96,10 +100,10 @@ pub(crate) struct Draft<'a> {
     /// The preselected inputs, which keep their sequence numbers and scripts.
     pub(crate) inputs: &'a [TxIn],
     pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
-    /// `None` discourages fee sniping.
+    /// If `None`, the wallet chooses a lock time that discourages fee sniping.
     pub(crate) lock_time: Option<u32>,
     /// The default of the `add_inputs` option.
-    pub(crate) add_inputs: bool,
+    pub(crate) add_inputs_by_default: bool,
 }
 
 /// Funds a transaction that is returned unsigned. It keeps its lock time, even if that is 0.
@@ -107,22 +111,23 @@ pub(crate) fn fund_raw(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
     tx: &Transaction,
-    add_inputs: bool,
+    add_inputs_by_default: bool,
 ) -> Result<PreparedTransaction, RpcError> {
     let mut recipients = Vec::with_capacity(tx.outputs.len());
     for output in &tx.outputs {
-        let hash = output.script_pubkey.as_p2pkh();
-        let value = output.value.check().ok();
-        recipients.push(hash.zip(value).ok_or_else(|| {
-            RpcError::invalid_parameter("only P2PKH outputs are supported on this chain")
-        })?);
+        let (Some(hash), Ok(value)) = (output.script_pubkey.as_p2pkh(), output.value.check())
+        else {
+            let message = "only P2PKH outputs are supported on this chain";
+            return Err(RpcError::invalid_parameter(message));
+        };
+        recipients.push((hash, value));
     }
     let draft = Draft {
         version: tx.version,
         inputs: &tx.inputs,
         recipients,
         lock_time: Some(tx.lock_time),
-        add_inputs,
+        add_inputs_by_default,
     };
     let funded = fund(call, open, draft)?;
     lock_inputs(open, call.args.options("options")?, &funded.tx);
@@ -135,13 +140,12 @@ pub(crate) fn fund(
     open: &mut OpenWallet<'_>,
     draft: Draft<'_>,
 ) -> Result<PreparedTransaction, RpcError> {
-    const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not cover the transaction target. \
-Please allow other inputs to be automatically selected or include more coins manually";
-    let (options, context) = (call.args.options("options")?, call.wallet_context());
-    let (rate, _) = fees::requested_rate(call, Some(options))?;
+    let options = call.args.options("options")?;
+    let context = call.wallet_context();
+    let (rate, _) = fees::requested_rate_with_options(call, options)?;
     let mut request = SpendRequest {
         lock_time: draft.lock_time,
-        add_inputs: draft.add_inputs,
+        add_inputs: draft.add_inputs_by_default,
         ..SpendRequest::new(draft.recipients, rate)
     };
     apply_options(call, options, &mut request)?;
@@ -149,12 +153,14 @@ Please allow other inputs to be automatically selected or include more coins man
         let message = "TX must have at least one output";
         return Err(RpcError::invalid_parameter(message));
     }
-    let points: Vec<OutPoint> = draft.inputs.iter().map(|it| it.previous_output).collect();
-    request.fixed = spend::preselected_coins(&context, open, &points)?;
-    let named = call.args.list("inputs").or(options.list("inputs"));
-    let named = named.into_iter().flatten();
-    let weights = named.filter(|input| !input["weight"].is_null());
-    let weights = weights.chain(options.list("input_weights").unwrap_or_default());
+
+    let outpoints: Vec<OutPoint> = draft.inputs.iter().map(|input| input.previous_output).collect();
+    request.fixed = spend::preselected_coins(&context, open, &outpoints)?;
+    let listed_inputs = call.args.list("inputs").or(options.list("inputs")).unwrap_or_default();
+    let weights = listed_inputs
+        .iter()
+        .filter(|input| !input["weight"].is_null())
+        .chain(options.list("input_weights").unwrap_or_default());
     check_solvable(call, open, options, &request.fixed, weights)?;
 
     let adds_inputs = request.add_inputs;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quarry_core::keys::Address;
-use quarry_core::primitives::{Amount, PubkeyHash};
+use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input::trim;
 use quarry_wallet::service::OpenWallet;
 use quarry_wallet::service::addresses::labelled;
@@ -14,7 +14,7 @@ use super::addresses::address_of;
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::INCLUDE_WATCHONLY;
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
+use crate::json::amount::{amount, capped_amount};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const IMMATURE: Param = optional(
@@ -81,17 +81,16 @@ fn received(
     addresses: impl IntoIterator<Item = PubkeyHash>,
     detail: Detail,
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
-    let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
-    let immature = call.args.boolean("include_immature_coinbase");
+    let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(1);
+    let include_immature = call.args.boolean("include_immature_coinbase").unwrap_or(false);
     let addresses = addresses.into_iter().collect();
-    Ok(open.tx_store.received(&addresses, least, immature.unwrap_or(false), detail))
+    Ok(open.tx_store.received(&addresses, min_confirmations, include_immature, detail))
 }
 
 /// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
 /// money supply.
-fn units(units: u128) -> Value {
-    let units = units.try_into().unwrap_or(u64::MAX);
-    amount(Amount::from_units(units).unwrap_or(Amount::MAX))
+fn total_amount(units: u128) -> Value {
+    amount(capped_amount(units.try_into().unwrap_or(u64::MAX)))
 }
 
 fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
@@ -100,8 +99,8 @@ fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
         if !open.wallet.owns(&hash) {
             return Err(RpcError::new(code::WALLET_ERROR, "Address not found in wallet"));
         }
-        let all = received(call, open, [hash], Detail::Units)?;
-        Ok(units(all.get(&hash).map_or(0, |sum| sum.units)))
+        let totals = received(call, open, [hash], Detail::Units)?;
+        Ok(total_amount(totals.get(&hash).map_or(0, |total| total.units)))
     })
 }
 
@@ -109,77 +108,102 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
-        let labelled = labelled(open.wallet, coin_type);
-        let mut with_label = labelled.iter().filter(|(_, (label, _))| trim(label) == trim(wanted));
-        let all = received(call, open, with_label.clone().map(|it| *it.0), Detail::Units)?;
-        let sum = all.values().map(|sum| sum.units).sum();
-        match with_label.next() {
-            Some(_) => Ok(units(sum)),
-            None => Err(RpcError::new(code::WALLET_ERROR, "Label not found in wallet")),
+        let mut addresses = labelled(open.wallet, coin_type);
+        addresses.retain(|_, (label, _)| trim(label) == trim(wanted));
+        let totals = received(call, open, addresses.keys().copied(), Detail::Units)?;
+        if addresses.is_empty() {
+            return Err(RpcError::new(code::WALLET_ERROR, "Label not found in wallet"));
         }
+        Ok(total_amount(totals.values().map(|total| total.units).sum()))
     })
 }
 
 fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
-    let with_empty = call.args.boolean("include_empty").unwrap_or(false);
-    let spec = call.context.spec();
-    let filter = call.args.text("address_filter");
-    let filter = match filter.filter(|text| !text.is_empty()) {
-        Some(text) => {
-            let address = Address::parse(trim(text), spec.address_version).map_err(|error| {
-                let message = format!("address_filter parameter was invalid: {error}");
-                RpcError::new(code::WALLET_ERROR, message)
-            })?;
-            Some(address.pubkey_hash())
-        }
-        None => None,
-    };
+    let include_empty = call.args.boolean("include_empty").unwrap_or(false);
+    let filter = address_filter(call)?;
+    let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
-        let mut listed = labelled(open.wallet, spec.coin_type);
-        listed.retain(|hash, (_, is_own)| *is_own && filter.is_none_or(|wanted| wanted == *hash));
-        let all = received(call, open, listed.keys().copied(), Detail::Txids)?;
+        let mut addresses = labelled(open.wallet, coin_type);
+        addresses
+            .retain(|hash, (_, is_mine)| *is_mine && filter.is_none_or(|wanted| wanted == *hash));
+        let totals = received(call, open, addresses.keys().copied(), Detail::Txids)?;
+
         let nothing = Received::default();
-        let rendered = listed
-            .iter()
-            .map(|(hash, (label, _))| (hash, label, all.get(hash)))
-            .filter(|(_, _, sum)| sum.is_some() || with_empty)
-            .map(|(hash, label, sum)| {
-                let sum = sum.unwrap_or(&nothing);
-                json!({
-                    "address": call.context.address(*hash),
-                    "amount": units(sum.units),
-                    "confirmations": sum.confirmations,
-                    "label": label,
-                    "txids": sum.txids,
-                })
-            });
-        Ok(rendered.collect())
+        let mut entries = Vec::new();
+        for (hash, (label, _)) in &addresses {
+            let total = match totals.get(hash) {
+                Some(total) => total,
+                None if include_empty => &nothing,
+                None => continue,
+            };
+            entries.push(json!({
+                "address": call.context.address(*hash),
+                "amount": total_amount(total.units),
+                "confirmations": total.confirmations,
+                "label": label,
+                "txids": total.txids,
+            }));
+        }
+        Ok(Value::Array(entries))
     })
 }
 
+/// Reads the `address_filter` argument. An empty string means no filter.
+fn address_filter(call: &Call<'_>) -> Result<Option<PubkeyHash>, RpcError> {
+    let Some(text) = call.args.text("address_filter").filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
+    let address =
+        Address::parse(trim(text), call.context.spec().address_version).map_err(|error| {
+            let message = format!("address_filter parameter was invalid: {error}");
+            RpcError::new(code::WALLET_ERROR, message)
+        })?;
+    Ok(Some(address.pubkey_hash()))
+}
+
+/// What the addresses with one label have received.
+#[derive(Default)]
+struct LabelTotal {
+    /// The sum in satoshis.
+    units: u128,
+    /// Confirmations of the most recent transaction, if there is any.
+    confirmations: Option<i64>,
+}
+
+impl LabelTotal {
+    fn add(&mut self, received: &Received) {
+        self.units += received.units;
+        let fewest = self.confirmations.unwrap_or(i64::MAX).min(received.confirmations);
+        self.confirmations = Some(fewest);
+    }
+}
+
 fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
-    let with_empty = call.args.boolean("include_empty").unwrap_or(false);
+    let include_empty = call.args.boolean("include_empty").unwrap_or(false);
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
-        let labelled = labelled(open.wallet, coin_type);
-        let all = received(call, open, labelled.keys().copied(), Detail::Confirmations)?;
-        let mut by_label: BTreeMap<String, Option<(u128, i64)>> = BTreeMap::new();
-        for (hash, (label, is_own)) in labelled {
-            if !is_own {
+        let addresses = labelled(open.wallet, coin_type);
+        let totals = received(call, open, addresses.keys().copied(), Detail::Confirmations)?;
+
+        let mut by_label: BTreeMap<String, LabelTotal> = BTreeMap::new();
+        for (hash, (label, is_mine)) in addresses {
+            if !is_mine {
                 continue;
             }
-            let sum = by_label.entry(label).or_default();
-            if let Some(more) = all.get(&hash) {
-                let (units, confirmations) = sum.unwrap_or((0, i64::MAX));
-                *sum = Some((units + more.units, confirmations.min(more.confirmations)));
+            if let Some(total) = totals.get(&hash) {
+                by_label.entry(label).or_default().add(total);
+            } else if include_empty {
+                by_label.entry(label).or_default();
             }
         }
-        let rendered = by_label.into_iter().filter(|(_, sum)| sum.is_some() || with_empty).map(
-            |(label, sum)| {
-                let (sum, confirmations) = sum.unwrap_or((0, 0));
-                json!({ "amount": units(sum), "confirmations": confirmations, "label": label })
-            },
-        );
-        Ok(rendered.collect())
+
+        let entries = by_label.into_iter().map(|(label, total)| {
+            json!({
+                "amount": total_amount(total.units),
+                "confirmations": total.confirmations.unwrap_or(0),
+                "label": label,
+            })
+        });
+        Ok(entries.collect())
     })
 }

@@ -26,17 +26,21 @@ pub(crate) const ABORTRESCAN: Method = Method {
 
 fn rescanblockchain(call: &Call<'_>) -> RpcResult {
     let tip = call.context.reader().tip().height;
-    let height = |name: &str, default: u32| {
+    let height_argument = |name: &str, default: u32| {
         let given: i64 = call.args.integer(name)?.unwrap_or(default.into());
         let height = u32::try_from(given).ok().filter(|height| *height <= tip);
         height.ok_or_else(|| RpcError::invalid_parameter(format!("Invalid {name}")))
     };
-    let (start, stop) = (height("start_height", 0)?, height("stop_height", tip)?);
+    let start = height_argument("start_height", 0)?;
+    let stop = height_argument("stop_height", tip)?;
     if stop < start {
         return Err(RpcError::invalid_parameter("stop_height must be greater than start_height"));
     }
-    let part = Some(start..=stop).filter(|heights| *heights != (0..=tip));
-    if !call.wallet()?.loaded.rescan(&call.wallet_context(), part)? {
+
+    let is_whole_chain = start == 0 && stop == tip;
+    let heights = if is_whole_chain { None } else { Some(start..=stop) };
+    let is_complete = call.wallet()?.loaded.rescan(&call.wallet_context(), heights)?;
+    if !is_complete {
         return Err(RpcError::new(code::MISC_ERROR, "Rescan aborted."));
     }
     Ok(json!({ "start_height": start, "stop_height": stop }))

@@ -8,9 +8,9 @@ use quarry_wallet::service::pay::{self, Checks, Order, Receipt};
 use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
 use quarry_wallet::service::{Error, coins_to_merge, spend};
 use quarry_wallet::spend::coin_selection::INPUT_BYTES;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::addresses::{address_of, unique};
+use super::addresses::{address_of, unique_addresses};
 use super::fees;
 use super::fees::{CONF_TARGET, FEE_RATE, FeeReason};
 use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
@@ -139,11 +139,11 @@ fn address_or_any(call: &Call<'_>, name: &'static str) -> Result<Option<PubkeyHa
 }
 
 fn payment_id(call: &Call<'_>) -> Result<Option<String>, RpcError> {
-    let id = call.args.text(ID.name).map(check_payment_id);
-    id.transpose().map_err(RpcError::invalid_parameter)
+    call.args.text(ID.name).map(check_payment_id).transpose().map_err(RpcError::invalid_parameter)
 }
 
-/// Pays an order from the selected wallet. If its ID cannot be decided yet, waits out a brief lag.
+/// Pays an order from the selected wallet. A node that is behind its network cannot tell whether the
+/// order's ID has been paid. If it is only briefly behind, this waits for it and tries again.
 fn pay_order(
     call: &Call<'_>,
     order: &Order,
@@ -153,7 +153,7 @@ fn pay_order(
     let wallet = call.wallet()?.loaded;
     let attempt =
         |lag| wallet.with_synced(&context, |open| pay::pay(&context, open, order, lag))?;
-    let lag = order.id.as_ref().map_or(Lag::None, |_| Lag::of(&context));
+    let lag = if order.id.is_some() { Lag::of(&context) } else { Lag::None };
     match attempt(lag) {
         Err(Error::CatchingUp) if lag == Lag::Brief => {
             call.long_poll(|| catch_up::wait(&context))??;
@@ -167,12 +167,12 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
     let from = address_or_any(call, "from")?;
     let version = call.context.spec().address_version;
     let to = call.args.required_address("to", version)?;
-    let paid = call.args.positive_amount("amount")?;
-    let (rate, _) = fees::requested_rate(call, None)?;
+    let amount = call.args.positive_amount("amount")?;
+    let (rate, _) = fees::requested_rate(call)?;
     let request = SpendRequest {
         from,
         max_fee: call.context.wallet.max_tx_fee(),
-        ..SpendRequest::new(vec![(to, paid)], rate)
+        ..SpendRequest::new(vec![(to, amount)], rate)
     };
     let order = Order { id: payment_id(call)?, ..Order::new(request, Checks::Send) };
     let receipt = pay_order(call, &order, |error| match error {
@@ -193,32 +193,36 @@ fn mergeoutputs(call: &Call<'_>) -> RpcResult {
     let from = address_or_any(call, "from")?;
     let to = address_or_any(call, "to")?;
     let up_to = call.args.positive_amount("up_to")?;
-    let (rate, _) = fees::requested_rate(call, None)?;
-    let (context, input_fee) = (call.wallet_context(), rate.fee(INPUT_BYTES)?);
+    let (rate, _) = fees::requested_rate(call)?;
+    let context = call.wallet_context();
+    let input_fee = rate.fee(INPUT_BYTES)?;
+
     call.wallet()?.with_synced(|open| {
         let coins = coins_to_merge(&context, open, from, input_fee, up_to);
-        let (inputs, mut signed) = (coins.len(), None);
+        let inputs = coins.len();
+        let mut txid = None;
+        let mut fee = Amount::ZERO;
         if inputs > 0 {
             spend::check_unlocked(open)?;
-            let recipient = to.unwrap_or(PubkeyHash::ZERO);
+            // Without `to`, a placeholder stands in for the change address.
+            let recipients = [(to.unwrap_or(PubkeyHash::ZERO), None)];
             let request = SpendRequest {
                 max_fee: call.context.wallet.max_tx_fee(),
-                ..SpendRequest::sweep(&context, coins, &[(recipient, None)], rate)?
+                ..SpendRequest::sweep(&context, coins, &recipients, rate)?
             };
             let mut prepared = spend::prepare(&context, open, request)?;
-            // This comes last, so that a call that fails reveals no address.
+            // The change address is chosen last, so that a call that fails reveals no address.
             if to.is_none() {
                 let change = spend::change_address(&context, open)?;
-                prepared.tx.outputs[0].script_pubkey = Script::p2pkh(&change);
+                let merged_output = &mut prepared.tx.outputs[0];
+                merged_output.script_pubkey = Script::p2pkh(&change);
             }
-            signed = Some(spend::send(&context, open, prepared, TxMetadata::default())?);
+            let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
+            txid = Some(signed.txid);
+            fee = signed.fee;
         }
-        Ok(json!(MergeOutputs {
-            txid: signed.as_ref().map(|it| it.txid),
-            inputs,
-            fee: DecimalAmount(signed.map_or(Amount::ZERO, |it| it.fee)),
-            complete: coins_to_merge(&context, open, from, input_fee, up_to).is_empty(),
-        }))
+        let complete = coins_to_merge(&context, open, from, input_fee, up_to).is_empty();
+        Ok(json!(MergeOutputs { txid, inputs, fee: DecimalAmount(fee), complete }))
     })
 }
 
@@ -252,13 +256,13 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
 
 fn sendtoaddress(call: &Call<'_>) -> RpcResult {
     let to = address_of(call, call.args.required_text("address")?)?;
-    let paid = output_amount(call.args.any("amount").unwrap_or(&Value::Null))?;
-    let (rate, reason) = fees::requested_rate(call, None)?;
+    let amount = output_amount(call.args.any("amount").unwrap_or(&Value::Null))?;
+    let (rate, reason) = fees::requested_rate(call)?;
     check_avoid_reuse(call)?;
-    let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
+    let recipient_pays_fee = call.args.boolean("subtractfeefromamount").unwrap_or(false);
     let request = SpendRequest {
-        fee_payers: if subtract { vec![0] } else { Vec::new() },
-        ..SpendRequest::new(vec![(to, paid)], rate)
+        fee_payers: if recipient_pays_fee { vec![0] } else { Vec::new() },
+        ..SpendRequest::new(vec![(to, amount)], rate)
     };
     pay(call, request, reason)
 }
@@ -267,16 +271,18 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
     if call.args.text("dummy").is_some_and(|dummy| !dummy.is_empty()) {
         return Err(RpcError::invalid_parameter("Dummy value must be set to \"\""));
     }
-    let amounts = call.args.any("amounts");
-    let amounts = amounts.ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing amounts"))?;
-    let (rate, reason) = fees::requested_rate(call, None)?;
+    let amounts = call
+        .args
+        .any("amounts")
+        .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing amounts"))?;
+    let (rate, reason) = fees::requested_rate(call)?;
     let recipients = recipients(call, amounts)?;
     let payers = call.args.list("subtractfeefrom").unwrap_or_default();
     let fee_payers = fee_payers(call, &recipients, payers)?;
-    let least: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(0);
     let request = SpendRequest {
         fee_payers,
-        confirmations: within(least, i64::MAX),
+        confirmations: within(min_confirmations, i64::MAX),
         ..SpendRequest::new(recipients, rate)
     };
     pay(call, request, reason)
@@ -287,29 +293,22 @@ pub(crate) fn recipients(
     call: &Call<'_>,
     value: &Value,
 ) -> Result<Vec<(PubkeyHash, Amount)>, RpcError> {
-    let mut found: Vec<(PubkeyHash, Amount)> = Vec::new();
-    let mut take = |fields: &Map<String, Value>| {
-        for (address, value) in fields {
-            found.push((address_of(call, address)?, output_amount(value)?));
-        }
-        Ok::<(), RpcError>(())
+    let objects = match value {
+        Value::Object(_) => std::slice::from_ref(value),
+        Value::Array(list) => list,
+        _ => return Err(RpcError::wrong_type("outputs must be an object or an array of objects")),
     };
-    match value {
-        Value::Object(fields) => take(fields)?,
-        Value::Array(list) => {
-            for one in list {
-                let fields = one.as_object();
-                take(fields.ok_or_else(|| {
-                    RpcError::invalid_parameter(
-                        "Invalid parameter, key-value pair not an object as expected",
-                    )
-                })?)?;
-            }
-        }
-        _ => {
-            return Err(RpcError::wrong_type("outputs must be an object or an array of objects"));
+    let mut recipients = Vec::new();
+    for object in objects {
+        let Value::Object(fields) = object else {
+            return Err(RpcError::invalid_parameter(
+                "Invalid parameter, key-value pair not an object as expected",
+            ));
+        };
+        for (address, amount) in fields {
+            recipients.push((address_of(call, address)?, output_amount(amount)?));
         }
     }
-    unique(call, found.iter().map(|(hash, _)| *hash))?;
-    Ok(found)
+    unique_addresses(call, recipients.iter().map(|(hash, _)| *hash))?;
+    Ok(recipients)
 }

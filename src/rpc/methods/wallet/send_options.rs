@@ -8,11 +8,11 @@ use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
 use quarry_wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
 use serde_json::{Value, json};
 
-use super::addresses::{address_of, unique};
+use super::addresses::{address_of, unique_addresses};
 use super::fees;
 use super::fees::{CONF_TARGET, FEE_RATE, FEES};
 use super::options::{CONFIRMATIONS, FUNDING, TX_OPTIONS, confirmations, lock_inputs};
-use super::psbt::{complete_psbt, fill, sign_all};
+use super::psbt::{complete_psbt, sign_all, update_psbt};
 use super::raw::{Draft, fund, restore_inputs};
 use super::send::recipients;
 use crate::error::{RpcError, code};
@@ -110,61 +110,45 @@ pub(crate) const SEND: Method = Method {
 };
 
 fn sendall(call: &Call<'_>) -> RpcResult {
-    let list = call.args.list("recipients").unwrap_or_default();
-    let mut to: Vec<(PubkeyHash, Option<Amount>)> = Vec::new();
-    for one in list {
-        match one {
-            Value::String(address) => to.push((address_of(call, address)?, None)),
-            other => {
-                let named = recipients(call, other)?;
-                to.extend(named.into_iter().map(|(hash, units)| (hash, Some(units))));
-            }
-        }
-    }
-    if to.iter().all(|(_, amount)| amount.is_some()) {
-        return Err(RpcError::invalid_parameter(
-            "Must provide at least one address without a specified amount",
-        ));
-    }
-    unique(call, to.iter().map(|(hash, _)| *hash))?;
+    let recipients = sweep_recipients(call)?;
     let options = call.args.options("options")?;
-    let (rate, _) = fees::requested_rate(call, Some(options))?;
+    let (rate, _) = fees::requested_rate_with_options(call, options)?;
     let (inputs, lock_time) = inputs_and_lock_time(options)?;
     // As in Bitcoin Core, `inputs: null` selects no coins. Treating it as omitted would sweep the
     // wallet.
     let has_inputs = options.contains(INPUTS);
-    for (name, wording) in [
-        ("send_max", "send_max"),
-        ("minconf", "minconf or maxconf"),
-        ("maxconf", "minconf or maxconf"),
-    ] {
-        if has_inputs && options.any(name).is_some() {
-            return Err(RpcError::invalid_parameter(format!(
-                "Cannot combine {wording} with specific inputs."
-            )));
-        }
+    if has_inputs {
+        reject_coin_filters(options)?;
     }
-    let allowed = confirmations(options)?;
+    let confirmations = confirmations(options)?;
     let version = raw_transaction::version(options)?;
+
     let context = call.wallet_context();
     call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
         let coins = if has_inputs {
-            let coins = inputs.iter().map(|it| unspent_coin(open, &it.previous_output));
-            coins.collect::<Result<_, _>>()?
+            inputs
+                .iter()
+                .map(|input| unspent_coin(open, &input.previous_output))
+                .collect::<Result<_, _>>()?
         } else {
             let send_max = options.boolean("send_max").unwrap_or(false);
-            let input_fee = send_max.then(|| rate.fee(INPUT_BYTES)).transpose()?;
-            let found = open.tx_store.unspent_with(allowed, None);
-            let found = found.filter(|it| input_fee.is_none_or(|fee| it.coin.value > fee));
-            spend::coins_to_sweep(open, found, to.len())?
+            let input_fee = if send_max { Some(rate.fee(INPUT_BYTES)?) } else { None };
+            let any_address = None;
+            let candidates = open
+                .tx_store
+                .unspent_with(confirmations, any_address)
+                .filter(|listed| input_fee.is_none_or(|fee| listed.coin.value > fee));
+            spend::coins_to_sweep(open, candidates, recipients.len())?
         };
-        let sweep = SpendRequest::sweep(&context, coins, &to, rate);
+
+        let sweep = SpendRequest::sweep(&context, coins, &recipients, rate)
+            .map_err(|error| sweep_error(error, &recipients))?;
         let request = SpendRequest {
             lock_time,
             replaceable: options.boolean(REPLACEABLE.name).unwrap_or(true),
             max_fee: call.context.wallet.max_tx_fee(),
-            ..sweep.map_err(|error| sweep_error(error, &to))?
+            ..sweep
         };
         let mut prepared = spend::prepare(&context, open, request)?;
         prepared.tx.version = version;
@@ -173,27 +157,61 @@ fn sendall(call: &Call<'_>) -> RpcResult {
     })
 }
 
+/// Parses the `recipients` of `sendall`. A recipient without an amount gets a share of the remainder.
+fn sweep_recipients(call: &Call<'_>) -> Result<Vec<(PubkeyHash, Option<Amount>)>, RpcError> {
+    let mut parsed = Vec::new();
+    for value in call.args.list("recipients").unwrap_or_default() {
+        if let Value::String(address) = value {
+            parsed.push((address_of(call, address)?, None));
+        } else {
+            let with_amounts = recipients(call, value)?;
+            parsed.extend(with_amounts.into_iter().map(|(hash, amount)| (hash, Some(amount))));
+        }
+    }
+    if parsed.iter().all(|(_, amount)| amount.is_some()) {
+        return Err(RpcError::invalid_parameter(
+            "Must provide at least one address without a specified amount",
+        ));
+    }
+    unique_addresses(call, parsed.iter().map(|(hash, _)| *hash))?;
+    Ok(parsed)
+}
+
+/// Rejects the options of `sendall` that filter the wallet's coins, for a call that lists its inputs.
+fn reject_coin_filters(options: &Arguments<'_>) -> Result<(), RpcError> {
+    let conflicting = if options.any("send_max").is_some() {
+        "send_max"
+    } else if options.any("minconf").is_some() || options.any("maxconf").is_some() {
+        "minconf or maxconf"
+    } else {
+        return Ok(());
+    };
+    Err(RpcError::invalid_parameter(format!("Cannot combine {conflicting} with specific inputs.")))
+}
+
 /// Looks up an input of `sendall`, which unlike `send` replaces no transaction.
-fn unspent_coin(open: &OpenWallet<'_>, point: &OutPoint) -> Result<WalletCoin, RpcError> {
-    match (open.tx_store.coin(point), open.tx_store.output(point)) {
+fn unspent_coin(open: &OpenWallet<'_>, outpoint: &OutPoint) -> Result<WalletCoin, RpcError> {
+    match (open.tx_store.coin(outpoint), open.tx_store.output(outpoint)) {
         (Some(coin), _) => Ok(spend::wallet_coin(&coin)),
         (None, Some(_)) => Err(RpcError::invalid_parameter(format!(
-            "Input not available. UTXO ({point}) was already spent."
+            "Input not available. UTXO ({outpoint}) was already spent."
         ))),
         (None, None) => Err(RpcError::invalid_parameter(format!(
-            "Input not found. UTXO ({point}) is not part of wallet."
+            "Input not found. UTXO ({outpoint}) is not part of wallet."
         ))),
     }
 }
 
-/// Says in Bitcoin Core's words what the coins of `sendall` do not cover.
+/// Converts an error of `sendall`. Insufficient funds get Bitcoin Core's wording, which says whether
+/// the fee, the fixed amounts or only their sum exceeds the coins.
 fn sweep_error(error: PaymentError, recipients: &[(PubkeyHash, Option<Amount>)]) -> RpcError {
     let PaymentError::NotEnoughFunds { available, needed } = error else {
         return error.into();
     };
-    let assigned = Amount::checked_sum(recipients.iter().filter_map(|(_, amount)| *amount));
-    let assigned = assigned.unwrap_or(Amount::MAX);
-    let message = if needed.checked_sub(assigned) > Some(available) {
+    let assigned = Amount::checked_sum(recipients.iter().filter_map(|(_, amount)| *amount))
+        .unwrap_or(Amount::MAX);
+    let fee = needed.checked_sub(assigned);
+    let message = if fee.is_some_and(|fee| fee > available) {
         "Total value of UTXO pool too low to pay for transaction. Try using lower feerate or \
          excluding uneconomic UTXOs with 'send_max' option."
     } else if assigned > available {
@@ -214,7 +232,7 @@ fn send(call: &Call<'_>) -> RpcResult {
         inputs: &inputs,
         recipients: recipients(call, outputs)?,
         lock_time,
-        add_inputs: inputs.is_empty(),
+        add_inputs_by_default: inputs.is_empty(),
     };
     call.wallet()?.with_synced(|open| {
         check_not_locked(open)?;
@@ -224,20 +242,26 @@ fn send(call: &Call<'_>) -> RpcResult {
 }
 
 /// Reads the preselected inputs and the lock time, which is `None` if the wallet chooses it. As in
-/// Bitcoin Core, it does not if an input has a sequence number that the wallet would not use.
+/// Bitcoin Core, the default is 0 instead if an input has a sequence number that the wallet would
+/// not use.
 fn inputs_and_lock_time(options: &Arguments<'_>) -> Result<(Vec<TxIn>, Option<u32>), RpcError> {
     let lock_time = raw_transaction::lock_time(options)?;
     let replaceable = options.boolean(REPLACEABLE.name);
     let inputs = raw_transaction::inputs(options, replaceable, lock_time.unwrap_or(0))?;
     let is_custom =
         |input: &TxIn| !matches!(input.sequence, SEQUENCE_LOCKED | SEQUENCE_REPLACEABLE);
-    let lock_time = lock_time.or(inputs.iter().any(is_custom).then_some(0));
+    if lock_time.is_none() && inputs.iter().any(is_custom) {
+        return Ok((inputs, Some(0)));
+    }
     Ok((inputs, lock_time))
 }
 
 /// Fails before coin selection if the wallet is locked. A watch-only wallet passes.
 fn check_not_locked(open: &OpenWallet<'_>) -> Result<(), RpcError> {
-    if open.wallet.has_private_keys() { Ok(spend::check_unlocked(open)?) } else { Ok(()) }
+    if open.wallet.has_private_keys() {
+        spend::check_unlocked(open)?;
+    }
+    Ok(())
 }
 
 /// Signs and broadcasts the transaction, or returns it if the options say so or the wallet lacks a
@@ -252,7 +276,7 @@ fn finish(
     let is_foreign = |coin: &WalletCoin| !open.wallet.owns(&coin.coin.pubkey_hash);
     if !open.wallet.has_private_keys() || prepared.coins.iter().any(is_foreign) {
         let mut psbt = Psbt::of(&prepared.tx)?;
-        fill(call, open, &mut psbt, true)?;
+        update_psbt(call, open, &mut psbt)?;
         if open.wallet.has_private_keys() {
             sign_all(call, open, &mut psbt)?;
             finalize_all(call, &mut psbt)?;
@@ -260,15 +284,17 @@ fn finish(
         lock_inputs(open, options, &prepared.tx);
         return Ok(json!({ "complete": false, "fee": fee, "psbt": psbt.to_text() }));
     }
+
     let as_psbt = options.boolean("psbt").unwrap_or(false);
     if options.boolean("add_to_wallet").unwrap_or(true) && !as_psbt {
         let signed = spend::send(&call.wallet_context(), open, prepared, TxMetadata::default())?;
         return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
     }
-    let bare = prepared.tx.clone();
+
+    let unsigned = prepared.tx.clone();
     let signed = spend::sign(&call.wallet_context(), open, prepared)?;
-    let psbt = complete_psbt(call, open, &bare, &signed.tx)?;
-    lock_inputs(open, options, &bare);
+    let psbt = complete_psbt(call, open, &unsigned, &signed.tx)?;
+    lock_inputs(open, options, &unsigned);
     Ok(json!({
         "txid": signed.txid,
         "complete": true,

@@ -29,16 +29,15 @@ pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
 
 fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     let texts = call.args.required_texts("rawtxs")?;
-    let transactions = texts.into_iter().map(decode_unfunded);
-    let transactions: Vec<Transaction> = transactions.collect::<Result<_, _>>()?;
+    let transactions: Vec<Transaction> =
+        texts.into_iter().map(decode_unfunded).collect::<Result<_, _>>()?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     // Look up the coins before taking the wallet lock, as this can be slow.
-    let spent = transactions.iter().map(|tx| spent_coins(call, tx));
-    let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
+    let spent: Vec<HashMap<OutPoint, Coin>> =
+        transactions.iter().map(|tx| spent_coins(call, tx)).collect::<Result<_, _>>()?;
     let change = wallet.with_synced(|open| {
-        let wallet = &*open.wallet;
-        change(&transactions, &spent, |hash| wallet.watches(coin_type, hash))
+        balance_change(&transactions, &spent, |hash| open.wallet.watches(coin_type, hash))
     })?;
     Ok(json!({ "balance_change": signed_amount(change) }))
 }
@@ -46,34 +45,34 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
 /// The coins that a transaction spends, from the chain and the mempool.
 fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
     call.check_cancelled()?;
-    let inputs = tx.inputs.iter().map(|input| input.previous_output);
-    Ok(previous_coins(&call.wallet_context(), &inputs.collect::<Vec<_>>())?)
+    let outpoints: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
+    Ok(previous_coins(&call.wallet_context(), &outpoints)?)
 }
 
 /// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
 /// transaction, the inputs found in the chain or the mempool.
-fn change(
+fn balance_change(
     transactions: &[Transaction],
     coins: &[HashMap<OutPoint, Coin>],
     owns: impl Fn(&PubkeyHash) -> bool,
 ) -> Result<i128, RpcError> {
-    let counted = |value: Amount, owner: &PubkeyHash| {
+    let owned_value = |value: Amount, owner: &PubkeyHash| {
         if owns(owner) { i128::from(value.units()) } else { 0 }
     };
     let mut change = 0;
     let mut spent: HashSet<OutPoint> = HashSet::new();
     // The wallet's value in each output of the transactions processed so far.
-    let mut made: HashMap<OutPoint, i128> = HashMap::new();
+    let mut new_outputs: HashMap<OutPoint, i128> = HashMap::new();
     for (tx, coins) in transactions.iter().zip(coins) {
-        for point in tx.inputs.iter().map(|input| input.previous_output) {
-            if !spent.insert(point) {
+        for outpoint in tx.inputs.iter().map(|input| input.previous_output) {
+            if !spent.insert(outpoint) {
                 return Err(RpcError::invalid_parameter(
                     "Transaction(s) are spending the same output more than once",
                 ));
             }
-            change -= match (made.get(&point), coins.get(&point)) {
+            change -= match (new_outputs.get(&outpoint), coins.get(&outpoint)) {
                 (Some(value), _) => *value,
-                (None, Some(coin)) => counted(coin.value, &coin.pubkey_hash),
+                (None, Some(coin)) => owned_value(coin.value, &coin.pubkey_hash),
                 (None, None) => {
                     return Err(RpcError::invalid_parameter(
                         "One or more transaction inputs are missing or have been spent already",
@@ -81,6 +80,7 @@ fn change(
                 }
             };
         }
+
         let txid = tx.txid();
         for (vout, output) in (0..).zip(&tx.outputs) {
             let value = output.value.check().map_err(|error| {
@@ -88,9 +88,9 @@ fn change(
                 RpcError::new(code::DESERIALIZATION_ERROR, message)
             })?;
             let owner = output.script_pubkey.as_p2pkh();
-            let value = owner.map_or(0, |owner| counted(value, &owner));
+            let value = owner.map_or(0, |owner| owned_value(value, &owner));
             change += value;
-            made.insert(OutPoint { txid, vout }, value);
+            new_outputs.insert(OutPoint { txid, vout }, value);
         }
     }
     Ok(change)

@@ -1,20 +1,26 @@
 //! `listunspent`. Coins are collected under the wallet lock and formatted after releasing it.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
-use quarry_mempool::Package;
+use quarry_mempool::{MempoolHandle, Package};
 use quarry_wallet::service::{AddressDisplay, OpenWallet, WalletContext, origin};
 use quarry_wallet::{Descriptor, ListedCoin, Source};
 use serde::Serialize;
 
-use super::addresses::{hashes, unique};
+use super::addresses::{parse_addresses, unique_addresses};
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::within;
 use crate::error::RpcError;
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
+
+/// Upper bound on a coin's JSON size, excluding the address fields.
+const COIN_BYTES: usize = 200;
+/// The default of `maxconf`, as in Bitcoin Core.
+const DEFAULT_MAX_CONFIRMATIONS: i64 = 9_999_999;
 
 pub(crate) const LISTUNSPENT: Method = Method {
     name: "listunspent",
@@ -60,30 +66,33 @@ struct Query {
     confirmations: RangeInclusive<u32>,
     addresses: Option<HashSet<PubkeyHash>>,
     include_unsafe: bool,
-    least: Amount,
-    most: Amount,
+    min_amount: Amount,
+    max_amount: Amount,
     max_count: usize,
-    enough: Amount,
+    /// The listing ends once its coins are worth this much.
+    target_sum: Amount,
     include_immature: bool,
 }
 
 impl Query {
     fn of(call: &Call<'_>) -> Result<Self, RpcError> {
-        let least: i64 = call.args.integer("minconf")?.unwrap_or(1);
-        let most: i64 = call.args.integer("maxconf")?.unwrap_or(9_999_999);
-        let addresses = call.args.list("addresses").filter(|list| !list.is_empty());
-        let addresses = addresses.map(|list| unique(call, hashes(call, list)?));
-        let addresses = addresses.transpose()?;
+        let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(1);
+        let max_confirmations: i64 =
+            call.args.integer("maxconf")?.unwrap_or(DEFAULT_MAX_CONFIRMATIONS);
+        let addresses = match call.args.list("addresses") {
+            None | Some([]) => None,
+            Some(list) => Some(unique_addresses(call, parse_addresses(call, list)?)?),
+        };
         let options = call.args.options("query_options")?;
         let count: usize = options.integer("maximumCount")?.unwrap_or(0);
         Ok(Self {
-            confirmations: within(least, most),
+            confirmations: within(min_confirmations, max_confirmations),
             addresses,
             include_unsafe: call.args.boolean("include_unsafe").unwrap_or(true),
-            least: options.amount("minimumAmount")?.unwrap_or(Amount::ZERO),
-            most: options.amount("maximumAmount")?.unwrap_or(Amount::MAX),
+            min_amount: options.amount("minimumAmount")?.unwrap_or(Amount::ZERO),
+            max_amount: options.amount("maximumAmount")?.unwrap_or(Amount::MAX),
             max_count: if count == 0 { usize::MAX } else { count },
-            enough: options.amount("minimumSumAmount")?.unwrap_or(Amount::MAX),
+            target_sum: options.amount("minimumSumAmount")?.unwrap_or(Amount::MAX),
             include_immature: options.boolean("include_immature_coinbase").unwrap_or(false),
         })
     }
@@ -91,53 +100,67 @@ impl Query {
     fn accepts(&self, coin: &ListedCoin, is_safe: bool) -> bool {
         (is_safe || self.include_unsafe)
             && (!coin.is_immature || self.include_immature)
-            && (self.least..=self.most).contains(&coin.coin.value)
+            && (self.min_amount..=self.max_amount).contains(&coin.coin.value)
     }
+}
+
+/// A coin that matches the query.
+struct Unspent {
+    listed: ListedCoin,
+    /// The position of the coin's address in [`Listing::hashes`].
+    address_position: usize,
+    is_safe: bool,
+    /// The height of the highest block whose loss could erase the coin.
+    origin: Option<u32>,
 }
 
 /// The matching coins and the wallet's data for their addresses.
 #[derive(Default)]
-struct Found {
-    /// Each coin with the index of its address in `hashes`, whether it is safe to spend, and its origin.
-    coins: Vec<(ListedCoin, usize, bool, Option<u32>)>,
+struct Listing {
+    coins: Vec<Unspent>,
+    /// The distinct addresses of the coins. `labels` and `sources` are in the same order.
     hashes: Vec<PubkeyHash>,
     labels: Vec<Option<String>>,
+    /// The descriptor and the derivation index of each address.
     sources: Vec<Option<(Source, u32)>>,
     descriptors: HashMap<Source, Descriptor>,
+    /// The wallet's count of descriptor changes, which validates cached address data.
     key_changes: u64,
 }
 
-impl Found {
+impl Listing {
     fn collect(query: &Query, context: &WalletContext, open: &OpenWallet<'_>) -> Self {
-        let mut found = Self { key_changes: open.wallet.key_changes(), ..Self::default() };
+        let mut listing = Self { key_changes: open.wallet.key_changes(), ..Self::default() };
         let mut positions: HashMap<PubkeyHash, usize> = HashMap::new();
         let mut total = 0;
-        let (confirmations, addresses) = (query.confirmations.clone(), query.addresses.as_ref());
-        for coin in open.tx_store.unspent_with(confirmations, addresses) {
+        let candidates =
+            open.tx_store.unspent_with(query.confirmations.clone(), query.addresses.as_ref());
+        for coin in candidates {
             let is_safe = open.is_safe(&coin);
             if !query.accepts(&coin, is_safe) || open.locked_coins.contains(&coin.outpoint) {
                 continue;
             }
-            if found.coins.len() >= query.max_count || total >= query.enough.units() {
+            if listing.coins.len() >= query.max_count || total >= query.target_sum.units() {
                 break;
             }
             total += coin.coin.value.units();
             let hash = coin.coin.pubkey_hash;
-            let position = positions.entry(hash);
-            let position = *position.or_insert_with(|| found.take_address(open, hash));
+            let address_position =
+                *positions.entry(hash).or_insert_with(|| listing.add_address(open, hash));
             let origin = origin(context, open.tx_store, coin.outpoint, coin.coin);
-            found.coins.push((coin, position, is_safe, origin));
+            listing.coins.push(Unspent { listed: coin, address_position, is_safe, origin });
         }
-        found
+        listing
     }
 
-    fn take_address(&mut self, open: &OpenWallet<'_>, hash: PubkeyHash) -> usize {
+    /// Records the wallet's data for an address, and returns the address's position.
+    fn add_address(&mut self, open: &OpenWallet<'_>, hash: PubkeyHash) -> usize {
         let source = open.wallet.source_of(&hash);
         if let Some((source, _)) = source
-            && !self.descriptors.contains_key(&source)
+            && let Entry::Vacant(entry) = self.descriptors.entry(source)
+            && let Some(descriptor) = open.wallet.descriptor(source)
         {
-            let descriptor = open.wallet.descriptor(source);
-            self.descriptors.extend(descriptor.map(|descriptor| (source, descriptor)));
+            entry.insert(descriptor);
         }
         self.hashes.push(hash);
         self.labels.push(open.label(&hash).map(str::to_owned));
@@ -153,7 +176,7 @@ impl Found {
 
 /// The result fields common to all coins of one address.
 #[derive(Serialize)]
-struct Shared<'a> {
+struct AddressFields<'a> {
     address: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<&'a str>,
@@ -167,17 +190,17 @@ struct Shared<'a> {
     parent_descs: Option<[&'a str; 1]>,
 }
 
-impl<'a> Shared<'a> {
-    fn new(shown: &'a AddressDisplay, label: Option<&'a str>) -> Self {
-        let descriptor = shown.descriptor.as_ref();
+impl<'a> AddressFields<'a> {
+    fn new(display: &'a AddressDisplay, label: Option<&'a str>) -> Self {
+        let descriptor = display.descriptor.as_ref();
         Self {
-            address: &shown.address,
+            address: &display.address,
             label,
-            script: &shown.script,
+            script: &display.script,
             spendable: true,
             solvable: descriptor.is_some(),
             desc: descriptor.map(String::as_str),
-            parent_descs: shown.parent.as_deref().map(|parent| [parent]),
+            parent_descs: display.parent.as_deref().map(|parent| [parent]),
         }
     }
 
@@ -188,55 +211,62 @@ impl<'a> Shared<'a> {
     }
 }
 
-/// Upper bound on a coin's JSON size, excluding the address fields.
-const COIN_BYTES: usize = 200;
-
 fn listunspent(call: &Call<'_>) -> RpcResult {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
-    let found =
-        wallet.with_synced(|open| Ok(Found::collect(&query, &call.wallet_context(), open)))?;
+    let listing =
+        wallet.with_synced(|open| Ok(Listing::collect(&query, &call.wallet_context(), open)))?;
     let spec = call.context.spec();
-    let shown = wallet.loaded.address_displays(found.key_changes, &found.hashes, |position| {
-        AddressDisplay::new(&found.hashes[position], found.source(position), spec)
-    });
-    let shared = shown.iter().zip(&found.labels);
-    let shared: Vec<String> =
-        shared.map(|(shown, label)| Shared::new(shown, label.as_deref()).text()).collect();
-    let bytes = found.coins.iter().map(|(_, at, ..)| shared[*at].len() + COIN_BYTES);
-    let mut text = String::with_capacity(bytes.sum::<usize>() + 2);
-    text.push('[');
-    let (mempool, mut ancestors) = (&call.context.mempool, HashMap::new());
-    for (coin, at, is_safe, origin) in &found.coins {
-        if text.len() > 1 {
-            text.push(',');
-        }
-        let txid = coin.outpoint.txid;
-        let look_up = || mempool.entry_blocking(txid).map(|entry| entry.ancestors);
-        let package =
-            (coin.confirmations == 0).then(|| *ancestors.entry(txid).or_insert_with(look_up));
-        put_coin(&mut text, coin, &shared[*at], *is_safe, *origin, package.flatten());
-    }
-    text.push(']');
-    call.raw_result(text)
+    let displays =
+        wallet.loaded.address_displays(listing.key_changes, &listing.hashes, |position| {
+            AddressDisplay::new(&listing.hashes[position], listing.source(position), spec)
+        });
+    let address_fields: Vec<String> = displays
+        .iter()
+        .zip(&listing.labels)
+        .map(|(display, label)| AddressFields::new(display, label.as_deref()).text())
+        .collect();
+    call.raw_result(render_coins(&call.context.mempool, &listing.coins, &address_fields))
 }
 
-fn put_coin(
-    text: &mut String,
-    coin: &ListedCoin,
-    shared: &str,
-    safe: bool,
-    origin: Option<u32>,
-    ancestors: Option<Package>,
-) {
-    let OutPoint { txid, vout } = coin.outpoint;
-    let (amount, confirmations) = (coin.coin.value.to_decimal_string8(), coin.confirmations);
+/// Serializes the coins as a JSON array. `address_fields` has the serialized fields of each address.
+fn render_coins(mempool: &MempoolHandle, coins: &[Unspent], address_fields: &[String]) -> String {
+    let coin_bytes: usize =
+        coins.iter().map(|coin| address_fields[coin.address_position].len() + COIN_BYTES).sum();
+    let mut text = String::with_capacity(coin_bytes + "[]".len());
+    // Several coins may belong to one mempool transaction.
+    let mut ancestors_by_txid = HashMap::new();
+
+    text.push('[');
+    for (index, coin) in coins.iter().enumerate() {
+        if index > 0 {
+            text.push(',');
+        }
+        let txid = coin.listed.outpoint.txid;
+        let ancestors = if coin.listed.confirmations == 0 {
+            *ancestors_by_txid
+                .entry(txid)
+                .or_insert_with(|| mempool.entry_blocking(txid).map(|entry| entry.ancestors))
+        } else {
+            None
+        };
+        put_coin(&mut text, coin, &address_fields[coin.address_position], ancestors);
+    }
+    text.push(']');
+    text
+}
+
+fn put_coin(text: &mut String, coin: &Unspent, address_fields: &str, ancestors: Option<Package>) {
+    let OutPoint { txid, vout } = coin.listed.outpoint;
+    let amount = coin.listed.coin.value.to_decimal_string8();
+    let confirmations = coin.listed.confirmations;
+    let safe = coin.is_safe;
     // Writing to a string cannot fail.
     let _ = write!(
         text,
-        r#"{{"txid":"{txid}","vout":{vout},{shared},"amount":{amount},"confirmations":{confirmations},"safe":{safe}"#
+        r#"{{"txid":"{txid}","vout":{vout},{address_fields},"amount":{amount},"confirmations":{confirmations},"safe":{safe}"#
     );
-    if let Some(origin) = origin {
+    if let Some(origin) = coin.origin {
         let _ = write!(text, r#","origin":{origin}"#);
     }
     if let Some(Package { count, size, fee, .. }) = ancestors {
