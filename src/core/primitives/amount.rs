@@ -1,11 +1,11 @@
 //! Amounts in satoshis (1 coin = 10^8 satoshis).
 
-use crate::util::input::excerpt;
 use std::fmt;
-use std::iter;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::util::input::excerpt;
 
 /// Satoshis per coin.
 pub const COIN: u64 = 100_000_000;
@@ -101,29 +101,24 @@ impl FromStr for Amount {
     type Err = AmountError;
 
     fn from_str(text: &str) -> Result<Self, AmountError> {
-        let shown = || excerpt(text);
         if text.starts_with('-') {
-            return Err(AmountError::Negative(shown()));
+            return Err(AmountError::Negative(excerpt(text)));
         }
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-        let digits = |part: &str| part.bytes().all(|b| b.is_ascii_digit());
-        if whole.is_empty() && fraction.is_empty() || !digits(whole) || !digits(fraction) {
-            return Err(AmountError::NotANumber(shown()));
+        let is_empty = whole.is_empty() && fraction.is_empty();
+        let has_only_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+        if is_empty || !has_only_digits(whole) || !has_only_digits(fraction) {
+            return Err(AmountError::NotANumber(excerpt(text)));
         }
         let fraction = fraction.trim_end_matches('0');
         if fraction.len() > DECIMALS {
-            return Err(AmountError::TooManyDecimals(shown()));
+            return Err(AmountError::TooManyDecimals(excerpt(text)));
         }
-        let padded: String = whole
-            .chars()
-            .chain(fraction.chars())
-            .chain(iter::repeat_n('0', DECIMALS - fraction.len()))
-            .collect();
-        padded
-            .parse::<u64>()
-            .ok()
-            .and_then(|units| Self::from_units(units).ok())
-            .ok_or_else(|| AmountError::TextTooLarge(shown()))
+
+        let satoshi_digits = format!("{whole}{fraction:0<DECIMALS$}");
+        let too_large = || AmountError::TextTooLarge(excerpt(text));
+        let units = satoshi_digits.parse().map_err(|_| too_large())?;
+        Self::from_units(units).map_err(|_| too_large())
     }
 }
 

@@ -94,16 +94,16 @@ impl Block {
     pub fn from_bytes_hashed(bytes: &[u8]) -> Result<(Self, Vec<Txid>), DecodeError> {
         let mut reader = Reader::new(bytes);
         let header = BlockHeader::decode(&mut reader)?;
-        let mut offsets = Vec::new();
-        let transactions = reader.list_at(&mut |left| offsets.push(bytes.len() - left))?;
+        let mut starts = Vec::new();
+        let transactions =
+            reader.list_with(&mut |remaining| starts.push(bytes.len() - remaining))?;
         if reader.remaining() > 0 {
             return Err(DecodeError::TrailingBytes(reader.remaining()));
         }
-        let starts = offsets.iter().copied();
-        let ends = starts.clone().skip(1).chain(std::iter::once(bytes.len()));
-        let txids = txids_of(starts.zip(ends).map(|(start, end)| &bytes[start..end]));
-        let block = Self { header, transactions };
-        Ok((block, txids))
+
+        let ends = starts.iter().copied().skip(1).chain([bytes.len()]);
+        let txids = txids_of(starts.iter().zip(ends).map(|(&start, end)| &bytes[start..end]));
+        Ok((Self { header, transactions }, txids))
     }
 
     /// Deserializes only the transaction at `index` in a serialized block, or returns `None` if
@@ -138,12 +138,12 @@ impl Block {
     }
 }
 
-/// A serialized block that remembers where its transactions start, as far as it has been read. For
-/// several transactions, it is faster than [`Block::transaction_at`].
+/// A serialized block that caches the offsets of the transactions it has skipped. Reading several
+/// transactions from it is faster than calling [`Block::transaction_at`] for each.
 #[derive(Debug)]
 pub struct RawBlock {
     bytes: Vec<u8>,
-    count: usize,
+    transaction_count: usize,
     /// The offsets of the first transactions; never empty.
     starts: Vec<usize>,
 }
@@ -153,14 +153,14 @@ impl RawBlock {
     pub fn new(bytes: Vec<u8>) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(&bytes);
         reader.take(HEADER_LEN)?;
-        let count = reader.count::<Transaction>()?;
+        let transaction_count = reader.count::<Transaction>()?;
         let starts = vec![bytes.len() - reader.remaining()];
-        Ok(Self { bytes, count, starts })
+        Ok(Self { bytes, transaction_count, starts })
     }
 
     /// Deserializes the transaction at `index`, or returns `None` if `index` is out of range.
     pub fn transaction(&mut self, index: usize) -> Result<Option<Transaction>, DecodeError> {
-        if index >= self.count {
+        if index >= self.transaction_count {
             return Ok(None);
         }
         let nearest = index.min(self.starts.len() - 1);
@@ -174,6 +174,7 @@ impl RawBlock {
     }
 }
 
+/// Computes the double SHA-256 of each serialized transaction.
 fn txids_of(serialized: impl Iterator<Item: AsRef<[u8]>>) -> Vec<Txid> {
     digests(digests(serialized)).map(Txid::from_bytes).collect()
 }

@@ -74,7 +74,7 @@ pub trait Decode: Sized {
         let value = Self::decode(&mut reader)?;
         match reader.remaining() {
             0 => Ok(value),
-            left => Err(DecodeError::TrailingBytes(left)),
+            remaining => Err(DecodeError::TrailingBytes(remaining)),
         }
     }
 }
@@ -124,13 +124,13 @@ impl<'a> Reader<'a> {
     /// [`DecodeError::NonCanonicalSize`], or as [`Reader::take`].
     pub fn compact_size(&mut self) -> Result<u64, DecodeError> {
         let [first] = self.array()?;
-        let (value, least) = match first {
+        let (value, min_value) = match first {
             0xfd => (u64::from(u16::from_le_bytes(self.array()?)), 0xfd),
             0xfe => (u64::from(u32::from_le_bytes(self.array()?)), 0x1_0000),
             0xff => (u64::from_le_bytes(self.array()?), 0x1_0000_0000),
             small => (u64::from(small), 0),
         };
-        if value < least {
+        if value < min_value {
             return Err(DecodeError::NonCanonicalSize(value));
         }
         Ok(value)
@@ -142,12 +142,18 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`DecodeError::ListTooLong`], or as [`Reader::compact_size`].
     pub fn count<T: Decode>(&mut self) -> Result<usize, DecodeError> {
+        self.length_prefix(T::MIN_LEN)
+    }
+
+    /// Reads a CompactSize, and checks that the remaining input could hold that many items.
+    #[inline]
+    fn length_prefix(&mut self, min_item_len: usize) -> Result<usize, DecodeError> {
         let claimed = self.compact_size()?;
-        let possible = self.remaining() / T::MIN_LEN;
-        usize::try_from(claimed)
-            .ok()
-            .filter(|count| *count <= possible)
-            .ok_or(DecodeError::ListTooLong { claimed, possible })
+        let possible = self.remaining() / min_item_len;
+        match usize::try_from(claimed) {
+            Ok(count) if count <= possible => Ok(count),
+            _ => Err(DecodeError::ListTooLong { claimed, possible }),
+        }
     }
 
     /// Reads a CompactSize-prefixed list.
@@ -155,21 +161,22 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// Returns [`DecodeError::ListTooLong`] before allocating, or an item's error.
     pub fn list<T: Decode>(&mut self) -> Result<Vec<T>, DecodeError> {
-        self.list_at(&mut |_| {})
+        self.list_with(&mut |_| {})
     }
 
-    /// Like [`Reader::list`], but calls `at` before each item with the number of unread bytes.
+    /// Like [`Reader::list`], but calls `before_item` with the number of unread bytes before it
+    /// reads each item.
     ///
     /// # Errors
     /// As [`Reader::list`].
-    pub(crate) fn list_at<T: Decode>(
+    pub(crate) fn list_with<T: Decode>(
         &mut self,
-        at: &mut dyn FnMut(usize),
+        before_item: &mut dyn FnMut(usize),
     ) -> Result<Vec<T>, DecodeError> {
         let count = self.count::<T>()?;
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
-            at(self.remaining());
+            before_item(self.remaining());
             items.push(T::decode(self)?);
         }
         Ok(items)
@@ -180,12 +187,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// Returns [`DecodeError::ListTooLong`] if too few bytes remain.
     pub fn var_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
-        let claimed = self.compact_size()?;
-        let possible = self.remaining();
-        let count = usize::try_from(claimed)
-            .ok()
-            .filter(|count| *count <= possible)
-            .ok_or(DecodeError::ListTooLong { claimed, possible })?;
+        let count = self.length_prefix(size_of::<u8>())?;
         self.take(count)
     }
 }
@@ -202,21 +204,18 @@ pub const fn compact_size_len(value: usize) -> usize {
 
 /// Appends `value` as a CompactSize.
 pub fn write_compact_size(value: usize, out: &mut Vec<u8>) {
-    // A usize fits in 64 bits on every supported target, so the last arm covers all larger values.
-    match (u8::try_from(value), u16::try_from(value), u32::try_from(value)) {
-        (Ok(small), ..) if small < 0xfd => out.push(small),
-        (_, Ok(medium), _) => {
-            out.push(0xfd);
-            out.extend_from_slice(&medium.to_le_bytes());
-        }
-        (_, _, Ok(large)) => {
-            out.push(0xfe);
-            out.extend_from_slice(&large.to_le_bytes());
-        }
-        _ => {
-            out.push(0xff);
-            out.extend_from_slice(&value.to_le_bytes());
-        }
+    if let Ok(small @ 0..=0xfc) = u8::try_from(value) {
+        out.push(small);
+    } else if let Ok(medium) = u16::try_from(value) {
+        out.push(0xfd);
+        out.extend_from_slice(&medium.to_le_bytes());
+    } else if let Ok(large) = u32::try_from(value) {
+        out.push(0xfe);
+        out.extend_from_slice(&large.to_le_bytes());
+    } else {
+        // On every supported target, a usize that exceeds 32 bits has exactly 64.
+        out.push(0xff);
+        out.extend_from_slice(&value.to_le_bytes());
     }
 }
 

@@ -56,7 +56,7 @@ mod key_hash_bytes {
         hash.to_bytes().serialize(serializer)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<PubkeyHash, D::Error> {
         <[u8; 20]>::deserialize(deserializer).map(PubkeyHash::from_bytes)
@@ -88,7 +88,7 @@ pub struct UtxoDiff {
 }
 
 impl UtxoDiff {
-    /// An empty diff with room for the given numbers of spent and created coins.
+    /// An empty diff with capacity for the given numbers of spent and created coins.
     pub(crate) fn with_capacity(spent: usize, created: usize) -> Self {
         Self { spent: coin_map(spent), created: coin_map(created) }
     }
@@ -127,12 +127,12 @@ impl UtxoDiff {
         }
     }
 
-    /// Looks up a coin in the UTXO set that results from applying this diff to `below`.
-    pub(crate) fn coin_over(&self, outpoint: &OutPoint, below: &impl UtxoView) -> Option<Coin> {
+    /// Looks up a coin in the UTXO set that results from applying this diff to `base`.
+    pub(crate) fn coin_over(&self, outpoint: &OutPoint, base: &impl UtxoView) -> Option<Coin> {
         match self.created.get(outpoint) {
             Some(coin) => Some(*coin),
             None if self.spent.contains_key(outpoint) => None,
-            None => below.coin(outpoint),
+            None => base.coin(outpoint),
         }
     }
 

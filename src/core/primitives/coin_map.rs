@@ -13,22 +13,23 @@ use foldhash::fast::{FoldHasher, SeedableRandomState};
 
 use super::transaction::OutPoint;
 
-#[allow(missing_docs)]
+/// A hash map whose keys are the outpoints of existing coins.
 pub type CoinMap<V> = HashMap<OutPoint, V, CoinHasher>;
 
-/// An empty map with room for `capacity` coins.
+/// Creates an empty map that can hold `capacity` coins without reallocating.
 pub fn coin_map<V>(capacity: usize) -> CoinMap<V> {
     HashMap::with_capacity_and_hasher(capacity, CoinHasher::default())
 }
 
-/// Foldhash with seeds from the operating system. Its own seeds come from memory addresses.
+/// Foldhash with seeds from the operating system, because foldhash's default seeds come from memory
+/// addresses.
 #[derive(Debug, Clone)]
 pub struct CoinHasher(SeedableRandomState);
 
 impl Default for CoinHasher {
     fn default() -> Self {
-        static SHARED: LazyLock<SharedSeed> = LazyLock::new(|| SharedSeed::from_u64(seed()));
-        Self(SeedableRandomState::with_seed(seed(), &SHARED))
+        static SHARED: LazyLock<SharedSeed> = LazyLock::new(|| SharedSeed::from_u64(random_seed()));
+        Self(SeedableRandomState::with_seed(random_seed(), &SHARED))
     }
 }
 
@@ -41,6 +42,6 @@ impl BuildHasher for CoinHasher {
     }
 }
 
-fn seed() -> u64 {
+fn random_seed() -> u64 {
     RandomState::new().hash_one(())
 }

@@ -35,7 +35,7 @@ pub struct CoinAccumulator([u8; 32]);
 
 impl CoinAccumulator {
     /// The bytes that are hashed for a coin.
-    fn element((outpoint, coin): (&OutPoint, &Coin)) -> [u8; 69] {
+    fn preimage(outpoint: &OutPoint, coin: &Coin) -> [u8; 69] {
         let mut bytes = [0; 69];
         bytes[..32].copy_from_slice(outpoint.txid.as_bytes());
         bytes[32..36].copy_from_slice(&outpoint.vout.to_le_bytes());
@@ -52,7 +52,8 @@ impl CoinAccumulator {
         coins: impl Iterator<Item = (&'a OutPoint, &'a Coin)>,
         combine: fn(U256, U256) -> U256,
     ) {
-        let hashes = digests(coins.map(Self::element)).map(U256::from_be_bytes);
+        let preimages = coins.map(|(outpoint, coin)| Self::preimage(outpoint, coin));
+        let hashes = digests(preimages).map(U256::from_be_bytes);
         let sum = hashes.fold(U256::from_be_bytes(self.0), combine);
         self.0 = sum.to_be_bytes();
     }
@@ -113,7 +114,8 @@ impl CoinStats {
             self.coins = self.coins.checked_sub(1)?;
             self.total = self.total.checked_sub(coin.value.units())?;
         }
-        (self.tip, self.height) = (tip, height);
+        self.tip = tip;
+        self.height = height;
         Some(self)
     }
 }

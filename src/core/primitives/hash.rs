@@ -3,13 +3,14 @@
 //! Block hashes, txids and merkle roots are double SHA-256 and are displayed byte-reversed, as in
 //! Bitcoin. Key hashes and chain IDs are displayed in natural byte order.
 
-use crate::util::input::excerpt;
 use std::fmt;
 use std::str::FromStr;
 
 use ripemd::Ripemd160;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
+
+use crate::util::input::excerpt;
 
 /// Computes the SHA-256 of `data`.
 pub fn sha256(data: &[u8]) -> [u8; 32] {

@@ -17,7 +17,8 @@ pub fn merkle_root(txids: &[Txid]) -> (MerkleRoot, bool) {
         if !level.len().is_multiple_of(2) {
             level.extend_from_within(level.len() - 1..);
         }
-        level = digests(digests(level.as_flattened().chunks(64))).collect();
+        let pairs = level.as_flattened().chunks(2 * 32);
+        level = digests(digests(pairs)).collect();
     }
     let root = level.first().copied().unwrap_or_default();
     (MerkleRoot::from_bytes(root), mutated)

@@ -4,7 +4,7 @@
 //! its subtree contains a matched transaction. The traversal descends into flagged inner nodes, and
 //! stores the hash of every other visited node.
 
-use super::block::BlockHeader;
+use super::block::{BlockHeader, HEADER_LEN};
 use super::codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 use super::hash::{MerkleRoot, Txid, sha256d};
 
@@ -23,26 +23,41 @@ pub struct MerkleProof {
     bits: Vec<bool>,
 }
 
+/// A node of the full merkle tree, from which a proof is built.
+#[derive(Clone, Copy)]
+struct Node {
+    hash: [u8; 32],
+    /// Whether the node's subtree contains a matched transaction.
+    has_match: bool,
+}
+
+impl Node {
+    /// Returns the parent of one or two siblings. A single node is paired with itself.
+    fn parent_of(siblings: &[Self]) -> Self {
+        let left = &siblings[0];
+        let right = siblings.get(1).unwrap_or(left);
+        Self { hash: parent(&left.hash, &right.hash), has_match: left.has_match || right.has_match }
+    }
+}
+
 impl MerkleProof {
-    /// Builds a proof for those of a block's `txids` that match `wanted`.
+    /// Builds a proof for those of a block's `txids` for which `is_match` returns true.
     ///
     /// # Panics
     /// Panics if there are more than `u32::MAX` txids, which no block can hold.
-    pub fn new(header: BlockHeader, txids: &[Txid], wanted: impl Fn(&Txid) -> bool) -> Self {
-        let mut level: Vec<([u8; 32], bool)> =
-            txids.iter().map(|txid| (*txid.as_bytes(), wanted(txid))).collect();
+    pub fn new(header: BlockHeader, txids: &[Txid], is_match: impl Fn(&Txid) -> bool) -> Self {
+        let mut level: Vec<Node> = txids
+            .iter()
+            .map(|txid| Node { hash: *txid.as_bytes(), has_match: is_match(txid) })
+            .collect();
         let mut levels = Vec::new();
         while level.len() > 1 {
-            let above = level
-                .chunks(2)
-                .map(|pair| {
-                    let (left, right) = (pair[0], *pair.last().unwrap_or(&pair[0]));
-                    (parent(&left.0, &right.0), left.1 || right.1)
-                })
-                .collect();
-            levels.push(std::mem::replace(&mut level, above));
+            let parents = level.chunks(2).map(Node::parent_of).collect();
+            levels.push(level);
+            level = parents;
         }
         levels.push(level);
+
         let mut proof = Self {
             header,
             count: u32::try_from(txids.len()).expect("a block has fewer transactions than bytes"),
@@ -53,17 +68,17 @@ impl MerkleProof {
         proof
     }
 
-    fn build(&mut self, levels: &[Vec<([u8; 32], bool)>], level: usize, at: usize) {
-        let Some((hash, has_match)) = levels.get(level).and_then(|nodes| nodes.get(at)) else {
+    /// Appends the bits and hashes for the node at `height` above the leaves, if that node exists.
+    fn build(&mut self, levels: &[Vec<Node>], height: usize, index: usize) {
+        let Some(node) = levels[height].get(index) else {
             return;
         };
-        self.bits.push(*has_match);
-        match (has_match, level.checked_sub(1)) {
-            (true, Some(below)) => {
-                self.build(levels, below, 2 * at);
-                self.build(levels, below, 2 * at + 1);
-            }
-            (true, None) | (false, _) => self.hashes.push(*hash),
+        self.bits.push(node.has_match);
+        if node.has_match && height > 0 {
+            self.build(levels, height - 1, 2 * index);
+            self.build(levels, height - 1, 2 * index + 1);
+        } else {
+            self.hashes.push(node.hash);
         }
     }
 
@@ -73,24 +88,27 @@ impl MerkleProof {
     /// The caller must compare [`count`](Self::count) with the block's real transaction count.
     /// Otherwise an inner node could pass as a transaction.
     pub fn txids(&self) -> Option<Vec<Txid>> {
-        let fits = (1..=MAX_TRANSACTIONS).contains(&self.count)
+        let has_valid_counts = (1..=MAX_TRANSACTIONS).contains(&self.count)
             && u32::try_from(self.hashes.len()).is_ok_and(|hashes| hashes <= self.count)
             && self.bits.len() >= self.hashes.len();
-        if !fits {
+        if !has_valid_counts {
             return None;
         }
+
+        // The height of the tree is log₂ of the count, rounded up.
         let height = u32::BITS - (self.count - 1).leading_zeros();
         let mut traversal = Traversal {
             count: self.count,
             bits: self.bits.iter(),
             hashes: self.hashes.iter(),
-            found: Vec::new(),
+            matched: Vec::new(),
         };
         let root = traversal.node(height, 0)?;
+
         // All hashes and bits must be consumed, except the last byte's padding.
-        let all_used = traversal.hashes.next().is_none() && traversal.bits.len() < 8;
-        (all_used && MerkleRoot::from_bytes(root) == self.header.merkle_root)
-            .then_some(traversal.found)
+        let is_consumed = traversal.hashes.next().is_none() && traversal.bits.len() < 8;
+        let is_valid = is_consumed && MerkleRoot::from_bytes(root) == self.header.merkle_root;
+        is_valid.then_some(traversal.matched)
     }
 }
 
@@ -103,27 +121,29 @@ struct Traversal<'a> {
     count: u32,
     bits: std::slice::Iter<'a, bool>,
     hashes: std::slice::Iter<'a, [u8; 32]>,
-    found: Vec<Txid>,
+    matched: Vec<Txid>,
 }
 
 impl Traversal<'_> {
     /// Computes the hash of the node at `height` above the leaves, or returns `None` if the proof
     /// is malformed.
-    fn node(&mut self, height: u32, at: u32) -> Option<[u8; 32]> {
+    fn node(&mut self, height: u32, index: u32) -> Option<[u8; 32]> {
         let has_match = *self.bits.next()?;
-        let Some(below) = height.checked_sub(1).filter(|_| has_match) else {
+        if height == 0 || !has_match {
             let hash = *self.hashes.next()?;
             if has_match {
-                self.found.push(Txid::from_bytes(hash));
+                self.matched.push(Txid::from_bytes(hash));
             }
             return Some(hash);
-        };
-        let left = self.node(below, 2 * at)?;
-        let width = self.count.div_ceil(1 << below);
-        if 2 * at + 1 >= width {
+        }
+
+        let child_height = height - 1;
+        let left = self.node(child_height, 2 * index)?;
+        let child_level_width = self.count.div_ceil(1 << child_height);
+        if 2 * index + 1 >= child_level_width {
             return Some(parent(&left, &left));
         }
-        let right = self.node(below, 2 * at + 1)?;
+        let right = self.node(child_height, 2 * index + 1)?;
         // Identical siblings could misrepresent the transaction count (CVE-2012-2459).
         (left != right).then(|| parent(&left, &right))
     }
@@ -138,26 +158,27 @@ impl Encode for MerkleProof {
             out.extend_from_slice(hash);
         }
         write_compact_size(self.bits.len().div_ceil(8), out);
-        for eight in self.bits.chunks(8) {
-            let bits = (0..).zip(eight);
-            out.push(bits.fold(0, |byte, (at, bit)| byte | u8::from(*bit) << at));
+        // The bits are packed into bytes, least significant first.
+        for bits in self.bits.chunks(8) {
+            let mut byte = 0;
+            for (position, bit) in bits.iter().enumerate() {
+                byte |= u8::from(*bit) << position;
+            }
+            out.push(byte);
         }
     }
 
     fn encoded_len(&self) -> usize {
-        let bytes = self.bits.len().div_ceil(8);
-        let hashes = self.hashes.len();
-        self.header.encoded_len()
-            + 4
-            + compact_size_len(hashes)
-            + 32 * hashes
-            + compact_size_len(bytes)
-            + bytes
+        let hashes_len = compact_size_len(self.hashes.len()) + 32 * self.hashes.len();
+        let flag_bytes = self.bits.len().div_ceil(8);
+        let flags_len = compact_size_len(flag_bytes) + flag_bytes;
+        self.header.encoded_len() + self.count.encoded_len() + hashes_len + flags_len
     }
 }
 
 impl Decode for MerkleProof {
-    const MIN_LEN: usize = 80 + 4 + 1 + 1;
+    /// The header, the count and two empty lists.
+    const MIN_LEN: usize = HEADER_LEN + u32::MIN_LEN + 2;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let header = BlockHeader::decode(reader)?;
@@ -167,7 +188,7 @@ impl Decode for MerkleProof {
         // Preallocate, because a growing vector briefly needs 1.5 times its final memory.
         let mut bits = Vec::with_capacity(8 * bytes.len());
         for byte in bytes {
-            bits.extend((0..8).map(|at| byte >> at & 1 == 1));
+            bits.extend((0..8).map(|position| (byte >> position) & 1 == 1));
         }
         Ok(Self {
             header,

@@ -15,6 +15,7 @@ mod json_schema;
 mod merkle;
 mod merkle_proof;
 mod muhash;
+pub(crate) mod opcodes;
 mod script;
 mod short_id;
 mod target;

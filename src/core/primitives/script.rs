@@ -4,11 +4,12 @@ use std::fmt;
 
 use super::codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 use super::hash::PubkeyHash;
+use super::opcodes::{OP_CHECKSIG, OP_DUP, OP_EQUALVERIFY, OP_HASH160, OP_PUSHBYTES_20};
 
-/// `OP_DUP OP_HASH160 push(20)`.
-const P2PKH_PREFIX: [u8; 3] = [0x76, 0xa9, 0x14];
-/// `OP_EQUALVERIFY OP_CHECKSIG`.
-const P2PKH_SUFFIX: [u8; 2] = [0x88, 0xac];
+/// The part of a P2PKH script before the key hash.
+const P2PKH_PREFIX: [u8; 3] = [OP_DUP, OP_HASH160, OP_PUSHBYTES_20];
+/// The part of a P2PKH script after the key hash.
+const P2PKH_SUFFIX: [u8; 2] = [OP_EQUALVERIFY, OP_CHECKSIG];
 
 /// A scriptSig or scriptPubKey.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]

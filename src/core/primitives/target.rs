@@ -8,6 +8,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::hash::BlockHash;
 
+/// The bits of a compact target that hold the mantissa.
+const MANTISSA_MASK: u32 = 0x007f_ffff;
+/// The sign bit of a compact target, just above the mantissa.
+const SIGN_BIT: u32 = 0x0080_0000;
+
 /// A target in the header's `nBits` form: a one-byte exponent and a three-byte mantissa.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct CompactTarget(pub u32);
@@ -42,7 +47,7 @@ impl CompactTarget {
     /// Returns a [`TargetError`] if the target is negative, overflows or is zero.
     pub fn to_target(self) -> Result<Target, TargetError> {
         let exponent = self.0 >> 24;
-        let mantissa = self.0 & 0x007f_ffff;
+        let mantissa = self.0 & MANTISSA_MASK;
         let value = if exponent <= 3 {
             U256::from(mantissa >> (8 * (3 - exponent)))
         } else {
@@ -57,7 +62,7 @@ impl CompactTarget {
         if value.is_zero() {
             return Err(TargetError::Zero);
         }
-        if self.0 & 0x0080_0000 != 0 {
+        if self.0 & SIGN_BIT != 0 {
             return Err(TargetError::Negative);
         }
         Ok(Target(value))
@@ -95,21 +100,21 @@ impl Target {
     /// Returns the compact form, rounding down to a three-byte mantissa (Bitcoin Core,
     /// `arith_uint256::GetCompact`).
     pub fn to_compact(self) -> CompactTarget {
-        let mut bytes = self.0.bit_len().div_ceil(8);
-        let mut mantissa: u64 = if bytes <= 3 {
-            (self.0 << (8 * (3 - bytes))).to()
+        let mut byte_len = self.0.bit_len().div_ceil(8);
+        let mut mantissa: u64 = if byte_len <= 3 {
+            (self.0 << (8 * (3 - byte_len))).to()
         } else {
-            (self.0 >> (8 * (bytes - 3))).to()
+            (self.0 >> (8 * (byte_len - 3))).to()
         };
         // The mantissa's top bit is the sign, so a value that would set it uses the next higher
         // exponent.
-        if mantissa & 0x0080_0000 != 0 {
+        if mantissa & u64::from(SIGN_BIT) != 0 {
             mantissa >>= 8;
-            bytes += 1;
+            byte_len += 1;
         }
         let mantissa = u32::try_from(mantissa).expect("the mantissa has 23 bits");
-        let exponent = u32::try_from(bytes).expect("256 bits are 32 bytes");
-        CompactTarget(exponent << 24 | mantissa)
+        let exponent = u32::try_from(byte_len).expect("256 bits are 32 bytes");
+        CompactTarget((exponent << 24) | mantissa)
     }
 
     /// Returns the expected number of hashes to meet the target: 2^256 / (target + 1) (Bitcoin
@@ -135,9 +140,8 @@ impl Target {
 
     /// Multiplies the target by 2^`bits`, capping the result at `limit`.
     pub fn double(self, bits: u32, limit: Self) -> Self {
-        let shift = usize::try_from(bits).ok();
-        match shift {
-            Some(bits) if self.0.bit_len() + bits <= 256 => Self(self.0 << bits).min(limit),
+        match usize::try_from(bits) {
+            Ok(shift) if self.0.bit_len() + shift <= 256 => Self(self.0 << shift).min(limit),
             _ => limit,
         }
     }
@@ -145,8 +149,8 @@ impl Target {
     /// Returns the difficulty as reported by RPC: the difficulty-1 target (`1d00ffff`) divided by
     /// this target.
     pub fn difficulty(&self) -> f64 {
-        let one = U256::from(0xffff_u32) << 208_usize;
-        f64::from(one) / f64::from(self.0)
+        let difficulty_1_target = U256::from(0xffff_u32) << 208_usize;
+        f64::from(difficulty_1_target) / f64::from(self.0)
     }
 }
 
@@ -226,8 +230,8 @@ impl std::str::FromStr for Work {
     type Err = ParseWorkError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let digits = text.chars().all(|digit| digit.is_ascii_hexdigit());
-        if !digits || !(1..=64).contains(&text.len()) {
+        let is_hex = text.chars().all(|digit| digit.is_ascii_hexdigit());
+        if !is_hex || !(1..=64).contains(&text.len()) {
             return Err(ParseWorkError);
         }
         let mut bytes = [0; 32];

@@ -11,6 +11,13 @@ use super::script::Script;
 /// The sequence number that disables an input's absolute and relative timelocks.
 pub const SEQUENCE_FINAL: u32 = u32::MAX;
 
+// The serialized lengths of the fixed-size fields, in bytes.
+const VERSION_LEN: usize = 4;
+const OUTPOINT_LEN: usize = 36;
+const SEQUENCE_LEN: usize = 4;
+const VALUE_LEN: usize = 8;
+const LOCK_TIME_LEN: usize = 4;
+
 /// A reference to a transaction output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OutPoint {
@@ -25,13 +32,14 @@ impl OutPoint {
     pub const NULL: Self = Self { txid: Txid::ZERO, vout: u32::MAX };
 }
 
-/// Two writes instead of the three of a derived implementation. It covers the whole txid, because a
-/// peer can choose the outpoints of an invalid transaction freely.
+/// A faster implementation than the derived one. It still covers the whole txid, because a peer can
+/// choose the outpoints of an invalid transaction freely.
 impl Hash for OutPoint {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        // Integers are hashed inline, and a slice of this length is not.
-        for half in self.txid.as_bytes().as_chunks().0 {
+        // The txid is written as two integers, because hashing a slice of this length is not inlined.
+        let (halves, _) = self.txid.as_bytes().as_chunks();
+        for half in halves {
             state.write_u128(u128::from_le_bytes(*half));
         }
         state.write_u32(self.vout);
@@ -85,17 +93,18 @@ impl Transaction {
 
     /// Advances `reader` past a transaction without allocating.
     pub(super) fn skip(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        reader.take(4)?;
+        reader.take(VERSION_LEN)?;
         for _ in 0..reader.count::<TxIn>()? {
             reader.take(OUTPOINT_LEN)?;
             reader.var_bytes()?;
-            reader.take(4)?;
+            reader.take(SEQUENCE_LEN)?;
         }
         for _ in 0..reader.count::<TxOut>()? {
-            reader.take(8)?;
+            reader.take(VALUE_LEN)?;
             reader.var_bytes()?;
         }
-        reader.take(4).map(|_| ())
+        reader.take(LOCK_TIME_LEN)?;
+        Ok(())
     }
 
     /// Returns whether this is a coinbase: its only input refers to [`OutPoint::NULL`].
@@ -104,9 +113,6 @@ impl Transaction {
     }
 }
 
-/// Length of a serialized outpoint in bytes.
-const OUTPOINT_LEN: usize = 36;
-
 impl Encode for OutPoint {
     fn encode(&self, out: &mut Vec<u8>) {
         self.txid.encode(out);
@@ -114,7 +120,7 @@ impl Encode for OutPoint {
     }
 
     fn encoded_len(&self) -> usize {
-        36
+        OUTPOINT_LEN
     }
 }
 
@@ -134,12 +140,12 @@ impl Encode for TxIn {
     }
 
     fn encoded_len(&self) -> usize {
-        36 + self.script_sig.encoded_len() + 4
+        OUTPOINT_LEN + self.script_sig.encoded_len() + SEQUENCE_LEN
     }
 }
 
 impl Decode for TxIn {
-    const MIN_LEN: usize = 41;
+    const MIN_LEN: usize = OUTPOINT_LEN + Script::MIN_LEN + SEQUENCE_LEN;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
@@ -157,12 +163,12 @@ impl Encode for TxOut {
     }
 
     fn encoded_len(&self) -> usize {
-        8 + self.script_pubkey.encoded_len()
+        VALUE_LEN + self.script_pubkey.encoded_len()
     }
 }
 
 impl Decode for TxOut {
-    const MIN_LEN: usize = 9;
+    const MIN_LEN: usize = VALUE_LEN + Script::MIN_LEN;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
@@ -181,12 +187,13 @@ impl Encode for Transaction {
     }
 
     fn encoded_len(&self) -> usize {
-        8 + list_len(&self.inputs) + list_len(&self.outputs)
+        VERSION_LEN + LOCK_TIME_LEN + list_len(&self.inputs) + list_len(&self.outputs)
     }
 }
 
 impl Decode for Transaction {
-    const MIN_LEN: usize = 10;
+    /// The version, two empty lists and the lock time.
+    const MIN_LEN: usize = VERSION_LEN + 2 + LOCK_TIME_LEN;
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let version = i32::decode(reader)?;
