@@ -10,6 +10,10 @@ use super::transaction::{
     ScriptChecks, SpendContext, check_transaction_context_free, check_transaction_inputs,
     output_sum,
 };
+use crate::primitives::opcodes::{
+    OP_0, OP_1, OP_CHECKMULTISIG, OP_CHECKMULTISIGVERIFY, OP_CHECKSIG, OP_CHECKSIGVERIFY,
+    OP_PUSHBYTES_75, OP_PUSHDATA1, OP_PUSHDATA2, OP_PUSHDATA4,
+};
 use crate::primitives::{
     Amount, Block, BlockHash, BlockUndo, Coin, Encode, OutPoint, Transaction, Txid, UtxoDiff,
     UtxoView, coins_of, merkle_root,
@@ -17,6 +21,9 @@ use crate::primitives::{
 
 /// Serialized size at which a transaction could be mistaken for an inner merkle tree node.
 const INNER_NODE_LEN: usize = 64;
+
+/// Legacy sigop count of `OP_CHECKMULTISIG` (Bitcoin Core's `MAX_PUBKEYS_PER_MULTISIG`).
+const MULTISIG_SIGOPS: usize = 20;
 
 /// A block that passed the context-free checks, with its cached hash, txids and size.
 #[derive(Debug, Clone)]
@@ -50,20 +57,22 @@ impl CheckedBlock {
 
     /// The outpoints spent by the block's non-coinbase transactions.
     pub fn spent_outpoints(&self) -> impl Iterator<Item = OutPoint> {
-        let transactions = self.block.transactions.iter();
-        let spenders = transactions.filter(|tx| !tx.is_coinbase());
-        spenders.flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
+        self.block
+            .transactions
+            .iter()
+            .filter(|tx| !tx.is_coinbase())
+            .flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
     }
 
     /// The first transaction, if it is a coinbase.
     fn coinbase(&self) -> Option<&Transaction> {
-        let first = self.block.transactions.first();
-        first.filter(|tx| tx.is_coinbase())
+        self.block.transactions.first().filter(|tx| tx.is_coinbase())
     }
 
     /// Wraps a block without checking it, for blocks that were checked before they were stored.
     pub fn trusted(block: Arc<Block>, hash: BlockHash) -> Self {
-        let (txids, encoded_len) = (block.txids(), block.encoded_len());
+        let txids = block.txids();
+        let encoded_len = block.encoded_len();
         Self::hashed(block, hash, txids, encoded_len)
     }
 
@@ -115,35 +124,34 @@ pub fn check_hashed_block_context_free(
 
 fn check_merkle_commitment(checked: &CheckedBlock) -> Result<(), RuleError> {
     let expected = checked.block.header.merkle_root;
-    let (found, mutated) = merkle_root(&checked.txids);
-    if found != expected {
-        violation(RuleError::MerkleRootMismatch { expected, found })?;
+    let (computed, is_mutated) = merkle_root(&checked.txids);
+    if computed != expected {
+        violation(RuleError::MerkleRootMismatch { expected, found: computed })?;
     }
-    if mutated {
+    if is_mutated {
         violation(RuleError::MerkleTreeMutated)?;
     }
     // No valid transaction is this short: one input and one P2PKH output already need 85 bytes.
-    let inner_node = |tx: &Transaction| tx.encoded_len() == INNER_NODE_LEN;
-    match checked.block.transactions.iter().position(inner_node) {
+    match checked.block.transactions.iter().position(|tx| tx.encoded_len() == INNER_NODE_LEN) {
         Some(index) => violation(RuleError::SixtyFourByteTransaction { index }),
         None => Ok(()),
     }
 }
 
 fn check_block_size(spec: &ChainSpec, checked: &CheckedBlock) -> Result<(), RuleError> {
-    let (found, limit) = (checked.encoded_len, spec.max_block_size);
-    if u32::try_from(found).is_ok_and(|found| found <= limit) {
+    let size = checked.encoded_len;
+    let limit = spec.max_block_size;
+    if u32::try_from(size).is_ok_and(|size| size <= limit) {
         return Ok(());
     }
-    violation(RuleError::BlockTooLarge { found, limit })
+    violation(RuleError::BlockTooLarge { found: size, limit })
 }
 
 fn check_coinbase_is_first(checked: &CheckedBlock) -> Result<(), RuleError> {
     if checked.coinbase().is_none() {
         violation(RuleError::CoinbaseMissing)?;
     }
-    let mut others = checked.block.transactions.iter().skip(1);
-    match others.position(Transaction::is_coinbase) {
+    match checked.block.transactions.iter().skip(1).position(Transaction::is_coinbase) {
         Some(index) => violation(RuleError::CoinbaseNotFirst { index: index + 1 }),
         None => Ok(()),
     }
@@ -152,46 +160,53 @@ fn check_coinbase_is_first(checked: &CheckedBlock) -> Result<(), RuleError> {
 /// Enforces the legacy sigop limit. Each P2PKH output counts as one, and push-only input scripts as
 /// none. The coinbase script is arbitrary bytes, so it is counted as Bitcoin Core does.
 fn check_sigops(spec: &ChainSpec, block: &Block) -> Result<(), RuleError> {
-    let outputs: usize = block.transactions.iter().map(|tx| tx.outputs.len()).sum();
-    let coinbase = block.transactions.first().map_or(0, coinbase_sigops);
-    let found = outputs + coinbase;
-    if u32::try_from(found).is_ok_and(|found| found <= spec.max_block_sigops) {
+    let output_sigops: usize = block.transactions.iter().map(|tx| tx.outputs.len()).sum();
+    let input_sigops = block.transactions.first().map_or(0, coinbase_sigops);
+    let sigops = output_sigops + input_sigops;
+    if u32::try_from(sigops).is_ok_and(|sigops| sigops <= spec.max_block_sigops) {
         return Ok(());
     }
-    violation(RuleError::TooManySigops { found, limit: spec.max_block_sigops })
+    violation(RuleError::TooManySigops { found: sigops, limit: spec.max_block_sigops })
 }
 
-/// Counts the sigops in a coinbase script like `CScript::GetSigOpCount(false)`: 1 for
-/// `OP_CHECKSIG(VERIFY)` and 20 for `OP_CHECKMULTISIG(VERIFY)`, stopping at a truncated push.
+/// Counts the sigops in a coinbase script like Bitcoin Core's `CScript::GetSigOpCount(false)`.
+/// Counting stops at a truncated push.
 fn coinbase_sigops(coinbase: &Transaction) -> usize {
     let Some(input) = coinbase.inputs.first() else {
         return 0;
     };
-    let mut rest = input.script_sig.as_bytes();
+    let mut script = input.script_sig.as_bytes();
     let mut count = 0;
-    while let Some((opcode, tail)) = rest.split_first() {
-        let (length_bytes, direct) = match opcode {
-            direct @ 0..=75 => (0, usize::from(*direct)),
-            76 => (1, 0),
-            77 => (2, 0),
-            78 => (4, 0),
-            _ => (0, 0),
-        };
-        let Some((length, tail)) = tail.split_at_checked(length_bytes) else {
-            return count;
-        };
-        let pushed = length.iter().rev().fold(direct, |len, byte| len << 8 | usize::from(*byte));
-        let Some(tail) = tail.get(pushed..) else {
-            return count;
-        };
+    while let Some((opcode, rest)) = split_opcode(script) {
         count += match opcode {
-            0xac | 0xad => 1,
-            0xae | 0xaf => 20,
+            OP_CHECKSIG | OP_CHECKSIGVERIFY => 1,
+            OP_CHECKMULTISIG | OP_CHECKMULTISIGVERIFY => MULTISIG_SIGOPS,
             _ => 0,
         };
-        rest = tail;
+        script = rest;
     }
     count
+}
+
+/// Returns the first opcode, and the script that follows the opcode and its pushed data. Returns
+/// `None` if the script is empty or the push is truncated.
+fn split_opcode(script: &[u8]) -> Option<(u8, &[u8])> {
+    let (&opcode, rest) = script.split_first()?;
+    let (data_len, rest) = match opcode {
+        OP_0..=OP_PUSHBYTES_75 => (usize::from(opcode), rest),
+        OP_PUSHDATA1 => split_push_length(rest, 1)?,
+        OP_PUSHDATA2 => split_push_length(rest, 2)?,
+        OP_PUSHDATA4 => split_push_length(rest, 4)?,
+        _ => (0, rest),
+    };
+    Some((opcode, rest.get(data_len..)?))
+}
+
+/// Splits a little-endian length of `width` bytes from the rest of the script.
+fn split_push_length(script: &[u8], width: usize) -> Option<(usize, &[u8])> {
+    let (bytes, rest) = script.split_at_checked(width)?;
+    let length = bytes.iter().rev().fold(0, |length, byte| (length << 8) | usize::from(*byte));
+    Some((length, rest))
 }
 
 /// Contextual block checks (Bitcoin Core's `ContextualCheckBlock`): the BIP34 height and BIP113
@@ -222,24 +237,29 @@ pub fn check_block_contextual(
 /// The BIP34 height push, as Bitcoin Core's `CScript() << height` encodes it: minimal, with `OP_1`
 /// to `OP_16` for small heights.
 pub fn height_push(height: u32) -> Vec<u8> {
-    /// The opcode that pushes 1. `OP_2` to `OP_16` follow it.
-    const OP_1: u8 = 0x51;
     match u8::try_from(height) {
-        Ok(0) => return vec![0],
-        Ok(small @ 1..=16) => return vec![OP_1 + small - 1],
-        _ => {}
+        Ok(0) => vec![OP_0],
+        Ok(small @ 1..=16) => vec![OP_1 + small - 1],
+        _ => {
+            let mut script = script_number(height);
+            let direct_push = u8::try_from(script.len()).expect("a height has at most 5 bytes");
+            script.insert(0, direct_push);
+            script
+        }
     }
-    let mut number = height.to_le_bytes().to_vec();
-    while number.last() == Some(&0) {
-        number.pop();
+}
+
+/// The minimal little-endian encoding of a number in a script (Bitcoin Core's `CScriptNum`).
+fn script_number(number: u32) -> Vec<u8> {
+    let mut bytes = number.to_le_bytes().to_vec();
+    while bytes.last() == Some(&0) {
+        bytes.pop();
     }
     // The top bit is the sign bit, so a number that sets it needs an extra zero byte.
-    if number.last().is_some_and(|top| top & 0x80 != 0) {
-        number.push(0);
+    if bytes.last().is_some_and(|top| top & 0x80 != 0) {
+        bytes.push(0);
     }
-    let push = u8::try_from(number.len()).expect("a height has at most 5 bytes");
-    number.insert(0, push);
-    number
+    bytes
 }
 
 /// The chain context in which a block is connected.
@@ -269,12 +289,12 @@ pub struct BlockEffect<'a> {
 /// The parent's UTXO set with the changes of the block so far applied on top.
 struct Overlay<'v, V> {
     diff: &'v UtxoDiff,
-    below: &'v V,
+    base: &'v V,
 }
 
 impl<V: UtxoView> UtxoView for Overlay<'_, V> {
     fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
-        self.diff.coin_over(outpoint, self.below)
+        self.diff.coin_over(outpoint, self.base)
     }
 }
 
@@ -301,15 +321,16 @@ pub fn connect_block<'a>(
         median_time_at: context.median_time_at,
     };
     let transactions = &block.block.transactions;
-    let inputs = block.spent_outpoints().count();
-    let outputs = transactions.iter().map(|tx| tx.outputs.len()).sum();
-    let mut diff = UtxoDiff::with_capacity(inputs, outputs);
-    let mut undo = BlockUndo { spent: Vec::with_capacity(inputs) };
+    let input_count = block.spent_outpoints().count();
+    let output_count = transactions.iter().map(|tx| tx.outputs.len()).sum();
+
+    let mut diff = UtxoDiff::with_capacity(input_count, output_count);
+    let mut undo = BlockUndo { spent: Vec::with_capacity(input_count) };
     let mut fees = Amount::ZERO;
     let mut script_checks = Vec::new();
     for (index, (tx, txid)) in transactions.iter().zip(&block.txids).enumerate() {
         if !tx.is_coinbase() {
-            let overlay = Overlay { diff: &diff, below: view };
+            let overlay = Overlay { diff: &diff, base: view };
             let (fee, spent) = check_transaction_inputs(spec, tx, &spend_context, &overlay)?;
             fees = add_fee(fees, fee)?;
             if !is_verified(txid) {
@@ -324,6 +345,7 @@ pub fn connect_block<'a>(
             diff.create(outpoint, coin);
         }
     }
+
     check_coinbase_amount(spec, block, context.height, fees)?;
     Ok(BlockEffect { diff, undo, fees, script_checks })
 }

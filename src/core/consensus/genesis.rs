@@ -1,11 +1,11 @@
 //! Building a network's genesis block from its chain spec, and mining one for a new network.
 
+use super::spec::{ChainSpec, GenesisPayout, Retarget};
+use crate::primitives::opcodes::{OP_CHECKSIG, OP_PUSHBYTES_65};
 use crate::primitives::{
     Amount, Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, PubkeyHash, SEQUENCE_FINAL,
     Script, Transaction, TxIn, TxOut,
 };
-
-use super::spec::{ChainSpec, GenesisPayout, Retarget};
 
 /// The pushes before the message in Bitcoin's genesis coinbase: 486604799 (`1d00ffff`) and 4.
 const SCRIPT_PREFIX: [u8; 7] = [0x04, 0xff, 0xff, 0x00, 0x1d, 0x01, 0x04];
@@ -13,13 +13,10 @@ const SCRIPT_PREFIX: [u8; 7] = [0x04, 0xff, 0xff, 0x00, 0x1d, 0x01, 0x04];
 /// Maximum length of the genesis message: the most that a direct push can hold.
 pub(super) const MAX_MESSAGE_LEN: usize = 75;
 
-/// `OP_CHECKSIG`, which ends a pay-to-public-key script.
-const OP_CHECKSIG: u8 = 0xac;
-
 impl ChainSpec {
     /// Builds the genesis block in Bitcoin's format (Bitcoin Core's `CreateGenesisBlock`).
     pub fn genesis_block(&self) -> Block {
-        let coinbase = coinbase(self, self.subsidy);
+        let coinbase = genesis_coinbase(self, self.subsidy);
         Block {
             header: BlockHeader {
                 version: 1,
@@ -43,12 +40,15 @@ impl ChainSpec {
         spec
     }
 
-    /// Sets the block time in seconds. Above that of `dev`, the difficulty adjustment slows down in
-    /// proportion. It never speeds up, because it must stay slow compared with the allowed clock
-    /// drift.
+    /// Sets the target spacing in seconds. If it is longer than that of `dev`, the difficulty
+    /// adjustment slows down in proportion. The adjustment never speeds up, because it must stay
+    /// slow compared with the allowed clock drift.
     pub fn set_target_spacing(&mut self, seconds: u32) {
         let dev = Self::dev();
-        let scale = |time: u32| time.max(seconds.saturating_mul(time / dev.target_spacing));
+        let scale = |dev_seconds: u32| {
+            let spacings = dev_seconds / dev.target_spacing;
+            dev_seconds.max(seconds.saturating_mul(spacings))
+        };
         self.target_spacing = seconds;
         if let Retarget::Exponential { half_life, stall_after, stall_doubling } = dev.retarget {
             self.retarget = Retarget::Exponential {
@@ -61,23 +61,25 @@ impl ChainSpec {
 
     /// Mines the genesis block of a spec whose parameters are valid.
     pub fn with_mined_genesis(mut self) -> Self {
-        solve(&mut self);
+        mine_genesis(&mut self);
         self
     }
 }
 
-fn coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
+fn genesis_coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
     let message = spec.genesis.message.as_bytes();
-    let push = u8::try_from(message.len()).expect("a spec's message has at most 75 bytes");
+    let direct_push = u8::try_from(message.len()).expect("a spec's message has at most 75 bytes");
     let script_pubkey = match &spec.genesis.payout {
         GenesisPayout::KeyHash(hash) => Script::p2pkh(hash),
-        GenesisPayout::PublicKey(key) => Script::from([&[65][..], key, &[OP_CHECKSIG]].concat()),
+        GenesisPayout::PublicKey(key) => {
+            Script::from([&[OP_PUSHBYTES_65][..], key, &[OP_CHECKSIG]].concat())
+        }
     };
     Transaction {
         version: 1,
         inputs: vec![TxIn {
             previous_output: OutPoint::NULL,
-            script_sig: Script::from([&SCRIPT_PREFIX[..], &[push], message].concat()),
+            script_sig: Script::from([&SCRIPT_PREFIX[..], &[direct_push], message].concat()),
             sequence: SEQUENCE_FINAL,
         }],
         outputs: vec![TxOut { value: value.into(), script_pubkey }],
@@ -86,13 +88,16 @@ fn coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
 }
 
 /// Mines the genesis block, incrementing the timestamp whenever the nonce range is exhausted.
-fn solve(spec: &mut ChainSpec) {
+fn mine_genesis(spec: &mut ChainSpec) {
     let target = spec.pow_limit_target();
     let mut header = spec.genesis_block().header;
     while !target.is_met_by(&header.hash()) {
         match header.nonce.checked_add(1) {
             Some(nonce) => header.nonce = nonce,
-            None => (header.nonce, header.time) = (0, header.time + 1),
+            None => {
+                header.nonce = 0;
+                header.time += 1;
+            }
         }
     }
     spec.genesis.nonce = header.nonce;

@@ -20,9 +20,9 @@ const SEQUENCE_GRANULARITY: u32 = 9;
 /// Under BIP113, time locks are compared with the parent's `median_time_past`, not with the block's
 /// timestamp.
 pub fn is_final(tx: &Transaction, height: u32, median_time_past: u32) -> bool {
-    let reached = if tx.lock_time < LOCK_TIME_THRESHOLD { height } else { median_time_past };
+    let cutoff = if tx.lock_time < LOCK_TIME_THRESHOLD { height } else { median_time_past };
     tx.lock_time == 0
-        || tx.lock_time < reached
+        || tx.lock_time < cutoff
         || tx.inputs.iter().all(|input| input.sequence == SEQUENCE_FINAL)
 }
 
@@ -36,7 +36,7 @@ pub const fn has_relative_lock(version: i32, sequence: u32) -> bool {
 /// `median_time_past`.
 ///
 /// A lock of n blocks expires n blocks after the coin's block. A lock of n × 512 seconds counts
-/// from the median time past of the block before the coin's. `median_time_before` returns the
+/// from the median time past of the block before the coin's. `median_time_at` returns the
 /// median time past at a height of the same chain.
 pub(super) fn sequence_lock_passed(
     version: i32,
@@ -44,7 +44,7 @@ pub(super) fn sequence_lock_passed(
     coin: &Coin,
     height: u32,
     median_time_past: u32,
-    median_time_before: &dyn Fn(u32) -> u32,
+    median_time_at: &dyn Fn(u32) -> u32,
 ) -> bool {
     if !has_relative_lock(version, sequence) {
         return true;
@@ -53,7 +53,7 @@ pub(super) fn sequence_lock_passed(
     if sequence & SEQUENCE_TIME == 0 {
         return u64::from(coin.height) + u64::from(lock) <= u64::from(height);
     }
-    let start = median_time_before(coin.height.saturating_sub(1));
+    let start = median_time_at(coin.height.saturating_sub(1));
     u64::from(start) + (u64::from(lock) << SEQUENCE_GRANULARITY) <= u64::from(median_time_past)
 }
 

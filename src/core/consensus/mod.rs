@@ -15,6 +15,7 @@
 //! | `script_batch` | the script rules for many inputs at once |
 //! | `locks` | absolute and relative lock times |
 //! | `block` | block rules and block connection |
+//! | `coinbase`, `relay` | policy that the node and the simulator share |
 //! | `error`, `rule_switch` | rule violations; disabling a rule for mutation tests |
 
 mod block;

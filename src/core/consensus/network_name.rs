@@ -6,6 +6,9 @@ use crate::util::input::excerpt;
 /// network` nodes and named wallets.
 const RESERVED: [&str; 4] = ["dev", "regtest", "network", "wallets"];
 
+/// Maximum length of a name in bytes.
+const MAX_LEN: usize = 32;
+
 /// An invalid or reserved network name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -20,8 +23,11 @@ pub struct NetworkNameError(String);
 /// [`NetworkNameError`], which describes the allowed names.
 pub fn check_network_name(name: &str) -> Result<(), NetworkNameError> {
     let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
-    let fits = (1..=32).contains(&name.len()) && name.bytes().all(is_allowed);
-    if fits && !RESERVED.contains(&name) { Ok(()) } else { Err(NetworkNameError(excerpt(name))) }
+    let is_well_formed = (1..=MAX_LEN).contains(&name.len()) && name.bytes().all(is_allowed);
+    if !is_well_formed || RESERVED.contains(&name) {
+        return Err(NetworkNameError(excerpt(name)));
+    }
+    Ok(())
 }
 
 /// Checks the name in a chain spec, where built-in names are allowed.

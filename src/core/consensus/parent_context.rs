@@ -16,7 +16,8 @@ pub struct ParentContext {
     pub latest_time: u32,
     /// The parent's base target: its target without the emergency difficulty adjustment.
     pub base: CompactTarget,
-    /// The same maximum timestamp for the grandparent. `None` if the parent is the genesis block.
+    /// The maximum timestamp of the parent's ancestors, without the parent. `None` if the parent is
+    /// the genesis block.
     pub latest_time_before: Option<u32>,
     /// The median timestamp of the parent and its ten predecessors.
     pub median_time_past: u32,

@@ -21,6 +21,13 @@ use super::parent_context::ParentContext;
 use super::spec::{ChainSpec, Retarget};
 use crate::primitives::{CompactTarget, Target};
 
+/// Fractional bits of the fixed-point numbers in aserti3-2d.
+const FRACTION_BITS: u32 = 16;
+
+/// The product of a target and a factor fits in this many bits, so a longer right shift gives the
+/// same result.
+const MAX_RIGHT_SHIFT: u32 = 320;
+
 /// The required target of a block, and the base target for its successors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequiredBits {
@@ -40,13 +47,15 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
     let base = match parent.latest_time_before {
         // The genesis block has no solve time, so its child inherits its target.
         None => parent_base,
-        Some(before) => {
-            let most = 2 * i64::from(stall_after);
-            let solve = (i64::from(parent.latest_time) - i64::from(before)).min(most);
-            let late = solve - i64::from(spec.target_spacing);
-            exponential_target(parent_base, late, i64::from(half_life), limit)
+        Some(time_before) => {
+            let max_solve_time = 2 * i64::from(stall_after);
+            let solve_time = i64::from(parent.latest_time) - i64::from(time_before);
+            let lateness = solve_time.min(max_solve_time) - i64::from(spec.target_spacing);
+            exponential_target(parent_base, lateness, i64::from(half_life), limit)
         }
     };
+
+    // The emergency difficulty adjustment applies only if the block is overdue.
     let overdue = i64::from(time) - i64::from(parent.latest_time) - i64::from(stall_after);
     let doublings = u32::try_from(overdue).map_or(0, |seconds| seconds / stall_doubling);
     // Start from the rounded base, so that a block that is not late gets exactly the base target.
@@ -69,49 +78,45 @@ pub fn times_with_equal_bits(
     };
     let overdue_from = parent.latest_time.saturating_add(stall_after);
     let doublings = time.saturating_sub(overdue_from) / stall_doubling;
-    let step_from = overdue_from.saturating_add(doublings.saturating_mul(stall_doubling));
-    let last = step_from.saturating_add(stall_doubling - 1);
-    match doublings {
-        0 => earliest..=last,
-        _ => step_from.max(earliest)..=last,
+    let step_start = overdue_from.saturating_add(doublings.saturating_mul(stall_doubling));
+    let step_end = step_start.saturating_add(stall_doubling - 1);
+    if doublings == 0 { earliest..=step_end } else { step_start.max(earliest)..=step_end }
+}
+
+/// Returns `reference` × 2^(`lateness` / `half_life`), at least 1 and at most `limit`. `lateness`
+/// and `half_life` are in seconds.
+///
+/// As in aserti3-2d (Bitcoin Cash, 2020-11-15 upgrade), the exponent is a fixed-point number.
+fn exponential_target(reference: Target, lateness: i64, half_life: i64, limit: Target) -> Target {
+    /// The fixed-point representation of 1.
+    const RADIX: i128 = 1 << FRACTION_BITS;
+    let exponent = i128::from(lateness) * RADIX / i128::from(half_life);
+    let integer_part = exponent.div_euclid(RADIX);
+    let fraction =
+        u128::try_from(exponent.rem_euclid(RADIX)).expect("a euclidean remainder is not negative");
+    let factor = exp2_of_fraction(fraction);
+
+    // Combine the factor's fractional bits and the exponent's integer part into one shift, so that
+    // no precision is lost in between.
+    let right_shift = i128::from(FRACTION_BITS) - integer_part;
+    if right_shift >= 0 {
+        let right_shift = u32::try_from(right_shift).unwrap_or(u32::MAX);
+        reference.scale(factor, right_shift.min(MAX_RIGHT_SHIFT), limit)
+    } else {
+        let left_shift = u32::try_from(-right_shift).unwrap_or(u32::MAX);
+        let no_limit = Target::from_be_bytes([0xff; 32]);
+        reference.scale(factor, 0, no_limit).double(left_shift, limit)
     }
 }
 
-/// `reference` × 2^(`late` / `half_life`), at least 1 and at most `limit`.
-///
-/// As in aserti3-2d (Bitcoin Cash, 2020-11-15 upgrade), the exponent is fixed-point with 16
-/// fractional bits, and a cubic polynomial approximates 2^x for the fraction within 0.013%. `late`
-/// and `half_life` are in seconds.
-pub(crate) fn exponential_target(
-    reference: Target,
-    late: i64,
-    half_life: i64,
-    limit: Target,
-) -> Target {
-    /// The fixed-point representation of 1.
-    const RADIX: i64 = 1 << 16;
-    let exponent = i128::from(late) * i128::from(RADIX) / i128::from(half_life);
-    let shifts = exponent.div_euclid(i128::from(RADIX));
-    let fraction = u128::try_from(exponent.rem_euclid(i128::from(RADIX)))
-        .expect("a euclidean remainder is not negative");
+/// Approximates 2^x for 0 ≤ x < 1 within 0.013%, with the cubic polynomial of aserti3-2d. The
+/// argument and the result are fixed-point numbers.
+fn exp2_of_fraction(fraction: u128) -> u64 {
     let polynomial = 195_766_423_245_049 * fraction
         + 971_821_376 * fraction.pow(2)
         + 5_127 * fraction.pow(3)
         + (1 << 47);
-    let factor = (1 << 16) + u64::try_from(polynomial >> 48).expect("the polynomial is below 2^64");
-    // Combine the factor's 16 fractional bits and the exponent's integer part into one shift, so
-    // that no precision is lost in between.
-    let right = 16 - shifts;
-    match u32::try_from(right) {
-        // Every product fits in 320 bits, so any larger shift gives the same result.
-        Ok(right) => reference.scale(factor, right.min(320), limit),
-        Err(_) if right > 0 => reference.scale(factor, 320, limit),
-        Err(_) => {
-            let left = u32::try_from(-right).unwrap_or(u32::MAX);
-            let whole = reference.scale(factor, 0, Target::from_be_bytes([0xff; 32]));
-            whole.double(left, limit)
-        }
-    }
+    (1 << FRACTION_BITS) + u64::try_from(polynomial >> 48).expect("the polynomial is below 2^64")
 }
 
 #[cfg(test)]

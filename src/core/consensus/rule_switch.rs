@@ -52,11 +52,9 @@ pub(super) fn or_placeholder<T>(
 
 /// A placeholder for a missing coin, spendable at any time by the key in `input`.
 pub(super) fn placeholder_coin(input: &TxIn, value: Option<Amount>) -> Coin {
-    let key = parse_script_sig(&input.script_sig);
-    Coin {
-        value: value.unwrap_or_default(),
-        pubkey_hash: key.map_or(PubkeyHash::ZERO, |(_, key)| key.pubkey_hash()),
-        height: 0,
-        is_coinbase: false,
-    }
+    let pubkey_hash = match parse_script_sig(&input.script_sig) {
+        Ok((_signature, key)) => key.pubkey_hash(),
+        Err(_) => PubkeyHash::ZERO,
+    };
+    Coin { value: value.unwrap_or_default(), pubkey_hash, height: 0, is_coinbase: false }
 }

@@ -1,6 +1,6 @@
 //! Script verification of many inputs at once, on top of [`verify_groups`].
 //!
-//! The batch only accepts. An input that it does not accept goes to
+//! The batch never rejects an input by itself. Any input that it does not accept goes to
 //! [`SharedScriptChecks::verify_inputs`], which decides and names the violated rule.
 
 use std::ops::Range;
@@ -28,11 +28,12 @@ pub fn shared_batch_size(inputs: usize, threads: usize, is_hinted: bool) -> usiz
 }
 
 /// Consecutive inputs of one transaction.
-#[allow(missing_docs)]
 pub struct InputRange<'a> {
+    /// The transaction.
     pub tx: &'a Transaction,
     /// The checks created from `tx`.
     pub checks: &'a SharedScriptChecks,
+    /// The indices of the inputs in `tx`.
     pub range: Range<usize>,
     /// Untrusted hints, one for each input in `range`, or empty.
     pub hints: &'a [Hint],
@@ -46,11 +47,20 @@ pub struct BatchOutcome {
     pub has_wrong_hints: bool,
 }
 
+/// The input that a signature of the batch belongs to.
+#[derive(Clone, Copy)]
+struct Origin {
+    /// Index of the input's range in the caller's slice.
+    range_index: usize,
+    /// Index of the input in its transaction.
+    input_index: usize,
+}
+
 /// The signatures collected for one call of [`verify_groups`].
-struct Collected {
+struct SignatureBatch {
     signatures: Vec<SignatureCheck>,
-    /// For each signature, the index of its range and its input's index in the transaction.
-    origins: Vec<(usize, usize)>,
+    /// The origin of each signature.
+    origins: Vec<Origin>,
 }
 
 impl InputRange<'_> {
@@ -58,31 +68,38 @@ impl InputRange<'_> {
     fn signature_check(&self, input: usize, digests: &SighashCache) -> Option<SignatureCheck> {
         let (signature, key) = split_script_sig(&self.tx.inputs[input].script_sig)?;
         let expected = self.checks.key_hash(input);
-        let hint = self.hints.get(input - self.range.start);
-        (hash160(&key) == *expected).then(|| SignatureCheck {
+        if hash160(&key) != *expected {
+            return None;
+        }
+        Some(SignatureCheck {
             key,
             digest: digests.signature_hash(input, &Script::p2pkh(expected)),
             signature,
-            hint: hint.copied().unwrap_or(Hint::NONE),
+            hint: self.hints.get(input - self.range.start).copied().unwrap_or(Hint::NONE),
         })
     }
 
-    fn verify_alone(&self, inputs: Range<usize>) -> Result<(), RuleError> {
+    fn verify_unbatched(&self, inputs: Range<usize>) -> Result<(), RuleError> {
         self.checks.verify_inputs(self.tx, inputs)
     }
 }
 
-impl Collected {
-    /// Adds the signatures of the range `number`, up to its first input that fails without one.
-    fn add(&mut self, number: usize, inputs: &InputRange<'_>) -> Result<(), RuleError> {
+impl SignatureBatch {
+    fn with_capacity(capacity: usize) -> Self {
+        Self { signatures: Vec::with_capacity(capacity), origins: Vec::with_capacity(capacity) }
+    }
+
+    /// Adds the signatures of a range. Stops with an error at the first input whose script is
+    /// malformed or has the wrong key.
+    fn add(&mut self, range_index: usize, inputs: &InputRange<'_>) -> Result<(), RuleError> {
         inputs.checks.with_digests(inputs.tx, &inputs.range, |digests| {
-            for input in inputs.range.clone() {
-                match inputs.signature_check(input, digests) {
+            for input_index in inputs.range.clone() {
+                match inputs.signature_check(input_index, digests) {
                     Some(signature) => {
                         self.signatures.push(signature);
-                        self.origins.push((number, input));
+                        self.origins.push(Origin { range_index, input_index });
                     }
-                    None => inputs.verify_alone(input..input + 1)?,
+                    None => inputs.verify_unbatched(input_index..input_index + 1)?,
                 }
             }
             Ok(())
@@ -90,10 +107,10 @@ impl Collected {
     }
 }
 
-/// Verifies the scripts of all `ranges` together. Whatever the hints, each range gets the verdict
+/// Verifies the scripts of all `ranges` together. Whatever the hints, each range gets the result
 /// of [`SharedScriptChecks::verify_inputs`].
 pub fn verify_input_ranges(ranges: &[InputRange<'_>]) -> BatchOutcome {
-    verify_range_groups(ranges, |number| number + 1)
+    verify_range_groups(ranges, |range_index| range_index + 1)
 }
 
 /// Like [`verify_input_ranges`], for groups of consecutive ranges that fail together, such as a
@@ -103,42 +120,58 @@ pub fn verify_range_groups(
     ranges: &[InputRange<'_>],
     end_of_group: impl Fn(usize) -> usize,
 ) -> BatchOutcome {
-    let count = ranges.iter().map(|inputs| inputs.range.len()).sum();
-    let mut collected =
-        Collected { signatures: Vec::with_capacity(count), origins: Vec::with_capacity(count) };
+    // Collect the signatures. A failure skips the rest of its group.
+    let input_count = ranges.iter().map(|inputs| inputs.range.len()).sum();
+    let mut batch = SignatureBatch::with_capacity(input_count);
     let mut results = Vec::with_capacity(ranges.len());
-    while let Some(inputs) = ranges.get(results.len()) {
-        let number = results.len();
-        match collected.add(number, inputs) {
+    while results.len() < ranges.len() {
+        let range_index = results.len();
+        let inputs = &ranges[range_index];
+        match batch.add(range_index, inputs) {
             Ok(()) => results.push(Ok(vec![Hint::NONE; inputs.range.len()])),
-            Err(error) => results.resize(end_of_group(number), Err(error)),
+            Err(error) => results.resize(end_of_group(range_index), Err(error)),
         }
     }
-    let Collected { mut signatures, origins } = collected;
-    let verdicts = verify_groups(&mut signatures, |position| {
-        let end = end_of_group(origins[position].0);
-        origins.partition_point(|(number, _)| *number < end)
+
+    // Verify the signatures, and return the verified hints with the results.
+    let SignatureBatch { mut signatures, origins } = batch;
+    let outcome = verify_groups(&mut signatures, |position| {
+        let group_end = end_of_group(origins[position].range_index);
+        origins.partition_point(|origin| origin.range_index < group_end)
     });
-    for (signature, &(number, input)) in signatures.iter().zip(&origins) {
-        if let Ok(hints) = &mut results[number] {
-            hints[input - ranges[number].range.start] = signature.hint;
+    for (signature, &Origin { range_index, input_index }) in signatures.iter().zip(&origins) {
+        if let Ok(hints) = &mut results[range_index] {
+            hints[input_index - ranges[range_index].range.start] = signature.hint;
         }
     }
+
     // A group's first invalid signature precedes any failure found while collecting, and replaces
     // it. The batch has left the rest of the group undecided.
-    for position in verdicts.invalid {
-        let (first, input) = origins[position];
-        let end = end_of_group(first);
-        let failure = (first..end).find_map(|number| {
-            let Range { start, end } = ranges[number].range;
-            let start = if number == first { input } else { start };
-            Some((number, ranges[number].verify_alone(start..end).err()?))
-        });
-        if let Some((number, error)) = failure {
-            results[number..end].fill(Err(error));
+    for position in outcome.invalid {
+        let origin = origins[position];
+        let group_end = end_of_group(origin.range_index);
+        if let Some((range_index, error)) = first_failure(ranges, origin, group_end) {
+            results[range_index..group_end].fill(Err(error));
         }
     }
-    BatchOutcome { results, has_wrong_hints: verdicts.has_wrong_hints }
+    BatchOutcome { results, has_wrong_hints: outcome.has_wrong_hints }
+}
+
+/// Verifies the inputs from `first` to the end of its group without batching. Returns the first
+/// failure, with the index of its range.
+fn first_failure(
+    ranges: &[InputRange<'_>],
+    first: Origin,
+    group_end: usize,
+) -> Option<(usize, RuleError)> {
+    for (range_index, inputs) in ranges.iter().enumerate().take(group_end).skip(first.range_index) {
+        let start =
+            if range_index == first.range_index { first.input_index } else { inputs.range.start };
+        if let Err(error) = inputs.verify_unbatched(start..inputs.range.end) {
+            return Some((range_index, error));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -5,6 +5,11 @@ use crate::primitives::{Amount, COIN, ChainId, CompactTarget, PubkeyHash, Target
 /// The version of new blocks: BIP9 version bits with no signals.
 pub const BLOCK_VERSION: i32 = 0x2000_0000;
 
+/// Maximum transaction size in bytes, regardless of the block size limit (a quarter of
+/// `MAX_BLOCK_WEIGHT`, as in Bitcoin Core's `CheckTransaction`). Signature hashing is quadratic in
+/// transaction size.
+const MAX_TX_SIZE: u32 = 1_000_000;
+
 /// Magic bytes of Bitcoin Core's regtest (`kernel/chainparams.cpp`).
 const REGTEST_MAGIC: [u8; 4] = [0xfa, 0xbf, 0xb5, 0xda];
 
@@ -87,11 +92,6 @@ pub enum Retarget {
     },
 }
 
-/// Maximum transaction size in bytes, regardless of the block size limit (a quarter of
-/// `MAX_BLOCK_WEIGHT`, as in Bitcoin Core's `CheckTransaction`). Signature hashing is quadratic in
-/// transaction size.
-const MAX_TX_SIZE: u32 = 1_000_000;
-
 impl ChainSpec {
     /// The default network, shared by all nodes that do not choose another.
     pub fn dev() -> Self {
@@ -150,7 +150,7 @@ impl ChainSpec {
         }
     }
 
-    /// Whether this is [`Self::regtest`] in every field. A network that only has its name is not.
+    /// Whether every field equals that of [`Self::regtest`]. The name alone is not enough.
     pub fn is_regtest(&self) -> bool {
         *self == Self::regtest()
     }
@@ -160,15 +160,17 @@ impl ChainSpec {
         self.max_block_size.min(MAX_TX_SIZE)
     }
 
-    /// Warns of a half-life with which the mean interval can miss the target spacing by more than 1 %.
+    /// Returns a warning if the half-life is so long that the mean block interval can miss the
+    /// target spacing by more than 1 %.
     pub fn half_life_warning(&self) -> Option<String> {
-        /// Each block truncates the target by 2^-16 on average at worst, and only slower blocks undo that.
+        /// The longest safe half-life, in target spacings. Rounding to the compact form lowers the
+        /// target in each block, at worst by 2^-16 on average, and only slower blocks undo that.
         const MAX_SPACINGS: u32 = 500;
         let Retarget::Exponential { half_life, .. } = self.retarget else {
             return None;
         };
-        let (spacing, limit) =
-            (self.target_spacing, self.target_spacing.saturating_mul(MAX_SPACINGS));
+        let spacing = self.target_spacing;
+        let limit = spacing.saturating_mul(MAX_SPACINGS);
         (half_life > limit).then(|| {
             format!(
                 "with a half_life of {half_life} s, rounding errors of the target add up, \
@@ -186,11 +188,11 @@ impl ChainSpec {
     /// The magic bytes that precede each block in a block file: Bitcoin Core's on regtest,
     /// otherwise the first four bytes of the chain ID.
     pub fn magic(&self) -> [u8; 4] {
-        if *self == Self::regtest() {
+        if self.is_regtest() {
             return REGTEST_MAGIC;
         }
-        let id = self.chain_id().to_bytes();
-        [id[0], id[1], id[2], id[3]]
+        let [a, b, c, d, ..] = self.chain_id().to_bytes();
+        [a, b, c, d]
     }
 
     /// The block subsidy at `height` (Bitcoin Core's `GetBlockSubsidy`). It is zero after 64
@@ -206,14 +208,13 @@ impl ChainSpec {
     pub const fn wallet_maturity(&self) -> u32 {
         match self.coinbase_maturity {
             1 => 1,
-            rule => rule.saturating_add(1),
+            maturity => maturity.saturating_add(1),
         }
     }
 
     /// Returns the expected number of hashes for a block with the difficulty of the genesis block.
     pub fn initial_work(&self) -> f64 {
-        let target = self.genesis.bits.to_target();
-        target.map_or(0.0, |target| target.work().to_f64())
+        self.genesis.bits.to_target().map_or(0.0, |target| target.work().to_f64())
     }
 
     /// The proof-of-work limit as a full target.
@@ -227,20 +228,17 @@ impl ChainSpec {
 
     /// Lists the fields in which two specs differ, each as `field: this / other`.
     pub fn differences(&self, other: &Self) -> Vec<String> {
-        let (own, others) = (self.canonical_form(), other.canonical_form());
-        let value = |line: &str| line.split_once('=').map(|(_, value)| value.to_owned());
-        own.lines()
-            .zip(others.lines())
-            .filter(|(a, b)| a != b)
-            .map(|(a, b)| {
-                let field = a.split_once('=').map_or(a, |(field, _)| field);
-                format!(
-                    "{field}: {} / {}",
-                    value(a).unwrap_or_default(),
-                    value(b).unwrap_or_default()
-                )
-            })
-            .collect()
+        let ours = self.canonical_form();
+        let theirs = other.canonical_form();
+        let mut differences = Vec::new();
+        for (our_line, their_line) in ours.lines().zip(theirs.lines()) {
+            if our_line != their_line {
+                let (field, our_value) = our_line.split_once('=').unwrap_or((our_line, ""));
+                let (_, their_value) = their_line.split_once('=').unwrap_or_default();
+                differences.push(format!("{field}: {our_value} / {their_value}"));
+            }
+        }
+        differences
     }
 
     /// The preimage of the chain ID: one `name=value` line per field, in a fixed order.

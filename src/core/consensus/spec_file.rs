@@ -1,4 +1,7 @@
-//! The TOML format of a chain spec. All fields are required, and unknown fields are rejected.
+//! The TOML format of a chain spec. Every field but `genesis.nonce` is required, and unknown fields
+//! are rejected.
+
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -6,9 +9,18 @@ use super::genesis::MAX_MESSAGE_LEN;
 use super::network_name::{NetworkNameError, check_name_in_spec};
 use super::spec::{ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 use crate::keys::{Address, AddressError};
-use crate::primitives::{Amount, CompactTarget, MAX_MONEY};
-use crate::util::input;
-use crate::util::input::excerpt;
+use crate::primitives::{Amount, CompactTarget, MAX_MONEY, Target};
+use crate::util::input::{self, excerpt};
+
+/// The highest genesis nonce that is tried for a spec without one: 32 times the mean number of
+/// tries for the lab's chain. Every command repeats the search, so it must be short.
+const MAX_SEARCHED_NONCE: u32 = 1 << 21;
+
+/// The highest BIP32 child index without the hardened bit.
+const MAX_COIN_TYPE: u32 = 0x7fff_ffff;
+
+const SECONDS_PER_DAY: u32 = 86_400;
+const SECONDS_PER_YEAR: u32 = 365 * SECONDS_PER_DAY;
 
 /// An error parsing or validating a chain spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +57,7 @@ struct SpecFile {
     name: String,
     target_spacing: u32,
     pow_limit: String,
-    #[serde(deserialize_with = "coins")]
+    #[serde(deserialize_with = "deserialize_coins")]
     subsidy: String,
     halving_interval: u32,
     coinbase_maturity: u32,
@@ -77,7 +89,7 @@ struct GenesisTable {
 }
 
 /// Reads an amount of coins, written as a string or as a number.
-fn coins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+fn deserialize_coins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     match toml::Value::deserialize(deserializer)? {
         toml::Value::String(text) => Ok(input::clean(&text).to_owned()),
         toml::Value::Integer(coins) => Ok(coins.to_string()),
@@ -88,9 +100,41 @@ fn coins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error>
     }
 }
 
-/// The last nonce that is tried for a spec without one: 32 times the mean for the lab's chain. Every
-/// command repeats the search, so it must be short.
-const MAX_FOUND_NONCE: u32 = 1 << 21;
+impl SpecFile {
+    /// Parses the text fields, but checks no ranges. A missing nonce becomes 0.
+    fn into_spec(self) -> Result<ChainSpec, SpecError> {
+        Ok(ChainSpec {
+            genesis: GenesisSpec {
+                time: self.genesis.time,
+                bits: parse_compact_target("genesis.bits", &self.genesis.bits)?,
+                nonce: self.genesis.nonce.unwrap_or(0),
+                message: self.genesis.message,
+                payout: parse_payout(&self.genesis.payout, self.address_version)?,
+            },
+            pow_limit: parse_compact_target("pow_limit", &self.pow_limit)?,
+            subsidy: self
+                .subsidy
+                .parse::<Amount>()
+                .map_err(|error| invalid_value("subsidy", &self.subsidy, &error.to_string()))?,
+            retarget: match self.retarget {
+                RetargetTable::Fixed => Retarget::Fixed,
+                RetargetTable::Exponential { half_life, stall_after, stall_doubling } => {
+                    Retarget::Exponential { half_life, stall_after, stall_doubling }
+                }
+            },
+            name: self.name,
+            target_spacing: self.target_spacing,
+            halving_interval: self.halving_interval,
+            coinbase_maturity: self.coinbase_maturity,
+            max_block_size: self.max_block_size,
+            max_block_sigops: self.max_block_sigops,
+            max_future_drift: self.max_future_drift,
+            address_version: self.address_version,
+            wif_version: self.wif_version,
+            coin_type: self.coin_type,
+        })
+    }
+}
 
 impl ChainSpec {
     /// Parses a chain spec from TOML and validates every field.
@@ -98,62 +142,44 @@ impl ChainSpec {
     /// # Errors
     /// [`SpecError`], which names the field and the allowed values.
     pub fn from_toml(text: &str) -> Result<Self, SpecError> {
-        Self::parse(text, 0)
+        Self::parse(text, 0..=0)
     }
 
     /// Like [`Self::from_toml`], but a genesis block without a nonce gets the lowest valid one. The
-    /// search takes time, so this is not for the text of a peer.
+    /// search takes time, so do not use this for a spec that a peer has sent.
     ///
     /// # Errors
     /// As for [`Self::from_toml`].
     pub fn from_own_toml(text: &str) -> Result<Self, SpecError> {
-        Self::parse(text, MAX_FOUND_NONCE)
+        Self::parse(text, 0..=MAX_SEARCHED_NONCE)
     }
 
-    fn parse(text: &str, max_nonce: u32) -> Result<Self, SpecError> {
+    /// Parses and validates a spec. If it has no genesis nonce, `default_nonces` are tried.
+    fn parse(text: &str, default_nonces: RangeInclusive<u32>) -> Result<Self, SpecError> {
         let file: SpecFile = toml::from_str(text).map_err(|error| {
             SpecError::Syntax(format!("TOML error: {}", input::toml_error(text, &error)))
         })?;
-        let mut spec = Self {
-            genesis: GenesisSpec {
-                time: file.genesis.time,
-                bits: compact("genesis.bits", &file.genesis.bits)?,
-                nonce: file.genesis.nonce.unwrap_or(0),
-                message: file.genesis.message,
-                payout: payout(&file.genesis.payout, file.address_version)?,
-            },
-            pow_limit: compact("pow_limit", &file.pow_limit)?,
-            subsidy: file
-                .subsidy
-                .parse::<Amount>()
-                .map_err(|error| value("subsidy", &file.subsidy, &error.to_string()))?,
-            retarget: match file.retarget {
-                RetargetTable::Fixed => Retarget::Fixed,
-                RetargetTable::Exponential { half_life, stall_after, stall_doubling } => {
-                    Retarget::Exponential { half_life, stall_after, stall_doubling }
-                }
-            },
-            name: file.name,
-            target_spacing: file.target_spacing,
-            halving_interval: file.halving_interval,
-            coinbase_maturity: file.coinbase_maturity,
-            max_block_size: file.max_block_size,
-            max_block_sigops: file.max_block_sigops,
-            max_future_drift: file.max_future_drift,
-            address_version: file.address_version,
-            wif_version: file.wif_version,
-            coin_type: file.coin_type,
+        let nonces = match file.genesis.nonce {
+            Some(nonce) => nonce..=nonce,
+            None => default_nonces,
         };
+        let mut spec = file.into_spec()?;
         spec.check_parameters()?;
-        let target = target("genesis.bits", spec.genesis.bits)?;
-        let mut header = spec.genesis_block().header;
-        let mut nonces = file.genesis.nonce.map_or(0..=max_nonce, |it| it..=it);
-        let is_valid = |nonce: &u32| {
-            header.nonce = *nonce;
-            target.is_met_by(&header.hash())
-        };
-        spec.genesis.nonce = nonces.find(is_valid).ok_or(SpecError::GenesisWork)?;
+        spec.genesis.nonce = spec.find_genesis_nonce(nonces)?;
         Ok(spec)
+    }
+
+    /// Returns the first of `nonces` with which the genesis block meets its target.
+    fn find_genesis_nonce(&self, nonces: RangeInclusive<u32>) -> Result<u32, SpecError> {
+        let target = expand_target("genesis.bits", self.genesis.bits)?;
+        let mut header = self.genesis_block().header;
+        for nonce in nonces {
+            header.nonce = nonce;
+            if target.is_met_by(&header.hash()) {
+                return Ok(nonce);
+            }
+        }
+        Err(SpecError::GenesisWork)
     }
 
     /// Serializes the spec as TOML.
@@ -200,77 +226,92 @@ impl ChainSpec {
     pub fn check_parameters(&self) -> Result<(), SpecError> {
         check_name_in_spec(&self.name).map_err(SpecError::Name)?;
         if self.genesis.message.len() > MAX_MESSAGE_LEN {
-            let found = format!("{} bytes long", self.genesis.message.len());
-            return Err(value("genesis.message", &found, "at most 75 bytes"));
+            let length = format!("{} bytes long", self.genesis.message.len());
+            return Err(invalid_value("genesis.message", &length, "at most 75 bytes"));
         }
-        range("target_spacing", self.target_spacing, 1, 86_400)?;
-        range("halving_interval", self.halving_interval, 1, u32::MAX)?;
-        range("coinbase_maturity", self.coinbase_maturity, 1, 100_000)?;
-        range("max_block_size", self.max_block_size, 1_000, 4_000_000)?;
-        range("max_block_sigops", self.max_block_sigops, 1, 200_000)?;
-        range("max_future_drift", self.max_future_drift, 1, 86_400)?;
-        range("coin_type", self.coin_type, 0, 0x7fff_ffff)?;
-        if let Retarget::Exponential { half_life, stall_after, stall_doubling } = self.retarget {
-            range("retarget.half_life", half_life, self.target_spacing, 31_536_000)?;
-            range("retarget.stall_doubling", stall_doubling, 1, 86_400)?;
-            // `stall_after` must exceed the allowed drift, or a miner could trigger the emergency
-            // adjustment at will by postdating a block. With too small a margin, postdating still
-            // pays (docs/reference/difficulty.md). Only about one block in 400 takes six spacings.
-            let margin = self.target_spacing.saturating_mul(6);
-            range(
-                "retarget.stall_after",
-                stall_after,
-                self.max_future_drift.saturating_add(margin),
-                31_536_000,
-            )?;
-        }
+        check_range("target_spacing", self.target_spacing, 1..=SECONDS_PER_DAY)?;
+        check_range("halving_interval", self.halving_interval, 1..=u32::MAX)?;
+        check_range("coinbase_maturity", self.coinbase_maturity, 1..=100_000)?;
+        check_range("max_block_size", self.max_block_size, 1_000..=4_000_000)?;
+        check_range("max_block_sigops", self.max_block_sigops, 1..=200_000)?;
+        check_range("max_future_drift", self.max_future_drift, 1..=SECONDS_PER_DAY)?;
+        check_range("coin_type", self.coin_type, 0..=MAX_COIN_TYPE)?;
+        self.check_retarget()?;
+        self.check_supply()?;
+        self.check_targets()
+    }
+
+    fn check_retarget(&self) -> Result<(), SpecError> {
+        let Retarget::Exponential { half_life, stall_after, stall_doubling } = self.retarget else {
+            return Ok(());
+        };
+        check_range("retarget.half_life", half_life, self.target_spacing..=SECONDS_PER_YEAR)?;
+        check_range("retarget.stall_doubling", stall_doubling, 1..=SECONDS_PER_DAY)?;
+        // `stall_after` must exceed the allowed drift, or a miner could trigger the emergency
+        // adjustment at will by postdating a block. With too small a margin, postdating still pays
+        // (docs/reference/difficulty.md). Only about one block in 400 takes six spacings.
+        let margin = self.target_spacing.saturating_mul(6);
+        let min_stall_after = self.max_future_drift.saturating_add(margin);
+        check_range("retarget.stall_after", stall_after, min_stall_after..=SECONDS_PER_YEAR)
+    }
+
+    fn check_supply(&self) -> Result<(), SpecError> {
         // The total supply is less than twice the subsidy of the first halving interval.
         let supply = u128::from(self.subsidy.units()) * u128::from(self.halving_interval) * 2;
         if supply > u128::from(MAX_MONEY) {
             let expected = "subsidy × halving_interval × 2 to be at most 21000000 coins";
-            return Err(value("subsidy", &self.subsidy.to_string(), expected));
+            return Err(invalid_value("subsidy", &self.subsidy.to_string(), expected));
         }
-        let limit = target("pow_limit", self.pow_limit)?;
-        let genesis = target("genesis.bits", self.genesis.bits)?;
-        if genesis > limit {
+        Ok(())
+    }
+
+    fn check_targets(&self) -> Result<(), SpecError> {
+        let limit = expand_target("pow_limit", self.pow_limit)?;
+        let genesis_target = expand_target("genesis.bits", self.genesis.bits)?;
+        if genesis_target > limit {
             let expected = format!("not easier than pow_limit ({})", self.pow_limit);
-            return Err(value("genesis.bits", &self.genesis.bits.to_string(), &expected));
+            return Err(invalid_value("genesis.bits", &self.genesis.bits.to_string(), &expected));
         }
         Ok(())
     }
 }
 
-fn value(field: &'static str, found: &str, expected: &str) -> SpecError {
+fn invalid_value(field: &'static str, value: &str, expected: &str) -> SpecError {
     SpecError::Value {
         field,
-        found: format!("'{}'", excerpt(found)),
+        found: format!("'{}'", excerpt(value)),
         expected: expected.to_owned(),
     }
 }
 
-fn range(field: &'static str, found: u32, min: u32, max: u32) -> Result<(), SpecError> {
-    if (min..=max).contains(&found) {
+fn check_range(
+    field: &'static str,
+    value: u32,
+    allowed: RangeInclusive<u32>,
+) -> Result<(), SpecError> {
+    if allowed.contains(&value) {
         return Ok(());
     }
-    Err(value(field, &found.to_string(), &format!("{min} to {max}")))
+    let expected = format!("{} to {}", allowed.start(), allowed.end());
+    Err(invalid_value(field, &value.to_string(), &expected))
 }
 
-fn compact(field: &'static str, text: &str) -> Result<CompactTarget, SpecError> {
-    let digits = text.len() == 8 && text.bytes().all(|b| b.is_ascii_hexdigit());
-    u32::from_str_radix(text, 16).ok().filter(|_| digits).map(CompactTarget).ok_or_else(|| {
-        value(field, text, "a compact target of 8 hexadecimal digits such as 1e07ffff")
+fn parse_compact_target(field: &'static str, text: &str) -> Result<CompactTarget, SpecError> {
+    let is_eight_digits = text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_eight_digits && let Ok(bits) = u32::from_str_radix(text, 16) {
+        return Ok(CompactTarget(bits));
+    }
+    Err(invalid_value(field, text, "a compact target of 8 hexadecimal digits such as 1e07ffff"))
+}
+
+fn expand_target(field: &'static str, bits: CompactTarget) -> Result<Target, SpecError> {
+    bits.to_target().map_err(|error| {
+        invalid_value(field, &bits.to_string(), &format!("a valid target ({error})"))
     })
 }
 
-fn target(
-    field: &'static str,
-    bits: CompactTarget,
-) -> Result<crate::primitives::Target, SpecError> {
-    bits.to_target()
-        .map_err(|error| value(field, &bits.to_string(), &format!("a valid target ({error})")))
-}
-
-fn payout(text: &str, version: u8) -> Result<GenesisPayout, SpecError> {
+/// Parses an uncompressed public key in hexadecimal, or an address with the given version byte.
+fn parse_payout(text: &str, version: u8) -> Result<GenesisPayout, SpecError> {
     let mut key = [0; 65];
     if hex::decode_to_slice(text, &mut key).is_ok() {
         return Ok(GenesisPayout::PublicKey(key));

@@ -1,7 +1,7 @@
 //! Transaction rules: context-free checks, input checks against the UTXO set, and script checks.
 
 use std::collections::HashSet;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::OnceLock;
 
 use super::error::RuleError;
@@ -10,11 +10,11 @@ use super::rule_switch::{or_placeholder, placeholder_coin, violation};
 use super::spec::ChainSpec;
 use crate::keys::{SighashCache, parse_script_sig, verify};
 use crate::primitives::{
-    Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction, TxOut, UtxoView,
+    Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction, UtxoView,
 };
 
 /// The allowed length of a coinbase script in bytes (Bitcoin Core, `consensus/tx_check.cpp`).
-pub const COINBASE_SCRIPT_LEN: std::ops::RangeInclusive<usize> = 2..=100;
+pub const COINBASE_SCRIPT_LEN: RangeInclusive<usize> = 2..=100;
 
 /// The chain context of the block that contains, or would contain, a transaction.
 #[derive(Clone, Copy)]
@@ -56,11 +56,12 @@ fn check_size(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     if tx.outputs.is_empty() {
         violation(RuleError::NoOutputs)?;
     }
-    let (found, limit) = (tx.encoded_len(), spec.max_tx_size());
-    if u32::try_from(found).is_ok_and(|found| found <= limit) {
+    let size = tx.encoded_len();
+    let limit = spec.max_tx_size();
+    if u32::try_from(size).is_ok_and(|size| size <= limit) {
         return Ok(());
     }
-    violation(RuleError::TransactionTooLarge { found, limit })
+    violation(RuleError::TransactionTooLarge { found: size, limit })
 }
 
 /// Sums the outputs. Every value and every partial sum must be at most `MAX_MONEY` (CVE-2010-5139,
@@ -68,19 +69,17 @@ fn check_size(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
 pub(super) fn output_sum(tx: &Transaction) -> Result<Amount, RuleError> {
     let mut sum = Amount::ZERO;
     for (index, output) in tx.outputs.iter().enumerate() {
-        let value = output.value.check();
-        let value = value.map_err(|reason| RuleError::OutputValue { index, reason });
+        let value = output.value.check().map_err(|reason| RuleError::OutputValue { index, reason });
         let value = or_placeholder(value, || Amount::MAX)?;
-        let more = sum.checked_add(value).ok_or(RuleError::OutputSum);
-        sum = or_placeholder(more, || Amount::MAX)?;
+        let new_sum = sum.checked_add(value).ok_or(RuleError::OutputSum);
+        sum = or_placeholder(new_sum, || Amount::MAX)?;
     }
     Ok(sum)
 }
 
 /// Every output must be P2PKH: a deliberate restriction to one script type.
 fn check_output_scripts(tx: &Transaction) -> Result<(), RuleError> {
-    let other = |output: &TxOut| output.script_pubkey.as_p2pkh().is_none();
-    match tx.outputs.iter().position(other) {
+    match tx.outputs.iter().position(|output| output.script_pubkey.as_p2pkh().is_none()) {
         Some(index) => violation(RuleError::OutputScript { index }),
         None => Ok(()),
     }
@@ -104,9 +103,9 @@ fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
 /// A coinbase script must be 2 to 100 bytes long. Other transactions must not have null outpoints.
 fn check_input_references(tx: &Transaction) -> Result<(), RuleError> {
     if tx.is_coinbase() {
-        let found = tx.inputs[0].script_sig.len();
-        if !COINBASE_SCRIPT_LEN.contains(&found) {
-            violation(RuleError::CoinbaseScriptLength { found })?;
+        let script_len = tx.inputs[0].script_sig.len();
+        if !COINBASE_SCRIPT_LEN.contains(&script_len) {
+            violation(RuleError::CoinbaseScriptLength { found: script_len })?;
         }
         return Ok(());
     }
@@ -130,14 +129,15 @@ pub fn check_transaction_inputs(
     context: &SpendContext<'_>,
     view: &impl UtxoView,
 ) -> Result<(Amount, Vec<Coin>), RuleError> {
-    let outputs = output_sum(tx)?;
+    let value_out = output_sum(tx)?;
+    let mut value_in = Amount::ZERO;
     let mut spent = Vec::with_capacity(tx.inputs.len());
-    let mut inputs = Amount::ZERO;
     for (index, input) in tx.inputs.iter().enumerate() {
         let outpoint = input.previous_output;
-        let coin = view.coin(&outpoint);
-        let coin = coin.ok_or(RuleError::MissingCoin { outpoint });
-        let coin = or_placeholder(coin, || placeholder_coin(input, outputs.checked_sub(inputs)))?;
+        let coin = view.coin(&outpoint).ok_or(RuleError::MissingCoin { outpoint });
+        let coin =
+            or_placeholder(coin, || placeholder_coin(input, value_out.checked_sub(value_in)))?;
+
         check_maturity(spec, outpoint, &coin, context.height)?;
         if !sequence_lock_passed(
             tx.version,
@@ -149,13 +149,17 @@ pub fn check_transaction_inputs(
         ) {
             violation(RuleError::SequenceLock { index })?;
         }
-        let sum = inputs.checked_add(coin.value).ok_or(RuleError::InputSum);
-        inputs = or_placeholder(sum, || Amount::MAX)?;
+
+        let new_value_in = value_in.checked_add(coin.value).ok_or(RuleError::InputSum);
+        value_in = or_placeholder(new_value_in, || Amount::MAX)?;
         spent.push(coin);
     }
-    let fee = inputs.checked_sub(outputs);
-    let fee = fee.ok_or(RuleError::InputsBelowOutputs { inputs, outputs });
-    Ok((or_placeholder(fee, || Amount::ZERO)?, spent))
+
+    let fee = value_in
+        .checked_sub(value_out)
+        .ok_or(RuleError::InputsBelowOutputs { inputs: value_in, outputs: value_out });
+    let fee = or_placeholder(fee, || Amount::ZERO)?;
+    Ok((fee, spent))
 }
 
 /// A coinbase output is spendable only after `coinbase_maturity` blocks, because a reorg could
@@ -198,8 +202,8 @@ impl<'a> ScriptChecks<'a> {
     /// # Errors
     /// The first failure in input order.
     pub fn verify(&self) -> Result<(), RuleError> {
-        let all = 0..self.key_hashes.len();
-        verify_scripts(self.tx, &self.key_hashes, &SighashCache::new(self.tx), all)
+        let digests = SighashCache::new(self.tx);
+        verify_scripts(self.tx, &self.key_hashes, &digests, 0..self.key_hashes.len())
     }
 }
 
@@ -279,9 +283,9 @@ fn verify_scripts(
                 continue;
             }
         };
-        let found = key.pubkey_hash();
-        if found != *expected {
-            violation(RuleError::WrongKey { index, expected: *expected, found })?;
+        let key_hash = key.pubkey_hash();
+        if key_hash != *expected {
+            violation(RuleError::WrongKey { index, expected: *expected, found: key_hash })?;
         }
         let digest = digests.signature_hash(index, &Script::p2pkh(expected));
         if !verify(&key, &digest, &signature) {
