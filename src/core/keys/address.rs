@@ -7,6 +7,14 @@ use crate::util::input::excerpt;
 
 /// Length of a decoded address: version, key hash and checksum.
 const DECODED_LEN: usize = 25;
+/// Length of the Base58Check checksum.
+const CHECKSUM_LEN: usize = 4;
+/// Maximum number of characters in a Base58 address.
+const MAX_ADDRESS_LEN: usize = 35;
+/// Longer input is rejected without decoding it, because Base58 decoding takes quadratic time.
+const MAX_INPUT_LEN: usize = 64;
+/// The beginnings of segwit addresses on Bitcoin's networks.
+const BECH32_PREFIXES: [&str; 3] = ["bc1", "tb1", "bcrt1"];
 /// P2SH version bytes of Bitcoin's networks (Bitcoin Core, `base58Prefixes`).
 const SCRIPT_VERSIONS: [u8; 2] = [5, 196];
 
@@ -94,44 +102,43 @@ impl Address {
     /// # Errors
     /// Returns an [`AddressError`] that quotes the input and describes the problem.
     pub fn parse(text: &str, version: u8) -> Result<Self, AddressError> {
-        let shown = excerpt(text);
         if is_bech32(text) {
-            return Err(AddressError::Bech32 { text: shown });
+            return Err(AddressError::Bech32 { text: excerpt(text) });
         }
-        // Base58 decoding takes quadratic time, so reject overlong input first.
-        if text.len() > 64 {
-            return Err(AddressError::Length { text: shown, found: text.len() });
+        let address = Self::decode(text)?;
+        if address.version == version {
+            return Ok(address);
+        }
+        let text = excerpt(text);
+        if SCRIPT_VERSIONS.contains(&address.version) {
+            Err(AddressError::Script { text })
+        } else {
+            Err(AddressError::WrongNetwork { text, expected: version, found: address.version })
+        }
+    }
+
+    /// Decodes a Base58Check address with any version byte.
+    fn decode(text: &str) -> Result<Self, AddressError> {
+        if text.len() > MAX_INPUT_LEN {
+            return Err(AddressError::Length { text: excerpt(text), found: text.len() });
         }
         let bytes = bs58::decode(text).into_vec().map_err(|error| not_base58(text, &error))?;
-        let found = bytes.len();
-        let Ok(bytes) = <[u8; DECODED_LEN]>::try_from(bytes) else {
-            return Err(AddressError::Length { text: shown, found });
+        let Ok(bytes) = <[u8; DECODED_LEN]>::try_from(bytes.as_slice()) else {
+            return Err(AddressError::Length { text: excerpt(text), found: bytes.len() });
         };
-        let (payload, checksum) = bytes.split_at(21);
-        if sha256d(payload)[..4] != *checksum {
-            return Err(AddressError::Checksum { text: shown });
+        let (payload, checksum) = bytes.split_at(DECODED_LEN - CHECKSUM_LEN);
+        if sha256d(payload)[..CHECKSUM_LEN] != *checksum {
+            return Err(AddressError::Checksum { text: excerpt(text) });
         }
-        if payload[0] != version && SCRIPT_VERSIONS.contains(&payload[0]) {
-            return Err(AddressError::Script { text: shown });
-        }
-        if payload[0] != version {
-            return Err(AddressError::WrongNetwork {
-                text: shown,
-                expected: version,
-                found: payload[0],
-            });
-        }
-        let mut hash = [0; 20];
-        hash.copy_from_slice(&payload[1..]);
-        Ok(Self::new(PubkeyHash::from_bytes(hash), version))
+        let [version, pubkey_hash @ .., _, _, _, _] = bytes;
+        Ok(Self::new(PubkeyHash::from_bytes(pubkey_hash), version))
     }
 }
 
-/// Returns whether `text` looks like a Bitcoin segwit address. A Base58 address has at most 35
-/// characters.
+/// Returns whether `text` looks like a Bitcoin segwit address.
 fn is_bech32(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
-    text.len() > 35 && ["bc1", "tb1", "bcrt1"].iter().any(|start| text.starts_with(start))
+    text.len() > MAX_ADDRESS_LEN && BECH32_PREFIXES.iter().any(|prefix| text.starts_with(prefix))
 }
 
 /// Builds the error for the first character that is not Base58.

@@ -18,7 +18,9 @@ const UNCOMPRESSED: u8 = 27;
 
 /// Returns the digest that is signed for `message`.
 fn message_hash(message: &[u8]) -> [u8; 32] {
-    let mut bytes = Vec::with_capacity(MESSAGE_MAGIC.len() + message.len() + 10);
+    /// The CompactSize of the magic has one byte, and that of the message at most nine.
+    const MAX_PREFIXES_LEN: usize = 1 + 9;
+    let mut bytes = Vec::with_capacity(MESSAGE_MAGIC.len() + message.len() + MAX_PREFIXES_LEN);
     for part in [MESSAGE_MAGIC, message] {
         write_compact_size(part.len(), &mut bytes);
         bytes.extend_from_slice(part);
@@ -38,17 +40,15 @@ pub fn sign_message(key: &SecretKey, message: &[u8]) -> [u8; 65] {
 /// Recovers the hash of the public key that signed a message. Returns `None` if the signature is
 /// invalid.
 pub fn message_signer(signature: &[u8; 65], message: &[u8]) -> Option<PubkeyHash> {
-    let (first, rest) = signature.split_first()?;
-    let (compressed, recovery) = match first.checked_sub(COMPRESSED) {
-        Some(recovery) => (true, recovery),
-        None => (false, first.checked_sub(UNCOMPRESSED)?),
-    };
-    // Values above 3 are wallet extensions for other address types, and are rejected.
-    let recovery = RecoveryId::from_byte(recovery)?;
-    let signature = EcdsaSignature::from_slice(rest).ok()?;
+    let [header, scalars @ ..] = signature;
+    let is_compressed = *header >= COMPRESSED;
+    let header_base = if is_compressed { COMPRESSED } else { UNCOMPRESSED };
+    // Recovery IDs above 3 are wallet extensions for other address types, and are rejected.
+    let recovery = RecoveryId::from_byte(header.checked_sub(header_base)?)?;
+    let signature = EcdsaSignature::from_slice(scalars).ok()?;
     let hash = message_hash(message);
     let point = VerifyingKey::recover_from_prehash(&hash, &signature, recovery).ok()?;
-    let key = point.to_sec1_point(compressed);
+    let key = point.to_sec1_point(is_compressed);
     Some(hash160(key.as_bytes()))
 }
 

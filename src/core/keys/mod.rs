@@ -14,10 +14,10 @@ pub use message::{message_signer, sign_message};
 pub(crate) use secp::KeyError;
 pub use secp::{PublicKey, SecretKey, Signature, SignatureError, verify};
 pub use sighash::{SIGHASH_ALL, SighashCache, signature_hash};
-pub use signing::sign_input_randomized;
 pub(crate) use signing::split_script_sig;
-pub use signing::{ScriptSigError, parse_script_sig, sign_input, signed_script};
-pub use verify::fuzzing;
-pub use verify::{HINTED_BATCH, Hint, UNHINTED_BATCH, tweaked_key_hashes};
+pub use signing::{
+    ScriptSigError, parse_script_sig, sign_input, sign_input_randomized, signed_script,
+};
+pub use verify::{HINTED_BATCH, Hint, UNHINTED_BATCH, fuzzing, tweaked_key_hashes};
 pub(crate) use verify::{SignatureCheck, verify_groups};
 pub use wif::WifError;

@@ -9,6 +9,16 @@ use zeroize::Zeroizing;
 
 use crate::primitives::{PubkeyHash, hash160};
 
+/// First byte of a compressed public key whose y coordinate is even (SEC 1, section 2.3.3).
+pub(super) const EVEN_Y_PREFIX: u8 = 2;
+/// First byte of a compressed public key whose y coordinate is odd.
+pub(super) const ODD_Y_PREFIX: u8 = 3;
+
+const DER_SEQUENCE_TAG: u8 = 0x30;
+const DER_INTEGER_TAG: u8 = 0x02;
+/// The sign bit in the first byte of a DER integer.
+const DER_SIGN_BIT: u8 = 0x80;
+
 /// The reason a byte string is not a valid key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
@@ -86,8 +96,8 @@ impl SecretKey {
     /// Like [`Self::sign`], but adds random data to the nonce (RFC 6979, section 3.6). Returns
     /// `None` if the system has no random data.
     pub(super) fn sign_randomized(&self, digest: &[u8; 32]) -> Option<Signature> {
-        let signed = self.0.sign_prehash_with_rng(&mut getrandom::SysRng, digest);
-        let signature: EcdsaSignature = signed.ok()?;
+        let signature: EcdsaSignature =
+            self.0.sign_prehash_with_rng(&mut getrandom::SysRng, digest).ok()?;
         Some(Signature(signature.normalize_s()))
     }
 
@@ -116,7 +126,8 @@ impl PublicKey {
     /// Wraps a point of the curve.
     pub fn from_point(point: VerifyingKey) -> Self {
         let mut bytes = [0; 33];
-        bytes.copy_from_slice(point.to_sec1_point(true).as_bytes());
+        let compress = true;
+        bytes.copy_from_slice(point.to_sec1_point(compress).as_bytes());
         Self { bytes, point }
     }
 
@@ -126,7 +137,7 @@ impl PublicKey {
     /// Returns a [`KeyError`] if the key is not in compressed form or not on the curve.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         let first = bytes.first().copied().unwrap_or_default();
-        if bytes.len() != 33 || !matches!(first, 2 | 3) {
+        if bytes.len() != 33 || !matches!(first, EVEN_Y_PREFIX | ODD_Y_PREFIX) {
             return Err(KeyError::NotCompressed { len: bytes.len(), first });
         }
         VerifyingKey::from_sec1_bytes(bytes).map(Self::from_point).map_err(|_| KeyError::NotOnCurve)
@@ -159,9 +170,12 @@ impl fmt::Debug for PublicKey {
 }
 
 impl Signature {
-    /// Returns `r` and `s`.
-    pub(super) fn scalars(&self) -> (Scalar, Scalar) {
-        (*self.0.r(), *self.0.s())
+    pub(super) fn r(&self) -> Scalar {
+        *self.0.r()
+    }
+
+    pub(super) fn s(&self) -> Scalar {
+        *self.0.s()
     }
 
     /// Returns the DER encoding.
@@ -175,8 +189,8 @@ impl Signature {
     /// Returns a [`SignatureError`] for the first rule that fails.
     pub fn from_der_strict(der: &[u8]) -> Result<Self, SignatureError> {
         let (r, s) = split_strict_der(der).ok_or(SignatureError::NotStrictDer)?;
-        let scalars = to_scalar(r).zip(to_scalar(s));
-        let (r, s) = scalars.ok_or(SignatureError::OutOfRange)?;
+        let r = to_scalar(r).ok_or(SignatureError::OutOfRange)?;
+        let s = to_scalar(s).ok_or(SignatureError::OutOfRange)?;
         let signature =
             EcdsaSignature::from_scalars(r, s).map_err(|_| SignatureError::OutOfRange)?;
         if signature.normalize_s() != signature {
@@ -200,9 +214,9 @@ fn split_strict_der(der: &[u8]) -> Option<(&[u8], &[u8])> {
     if !(8..=72).contains(&der.len()) {
         return None;
     }
-    let body = der.strip_prefix(&[0x30])?;
-    let (total, body) = body.split_first()?;
-    if usize::from(*total) != body.len() {
+    let body = der.strip_prefix(&[DER_SEQUENCE_TAG])?;
+    let (body_len, body) = body.split_first()?;
+    if usize::from(*body_len) != body.len() {
         return None;
     }
     let (r, rest) = split_der_integer(body)?;
@@ -212,22 +226,21 @@ fn split_strict_der(der: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Splits a leading non-negative DER integer from the remaining bytes.
 fn split_der_integer(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (len, rest) = bytes.strip_prefix(&[0x02])?.split_first()?;
+    let (len, rest) = bytes.strip_prefix(&[DER_INTEGER_TAG])?.split_first()?;
     let (integer, rest) = rest.split_at_checked(usize::from(*len))?;
     match integer {
         [] => None,
-        [first, ..] if first & 0x80 != 0 => None,
-        [0, second, ..] if second & 0x80 == 0 => None,
+        // The integer is negative.
+        [first, ..] if first & DER_SIGN_BIT != 0 => None,
+        // The zero padding is unnecessary.
+        [0, second, ..] if second & DER_SIGN_BIT == 0 => None,
         _ => Some((integer, rest)),
     }
 }
 
 /// Left-pads a DER integer to 32 bytes, or returns `None` if it is too large.
 fn to_scalar(integer: &[u8]) -> Option<[u8; 32]> {
-    let digits = match integer {
-        [0, rest @ ..] => rest,
-        all => all,
-    };
+    let digits = integer.strip_prefix(&[0]).unwrap_or(integer);
     let mut scalar = [0; 32];
     let start = scalar.len().checked_sub(digits.len())?;
     scalar[start..].copy_from_slice(digits);

@@ -1,5 +1,7 @@
 //! The legacy signature hash for `SIGHASH_ALL`, which P2PKH inputs sign.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use sha2::{Digest, Sha256};
 
 use crate::primitives::{Encode, Script, Transaction, sha256, write_compact_size};
@@ -26,38 +28,34 @@ pub fn signature_hash(tx: &Transaction, input: usize, script_code: &Script) -> [
 pub struct SighashCache {
     /// The serialization with empty input scripts, followed by the sighash type.
     blank: Vec<u8>,
-    /// For each input, the offset of its script length in `blank` and the midstate up to there.
-    inputs: Vec<(usize, Sha256)>,
+    /// One entry for each input.
+    splices: Vec<Splice>,
     /// Number of bytes hashed so far, for the tests of signing and verification.
-    hashed: std::sync::atomic::AtomicUsize,
+    hashed_bytes: AtomicUsize,
+}
+
+/// The position in the blank serialization at which an input's script is inserted.
+#[derive(Debug)]
+struct Splice {
+    /// The offset of the empty script, which is a single length byte.
+    offset: usize,
+    /// The hash state after all bytes before `offset`.
+    midstate: Sha256,
 }
 
 impl SighashCache {
     /// Precomputes the shared data for `tx`.
     pub fn new(tx: &Transaction) -> Self {
-        let mut blank = Vec::with_capacity(tx.encoded_len() + 4);
-        let mut script_at = Vec::with_capacity(tx.inputs.len());
-        tx.version.encode(&mut blank);
-        write_compact_size(tx.inputs.len(), &mut blank);
-        for input in &tx.inputs {
-            input.previous_output.encode(&mut blank);
-            script_at.push(blank.len());
-            blank.push(0);
-            input.sequence.encode(&mut blank);
+        let (blank, script_offsets) = serialize_blank(tx);
+        let mut splices = Vec::with_capacity(script_offsets.len());
+        let mut hasher = Sha256::new();
+        let mut hashed_bytes = 0;
+        for offset in script_offsets {
+            hasher.update(&blank[hashed_bytes..offset]);
+            hashed_bytes = offset;
+            splices.push(Splice { offset, midstate: hasher.clone() });
         }
-        write_compact_size(tx.outputs.len(), &mut blank);
-        for output in &tx.outputs {
-            output.encode(&mut blank);
-        }
-        tx.lock_time.encode(&mut blank);
-        u32::from(SIGHASH_ALL).encode(&mut blank);
-        let (mut prefix, mut hashed) = (Sha256::new(), 0);
-        let inputs = script_at.into_iter().map(|at| {
-            prefix.update(&blank[hashed..at]);
-            hashed = at;
-            (at, prefix.clone())
-        });
-        Self { inputs: inputs.collect(), hashed: hashed.into(), blank }
+        Self { blank, splices, hashed_bytes: AtomicUsize::new(hashed_bytes) }
     }
 
     /// Returns the digest to sign for one input.
@@ -65,21 +63,42 @@ impl SighashCache {
     /// # Panics
     /// Panics if `input` is out of range.
     pub fn signature_hash(&self, input: usize, script_code: &Script) -> [u8; 32] {
-        let (at, prefix) = &self.inputs[input];
-        let mut hash = prefix.clone();
-        hash.update(script_code.to_bytes());
-        hash.update(&self.blank[at + 1..]);
-        self.hashed.fetch_add(
-            script_code.encoded_len() + self.blank.len() - at - 1,
-            std::sync::atomic::Ordering::Relaxed,
-        );
-        sha256(&hash.finalize())
+        let Splice { offset, midstate } = &self.splices[input];
+        let suffix = &self.blank[offset + 1..];
+        let mut hasher = midstate.clone();
+        hasher.update(script_code.to_bytes());
+        hasher.update(suffix);
+        self.hashed_bytes.fetch_add(script_code.encoded_len() + suffix.len(), Ordering::Relaxed);
+        sha256(&hasher.finalize())
     }
 
     /// Returns the number of bytes hashed so far, including precomputation.
     pub fn hashed_bytes(&self) -> usize {
-        self.hashed.load(std::sync::atomic::Ordering::Relaxed)
+        self.hashed_bytes.load(Ordering::Relaxed)
     }
+}
+
+/// Serializes `tx` with empty input scripts, followed by the sighash type. Also returns the offset
+/// of each empty script.
+fn serialize_blank(tx: &Transaction) -> (Vec<u8>, Vec<usize>) {
+    let mut blank = Vec::with_capacity(tx.encoded_len() + size_of::<u32>());
+    let mut script_offsets = Vec::with_capacity(tx.inputs.len());
+    tx.version.encode(&mut blank);
+    write_compact_size(tx.inputs.len(), &mut blank);
+    for input in &tx.inputs {
+        input.previous_output.encode(&mut blank);
+        script_offsets.push(blank.len());
+        // An empty script is only its length.
+        blank.push(0);
+        input.sequence.encode(&mut blank);
+    }
+    write_compact_size(tx.outputs.len(), &mut blank);
+    for output in &tx.outputs {
+        output.encode(&mut blank);
+    }
+    tx.lock_time.encode(&mut blank);
+    u32::from(SIGHASH_ALL).encode(&mut blank);
+    (blank, script_offsets)
 }
 
 #[cfg(test)]

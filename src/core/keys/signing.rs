@@ -2,6 +2,7 @@
 
 use super::secp::{KeyError, PublicKey, SecretKey, Signature, SignatureError};
 use super::sighash::{SIGHASH_ALL, SighashCache};
+use crate::primitives::opcodes::{OP_PUSHBYTES_33, OP_PUSHBYTES_75};
 use crate::primitives::{Script, Transaction};
 
 /// Maximum length of the signature push: 72 bytes of DER plus the sighash type.
@@ -48,8 +49,10 @@ pub fn signed_script(digests: &SighashCache, input: usize, key: &SecretKey) -> S
 /// # Panics
 /// Panics if `input` is out of range.
 pub fn sign_input_randomized(tx: &mut Transaction, input: usize, key: &SecretKey) {
-    let sign = |digest: &_| (key.sign_randomized(digest)).unwrap_or_else(|| key.sign(digest));
-    tx.inputs[input].script_sig = script_signed_by(&SighashCache::new(tx), input, key, sign);
+    let script = script_signed_by(&SighashCache::new(tx), input, key, |digest| {
+        key.sign_randomized(digest).unwrap_or_else(|| key.sign(digest))
+    });
+    tx.inputs[input].script_sig = script;
 }
 
 fn script_signed_by(
@@ -63,10 +66,11 @@ fn script_signed_by(
     let digest = digests.signature_hash(input, &script_code);
     let mut signature = sign(&digest).to_der();
     signature.push(SIGHASH_ALL);
-    let push = u8::try_from(signature.len()).expect("a signature has at most 73 bytes");
-    let mut script = vec![push];
+
+    let direct_push = u8::try_from(signature.len()).expect("a signature has at most 73 bytes");
+    let mut script = vec![direct_push];
     script.extend_from_slice(&signature);
-    script.push(33);
+    script.push(OP_PUSHBYTES_33);
     script.extend_from_slice(&public_key.to_bytes());
     Script::from(script)
 }
@@ -105,9 +109,8 @@ fn parse_pushes(script: &Script) -> Result<(Signature, [u8; 33]), ScriptSigError
 
 /// Splits the data of a leading direct push (1 to 75 bytes) from the remaining script.
 fn split_push(bytes: &[u8]) -> Result<(&[u8], &[u8]), ScriptSigError> {
-    match bytes.split_first() {
-        Some((len @ 1..=75, rest)) => rest.split_at_checked(usize::from(*len)),
-        _ => None,
-    }
-    .ok_or(ScriptSigError::NotTwoPushes)
+    let [len @ 1..=OP_PUSHBYTES_75, rest @ ..] = bytes else {
+        return Err(ScriptSigError::NotTwoPushes);
+    };
+    rest.split_at_checked(usize::from(*len)).ok_or(ScriptSigError::NotTwoPushes)
 }

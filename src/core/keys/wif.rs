@@ -5,12 +5,14 @@ use zeroize::Zeroizing;
 
 use super::secp::SecretKey;
 
+/// Length of the version byte and the key. The payload for an uncompressed key ends here.
+const UNCOMPRESSED_LEN: usize = 33;
 /// Length of the version byte, key and compression flag.
-const PAYLOAD_LEN: usize = 34;
+const PAYLOAD_LEN: usize = UNCOMPRESSED_LEN + 1;
 /// Flag indicating that the public key is compressed.
 const COMPRESSED: u8 = 1;
 /// Input length limit. A valid WIF key is 38 bytes with its checksum, or at most 52 characters.
-const MAX_TEXT: usize = 64;
+const MAX_INPUT_LEN: usize = 64;
 
 /// The reason a string is not a valid WIF key for the network. It never includes the input, which
 /// may be secret.
@@ -38,21 +40,21 @@ impl SecretKey {
     /// # Errors
     /// Returns a [`WifError`], which does not include the input.
     pub fn from_wif(text: &str, version: u8) -> Result<Self, WifError> {
-        if text.len() > MAX_TEXT {
+        if text.len() > MAX_INPUT_LEN {
             return Err(WifError::Malformed);
         }
         let decoded = bs58::decode(text).with_check(None).into_vec();
-        let bytes = Zeroizing::new(decoded.map_err(|_| WifError::Malformed)?);
-        match (bytes.first(), bytes.len(), bytes.last()) {
-            (Some(found), 33 | 34, _) if *found != version => {
-                Err(WifError::WrongNetwork { expected: version, found: *found })
+        let payload = Zeroizing::new(decoded.map_err(|_| WifError::Malformed)?);
+        let Some((version_and_key, flags)) = payload.split_first_chunk::<UNCOMPRESSED_LEN>() else {
+            return Err(WifError::Malformed);
+        };
+        let [key_version, key @ ..] = version_and_key;
+        match flags {
+            [] | [_] if *key_version != version => {
+                Err(WifError::WrongNetwork { expected: version, found: *key_version })
             }
-            (Some(_), PAYLOAD_LEN, Some(&COMPRESSED)) => {
-                let mut key = Zeroizing::new([0; 32]);
-                key.copy_from_slice(&bytes[1..33]);
-                Self::from_bytes(&key).map_err(|_| WifError::Malformed)
-            }
-            (Some(_), 33, _) => Err(WifError::Uncompressed),
+            [] => Err(WifError::Uncompressed),
+            [COMPRESSED] => Self::from_bytes(key).map_err(|_| WifError::Malformed),
             _ => Err(WifError::Malformed),
         }
     }
@@ -63,9 +65,10 @@ impl SecretKey {
     /// Anyone who learns this string can spend the key's coins.
     pub fn to_wif(&self, version: u8) -> Zeroizing<String> {
         let mut payload = Zeroizing::new([0; PAYLOAD_LEN]);
-        payload[0] = version;
-        payload[1..33].copy_from_slice(self.to_bytes().as_slice());
-        payload[33] = COMPRESSED;
+        let [key_version, key @ .., flag] = &mut *payload;
+        *key_version = version;
+        key.copy_from_slice(self.to_bytes().as_slice());
+        *flag = COMPRESSED;
         Zeroizing::new(bs58::encode(payload.as_slice()).with_check().into_string())
     }
 }

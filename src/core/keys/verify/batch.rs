@@ -21,82 +21,10 @@ pub(super) struct Equation<'a> {
     nonce: Affine,
 }
 
-/// Decodes the hints. Returns the equations, and the claims whose hints are missing or malformed.
-pub(super) fn decode<'a>(
-    claims: &'a [Claim],
-    checks: &[SignatureCheck],
-) -> (Vec<Equation<'a>>, Vec<&'a Claim>) {
-    let parse = |claim: &Claim| Element::from_bytes(&checks[claim.index].hint.to_bytes());
-    let hints: Vec<_> = claims.iter().map(|claim| parse(claim).unwrap_or(Element::ZERO)).collect();
-    if hints.iter().all(|hint| hint.is_zero()) {
-        return (Vec::new(), claims.iter().collect());
-    }
-    let mut inverses = hints.clone();
-    invert_all(&mut inverses);
-    let (mut equations, mut rest) = (Vec::with_capacity(claims.len()), Vec::new());
-    for ((claim, hint), inverse) in claims.iter().zip(hints).zip(inverses) {
-        match to_equation(claim, hint, inverse) {
-            Some(equation) => equations.push(equation),
-            None => rest.push(claim),
-        }
-    }
-    (equations, rest)
-}
-
-fn to_equation(claim: &Claim, hint: Element, inverse: Element) -> Option<Equation<'_>> {
-    if hint.is_zero() {
-        return None;
-    }
-    // The hint is y(R) + y(Q), and the curve equation gives y(R)² − y(Q)².
-    let difference = (y_squared(claim.nonce_x) - y_squared(claim.key_x)) * inverse;
-    let key = claim.key_with((hint - difference).half())?;
-    let nonce = Affine { x: claim.nonce_x, y: hint - key.y };
-    nonce.is_on_curve().then_some(Equation { claim, key, nonce })
-}
-
 impl<'a> Equation<'a> {
     pub(super) fn claim(&self) -> &'a Claim {
         self.claim
     }
-}
-
-/// Returns whether all equations hold. A false one goes unnoticed with a probability of at most
-/// 2^-128. The result is also `false` if the operating system provides no randomness.
-pub(super) fn all_hold(equations: &[Equation]) -> bool {
-    draw_randomisers(equations.len())
-        .is_some_and(|randomisers| combination_is_infinity(equations, &randomisers) == Some(true))
-}
-
-/// Draws randomisers from the operating system. An attacker who predicts them can make two invalid
-/// signatures cancel.
-pub(super) fn draw_randomisers(count: usize) -> Option<Vec<u128>> {
-    let mut random = vec![[0; 16]; count];
-    getrandom::fill(random.as_flattened_mut()).ok()?;
-    Some(random.into_iter().map(u128::from_le_bytes).collect())
-}
-
-/// Returns whether Σ aᵢ·(u₁·G + u₂·Q − R) is infinity for the randomisers aᵢ.
-pub(super) fn combination_is_infinity(
-    equations: &[Equation],
-    randomisers: &[u128],
-) -> Option<bool> {
-    assert_eq!(equations.len(), randomisers.len());
-    let mut terms = Terms::with_capacity(3 * equations.len() + 2);
-    let mut generator_factor = Scalar::ZERO;
-    // A key that signs several times, as a miner's does, needs only one term.
-    let mut keys = HashMap::with_capacity(equations.len());
-    for (Equation { claim, key, nonce }, randomiser) in equations.iter().zip(randomisers) {
-        let factor = Scalar::from(*randomiser);
-        generator_factor += factor * claim.u1;
-        let merged = keys.entry((key.x.to_bytes(), key.y.is_odd()));
-        merged.or_insert((key, Scalar::ZERO)).1 += factor * claim.u2;
-        terms.push(nonce.negate_if(true), *randomiser);
-    }
-    for (key, factor) in keys.into_values() {
-        terms.push_split(*key, &factor)?;
-    }
-    terms.push_split(Affine::GENERATOR, &generator_factor)?;
-    Some(linear_combination(&terms.points, &terms.scalars).is_infinity())
 }
 
 /// The terms of a linear combination.
@@ -123,4 +51,88 @@ impl Terms {
         }
         Some(())
     }
+}
+
+/// Decodes the hints. Returns the equations, and the claims whose hints are missing or malformed.
+pub(super) fn decode<'a>(
+    claims: &'a [Claim],
+    checks: &[SignatureCheck],
+) -> (Vec<Equation<'a>>, Vec<&'a Claim>) {
+    // Zero stands for a hint that is missing or not below p.
+    let hints: Vec<_> = claims
+        .iter()
+        .map(|claim| checks[claim.index].hint.to_bytes())
+        .map(|bytes| Element::from_bytes(&bytes).unwrap_or(Element::ZERO))
+        .collect();
+    if hints.iter().all(|hint| hint.is_zero()) {
+        return (Vec::new(), claims.iter().collect());
+    }
+    let mut inverses = hints.clone();
+    invert_all(&mut inverses);
+
+    let mut equations = Vec::with_capacity(claims.len());
+    let mut unhinted = Vec::new();
+    for ((claim, hint), inverse) in claims.iter().zip(hints).zip(inverses) {
+        match to_equation(claim, hint, inverse) {
+            Some(equation) => equations.push(equation),
+            None => unhinted.push(claim),
+        }
+    }
+    (equations, unhinted)
+}
+
+/// Recovers Q and R from a hint and its inverse. Returns `None` if either point is invalid.
+fn to_equation(claim: &Claim, hint: Element, inverse: Element) -> Option<Equation<'_>> {
+    if hint.is_zero() {
+        return None;
+    }
+    // The hint is y(R) + y(Q), and the curve equation gives y(R)² − y(Q)².
+    let difference = (y_squared(claim.nonce_x) - y_squared(claim.key_x)) * inverse;
+    let key = claim.key_with((hint - difference).half())?;
+    let nonce = Affine { x: claim.nonce_x, y: hint - key.y };
+    nonce.is_on_curve().then_some(Equation { claim, key, nonce })
+}
+
+/// Returns whether all equations hold. A false one goes unnoticed with a probability of at most
+/// 2^-128. The result is also `false` if the operating system provides no randomness.
+pub(super) fn all_hold(equations: &[Equation]) -> bool {
+    let Some(randomisers) = draw_randomisers(equations.len()) else {
+        return false;
+    };
+    combination_is_infinity(equations, &randomisers) == Some(true)
+}
+
+/// Draws randomisers from the operating system. An attacker who predicts them can make two invalid
+/// signatures cancel.
+pub(super) fn draw_randomisers(count: usize) -> Option<Vec<u128>> {
+    let mut random = vec![[0; 16]; count];
+    getrandom::fill(random.as_flattened_mut()).ok()?;
+    Some(random.into_iter().map(u128::from_le_bytes).collect())
+}
+
+/// Returns whether Σ aᵢ·(u₁·G + u₂·Q − R) is infinity for the randomisers aᵢ, or `None` if
+/// [`scalar::split`] fails.
+pub(super) fn combination_is_infinity(
+    equations: &[Equation],
+    randomisers: &[u128],
+) -> Option<bool> {
+    assert_eq!(equations.len(), randomisers.len());
+    // Each R has one term. Each Q has two, and so has G.
+    let mut terms = Terms::with_capacity(3 * equations.len() + 2);
+    let mut generator_factor = Scalar::ZERO;
+    // A key that signs several times, as a miner's does, needs only one term.
+    let mut keys = HashMap::with_capacity(equations.len());
+    for (Equation { claim, key, nonce }, randomiser) in equations.iter().zip(randomisers) {
+        let factor = Scalar::from(*randomiser);
+        generator_factor += factor * claim.u1;
+        let compressed_key = (key.x.to_bytes(), key.y.is_odd());
+        let (_, key_factor) = keys.entry(compressed_key).or_insert((key, Scalar::ZERO));
+        *key_factor += factor * claim.u2;
+        terms.push(nonce.negate_if(true), *randomiser);
+    }
+    for (key, factor) in keys.into_values() {
+        terms.push_split(*key, &factor)?;
+    }
+    terms.push_split(Affine::GENERATOR, &generator_factor)?;
+    Some(linear_combination(&terms.points, &terms.scalars).is_infinity())
 }

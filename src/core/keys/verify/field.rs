@@ -15,6 +15,7 @@ pub(super) type Limbs = [u64; 4];
 /// 2^256 mod p.
 const WRAP: u64 = (1 << 32) + 977;
 
+/// The modulus p.
 const P: Limbs = [WRAP.wrapping_neg(), u64::MAX, u64::MAX, u64::MAX];
 
 /// A residue modulo p. The limbs may exceed p; comparison and encoding reduce them.
@@ -49,7 +50,7 @@ impl Element {
 
     #[inline(always)]
     pub(super) fn is_zero(self) -> bool {
-        // The first test settles almost every case.
+        // Zero is represented by 0 or by p. The lowest limb alone rules out almost every other value.
         (self.0[0] == 0 || self.0[0] == P[0]) && self.reduced() == [0; 4]
     }
 
@@ -82,7 +83,9 @@ impl Element {
             (squares[2 * i], squares[2 * i + 1]) = self.0[i].carrying_mul(self.0[i], 0);
         }
         // The square is below 2^512, so neither sum carries.
-        Self::from_wide(add_limbs(add_limbs(mixed, mixed).0, squares).0)
+        let (doubled, _) = add_limbs(mixed, mixed);
+        let (wide, _) = add_limbs(doubled, squares);
+        Self::from_wide(wide)
     }
 
     /// Reduces a 512-bit integer by replacing 2^256 with `WRAP`, twice.
@@ -104,15 +107,18 @@ impl Element {
         std::hint::cold_path();
         let (sum, carry) = add_limbs(self.0, small);
         // After a carry the sum is below `small`, so this cannot carry again.
-        Self(add_limbs(sum, [wrap_if(carry), 0, 0, 0]).0)
+        let (sum, _) = add_limbs(sum, [wrap_if(carry), 0, 0, 0]);
+        Self(sum)
     }
 
-    /// The counterpart of [`Self::add_slowly`].
+    /// Subtracts with full borrow propagation, for borrows as rare as the carries of
+    /// [`Self::add_slowly`].
     #[inline(always)]
     fn sub_slowly(self, small: Limbs) -> Self {
         std::hint::cold_path();
         let (difference, borrow) = sub_limbs(self.0, small);
-        Self(sub_limbs(difference, [wrap_if(borrow), 0, 0, 0]).0)
+        let (difference, _) = sub_limbs(difference, [wrap_if(borrow), 0, 0, 0]);
+        Self(difference)
     }
 
     /// Returns the inverse of a nonzero element, as its power p − 2.
@@ -129,7 +135,8 @@ impl Element {
         x223.append(23, x22).append(5, self).append(3, x2).append(2, self)
     }
 
-    /// Shifts the exponent left by `bits` and adds the exponent of `low`.
+    /// Returns `self`^(2^`bits`) · `low`. For two powers of the same base, this shifts the exponent
+    /// of `self` left by `bits` and adds the exponent of `low`.
     fn append(self, bits: u32, low: Self) -> Self {
         (0..bits).fold(self, |power, _| power.square()) * low
     }
@@ -192,17 +199,19 @@ impl Mul for Element {
 /// (Montgomery's trick). A zero stays zero and does not affect the others.
 pub(super) fn invert_all(values: &mut [Element]) {
     let mut product = Element::ONE;
-    let mut products = vec![product; values.len()];
-    for (value, before) in values.iter().zip(&mut products) {
+    let mut prefix_products = vec![product; values.len()];
+    for (value, prefix_product) in values.iter().zip(&mut prefix_products) {
         if !value.is_zero() {
-            *before = product;
+            *prefix_product = product;
             product = product * *value;
         }
     }
     let mut inverse = product.invert();
-    for (value, before) in values.iter_mut().zip(&products).rev() {
+    for (value, prefix_product) in values.iter_mut().zip(&prefix_products).rev() {
         if !value.is_zero() {
-            (*value, inverse) = (inverse * *before, inverse * *value);
+            let value_inverse = inverse * *prefix_product;
+            inverse = inverse * *value;
+            *value = value_inverse;
         }
     }
 }
@@ -227,19 +236,23 @@ pub(super) fn mul_limbs(x: Limbs, y: Limbs) -> [u64; 8] {
 /// Returns `x · factor`.
 #[inline(always)]
 fn mul_row(x: Limbs, factor: u64) -> [u64; 5] {
-    let (mut low, mut high) = ([0; 5], [0; 5]);
+    let mut low = [0; 5];
+    let mut high = [0; 5];
     for i in 0..4 {
         (low[i], high[i + 1]) = x[i].carrying_mul(factor, 0);
     }
-    add_limbs(low, high).0
+    let (product, _) = add_limbs(low, high);
+    product
 }
 
-/// Returns `sum + x · factor`, which is below 2^320.
+/// Returns `x · factor` plus the first argument. The result is below 2^320.
 #[inline(always)]
 fn mul_add_row([a, b, c, d]: Limbs, x: Limbs, factor: u64) -> [u64; 5] {
-    add_limbs(mul_row(x, factor), [a, b, c, d, 0]).0
+    let (total, _) = add_limbs(mul_row(x, factor), [a, b, c, d, 0]);
+    total
 }
 
+/// Returns the wrapped sum and the carry.
 #[inline(always)]
 fn add_limbs<const N: usize>(mut x: [u64; N], y: [u64; N]) -> ([u64; N], bool) {
     let mut carry = false;
@@ -249,6 +262,7 @@ fn add_limbs<const N: usize>(mut x: [u64; N], y: [u64; N]) -> ([u64; N], bool) {
     (x, carry)
 }
 
+/// Returns the wrapped difference and the borrow.
 #[inline(always)]
 fn sub_limbs(mut x: Limbs, y: Limbs) -> (Limbs, bool) {
     let mut borrow = false;
@@ -258,7 +272,8 @@ fn sub_limbs(mut x: Limbs, y: Limbs) -> (Limbs, bool) {
     (x, borrow)
 }
 
-/// On x86-64 the compiler breaks up chains of the portable operation, but not of the intrinsic.
+/// Like `u64::carrying_add`. On x86-64 this uses the intrinsic, because the compiler breaks up
+/// carry chains of the portable operation.
 #[inline(always)]
 fn carrying_add(x: u64, y: u64, carry: bool) -> (u64, bool) {
     cfg_select! {

@@ -15,10 +15,12 @@ pub fn batch_accepts(checks: &[SignatureCheck]) -> bool {
 
 /// Returns a + b, a − b, a · b, a², −a, a / 2 and 1 / a modulo p, for any 256-bit integers.
 pub fn field_operations(a: &[u8; 32], b: &[u8; 32]) -> [[u8; 32]; 7] {
-    let (a, b) = (Element(to_limbs(a)), Element(to_limbs(b)));
+    let a = Element(to_limbs(a));
+    let b = Element(to_limbs(b));
     let mut inverses = [b, a];
     invert_all(&mut inverses);
-    [a + b, a - b, a * b, a.square(), -a, a.half(), inverses[1]].map(Element::to_bytes)
+    let [_, a_inverse] = inverses;
+    [a + b, a - b, a * b, a.square(), -a, a.half(), a_inverse].map(Element::to_bytes)
 }
 
 /// Returns Σ scalar · (x, y) for points on the curve, or `None` for infinity.

@@ -10,6 +10,7 @@ use k256::{AffinePoint, ProjectivePoint, Scalar};
 use super::field::Element;
 use super::point::{Affine, Jacobian, to_affine};
 use super::sums::{Summand, sum_all};
+use crate::keys::secp::EVEN_Y_PREFIX;
 use crate::primitives::{PubkeyHash, hash160};
 
 /// Number of signed base-256 digits in a scalar: one for each byte, and a carry.
@@ -22,7 +23,8 @@ const MAGNITUDES: usize = 128;
 /// node that verifies only single transactions, as in a lab, never builds the table.
 const MIN_SCALARS: usize = 5;
 
-/// With more, the sums need megabytes of fresh memory; with fewer, their inversions dominate.
+/// Number of tweaks in one call of [`multiples`]. With more, the sums need megabytes of fresh
+/// memory; with fewer, their inversions dominate.
 const TWEAKS_AT_ONCE: usize = 125;
 
 /// Row i holds 1, 2, …, 128 times 256^i · G: 264 KiB in all.
@@ -49,14 +51,16 @@ pub(super) fn multiples(scalars: &[Scalar]) -> Vec<Option<Affine>> {
         return scalars.iter().map(multiple_by_k256).collect();
     }
     let mut summands = Vec::with_capacity(scalars.len() * DIGITS);
-    for (sum, scalar) in scalars.iter().enumerate() {
+    for (sum_index, scalar) in scalars.iter().enumerate() {
+        // Each byte becomes a signed digit, least significant first. The extra zero takes the last
+        // carry.
         let mut carry = 0;
         for (row, byte) in scalar.to_bytes().into_iter().rev().chain([0]).enumerate() {
             let digit = isize::from(byte.cast_signed()) + carry;
             carry = isize::from(byte >> 7);
             if digit != 0 {
                 let entry = row * MAGNITUDES + digit.unsigned_abs() - 1;
-                summands.push(Summand::new(sum, entry, digit < 0));
+                summands.push(Summand::new(sum_index, entry, digit < 0));
             }
         }
     }
@@ -64,24 +68,33 @@ pub(super) fn multiples(scalars: &[Scalar]) -> Vec<Option<Affine>> {
 }
 
 /// Returns the hash of `key` + t · G for each tweak t, as BIP32 derives child keys. Returns `None` if
-/// a tweak or a sum is no valid key. The time depends on the tweaks, so they must not be secret.
+/// a tweak or a sum is not a valid key. The running time depends on the tweaks, so they must not be
+/// secret.
 pub fn tweaked_key_hashes(key: &VerifyingKey, tweaks: &[[u8; 32]]) -> Option<Vec<PubkeyHash>> {
     let key = coordinates(key.as_affine())?;
-    let scalar = |tweak: &[u8; 32]| Scalar::from_repr((*tweak).into()).into_option();
-    let scalars: Vec<Scalar> = tweaks.iter().map(scalar).collect::<Option<_>>()?;
-    let add_key = |multiple: Option<Affine>| {
-        let mut sum = Jacobian::from(multiple?);
-        sum.add(&key);
-        (!sum.is_infinity()).then_some(sum)
-    };
-    let sums = scalars.chunks(TWEAKS_AT_ONCE).flat_map(multiples).map(add_key);
-    let hash = |point: Affine| {
-        let mut compressed = [2 + u8::from(point.y.is_odd()); 33];
-        compressed[1..].copy_from_slice(&point.x.to_bytes());
-        hash160(&compressed)
-    };
-    let sums = to_affine(&sums.collect::<Option<Vec<_>>>()?);
-    Some(sums.into_iter().map(hash).collect())
+    let scalars: Vec<Scalar> = tweaks
+        .iter()
+        .map(|tweak| Scalar::from_repr((*tweak).into()).into_option())
+        .collect::<Option<_>>()?;
+
+    let mut child_keys = Vec::with_capacity(scalars.len());
+    for multiple in scalars.chunks(TWEAKS_AT_ONCE).flat_map(multiples) {
+        let mut child_key = Jacobian::from(multiple?);
+        child_key.add(&key);
+        if child_key.is_infinity() {
+            return None;
+        }
+        child_keys.push(child_key);
+    }
+    Some(to_affine(&child_keys).into_iter().map(pubkey_hash).collect())
+}
+
+/// Returns the HASH160 of a point's compressed encoding.
+fn pubkey_hash(point: Affine) -> PubkeyHash {
+    let mut compressed = [0; 33];
+    compressed[0] = EVEN_Y_PREFIX + u8::from(point.y.is_odd());
+    compressed[1..].copy_from_slice(&point.x.to_bytes());
+    hash160(&compressed)
 }
 
 fn multiple_by_k256(scalar: &Scalar) -> Option<Affine> {

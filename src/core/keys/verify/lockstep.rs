@@ -12,13 +12,16 @@ use super::point::{Affine, Jacobian, add_with_common_z, y_squared};
 use super::scalar::{self, NAF_MAGNITUDES, SIGNED_BITS};
 use super::{Hint, generator};
 
-/// Returns the hint of each claim that it proves. `None` means invalid or exceptional.
+/// Returns the hint of each claim that is proven valid. `None` means that the claim is invalid, or
+/// an exceptional case for these formulas.
 pub(super) fn prove(claims: &[&Claim]) -> Vec<Option<Hint>> {
+    // Compute u₁·G and u₂·Q.
     let u1: Vec<_> = claims.iter().map(|claim| claim.u1).collect();
     let generator_parts = generator::multiples(&u1);
     let key_parts: Vec<_> =
         claims.iter().map(|claim| multiply_key(claim).unwrap_or(Jacobian::INFINITY)).collect();
 
+    // Convert u₂·Q to affine coordinates, up to the unknown y(Q).
     let mut inverses: Vec<_> = claims
         .iter()
         .zip(&key_parts)
@@ -29,9 +32,9 @@ pub(super) fn prove(claims: &[&Claim]) -> Vec<Option<Hint>> {
         .map(|i| Sum::new(claims[i], generator_parts[i]?, &key_parts[i], inverses[i]))
         .collect();
 
-    let denominators =
-        |sum: &Option<Sum>| sum.as_ref().map_or([Element::ZERO; 2], Sum::denominators);
-    let mut inverses: Vec<_> = sums.iter().map(denominators).collect();
+    // Solve for y(Q), and test the solution.
+    let mut inverses: Vec<_> =
+        sums.iter().map(|sum| sum.as_ref().map_or([Element::ZERO; 2], Sum::denominators)).collect();
     invert_all(inverses.as_flattened_mut());
     sums.into_iter().zip(inverses).map(|(sum, inverses)| sum?.prove(inverses)).collect()
 }
@@ -43,6 +46,7 @@ fn multiply_key(claim: &Claim) -> Option<Jacobian> {
     let square = y_squared(claim.key_x);
     let (table, table_z) = odd_multiples(Affine { x: claim.key_x * square, y: square.square() });
     let tables = [table, table.map(Affine::endomorphism)];
+
     let mut product = Jacobian::INFINITY;
     for position in (0..SIGNED_BITS).rev() {
         if !product.is_infinity() {
@@ -51,7 +55,8 @@ fn multiply_key(claim: &Claim) -> Option<Jacobian> {
         for (digits, table) in digits.iter().zip(&tables) {
             let digit = digits[position];
             if digit != 0 {
-                product.add(&table[usize::from(digit.unsigned_abs() / 2)].negate_if(digit < 0));
+                let multiple = &table[usize::from(digit.unsigned_abs() / 2)];
+                product.add(&multiple.negate_if(digit < 0));
             }
         }
     }
@@ -72,6 +77,8 @@ fn odd_multiples(point: Affine) -> ([Affine; NAF_MAGNITUDES], Element) {
         (table[i + 1], step, factor) = add_with_common_z(&step, &table[i]);
         factor
     });
+
+    // Scale the earlier entries to the z of the last one.
     let mut growth = Element::ONE;
     for (entry, factor) in table.iter_mut().zip(factors).rev() {
         growth = growth * factor;
@@ -84,7 +91,7 @@ fn odd_multiples(point: Affine) -> ([Affine; NAF_MAGNITUDES], Element) {
 struct Sum<'a> {
     claim: &'a Claim,
     /// u₁·G.
-    known: Affine,
+    generator_part: Affine,
     /// x(u₂·Q).
     x: Element,
     /// y(u₂·Q) / y(Q).
@@ -93,28 +100,41 @@ struct Sum<'a> {
 
 impl<'a> Sum<'a> {
     /// `key_part` comes from [`multiply_key`], and `inverse` is 1 / (z · y(Q)²).
-    fn new(claim: &'a Claim, known: Affine, key_part: &Jacobian, inverse: Element) -> Option<Self> {
+    fn new(
+        claim: &'a Claim,
+        generator_part: Affine,
+        key_part: &Jacobian,
+        inverse: Element,
+    ) -> Option<Self> {
         let square = y_squared(claim.key_x);
         let scaled = key_part.without_z().scale(inverse);
-        let (x, ratio) = (scaled.x * square, scaled.y * square);
-        (!key_part.is_infinity() && x != known.x).then_some(Self { claim, known, x, ratio })
+        let x = scaled.x * square;
+        let ratio = scaled.y * square;
+        (!key_part.is_infinity() && x != generator_part.x).then_some(Self {
+            claim,
+            generator_part,
+            x,
+            ratio,
+        })
     }
 
     fn denominators(&self) -> [Element; 2] {
-        [self.ratio * self.known.y, self.x - self.known.x]
+        [self.ratio * self.generator_part.y, self.x - self.generator_part.x]
     }
 
     /// Finishes the verification, given the inverses of the [denominators](Self::denominators).
     fn prove(self, [inverse_product, inverse_dx]: [Element; 2]) -> Option<Hint> {
-        let Self { claim, known, x, ratio } = self;
-        // x(R) = r means (ratio·y(Q) − known.y)² = (r + x + known.x)·(x − known.x)², which is linear
-        // in y(Q) because y(Q)² is known. Soundness does not rest on this guess.
-        let left = y_squared(claim.key_x) * ratio.square() + known.y.square();
-        let right = (claim.nonce_x + x + known.x) * (x - known.x).square();
+        let Self { claim, generator_part, x, ratio } = self;
+        // With u₁·G = (x₁, y₁), x(R) = r means (ratio·y(Q) − y₁)² = (r + x + x₁)·(x − x₁)², which is
+        // linear in y(Q) because y(Q)² is known. Soundness does not rest on this solution, because
+        // the key and the nonce are both checked afterwards.
+        let left = y_squared(claim.key_x) * ratio.square() + generator_part.y.square();
+        let right = (claim.nonce_x + x + generator_part.x) * (x - generator_part.x).square();
         let key = claim.key_with(((left - right) * inverse_product).half())?;
 
         let key_part = Affine { x, y: ratio * key.y };
-        let nonce = known.add_along(&key_part, (key_part.y - known.y) * inverse_dx);
+        let slope = (key_part.y - generator_part.y) * inverse_dx;
+        let nonce = generator_part.add_along(&key_part, slope);
         (nonce.x == claim.nonce_x).then(|| Hint::from_bytes((nonce.y + key.y).to_bytes()))
     }
 }

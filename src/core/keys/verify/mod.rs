@@ -83,7 +83,7 @@ pub struct SignatureCheck {
 
 /// The result of [`verify_many`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Verdicts {
+pub struct VerifyOutcome {
     /// Positions of the checks that failed, in ascending order.
     pub invalid: Vec<usize>,
     /// Whether a valid signature came with a hint that is provably wrong.
@@ -93,7 +93,7 @@ pub struct Verdicts {
 }
 
 /// Verifies any number of checks. Afterwards each hint is either correct or [`Hint::NONE`].
-pub fn verify_many(checks: &mut [SignatureCheck]) -> Verdicts {
+pub fn verify_many(checks: &mut [SignatureCheck]) -> VerifyOutcome {
     verify_groups(checks, |position| position + 1)
 }
 
@@ -103,36 +103,38 @@ pub fn verify_many(checks: &mut [SignatureCheck]) -> Verdicts {
 pub(crate) fn verify_groups(
     checks: &mut [SignatureCheck],
     end_of_group: impl Fn(usize) -> usize,
-) -> Verdicts {
-    let mut verdicts = Verdicts::default();
+) -> VerifyOutcome {
+    let mut outcome = VerifyOutcome::default();
     let mut skip_until = 0;
     // Parts of equal size bound the memory and leave no small remainder.
-    let parts = (checks.len() / HINTED_BATCH).max(1);
-    let size = checks.len().div_ceil(parts).max(1);
-    for (number, part) in checks.chunks_mut(size).enumerate() {
+    let part_count = (checks.len() / HINTED_BATCH).max(1);
+    let part_len = checks.len().div_ceil(part_count).max(1);
+    for (part_index, part) in checks.chunks_mut(part_len).enumerate() {
         let claims = Claim::parse_all(part);
-        let (mut proofs, rest) = try_batch(&claims, part, !verdicts.has_wrong_hints);
-        let mut rest = rest.as_slice();
+        let use_hints = !outcome.has_wrong_hints;
+        let (mut proofs, unproven) = try_batch(&claims, part, use_hints);
+        let mut untried = unproven.as_slice();
+
         for (index, check) in part.iter_mut().enumerate() {
-            let position = number * size + index;
-            let offered = std::mem::replace(&mut check.hint, Hint::NONE);
+            let position = part_index * part_len + index;
+            let offered_hint = std::mem::replace(&mut check.hint, Hint::NONE);
             if position < skip_until {
                 continue;
             }
-            rest = prove_next(rest, index, &mut proofs);
+            untried = prove_next(untried, index, &mut proofs);
             if let Some(hint) = proofs[index] {
-                verdicts.has_wrong_hints |= !offered.is_none() && offered != hint;
+                outcome.has_wrong_hints |= !offered_hint.is_none() && offered_hint != hint;
                 check.hint = hint;
                 continue;
             }
-            verdicts.fallbacks += 1;
+            outcome.fallbacks += 1;
             if !k256_accepts(check) {
-                verdicts.invalid.push(position);
+                outcome.invalid.push(position);
                 skip_until = end_of_group(position);
             }
         }
     }
-    verdicts
+    outcome
 }
 
 /// Returns the correct hint of each check that the batch accepts, and the other claims in order.
@@ -142,8 +144,10 @@ fn try_batch<'a>(
     use_hints: bool,
 ) -> (Vec<Option<Hint>>, Vec<&'a Claim>) {
     let mut proofs = vec![None; checks.len()];
-    let (equations, rest) = batch::decode(claims, checks);
-    if !(use_hints && equations.len() >= MIN_HINTED_BATCH && batch::all_hold(&equations)) {
+    let (equations, unhinted) = batch::decode(claims, checks);
+    let is_accepted =
+        use_hints && equations.len() >= MIN_HINTED_BATCH && batch::all_hold(&equations);
+    if !is_accepted {
         // A failed batch does not say whether a hint or a signature is at fault. Bisecting it would
         // let a peer multiply the work.
         return (proofs, claims.iter().collect());
@@ -151,7 +155,7 @@ fn try_batch<'a>(
     for claim in equations.iter().map(batch::Equation::claim) {
         proofs[claim.index] = Some(checks[claim.index].hint);
     }
-    (proofs, rest)
+    (proofs, unhinted)
 }
 
 /// If the check at `index` is among the `untried` claims, runs the lock-step path on it and on the

@@ -1,5 +1,7 @@
 //! Multi-scalar multiplication by Pippenger's bucket method, for 128-bit scalars.
 
+use std::ops::RangeInclusive;
+
 use super::point::{Affine, Jacobian};
 use super::scalar::{SIGNED_BITS, window_digit};
 use super::sums::{Summand, sum_all};
@@ -8,14 +10,19 @@ use super::sums::{Summand, sum_all};
 /// second-level cache.
 const POINTS_PER_PASS: usize = 8192;
 
+/// The window widths in bits, of which the cheapest is chosen.
+const WINDOW_WIDTHS: RangeInclusive<usize> = 2..=13;
+
 /// Returns Σ `scalars[i]` · `points[i]`. All points must be on the curve.
 pub(super) fn linear_combination(points: &[Affine], scalars: &[u128]) -> Jacobian {
     // A window costs an addition for each point and about two for each bucket.
     let cost = |width: &usize| SIGNED_BITS.div_ceil(*width) * (points.len() + (1 << width));
-    let width = (2..=13).min_by_key(cost).expect("the range is not empty");
-    let starts: Vec<_> = (0..SIGNED_BITS).step_by(width).rev().collect();
+    let width = WINDOW_WIDTHS.min_by_key(cost).expect("the range is not empty");
+    let window_starts: Vec<_> = (0..SIGNED_BITS).step_by(width).rev().collect();
+    let windows_per_pass = POINTS_PER_PASS / (points.len() + 1) + 1;
+
     let mut total = Jacobian::INFINITY;
-    for pass in starts.chunks(POINTS_PER_PASS / (points.len() + 1) + 1) {
+    for pass in window_starts.chunks(windows_per_pass) {
         let buckets = fill_buckets(points, scalars, pass, width);
         append_windows(&mut total, &buckets, width);
     }
@@ -36,11 +43,11 @@ fn fill_buckets(
 ) -> Vec<Option<Affine>> {
     let mut summands = Vec::with_capacity(starts.len() * points.len());
     for (window, start) in starts.iter().enumerate() {
-        for (point, scalar) in scalars.iter().enumerate() {
+        for (point_index, scalar) in scalars.iter().enumerate() {
             let digit = window_digit(*scalar, *start, width);
             if digit != 0 {
                 let bucket = window * bucket_count(width) + digit.unsigned_abs() as usize;
-                summands.push(Summand::new(bucket, point, digit < 0));
+                summands.push(Summand::new(bucket, point_index, digit < 0));
             }
         }
     }
@@ -55,6 +62,7 @@ fn fill_buckets(
 fn append_windows(total: &mut Jacobian, buckets: &[Option<Affine>], width: usize) {
     let columns = 1 << (width / 2);
     let rows = bucket_count(width).div_ceil(columns);
+    // A line is a column or a row of the grid. The columns come first.
     let weights: Vec<_> = (0..columns).chain((0..rows).map(|row| row * columns)).collect();
 
     let mut points = Vec::with_capacity(buckets.len());
@@ -63,20 +71,22 @@ fn append_windows(total: &mut Jacobian, buckets: &[Option<Affine>], width: usize
         for (magnitude, bucket) in buckets.iter().enumerate() {
             let Some(point) = bucket else { continue };
             for line in [magnitude % columns, columns + magnitude / columns] {
-                summands.push(Summand::new(window * weights.len() + line, points.len(), false));
+                summands.push(Summand::positive(window * weights.len() + line, points.len()));
             }
             points.push(*point);
         }
     }
     let windows = buckets.len() / bucket_count(width);
-    let lines = sum_all(windows * weights.len(), &points, &summands);
+    let line_sums = sum_all(windows * weights.len(), &points, &summands);
 
-    for lines in lines.chunks(weights.len()) {
+    for window_sums in line_sums.chunks(weights.len()) {
         for bit in (0..width).rev() {
             total.double();
-            for (line, weight) in lines.iter().zip(&weights) {
-                if let (Some(line), 1) = (line, (weight >> bit) & 1) {
-                    total.add(line);
+            for (line_sum, weight) in window_sums.iter().zip(&weights) {
+                if let Some(line_sum) = line_sum
+                    && (weight >> bit) & 1 == 1
+                {
+                    total.add(line_sum);
                 }
             }
         }

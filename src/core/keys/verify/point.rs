@@ -59,8 +59,9 @@ impl Affine {
     #[inline(always)]
     pub(super) fn negate_if(self, condition: bool) -> Self {
         // Selecting a whole element would pass it through memory, which stalls the next load.
-        let (Element(negated), Element(same)) = (-self.y, self.y);
-        let limb = |i: usize| select_unpredictable(condition, negated[i], same[i]);
+        let Element(negated) = -self.y;
+        let Element(original) = self.y;
+        let limb = |i: usize| select_unpredictable(condition, negated[i], original[i]);
         let y = Element([limb(0), limb(1), limb(2), limb(3)]);
         Self { y, ..self }
     }
@@ -68,8 +69,7 @@ impl Affine {
     /// Multiplies the point by λ.
     #[inline]
     pub(super) fn endomorphism(self) -> Self {
-        let x = self.x * BETA;
-        Self { x, ..self }
+        Self { x: self.x * BETA, ..self }
     }
 
     /// Returns (x·factor², y·factor³).
@@ -91,8 +91,7 @@ impl Affine {
 impl From<Affine> for Jacobian {
     #[inline]
     fn from(Affine { x, y }: Affine) -> Self {
-        let z = Element::ONE;
-        Self { x, y, z }
+        Self { x, y, z: Element::ONE }
     }
 }
 
@@ -114,7 +113,8 @@ impl Jacobian {
     /// Doubles any point.
     pub(super) fn double(&mut self) {
         let Self { x, y, z } = *self;
-        let (xx, yy) = (x.square(), y.square());
+        let xx = x.square();
+        let yy = y.square();
         // The tangent's slope is this divided by the new z.
         let slope = xx + xx.half();
         let xyy = x * yy;
@@ -129,14 +129,15 @@ impl Jacobian {
             *self = (*other).into();
             return;
         }
-        let (this, other) = (self.without_z(), other.scale(self.z));
+        let this = self.without_z();
+        let other = other.scale(self.z);
         if this == other {
-            return self.double();
+            self.double();
+            return;
         }
         // For opposite points the factor is zero, which yields infinity.
         let (Affine { x, y }, _, factor) = add_with_common_z(&this, &other);
-        let z = self.z * factor;
-        *self = Self { x, y, z };
+        *self = Self { x, y, z: self.z * factor };
     }
 }
 
@@ -144,9 +145,11 @@ impl Jacobian {
 /// with the z of the sum, and the factor by which z grew.
 #[inline(always)]
 pub(super) fn add_with_common_z(p: &Affine, q: &Affine) -> (Affine, Affine, Element) {
-    let (dx, dy) = (q.x - p.x, q.y - p.y);
+    let dx = q.x - p.x;
+    let dy = q.y - p.y;
     let square = dx.square();
-    let (px, qx) = (p.x * square, q.x * square);
+    let px = p.x * square;
+    let qx = q.x * square;
     let p = Affine { x: px, y: p.y * (qx - px) };
     let x = dy.square() - px - qx;
     let y = dy * (px - x) - p.y;
@@ -157,6 +160,5 @@ pub(super) fn add_with_common_z(p: &Affine, q: &Affine) -> (Affine, Affine, Elem
 pub(super) fn to_affine(points: &[Jacobian]) -> Vec<Affine> {
     let mut inverses: Vec<_> = points.iter().map(|point| point.z).collect();
     invert_all(&mut inverses);
-    let convert = |(point, inverse): (&Jacobian, _)| point.without_z().scale(inverse);
-    points.iter().zip(inverses).map(convert).collect()
+    points.iter().zip(inverses).map(|(point, inverse)| point.without_z().scale(inverse)).collect()
 }

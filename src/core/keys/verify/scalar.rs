@@ -44,6 +44,7 @@ pub(super) struct Half {
 /// rounding keeps both halves below 2^128; `None` would mean that it failed to.
 pub(super) fn split(k: &Scalar) -> Option<[Half; 2]> {
     let limbs = to_limbs(&k.to_bytes().into());
+    // Returns k · fraction / 2^384, rounded to the nearest integer.
     let rounded = |fraction| {
         let [.., below, low, high] = mul_limbs(limbs, fraction);
         Scalar::from(join(low, high) + u128::from(below >> 63))
@@ -64,7 +65,7 @@ fn to_half(k: Scalar) -> Option<Half> {
 }
 
 fn join(low: u64, high: u64) -> u128 {
-    u128::from(high) << 64 | u128::from(low)
+    (u128::from(high) << 64) | u128::from(low)
 }
 
 /// Returns the inverses of nonzero scalars, with one shared inversion.
@@ -87,20 +88,23 @@ pub(super) fn inverses(values: &[Scalar]) -> Vec<Scalar> {
 /// (Booth's recoding). Its magnitude is at most 2^(`width` − 1).
 #[inline]
 pub(super) fn window_digit(k: u128, start: usize, width: usize) -> i32 {
-    // The window and the bit below it. That bit counted as negative in the window below.
-    let bits = if start == 0 { k << 1 } else { k >> (start - 1) } as i32;
-    let unused = 31 - width;
-    let signed = (bits << unused) >> unused;
+    // Take the window and the bit below it. That bit counted as negative in the window below.
+    let shifted = if start == 0 { k << 1 } else { k >> (start - 1) };
+    // Sign-extend those `width` + 1 bits.
+    let unused_bits = 31 - width;
+    let signed = ((shifted as i32) << unused_bits) >> unused_bits;
     (signed >> 1) + (signed & 1)
 }
 
 /// Returns the width-5 non-adjacent form of `k`, least significant digit first.
 pub(super) fn non_adjacent_form(k: Half) -> [i8; SIGNED_BITS] {
     let mut digits = [0; SIGNED_BITS];
-    let (mut rest, mut position) = (k.magnitude, 0);
+    let mut rest = k.magnitude;
+    let mut position = 0;
     while rest != 0 {
         let zeros = rest.trailing_zeros() as usize;
         rest >>= zeros;
+        // Sign-extend the lowest `NAF_WIDTH` bits.
         let digit = ((rest as i8) << (8 - NAF_WIDTH)) >> (8 - NAF_WIDTH);
         digits[position + zeros] = if k.is_negative { -digit } else { digit };
         rest = (rest >> NAF_WIDTH) + u128::from(digit < 0);

@@ -9,16 +9,22 @@ use super::point::Affine;
 /// Puts one point, or its negation, into one sum.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Summand {
-    sum: u32,
-    point: u32,
+    sum_index: u32,
+    point_index: u32,
     is_negated: bool,
 }
 
 impl Summand {
     #[inline]
-    pub(super) fn new(sum: usize, point: usize, is_negated: bool) -> Self {
+    pub(super) fn new(sum_index: usize, point_index: usize, is_negated: bool) -> Self {
         let narrow = |index| u32::try_from(index).expect("batches are bounded");
-        Self { sum: narrow(sum), point: narrow(point), is_negated }
+        Self { sum_index: narrow(sum_index), point_index: narrow(point_index), is_negated }
+    }
+
+    /// Returns a summand that is not negated.
+    #[inline]
+    pub(super) fn positive(sum_index: usize, point_index: usize) -> Self {
+        Self::new(sum_index, point_index, false)
     }
 }
 
@@ -28,39 +34,43 @@ pub(super) fn sum_all(
     points: &[Affine],
     summands: &[Summand],
 ) -> Vec<Option<Affine>> {
-    let (sorted, mut lengths) = sort(count, summands);
-    let fetch = |summand: &Summand| points[summand.point as usize].negate_if(summand.is_negated);
-    let mut points: Vec<_> = sorted.iter().map(fetch).collect();
+    let (sorted, mut lengths) = sort_by_sum(count, summands);
+    let mut terms: Vec<_> = sorted
+        .iter()
+        .map(|summand| points[summand.point_index as usize].negate_if(summand.is_negated))
+        .collect();
     while lengths.iter().any(|length| *length > 1) {
-        add_pairs(&mut points, &mut lengths);
+        add_pairs(&mut terms, &mut lengths);
     }
-    let mut points = points.into_iter();
-    let take = |length: &usize| if *length == 0 { None } else { points.next() };
-    lengths.iter().map(take).collect()
+
+    // One term is left of each sum, unless the sum is infinity.
+    let mut finite_sums = terms.into_iter();
+    lengths.iter().map(|length| if *length == 0 { None } else { finite_sums.next() }).collect()
 }
 
 /// Orders the summands by their sum (a counting sort), and returns the number in each sum.
-fn sort(count: usize, summands: &[Summand]) -> (Vec<Summand>, Vec<usize>) {
+fn sort_by_sum(count: usize, summands: &[Summand]) -> (Vec<Summand>, Vec<usize>) {
     let mut lengths = vec![0; count];
     for summand in summands {
-        lengths[summand.sum as usize] += 1;
+        lengths[summand.sum_index as usize] += 1;
     }
-    let mut next = Vec::with_capacity(count);
+    let mut next_slots = Vec::with_capacity(count);
     let mut total = 0;
     for length in &lengths {
-        next.push(total);
+        next_slots.push(total);
         total += length;
     }
     let mut sorted = vec![Summand::default(); total];
     for summand in summands {
-        let slot = &mut next[summand.sum as usize];
+        let slot = &mut next_slots[summand.sum_index as usize];
         sorted[*slot] = *summand;
         *slot += 1;
     }
     (sorted, lengths)
 }
 
-/// Halves every sum. `points` holds the sums one after another, and `lengths` delimits them.
+/// Halves the number of terms in every sum by adding them in pairs. `points` holds the terms of one
+/// sum after another, and `lengths` holds the number of terms in each sum.
 fn add_pairs(points: &mut Vec<Affine>, lengths: &mut [usize]) {
     let mut inverses = Vec::with_capacity(points.len() / 2);
     let mut start = 0;
@@ -72,11 +82,13 @@ fn add_pairs(points: &mut Vec<Affine>, lengths: &mut [usize]) {
     invert_all(&mut inverses);
 
     let mut inverses = inverses.iter();
-    let (mut read, mut written) = (0, 0);
+    let mut read = 0;
+    let mut written = 0;
     for length in lengths {
         let first = written;
         for inverse in inverses.by_ref().take(*length / 2) {
-            let (p, q) = (&points[read], &points[read + 1]);
+            let p = &points[read];
+            let q = &points[read + 1];
             read += 2;
             if let Some(numerator) = slope_numerator(p, q) {
                 points[written] = p.add_along(q, numerator * *inverse);
@@ -100,7 +112,7 @@ fn slope_denominator(p: &Affine, q: &Affine) -> Element {
     if dx.is_zero() { p.y + p.y } else { dx }
 }
 
-/// The matching numerator, or `None` if the points cancel.
+/// The numerator of the chord's or the tangent's slope, or `None` if the points cancel.
 #[inline(always)]
 fn slope_numerator(p: &Affine, q: &Affine) -> Option<Element> {
     if p.x != q.x {

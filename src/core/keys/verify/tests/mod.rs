@@ -73,7 +73,8 @@ fn key_point(check: &SignatureCheck) -> AffinePoint {
 
 /// Returns u₁·G + u₂·Q.
 fn nonce_point(check: &SignatureCheck) -> AffinePoint {
-    let (r, s) = check.signature.scalars();
+    let r = check.signature.r();
+    let s = check.signature.s();
     let digest = Scalar::reduce(&FieldBytes::from(check.digest));
     let inverse = s.invert_vartime().unwrap();
     (ProjectivePoint::mul_by_generator(&(digest * inverse)) + key_point(check) * (r * inverse))

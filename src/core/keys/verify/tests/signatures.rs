@@ -9,7 +9,7 @@ use k256::elliptic_curve::point::AffineCoordinates;
 use super::super::claim::Claim;
 use super::super::fuzzing::batch_accepts;
 use super::super::{
-    HINTED_BATCH, Hint, MIN_HINTED_BATCH, SignatureCheck, UNHINTED_BATCH, Verdicts, batch,
+    HINTED_BATCH, Hint, MIN_HINTED_BATCH, SignatureCheck, UNHINTED_BATCH, VerifyOutcome, batch,
     k256_accepts, verify_groups, verify_many,
 };
 use super::{
@@ -22,7 +22,7 @@ fn assert_fast_paths_accept(checks: &[SignatureCheck]) {
     assert!(checks.iter().all(|check| !check.hint.is_none()));
     assert!(batch_accepts(checks));
     for mut copy in [checks.to_vec(), without_hints(checks)] {
-        assert_eq!(verify_many(&mut copy), Verdicts::default());
+        assert_eq!(verify_many(&mut copy), VerifyOutcome::default());
         assert_eq!(copy, checks);
     }
 }
@@ -51,7 +51,7 @@ fn repeated(count: usize) -> Vec<SignatureCheck> {
 /// Invalidates a check by moving u₁·G + u₂·Q by `multiple`·G.
 fn shift(check: &mut SignatureCheck, multiple: Scalar) {
     let digest = Scalar::reduce(&k256::FieldBytes::from(check.digest));
-    let shifted = digest + multiple * check.signature.scalars().1;
+    let shifted = digest + multiple * check.signature.s();
     check.digest = shifted.to_bytes().into();
     assert!(!k256_accepts(check));
 }
@@ -71,7 +71,7 @@ fn missing_hints_are_filled_in_beside_a_batch() {
     for check in checks.iter_mut().step_by(3) {
         check.hint = Hint::NONE;
     }
-    assert_eq!(verify_many(&mut checks), Verdicts::default());
+    assert_eq!(verify_many(&mut checks), VerifyOutcome::default());
     assert_eq!(checks, expected);
 }
 
@@ -294,7 +294,7 @@ fn exceptional_valid_signatures_fall_back_alone() {
         let mut expected = neighbours();
         expected.insert(1, signed_with(secret, u1, u2));
         let mut checks = expected.clone();
-        assert_eq!(verify_many(&mut checks), Verdicts::default());
+        assert_eq!(verify_many(&mut checks), VerifyOutcome::default());
 
         // An invalid neighbour fails the batch. The correct hint must not be blamed.
         checks[0].digest[0] ^= 1;
@@ -328,6 +328,6 @@ fn signature_whose_hint_would_be_zero_gets_none() {
     let build = |seed| signed_with(secret, -secret - arbitrary(seed) * secret, arbitrary(seed));
     let check = (1..40).map(build).find(|check| check.hint.is_none()).unwrap();
     let mut checks = [check];
-    assert_eq!(verify_many(&mut checks), Verdicts::default());
+    assert_eq!(verify_many(&mut checks), VerifyOutcome::default());
     assert_eq!(checks, [check]);
 }

@@ -49,7 +49,7 @@ fn cases() -> Vec<Case> {
 /// Returns the hints for (R, Q), (−R, Q) and (R, −Q), and garbage. For an invalid case R is a
 /// point with x = r if there is one, so that the hint decodes and the batch itself must fail.
 fn hints(case: &Case) -> [Hint; 4] {
-    let (r, _) = case.check.signature.scalars();
+    let r = case.check.signature.r();
     let lifted = AffinePoint::decompress(&r.to_bytes(), 0.into()).into_option();
     let nonce = lifted.filter(|_| !case.is_valid).unwrap_or_else(|| nonce_point(&case.check));
     let key = key_point(&case.check);
