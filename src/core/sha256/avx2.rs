@@ -9,7 +9,13 @@ use std::arch::x86_64::{
 
 use super::{Digests, INITIAL, K, LANES};
 
+/// A vector of eight 32-bit words.
 pub(crate) type V = __m256i;
+
+/// Size of a SHA-256 block in bytes.
+const BLOCK_LEN: usize = 64;
+/// Size of the message length with which the padding ends, in bytes.
+const LENGTH_FIELD_LEN: usize = 8;
 
 /// Defines vector functions that are compiled for AVX2.
 macro_rules! vector_functions {
@@ -22,6 +28,7 @@ macro_rules! vector_functions {
     )*};
 }
 
+// `big0`, `big1`, `small0` and `small1` are Σ0, Σ1, σ0 and σ1 of FIPS 180-4, 4.1.2.
 vector_functions! {
     add(a, b) = _mm256_add_epi32(a, b);
     xor(a, b) = _mm256_xor_si256(a, b);
@@ -41,6 +48,7 @@ fn rotate<const R: i32, const L: i32>(x: V) -> V {
     _mm256_or_si256(_mm256_srli_epi32::<R>(x), _mm256_slli_epi32::<L>(x))
 }
 
+/// Returns a vector with `word` in every lane.
 #[target_feature(enable = "avx2")]
 #[inline]
 pub(crate) fn splat(word: u32) -> V {
@@ -59,13 +67,26 @@ fn lanes(words: V) -> [i32; LANES] {
 
 /// Compresses one block of each lane into `state` (FIPS 180-4, 6.2.2).
 #[target_feature(enable = "avx2")]
-fn compress(state: &mut [V; 8], blocks: &[[u8; 64]; LANES]) {
+fn compress(state: &mut [V; 8], blocks: &[[u8; BLOCK_LEN]; LANES]) {
+    // The latest 16 words of the message schedule, as a ring buffer.
     let mut w = [splat(0); 16];
     let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
     for (t, k) in K.into_iter().enumerate() {
         w[t % 16] = if t < 16 {
-            let at = |lane: usize| i32::from_be_bytes(blocks[lane].as_chunks().0[t]);
-            _mm256_setr_epi32(at(0), at(1), at(2), at(3), at(4), at(5), at(6), at(7))
+            let word = |lane: usize| {
+                let (words, _) = blocks[lane].as_chunks();
+                i32::from_be_bytes(words[t])
+            };
+            _mm256_setr_epi32(
+                word(0),
+                word(1),
+                word(2),
+                word(3),
+                word(4),
+                word(5),
+                word(6),
+                word(7),
+            )
         } else {
             let older = add(w[t % 16], small0(w[(t + 1) % 16]));
             add(older, add(w[(t + 9) % 16], small1(w[(t + 14) % 16])))
@@ -81,13 +102,13 @@ fn compress(state: &mut [V; 8], blocks: &[[u8; 64]; LANES]) {
 
 /// Returns the index of the last block of a padded message.
 const fn last_block(message: &[u8]) -> usize {
-    (message.len() + 8) / 64
+    (message.len() + LENGTH_FIELD_LEN) / BLOCK_LEN
 }
 
 /// Returns a block of the padded message (FIPS 180-4, 5.1.1), or zeros after its end.
-fn padded_block(message: &[u8], index: usize) -> [u8; 64] {
-    let mut block = [0; 64];
-    if let Some(rest) = message.get(index * 64..) {
+fn padded_block(message: &[u8], index: usize) -> [u8; BLOCK_LEN] {
+    let mut block = [0; BLOCK_LEN];
+    if let Some(rest) = message.get(index * BLOCK_LEN..) {
         if let Some(whole) = rest.first_chunk() {
             return *whole;
         }
@@ -95,7 +116,8 @@ fn padded_block(message: &[u8], index: usize) -> [u8; 64] {
         block[rest.len()] = 0x80;
     }
     if index == last_block(message) {
-        block[56..].copy_from_slice(&(message.len() as u64 * 8).to_be_bytes());
+        let bit_len = message.len() as u64 * 8;
+        block[BLOCK_LEN - LENGTH_FIELD_LEN..].copy_from_slice(&bit_len.to_be_bytes());
     }
     block
 }
@@ -104,16 +126,18 @@ fn padded_block(message: &[u8], index: usize) -> [u8; 64] {
 fn hash_lanes(messages: &[&[u8]; LANES]) -> Digests {
     let mut state = INITIAL.map(|word| splat(word));
     let mut digests = Digests::default();
-    let ends = messages.map(last_block);
-    for index in 0..=ends.into_iter().fold(0, usize::max) {
-        compress(&mut state, &messages.map(|it| padded_block(it, index)));
-        if !ends.contains(&index) {
+    let last_blocks = messages.map(last_block);
+    for index in 0..=last_blocks.into_iter().fold(0, usize::max) {
+        compress(&mut state, &messages.map(|message| padded_block(message, index)));
+        if !last_blocks.contains(&index) {
             continue;
         }
+        // Save the digests of the messages that end with this block.
         for (position, words) in state.iter().enumerate() {
             for (lane, word) in lanes(*words).into_iter().enumerate() {
-                if ends[lane] == index {
-                    digests[lane].as_chunks_mut().0[position] = word.to_be_bytes();
+                if last_blocks[lane] == index {
+                    let (digest_words, _) = digests[lane].as_chunks_mut();
+                    digest_words[position] = word.to_be_bytes();
                 }
             }
         }

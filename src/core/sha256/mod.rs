@@ -48,8 +48,12 @@ pub(crate) fn digests<M: AsRef<[u8]>>(
     let groups = iter::from_fn(move || {
         let group: [Option<M>; LANES] = array::from_fn(|_| messages.next());
         let count = group.iter().flatten().count();
-        let bytes = array::from_fn(|lane| group[lane].as_ref().map_or(&[][..], M::as_ref));
-        (count > 0).then(|| hash(&bytes, count).into_iter().take(count))
+        if count == 0 {
+            return None;
+        }
+        // Unused lanes get an empty message.
+        let lanes = array::from_fn(|lane| group[lane].as_ref().map_or(&[][..], M::as_ref));
+        Some(hash(&lanes, count).into_iter().take(count))
     });
     groups.flatten()
 }

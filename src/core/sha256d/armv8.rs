@@ -21,7 +21,7 @@ type PerVersion = [Vector; INTERLEAVE];
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn vector([a, b, c, d]: [u32; 4]) -> Vector {
-    let half = |low: u32, high: u32| vcreate_u32(u64::from(high) << 32 | u64::from(low));
+    let half = |low: u32, high: u32| vcreate_u32((u64::from(high) << 32) | u64::from(low));
     vcombine_u32(half(a, b), half(c, d))
 }
 

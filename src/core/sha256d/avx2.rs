@@ -18,8 +18,8 @@ const LANES: u32 = 8;
 #[target_feature(enable = "avx2")]
 #[inline]
 fn swap_bytes(words: V) -> V {
-    let half = [0x0001_0203, 0x0405_0607, 0x0809_0a0b, 0x0c0d_0e0f];
-    let [a, b, c, d] = half;
+    // The source index of each byte, within each 128-bit half.
+    let [a, b, c, d] = [0x0001_0203, 0x0405_0607, 0x0809_0a0b, 0x0c0d_0e0f];
     _mm256_shuffle_epi8(words, _mm256_setr_epi32(a, b, c, d, a, b, c, d))
 }
 

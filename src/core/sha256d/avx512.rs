@@ -85,7 +85,7 @@ fn lane_indices() -> V {
 fn at_most(words: V, top: V) -> u32 {
     let low = _mm512_cmple_epu32_mask(words.0, top.0);
     let high = _mm512_cmple_epu32_mask(words.1, top.1);
-    u32::from(high) << 16 | u32::from(low)
+    (u32::from(high) << 16) | u32::from(low)
 }
 
 define_scan_batches!(#[target_feature(enable = "avx512f,avx512bw")]);

@@ -16,19 +16,22 @@ pub(super) fn scan(
     range: NonceRange,
     on_candidate: &mut OnCandidate<'_>,
 ) -> ScanFlow {
+    // The inner hash's second block: the end of the header, the nonce and the padding.
     let mut inner = [0; 64];
     let [a, b, c] = prepared.tail;
-    write(&[a, b, c, 0, PAD], &mut inner);
-    write(&[HEADER_BITS], &mut inner[60..]);
+    write_words(&[a, b, c, 0, PAD], &mut inner);
+    write_words(&[HEADER_BITS], &mut inner[60..]);
+    // The outer hash's only block: the inner digest and the padding.
     let mut outer = [0; 64];
-    write(&[PAD], &mut outer[32..]);
-    write(&[HASH_BITS], &mut outer[60..]);
-    for nonce in (0..range.count).map(|done| range.first + done) {
+    write_words(&[PAD], &mut outer[32..]);
+    write_words(&[HASH_BITS], &mut outer[60..]);
+
+    for nonce in (0..range.count).map(|offset| range.first + offset) {
         inner[12..16].copy_from_slice(&nonce.to_le_bytes());
-        for version in &prepared.versions[..prepared.wanted] {
+        for version in &prepared.versions[..prepared.version_count] {
             let mut state = version.midstate;
             compress256(&mut state, &[inner]);
-            write(&state, &mut outer);
+            write_words(&state, &mut outer);
             let mut state = INITIAL;
             compress256(&mut state, &[outer]);
             if state[7].swap_bytes() <= prepared.top {
@@ -40,7 +43,7 @@ pub(super) fn scan(
 }
 
 /// Writes `words` in big-endian order to the start of `out`.
-fn write(words: &[u32], out: &mut [u8]) {
+fn write_words(words: &[u32], out: &mut [u8]) {
     for (word, bytes) in words.iter().zip(out.chunks_exact_mut(4)) {
         bytes.copy_from_slice(&word.to_be_bytes());
     }

@@ -4,7 +4,8 @@
 //! message schedule is processed in groups of four words, with the first word in the lowest lane.
 //!
 //! A kernel defines the types `Vector` (four words) and `PerVersion` (`INTERLEAVE` vectors) and the
-//! functions below. [`define_scan_batches`] generates `scan_batches` from them.
+//! functions below. [`define_scan_batches`] generates `scan_batches` from them. Throughout, `x` and
+//! `y` are the two vectors of a state in the instructions' register layout.
 //!
 //! | Function | Purpose |
 //! |---|---|
@@ -32,13 +33,17 @@ macro_rules! define_scan_batches {
             $(#[$attribute])*
             fn new(versions: &[Version; INTERLEAVE]) -> Self {
                 let zero = [vector([0; 4]); INTERLEAVE];
-                let (mut states, mut midstates) = ((zero, zero), (zero, zero));
+                let mut x = zero;
+                let mut y = zero;
+                let mut abcd = zero;
+                let mut efgh = zero;
                 for (i, version) in versions.iter().enumerate() {
-                    (states.0[i], states.1[i]) = packed(version.after_round_3);
+                    (x[i], y[i]) = packed(version.after_round_3);
                     let [a, b, c, d, e, f, g, h] = version.midstate;
-                    (midstates.0[i], midstates.1[i]) = (vector([a, b, c, d]), vector([e, f, g, h]));
+                    abcd[i] = vector([a, b, c, d]);
+                    efgh[i] = vector([e, f, g, h]);
                 }
-                Self { states, midstates }
+                Self { states: (x, y), midstates: (abcd, efgh) }
             }
         }
 
@@ -63,8 +68,8 @@ macro_rules! define_scan_batches {
                 words[i] = next(words[i - 4], words[i - 3], words[i - 2], words[i - 1]);
             }
             let mut sums = words;
-            for (i, sums) in sums.iter_mut().enumerate() {
-                *sums = add(*sums, constants(i));
+            for (group, sum) in sums.iter_mut().enumerate() {
+                *sum = add(*sum, constants(group));
             }
             sums
         }
@@ -93,7 +98,11 @@ macro_rules! define_scan_batches {
         /// holds the four groups before `GROUP`; on return it holds the next four.
         $(#[$attribute])*
         #[inline]
-        fn next_rounds<const GROUP: usize>(x: &mut PerVersion, y: &mut PerVersion, [a, b, c, d]: &mut [PerVersion; 4]) {
+        fn next_rounds<const GROUP: usize>(
+            x: &mut PerVersion,
+            y: &mut PerVersion,
+            [a, b, c, d]: &mut [PerVersion; 4],
+        ) {
             rounds(x, y, &sums(GROUP - 1, d));
             extend(a, b, c, d);
             rounds(x, y, &sums(GROUP, a));
@@ -109,6 +118,7 @@ macro_rules! define_scan_batches {
         $(#[$attribute])*
         #[inline]
         fn top_words(start: &Start, nonce: u32, inner: &[Vector; 16]) -> [u32; INTERLEAVE] {
+            // Inner hash, starting at round 4.
             let (mut x, mut y) = start.states;
             let (nonce_x, nonce_y) = packed([nonce, 0, 0, 0, nonce, 0, 0, 0]);
             for i in 0..INTERLEAVE {
@@ -125,9 +135,9 @@ macro_rules! define_scan_batches {
             let d = [vector([0, 0, 0, HASH_BITS]); INTERLEAVE];
             let initial = packed(INITIAL);
             for i in 0..INTERLEAVE {
-                let (first, second) = unpacked(x[i], y[i]);
-                a[i] = add(a[i], first);
-                b[i] = add(b[i], second);
+                let (abcd, efgh) = unpacked(x[i], y[i]);
+                a[i] = add(a[i], abcd);
+                b[i] = add(b[i], efgh);
                 (x[i], y[i]) = initial;
             }
             rounds(&mut x, &mut y, &sums(0, &a));
@@ -137,10 +147,11 @@ macro_rules! define_scan_batches {
             next_rounds::<4>(&mut x, &mut y, &mut words);
             next_rounds::<8>(&mut x, &mut y, &mut words);
             next_rounds::<12>(&mut x, &mut y, &mut words);
-            let last = sums(15, &words[3]);
+
+            let last_sums = sums(15, &words[3]);
             let mut tops = [0; INTERLEAVE];
             for i in 0..INTERLEAVE {
-                tops[i] = top_word(x[i], y[i], last[i]).wrapping_add(INITIAL[7]);
+                tops[i] = top_word(x[i], y[i], last_sums[i]).wrapping_add(INITIAL[7]);
             }
             tops
         }
@@ -148,17 +159,21 @@ macro_rules! define_scan_batches {
         /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
-        fn scan_batches(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
-            let (groups, []) = prepared.versions.as_chunks() else {
+        fn scan_batches(
+            prepared: &Prepared,
+            range: NonceRange,
+            on_candidate: &mut OnCandidate<'_>,
+        ) -> ScanFlow {
+            let (batches, []) = prepared.versions.as_chunks() else {
                 unreachable!("VERSIONS is a multiple of INTERLEAVE");
             };
-            let groups = &groups[..prepared.wanted.div_ceil(INTERLEAVE)];
-            let starts: Vec<_> = groups.iter().map(|versions| Start::new(versions)).collect();
-            for nonce in (0..range.count).map(|done| range.first + done) {
+            let batches = &batches[..prepared.version_count.div_ceil(INTERLEAVE)];
+            let starts: Vec<_> = batches.iter().map(|versions| Start::new(versions)).collect();
+            for nonce in (0..range.count).map(|offset| range.first + offset) {
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let word = nonce.swap_bytes();
                 let inner = inner_sums(prepared, word);
-                for (versions, start) in groups.iter().zip(&starts) {
+                for (versions, start) in batches.iter().zip(&starts) {
                     for (version, top) in versions.iter().zip(top_words(start, word, &inner)) {
                         if top.swap_bytes() <= prepared.top {
                             on_candidate(version.number, nonce)?;

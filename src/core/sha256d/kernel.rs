@@ -6,7 +6,6 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use crate::primitives::BlockHeader;
 use serde::{Deserialize, Deserializer, de};
 
 #[cfg(target_arch = "aarch64")]
@@ -15,13 +14,21 @@ use super::prepared::Prepared;
 use super::{NonceRange, NonceScanner, crate_sha2, portable};
 #[cfg(target_arch = "x86_64")]
 use super::{avx2, avx512, sha_ni};
+use crate::primitives::BlockHeader;
+
+/// Number of kernels at the start of [`compiled_kernels`] that run on every CPU.
+const PORTABLE_KERNELS: usize = 2;
+/// Number of timed trials per kernel when selecting the fastest.
+const TRIALS: usize = 3;
+/// Nonces scanned per trial; takes under a millisecond with any kernel on a typical CPU.
+const TRIAL_RANGE: NonceRange = NonceRange { first: 0, count: 128 };
 
 /// A kernel's entry point. Hashes every header version with every nonce of the range, in any order.
 /// Calls the callback for each candidate, a hash whose top 32 bits do not exceed the target's,
 /// until the callback breaks. Candidates may include nonces just past the end of the range.
 pub(super) type Scan = fn(&Prepared, NonceRange, &mut OnCandidate<'_>) -> ScanFlow;
 /// Callback that checks a candidate, given as version and nonce, against the full target.
-pub(super) type OnCandidate<'j> = dyn FnMut(i32, u32) -> ScanFlow + 'j;
+pub(super) type OnCandidate<'a> = dyn FnMut(i32, u32) -> ScanFlow + 'a;
 /// `Break` with the solved header, or `Continue` to keep scanning.
 pub(super) type ScanFlow = ControlFlow<BlockHeader>;
 
@@ -32,31 +39,39 @@ pub struct Kernel {
     scan: Scan,
 }
 
-/// Number of kernels at the start of [`all`] that run on every CPU.
-const PORTABLE_KERNELS: usize = 2;
+/// A kernel in this build, which the local CPU may not support.
+struct CompiledKernel {
+    name: &'static str,
+    scan: Scan,
+    is_supported: bool,
+}
 
-/// Returns every compiled-in kernel, and whether the local CPU supports it.
-fn all() -> Vec<(Kernel, bool)> {
-    let kernel = |name, scan: Scan, works| (Kernel { name, scan }, works);
+impl CompiledKernel {
+    /// Returns the kernel if the local CPU supports it.
+    fn into_kernel(self) -> Option<Kernel> {
+        self.is_supported.then_some(Kernel { name: self.name, scan: self.scan })
+    }
+}
+
+fn compiled_kernels() -> Vec<CompiledKernel> {
     vec![
-        kernel("sha2", crate_sha2::scan, true),
-        kernel("portable", portable::scan, true),
+        CompiledKernel { name: "sha2", scan: crate_sha2::scan, is_supported: true },
+        CompiledKernel { name: "portable", scan: portable::scan, is_supported: true },
         #[cfg(target_arch = "x86_64")]
-        kernel("avx2", avx2::scan, avx2::is_available()),
+        CompiledKernel { name: "avx2", scan: avx2::scan, is_supported: avx2::is_available() },
         #[cfg(target_arch = "x86_64")]
-        kernel("sha-ni", sha_ni::scan, sha_ni::is_available()),
+        CompiledKernel { name: "sha-ni", scan: sha_ni::scan, is_supported: sha_ni::is_available() },
         #[cfg(target_arch = "x86_64")]
-        kernel("avx512", avx512::scan, avx512::is_available()),
+        CompiledKernel { name: "avx512", scan: avx512::scan, is_supported: avx512::is_available() },
         #[cfg(target_arch = "aarch64")]
-        kernel("armv8", armv8::scan, armv8::is_available()),
+        CompiledKernel { name: "armv8", scan: armv8::scan, is_supported: armv8::is_available() },
     ]
 }
 
 impl Kernel {
     /// Returns all kernels that the local CPU supports. The first is the `sha2` reference kernel.
     pub fn available() -> Vec<Self> {
-        let working = all().into_iter().filter(|(_, works)| *works);
-        working.map(|(kernel, _)| kernel).collect()
+        compiled_kernels().into_iter().filter_map(CompiledKernel::into_kernel).collect()
     }
 
     /// Returns the fastest available kernel. The first call in a process runs a benchmark of about
@@ -80,14 +95,17 @@ impl Kernel {
         for _ in 0..TRIALS {
             for (kernel, shortest) in &mut times {
                 let scanner = unsolvable(*kernel);
-                let begin = Instant::now();
-                std::hint::black_box(scanner.run(TRIAL));
+                let started = Instant::now();
+                std::hint::black_box(scanner.run(TRIAL_RANGE));
                 // Keep the minimum, as the trial least likely to have been preempted.
-                *shortest = begin.elapsed().min(*shortest);
+                *shortest = started.elapsed().min(*shortest);
             }
         }
-        let fastest = times.into_iter().min_by_key(|(_, time)| *time);
-        fastest.expect("the portable kernels are always available").0
+        let (fastest, _) = times
+            .into_iter()
+            .min_by_key(|(_, time)| *time)
+            .expect("the portable kernels are always available");
+        fastest
     }
 
     /// Returns the kernel's name, as accepted by `--miner-kernel`.
@@ -104,11 +122,6 @@ impl Kernel {
         (self.scan)(prepared, range, on_candidate)
     }
 }
-
-/// Number of timed trials per kernel when selecting the fastest.
-const TRIALS: usize = 3;
-/// Nonces scanned per trial; takes under a millisecond with any kernel on a typical CPU.
-const TRIAL: NonceRange = NonceRange { first: 0, count: 128 };
 
 impl PartialEq for Kernel {
     fn eq(&self, other: &Self) -> bool {
@@ -151,15 +164,15 @@ impl FromStr for Kernel {
     type Err = KernelError;
 
     fn from_str(name: &str) -> Result<Self, KernelError> {
-        let names = || {
-            let names: Vec<_> = Self::available().iter().map(|k| k.name).collect();
+        let available_names = || {
+            let names: Vec<_> = Self::available().iter().map(|kernel| kernel.name).collect();
             names.join(", ")
         };
-        match all().into_iter().find(|(kernel, _)| kernel.name == name) {
-            Some((kernel, true)) => Ok(kernel),
-            Some((_, false)) => Err(KernelError::Lacking { available: names() }),
-            None => Err(KernelError::Unknown { available: names() }),
-        }
+        let Some(compiled) = compiled_kernels().into_iter().find(|kernel| kernel.name == name)
+        else {
+            return Err(KernelError::Unknown { available: available_names() });
+        };
+        compiled.into_kernel().ok_or_else(|| KernelError::Lacking { available: available_names() })
     }
 }
 

@@ -18,8 +18,9 @@
 //! | `groups` | double SHA-256 shared by the kernels with hardware SHA instructions |
 //! | `portable`, `avx2`, `avx512`, `sha_ni`, `armv8`, `crate_sha2` | the kernels |
 //!
-//! The module is in this crate, because the unit tests of the node are compiled without optimisation.
-//! Measured hash rates are in `docs/reference/performance.md`.
+//! This module belongs to the core crate rather than the miner, because the node's crates are
+//! compiled without optimisation for their unit tests. Measured hash rates are in
+//! `docs/reference/performance.md`.
 
 #[cfg(target_arch = "aarch64")]
 mod armv8;
@@ -58,8 +59,8 @@ pub struct NonceRange {
 
 impl NonceRange {
     /// Returns how many nonces a scan of this range covered, given its result.
-    pub fn tried(&self, found: Option<&BlockHeader>) -> u32 {
-        found.map_or(self.count, |header| header.nonce - self.first + 1)
+    pub fn tried(&self, solution: Option<&BlockHeader>) -> u32 {
+        solution.map_or(self.count, |header| header.nonce - self.first + 1)
     }
 }
 
@@ -92,7 +93,7 @@ impl NonceScanner {
     }
 
     fn fix_version(mut self) -> Self {
-        self.prepared.wanted = 1;
+        self.prepared.version_count = 1;
         self
     }
 
@@ -128,18 +129,26 @@ impl NonceScanner {
         let mut first: Option<(u64, BlockHeader)> = None;
         // Kernels report candidates in no particular order, so the scan never stops early.
         let _ = self.scan(range, |header| {
-            let versions = self.prepared.versions.iter();
-            let earlier = versions.take_while(|version| version.number != header.version);
-            let hashes = u64::from(header.nonce - range.first) * HASHES_PER_NONCE
-                + earlier.count() as u64
-                + 1;
-            if first.is_none_or(|(best, _)| hashes < best) && self.target.is_met_by(&header.hash())
-            {
+            let hashes = self.hashes_up_to(&header, range);
+            let is_earliest = first.is_none_or(|(fewest_hashes, _)| hashes < fewest_hashes);
+            if is_earliest && self.target.is_met_by(&header.hash()) {
                 first = Some((hashes, header));
             }
             ScanFlow::Continue(())
         });
         first
+    }
+
+    /// Counts the hashes of `range` up to and including `header`, by nonce and then by version.
+    fn hashes_up_to(&self, header: &BlockHeader, range: NonceRange) -> u64 {
+        let earlier_nonces = header.nonce - range.first;
+        let earlier_versions = self
+            .prepared
+            .versions
+            .iter()
+            .take_while(|version| version.number != header.version)
+            .count();
+        u64::from(earlier_nonces) * HASHES_PER_NONCE + earlier_versions as u64 + 1
     }
 
     /// Calls `on_candidate` with each header in `range` whose top 32 bits meet the target.
@@ -153,10 +162,11 @@ impl NonceScanner {
         let count = range.count.min((u32::MAX - range.first).saturating_add(1));
         let range = NonceRange { count, ..range };
         self.kernel.scan(&self.prepared, range, &mut |version, nonce| {
-            let wanted = &self.prepared.versions[..self.prepared.wanted];
-            if nonce.wrapping_sub(range.first) >= count
-                || wanted.iter().all(|it| it.number != version)
-            {
+            // A kernel may round up both the number of nonces and the number of versions.
+            let requested_versions = &self.prepared.versions[..self.prepared.version_count];
+            let is_requested = nonce.wrapping_sub(range.first) < count
+                && requested_versions.iter().any(|requested| requested.number == version);
+            if !is_requested {
                 return ScanFlow::Continue(());
             }
             on_candidate(BlockHeader { version, nonce, ..self.header })

@@ -7,9 +7,10 @@
 
 use std::array;
 
+use sha2::block_api::compress256;
+
 use crate::primitives::{BlockHeader, HEADER_LEN, Target};
 pub(super) use crate::sha256::{INITIAL, K};
-use sha2::block_api::compress256;
 
 /// First padding word: a single 1 bit (FIPS 180-4, 5.1.1).
 pub(super) const PAD: u32 = 0x8000_0000;
@@ -17,6 +18,14 @@ pub(super) const PAD: u32 = 0x8000_0000;
 pub(super) const HEADER_BITS: u32 = 80 * 8;
 /// Last padding word of the outer hash: the inner digest's length in bits.
 pub(super) const HASH_BITS: u32 = 32 * 8;
+
+/// Number of header versions tried per nonce; enough to make the cost of their shared message
+/// schedule negligible.
+pub(super) const VERSIONS: usize = 16;
+/// Lowest rolled version bit: the first of the bits that BIP320 reserves for miners.
+const FIRST_ROLLED_BIT: u32 = 13;
+/// Size of a SHA-256 block in bytes.
+const BLOCK_LEN: usize = 64;
 
 // The functions Σ0, Σ1, σ0, σ1, Ch and Maj of FIPS 180-4, 4.1.2.
 
@@ -51,20 +60,12 @@ pub(super) const fn round([a, b, c, d, e, f, g, h]: [u32; 8], kw: u32) -> [u32; 
     [t1.wrapping_add(t2), a, b, c, d.wrapping_add(t1), e, f, g]
 }
 
-/// Number of header versions tried per nonce; enough to make the cost of their shared message
-/// schedule negligible.
-pub(super) const VERSIONS: usize = 16;
-/// Lowest rolled version bit: the first of the bits that BIP320 reserves for miners.
-const FIRST_ROLLED_BIT: u32 = 13;
-/// Size of a SHA-256 block in bytes.
-const BLOCK_LEN: usize = 64;
-
 /// The nonce-independent input to a kernel.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Prepared {
     pub(super) versions: [Version; VERSIONS],
     /// The number of `versions` to hash. A kernel that interleaves them may round it up.
-    pub(super) wanted: usize,
+    pub(super) version_count: usize,
     /// Words 0 to 2 of the header's second SHA-256 block.
     pub(super) tail: [u32; 3],
     /// The top 32 bits of the target.
@@ -87,12 +88,12 @@ impl Prepared {
     /// Precomputes all rolled versions of `header`, starting with its unmodified version.
     pub(super) fn new(header: &BlockHeader, target: &Target) -> Self {
         let [a, b, c, d, ..] = target.to_be_bytes();
-        let numbers =
-            array::from_fn::<_, VERSIONS, _>(|i| header.version ^ (i as i32) << FIRST_ROLLED_BIT);
+        let numbers: [i32; VERSIONS] =
+            array::from_fn(|i| header.version ^ ((i as i32) << FIRST_ROLLED_BIT));
         let tail = tail(&header.to_array());
         Self {
             versions: numbers.map(|number| Version::new(number, header, tail)),
-            wanted: VERSIONS,
+            version_count: VERSIONS,
             tail,
             top: u32::from_be_bytes([a, b, c, d]),
         }
@@ -106,8 +107,11 @@ impl Version {
         block.copy_from_slice(&bytes[..BLOCK_LEN]);
         let mut midstate = INITIAL;
         compress256(&mut midstate, &[block]);
-        let rounds = tail.into_iter().zip(K);
-        let state = rounds.fold(midstate, |state, (word, k)| round(state, k.wrapping_add(word)));
+
+        let mut state = midstate;
+        for (word, k) in tail.into_iter().zip(K) {
+            state = round(state, k.wrapping_add(word));
+        }
         Self { number, midstate, after_round_3: round(state, K[3]) }
     }
 }
@@ -115,7 +119,7 @@ impl Version {
 /// Returns the words of the header's second SHA-256 block that precede the nonce.
 fn tail(header: &[u8; HEADER_LEN]) -> [u32; 3] {
     array::from_fn(|i| {
-        let at = BLOCK_LEN + 4 * i;
-        u32::from_be_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
+        let start = BLOCK_LEN + 4 * i;
+        u32::from_be_bytes([header[start], header[start + 1], header[start + 2], header[start + 3]])
     })
 }

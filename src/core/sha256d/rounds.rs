@@ -39,16 +39,22 @@ macro_rules! define_scan_batches {
         type Schedule = [[V; 8]; 8];
 
         /// The round constants, in groups of eight.
-        const EIGHTS: &[[u32; 8]] = K.as_chunks().0;
+        const K_GROUPS: &[[u32; 8]] = K.as_chunks().0;
 
         /// Runs round `I`; `kw` is the round constant plus the schedule word. The state is not
         /// shifted. Instead the indices rotate: `a` is at index −`I` mod 8.
         $(#[$attribute])*
         #[inline]
         fn round<const I: usize>(s: &mut [V; 8], kw: V) {
-            let at = |name: usize| (64 + name - I) % 8;
-            let (a, b, c, d) = (at(0), at(1), at(2), at(3));
-            let (e, f, g, h) = (at(4), at(5), at(6), at(7));
+            let index_of = |variable: usize| (64 + variable - I) % 8;
+            let a = index_of(0);
+            let b = index_of(1);
+            let c = index_of(2);
+            let d = index_of(3);
+            let e = index_of(4);
+            let f = index_of(5);
+            let g = index_of(6);
+            let h = index_of(7);
             let t = add(add(add(s[h], kw), ch(s[e], s[f], s[g])), big1(s[e]));
             s[d] = add(s[d], t);
             s[h] = add(add(t, maj(s[a], s[b], s[c])), big0(s[a]));
@@ -58,8 +64,12 @@ macro_rules! define_scan_batches {
         $(#[$attribute])*
         #[inline]
         fn round_of_e<const I: usize>(s: &mut [V; 8], kw: V) {
-            let at = |name: usize| (64 + name - I) % 8;
-            let (d, e, f, g, h) = (at(3), at(4), at(5), at(6), at(7));
+            let index_of = |variable: usize| (64 + variable - I) % 8;
+            let d = index_of(3);
+            let e = index_of(4);
+            let f = index_of(5);
+            let g = index_of(6);
+            let h = index_of(7);
             s[d] = add(s[d], add(add(add(s[h], kw), ch(s[e], s[f], s[g])), big1(s[e])));
         }
 
@@ -91,7 +101,7 @@ macro_rules! define_scan_batches {
             for group in 2..8 {
                 eight_times!(I: extend::<I>(w, group));
             }
-            for (w, k) in w.iter_mut().zip(EIGHTS) {
+            for (w, k) in w.iter_mut().zip(K_GROUPS) {
                 eight_times!(I: w[I] = add(w[I], splat(k[I])));
             }
         }
@@ -137,12 +147,16 @@ macro_rules! define_scan_batches {
             let w30 = add(add(small1(w28), w23), splat(scalar::small0(HASH_BITS)));
             let w31 = add(add(small1(w29), w24), add(small0(w16), splat(HASH_BITS)));
             w[3] = [w24, w25, w26, w27, w28, w29, w30, w31];
+
             let mut s = splat_each(INITIAL);
             for group in 0..4 {
-                eight_times!(I: round::<I>(&mut s, add(w[group][I], splat(EIGHTS[group][I]))));
+                eight_times!(I: round::<I>(&mut s, add(w[group][I], splat(K_GROUPS[group][I]))));
             }
             for group in 4..7 {
-                eight_times!(I: round::<I>(&mut s, add(extend::<I>(w, group), splat(EIGHTS[group][I]))));
+                eight_times!(I: {
+                    let kw = add(extend::<I>(w, group), splat(K_GROUPS[group][I]));
+                    round::<I>(&mut s, kw);
+                });
             }
             round::<56>(&mut s, add(extend::<0>(w, 7), splat(K[56])));
             round_of_e::<57>(&mut s, add(extend::<1>(w, 7), splat(K[57])));
@@ -157,7 +171,11 @@ macro_rules! define_scan_batches {
         /// Scans a nonce range; see [`Scan`](super::kernel::Scan).
         $(#[$attribute])*
         #[inline(never)]
-        fn scan_batches(prepared: &Prepared, range: NonceRange, on_candidate: &mut OnCandidate<'_>) -> ScanFlow {
+        fn scan_batches(
+            prepared: &Prepared,
+            range: NonceRange,
+            on_candidate: &mut OnCandidate<'_>,
+        ) -> ScanFlow {
             let top = splat(prepared.top);
             let mut inner = [[splat(0); 8]; 8];
             let mut outer = inner;
@@ -167,11 +185,14 @@ macro_rules! define_scan_batches {
                 // The header stores the nonce little-endian, but SHA-256 words are big-endian.
                 let nonces = swap_bytes(add(splat(first), lane_indices()));
                 inner_sums(prepared, nonces, &mut inner);
-                for version in &prepared.versions[..prepared.wanted] {
-                    let mut passed = at_most(swap_bytes(top_words(version, nonces, &inner, &mut outer)), top);
-                    while passed != 0 {
-                        on_candidate(version.number, first.wrapping_add(passed.trailing_zeros()))?;
-                        passed &= passed - 1;
+                for version in &prepared.versions[..prepared.version_count] {
+                    let hash_tops = swap_bytes(top_words(version, nonces, &inner, &mut outer));
+                    let mut candidate_lanes = at_most(hash_tops, top);
+                    while candidate_lanes != 0 {
+                        let nonce = first.wrapping_add(candidate_lanes.trailing_zeros());
+                        on_candidate(version.number, nonce)?;
+                        // Clear the lowest set bit.
+                        candidate_lanes &= candidate_lanes - 1;
                     }
                 }
             }
