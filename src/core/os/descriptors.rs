@@ -4,8 +4,11 @@ use std::fs;
 use std::os::fd::RawFd;
 use std::path::Path;
 
-/// Has one entry for each open descriptor of the process that reads it.
-const LIST: &str = "/dev/fd";
+/// A directory with one entry for each open descriptor of the process that reads it.
+const FD_DIRECTORY: &str = "/dev/fd";
+
+/// The highest descriptor of the standard streams.
+const STDERR: RawFd = 2;
 
 /// Descriptors of the parent process, such as a lock of `flock` or a test runner's pipe.
 #[derive(Debug)]
@@ -15,12 +18,17 @@ impl Inherited {
     /// Lists the open descriptors above standard error. Call it before the process opens a file or
     /// starts a thread, because it cannot determine who owns a descriptor.
     pub fn list() -> Self {
-        let entries = fs::read_dir(LIST).into_iter().flatten().flatten();
-        let mut open: Vec<RawFd> =
-            entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        let Ok(entries) = fs::read_dir(FD_DIRECTORY) else {
+            return Self(Vec::new());
+        };
+        let mut descriptors: Vec<RawFd> = entries
+            .flatten()
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect();
         // The listing had a descriptor of its own, which is closed by now.
-        open.retain(|fd| *fd > 2 && Path::new(LIST).join(fd.to_string()).exists());
-        Self(open)
+        let is_open = |fd: RawFd| Path::new(FD_DIRECTORY).join(fd.to_string()).exists();
+        descriptors.retain(|&fd| fd > STDERR && is_open(fd));
+        Self(descriptors)
     }
 
     /// Closes the descriptors.

@@ -6,6 +6,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -13,22 +14,24 @@ use std::sync::OnceLock;
 /// at its temporary path.
 const TEMP_SUFFIX: &str = ".unfinished";
 
-/// The canonical path of the directory that [`skip_syncs_in`] has named.
-static DISPOSABLE: OnceLock<PathBuf> = OnceLock::new();
+/// The canonical path of the directory that was passed to [`skip_syncs_in`].
+static DISPOSABLE_DIR: OnceLock<PathBuf> = OnceLock::new();
 
 /// Declares that nothing reads the directory `dir` after this process has ended, so that its files
 /// need no fsync. Only the first call has an effect.
 pub fn skip_syncs_in(dir: &Path) -> io::Result<()> {
     let dir = dir.canonicalize()?;
-    DISPOSABLE.get_or_init(|| dir);
+    DISPOSABLE_DIR.get_or_init(|| dir);
     Ok(())
 }
 
 /// Returns whether the existing file or directory `path` must survive a power loss. A link counts as
 /// its target.
 pub fn needs_sync(path: &Path) -> bool {
-    let is_within = |dir| path.canonicalize().is_ok_and(|path| path.starts_with(dir));
-    !DISPOSABLE.get().is_some_and(is_within)
+    let Some(disposable_dir) = DISPOSABLE_DIR.get() else {
+        return true;
+    };
+    !path.canonicalize().is_ok_and(|path| path.starts_with(disposable_dir))
 }
 
 /// Makes the content of `file`, which is open at `path`, durable if it [needs that](needs_sync).
@@ -68,9 +71,9 @@ pub fn is_temp_path(path: &Path) -> bool {
 /// On an I/O error the old file is intact, unless only the final directory fsync failed, in which
 /// case the new file is in place.
 pub fn write_atomic(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
-    let mut new = AtomicFile::create(path, readers)?;
-    new.write_all(content)?;
-    new.finish()
+    let mut file = AtomicFile::create(path, readers)?;
+    file.write_all(content)?;
+    file.finish()
 }
 
 /// Creates a directory and its missing parents, with mode 0700 on Unix. Existing directories keep
@@ -83,30 +86,34 @@ pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
     private_dir_builder().recursive(true).create(path)
 }
 
-/// Returns whether `path` is mounted by itself, as `docker run -v FILE:FILE` does. It cannot be replaced then.
+/// Returns whether `path` is a mount point, as after `docker run -v FILE:FILE`. Such a file cannot
+/// be replaced.
 #[cfg(target_os = "linux")]
 pub fn is_mount_point(path: &Path) -> bool {
     use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
-    let found = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
-    found.is_ok_and(|it| it.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
+        .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Only Linux mounts single files.
+/// Returns false, because only Linux mounts single files.
 #[cfg(not(target_os = "linux"))]
 pub fn is_mount_point(_: &Path) -> bool {
     false
 }
 
-/// Fails if `path` is behind a broken link, as to a disk that is not mounted.
+/// Fails if `path` or one of its ancestors is a broken symlink, such as a link to a disk that is not
+/// mounted.
 pub fn check_links(path: &Path) -> io::Result<()> {
-    // A target that may not be accessed is not missing.
-    let is_missing = |it: &&Path| matches!(it.try_exists(), Ok(false));
-    let mut missing = path.ancestors().filter(is_missing);
-    let Some((link, target)) = missing.find_map(|it| Some((it, it.read_link().ok()?))) else {
-        return Ok(());
-    };
-    let text = format!("{} is a broken link to {}", link.display(), target.display());
-    Err(io::Error::other(text))
+    for ancestor in path.ancestors() {
+        // An error such as "permission denied" does not mean that the target is missing.
+        let is_missing = matches!(ancestor.try_exists(), Ok(false));
+        if is_missing && let Ok(target) = ancestor.read_link() {
+            let message =
+                format!("{} is a broken link to {}", ancestor.display(), target.display());
+            return Err(io::Error::other(message));
+        }
+    }
+    Ok(())
 }
 
 /// Creates a directory, with mode 0700 on Unix. Of several concurrent callers, exactly one
@@ -120,7 +127,7 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
 
 fn private_dir_builder() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.mode(0o700);
     builder
 }
 
@@ -145,20 +152,19 @@ impl AtomicFile {
             let message = format!("{} is being written by another command", temp.display());
             return Err(io::Error::new(io::ErrorKind::ResourceBusy, message));
         }
-        match fs::remove_file(&temp) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let message =
-                    format!("cannot remove the temporary file {}: {error}", temp.display());
-                return Err(io::Error::new(error.kind(), message));
-            }
-            Ok(()) | Err(_) => {}
+        if let Err(error) = fs::remove_file(&temp)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            let message = format!("cannot remove the temporary file {}: {error}", temp.display());
+            return Err(io::Error::new(error.kind(), message));
         }
+
         let mut options = OpenOptions::new();
         // `create_new` neither follows a symlink nor opens a file that another process just
         // created.
         options.write(true).create_new(true);
         if readers == Readers::Owner {
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+            options.mode(0o600);
         }
         let file = options.open(&temp)?;
         // Best effort: on a file system without locks, concurrent writers can corrupt the file.
@@ -178,17 +184,18 @@ impl AtomicFile {
             fs::rename(temp, &self.path)?;
         }
         self.temp = None;
-        let dir = self.path.parent();
-        let dir = dir.filter(|dir| *dir != Path::new(""));
-        sync_dir(dir.unwrap_or(Path::new(".")))
+        // The parent of a bare file name is the empty path.
+        let parent = self.path.parent().filter(|parent| *parent != Path::new(""));
+        sync_dir(parent.unwrap_or(Path::new(".")))
     }
 }
 
 /// Returns whether another writer holds the lock on a temporary file.
 fn is_being_written(temp: &Path) -> bool {
-    let is_file = fs::symlink_metadata(temp).is_ok_and(|found| found.is_file());
-    let found = is_file.then(|| File::open(temp).ok()).flatten();
-    found.is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
+    if !fs::symlink_metadata(temp).is_ok_and(|metadata| metadata.is_file()) {
+        return false;
+    }
+    File::open(temp).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
 impl Write for AtomicFile {
@@ -219,11 +226,11 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
     }
     match File::open(dir)?.sync_all() {
         Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => {
-            let text = format!(
+            let message = format!(
                 "the file system of {} cannot sync a directory ({error}); choose one on a local disk",
                 dir.display()
             );
-            Err(io::Error::new(Unsupported, text))
+            Err(io::Error::new(Unsupported, message))
         }
         other => other,
     }

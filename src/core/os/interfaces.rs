@@ -9,15 +9,38 @@ use if_addrs::IfAddr;
 /// gives connections only to the listeners. macOS can choose the idle socket, and then drops them.
 pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
+/// The port of the discard protocol (RFC 863). Any port would select the same route.
+const DISCARD_PORT: u16 = 9;
+
+/// Number of hexadecimal digits of a network's ID that Docker puts in the name of its bridge.
+const DOCKER_ID_LEN: usize = 12;
+
+/// An address of one of this machine's interfaces, with its netmask.
+struct Subnet {
+    interface: String,
+    address: IpAddr,
+    netmask: IpAddr,
+}
+
+impl Subnet {
+    fn contains(&self, ip: IpAddr) -> bool {
+        match (ip, self.address, self.netmask) {
+            (IpAddr::V4(ip), IpAddr::V4(address), IpAddr::V4(mask)) => address & mask == ip & mask,
+            (IpAddr::V6(ip), IpAddr::V6(address), IpAddr::V6(mask)) => address & mask == ip & mask,
+            _ => false,
+        }
+    }
+}
+
 /// Returns the address from which this machine would send to `remote`.
 pub fn source_for(remote: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = match remote {
+    let unspecified: IpAddr = match remote {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     // Connecting a UDP socket selects a route and sends nothing.
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((remote, 9)).ok()?;
+    let socket = UdpSocket::bind((unspecified, 0)).ok()?;
+    socket.connect((remote, DISCARD_PORT)).ok()?;
     Some(socket.local_addr().ok()?.ip())
 }
 
@@ -30,10 +53,11 @@ pub fn on_default_routes() -> impl Iterator<Item = IpAddr> {
 
 /// Whether `ip` is link-local, or in the subnet of one of this machine's interfaces.
 pub fn is_on_link(ip: IpAddr) -> bool {
-    if matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
-        return true;
-    }
-    interface_for(ip, subnets()).is_some()
+    is_ipv6_link_local(ip) || interface_for(ip, subnets()).is_some()
+}
+
+fn is_ipv6_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
 /// Whether `ip` is in a Docker or Podman network that this machine hosts, other than the default
@@ -42,35 +66,37 @@ pub fn is_in_docker_network(ip: IpAddr) -> bool {
     !ip.is_loopback() && interface_for(ip, subnets()).is_some_and(|name| is_docker_bridge(&name))
 }
 
-/// Docker names the bridge after the network's ID. A router's `br-lan` is a real LAN. Podman numbers
-/// its bridges, and 0 is the default network.
+/// Whether an interface is the bridge of a Docker or Podman network other than the default one.
 fn is_docker_bridge(name: &str) -> bool {
-    let id = name.strip_prefix("br-");
-    let number = name.trim_start_matches("cni-").strip_prefix("podman");
-    id.is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()))
-        || number.is_some_and(|number| number.parse::<NonZeroU32>().is_ok())
+    // Docker names a bridge after the network's ID. A router's `br-lan`, however, is a real LAN.
+    let is_docker = name.strip_prefix("br-").is_some_and(|id| {
+        id.len() == DOCKER_ID_LEN && id.bytes().all(|byte| byte.is_ascii_hexdigit())
+    });
+    // Podman numbers its bridges, and 0 is the default network.
+    let podman_number = name.trim_start_matches("cni-").strip_prefix("podman");
+    let is_podman = podman_number.is_some_and(|number| number.parse::<NonZeroU32>().is_ok());
+    is_docker || is_podman
 }
 
-/// The name, address and netmask of each interface.
-fn subnets() -> impl Iterator<Item = (String, IpAddr, IpAddr)> {
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-    interfaces.into_iter().map(|it| match it.addr {
-        IfAddr::V4(own) => (it.name, own.ip.into(), own.netmask.into()),
-        IfAddr::V6(own) => (it.name, own.ip.into(), own.netmask.into()),
+/// Returns the subnets of all interfaces.
+fn subnets() -> impl Iterator<Item = Subnet> {
+    if_addrs::get_if_addrs().unwrap_or_default().into_iter().map(|interface| {
+        let address = interface.ip();
+        let netmask = match interface.addr {
+            IfAddr::V4(v4) => v4.netmask.into(),
+            IfAddr::V6(v6) => v6.netmask.into(),
+        };
+        Subnet { interface: interface.name, address, netmask }
     })
 }
 
-/// The interface whose subnet contains `ip`. As in routing, the longest prefix decides.
-fn interface_for(
-    ip: IpAddr,
-    subnets: impl Iterator<Item = (String, IpAddr, IpAddr)>,
-) -> Option<String> {
-    let matching = subnets.filter(|&(_, own, mask)| match (ip, own, mask) {
-        (IpAddr::V4(ip), IpAddr::V4(own), IpAddr::V4(mask)) => own & mask == ip & mask,
-        (IpAddr::V6(ip), IpAddr::V6(own), IpAddr::V6(mask)) => own & mask == ip & mask,
-        _ => false,
-    });
-    matching.max_by_key(|&(.., mask)| mask).map(|(name, ..)| name)
+/// Returns the name of the interface whose subnet contains `ip`. As in routing, the longest prefix
+/// decides.
+fn interface_for(ip: IpAddr, subnets: impl Iterator<Item = Subnet>) -> Option<String> {
+    subnets
+        .filter(|subnet| subnet.contains(ip))
+        .max_by_key(|subnet| subnet.netmask)
+        .map(|subnet| subnet.interface)
 }
 
 /// Returns this machine's addresses, best first: those on the default routes, then those of any
@@ -82,8 +108,7 @@ pub fn own_addresses() -> Vec<IpAddr> {
     interfaces.sort_by_key(|interface| interface.ip().is_ipv6());
     on_default_routes()
         .chain(interfaces.iter().map(if_addrs::Interface::ip))
-        .filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
-        .filter(|ip| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()))
+        .filter(|ip| !ip.is_unspecified() && !ip.is_loopback() && !is_ipv6_link_local(*ip))
         .collect()
 }
 
@@ -97,7 +122,7 @@ pub fn is_ipv6_preferred() -> bool {
 pub fn ipv6_lan_index() -> Option<u32> {
     let mut interfaces = if_addrs::get_if_addrs().ok()?;
     interfaces.retain(|interface| interface.ip().is_ipv6() && !interface.is_p2p());
-    let index_of = |ip| interfaces.iter().find(|it| it.ip() == ip)?.index;
+    let index_of = |ip| interfaces.iter().find(|interface| interface.ip() == ip)?.index;
     own_addresses().into_iter().find_map(index_of)
 }
 
@@ -107,10 +132,15 @@ mod tests {
 
     #[test]
     fn lan_within_the_subnet_of_a_bridge_is_still_the_lan() {
+        let subnet = |interface: &str, address: [u8; 4], netmask: [u8; 4]| Subnet {
+            interface: interface.to_owned(),
+            address: address.into(),
+            netmask: netmask.into(),
+        };
         let find = |ip: [u8; 4]| {
             let subnets = [
-                ("eth0".to_owned(), [172, 18, 5, 2].into(), [255, 255, 255, 0].into()),
-                ("bridge".to_owned(), [172, 18, 0, 1].into(), [255, 255, 0, 0].into()),
+                subnet("eth0", [172, 18, 5, 2], [255, 255, 255, 0]),
+                subnet("bridge", [172, 18, 0, 1], [255, 255, 0, 0]),
             ];
             interface_for(ip.into(), subnets.into_iter())
         };

@@ -13,15 +13,16 @@ use crate::util::sync;
 /// process's own lock on it, so each stays open until it is deleted.
 static QUERIED: Mutex<Vec<File>> = Mutex::new(Vec::new());
 
-/// Returns the ID of the other process that has locked `path`, unless that is in another container.
+/// Returns the ID of the other process that has locked `path`. Returns `None` if there is no such
+/// process, or if it is in another container.
 pub fn holder(path: &Path) -> Option<u32> {
-    query(path)?.pid?.as_raw_nonzero().get().try_into().ok()
+    holder_pid(query(path)?)
 }
 
 /// Like [`holder`], for a file that this process never locks, and so need not keep open.
 pub fn holder_of_foreign(path: &Path) -> Option<u32> {
-    let lock = fcntl_getlk(File::open(path).ok()?, &FlockType::WriteLock.into());
-    lock.ok()??.pid?.as_raw_nonzero().get().try_into().ok()
+    let file = File::open(path).ok()?;
+    holder_pid(conflicting_lock(&file)?)
 }
 
 /// Returns whether another process has locked `path`, even one in another container.
@@ -29,17 +30,30 @@ pub fn is_held(path: &Path) -> bool {
     query(path).is_some()
 }
 
+/// Returns another process's lock on `path`, and keeps the file open in [`QUERIED`].
 fn query(path: &Path) -> Option<Flock> {
-    let id = |file: Metadata| (file.dev(), file.ino());
-    let lock = id(fs::metadata(path).ok()?);
+    let file_id = |metadata: Metadata| (metadata.dev(), metadata.ino());
+    let path_id = file_id(fs::metadata(path).ok()?);
+    let is_at_path =
+        |file: &File| file.metadata().is_ok_and(|metadata| file_id(metadata) == path_id);
+    let is_deleted = |file: &File| file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+
     let mut files = sync::lock(&QUERIED);
-    files.retain(|file| !file.metadata().is_ok_and(|open| open.nlink() == 0));
-    let is_wanted = |file: &File| file.metadata().is_ok_and(|open| id(open) == lock);
-    if !files.iter().any(is_wanted) {
+    files.retain(|file| !is_deleted(file));
+    if !files.iter().any(is_at_path) {
         files.push(File::open(path).ok()?);
     }
-    let file = files.iter().find(|file| is_wanted(file))?;
-    fcntl_getlk(file, &FlockType::WriteLock.into()).ok()?
+    let file = files.iter().find(|file| is_at_path(file))?;
+    conflicting_lock(file)
+}
+
+/// Returns a lock that would prevent this process from locking `file` for writing.
+fn conflicting_lock(file: &File) -> Option<Flock> {
+    fcntl_getlk(file, &FlockType::WriteLock.into()).ok().flatten()
+}
+
+fn holder_pid(lock: Flock) -> Option<u32> {
+    u32::try_from(lock.pid?.as_raw_nonzero().get()).ok()
 }
 
 #[cfg(all(test, target_os = "linux"))]

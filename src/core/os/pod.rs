@@ -21,18 +21,18 @@ pub fn is_pod() -> bool {
     env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
 }
 
-/// Returns the address on which a server listens if it is given `ip`. A chart cannot know the IP
-/// family of its cluster, so in an IPv6 cluster, 0.0.0.0 becomes `::`, which serves both families.
+/// Returns the address on which a server listens if it is given `ip`. A Helm chart cannot know the
+/// IP family of its cluster, so in an IPv6 cluster, 0.0.0.0 becomes `::`, which serves both
+/// families.
 pub fn listen_ip(ip: IpAddr) -> IpAddr {
-    let is_ipv6 = |host: String| host.parse::<Ipv6Addr>().is_ok();
-    if ip == Ipv4Addr::UNSPECIFIED && env::var("KUBERNETES_SERVICE_HOST").is_ok_and(is_ipv6) {
-        Ipv6Addr::UNSPECIFIED.into()
-    } else {
-        ip
-    }
+    if ip == Ipv4Addr::UNSPECIFIED && is_ipv6_cluster() { Ipv6Addr::UNSPECIFIED.into() } else { ip }
 }
 
-/// Returns whether this is a replica of the Compose file, whose LAN is the network to join.
+fn is_ipv6_cluster() -> bool {
+    env::var("KUBERNETES_SERVICE_HOST").is_ok_and(|host| host.parse::<Ipv6Addr>().is_ok())
+}
+
+/// Returns whether this process runs as a Compose replica, which joins the nodes on its LAN.
 pub fn is_replica() -> bool {
     env::var_os("QUARRY_REPLICA").is_some_and(|number| !number.is_empty())
 }

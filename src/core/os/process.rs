@@ -1,4 +1,4 @@
-//! What the system says about this process and others. Linux has it in `/proc`, and macOS does not.
+//! Information about this process and others. Much of it comes from `/proc`, which macOS lacks.
 
 use std::path::Path;
 use std::process::Command;
@@ -19,8 +19,9 @@ pub(super) fn status_field(name: &str) -> Option<String> {
     let status = fs::read("/proc/self/status").ok()?;
     // The file includes the program's name, which may be in any encoding.
     let status = String::from_utf8_lossy(&status);
-    let mut fields = status.lines().filter_map(|line| line.split_once(':'));
-    Some(fields.find(|(key, _)| *key == name)?.1.trim().to_owned())
+    let (_, value) =
+        status.lines().filter_map(|line| line.split_once(':')).find(|(key, _)| *key == name)?;
+    Some(value.trim().to_owned())
 }
 
 /// Returns true if a process has this ID, even if it has exited and its parent has yet to wait for it.
@@ -35,11 +36,12 @@ pub fn is_running(pid: u32) -> bool {
         // A zombie has an empty command line.
         return fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());
     }
-    let listing = Command::new("/bin/ps").args(["-o", "state=", "-p", &pid.to_string()]).output();
-    listing.is_ok_and(|listing| listing.status.success() && !listing.stdout.contains(&b'Z'))
+    // `ps` fails for an unknown process, and prints the state Z for a zombie.
+    let output = Command::new("/bin/ps").args(["-o", "state=", "-p", &pid.to_string()]).output();
+    output.is_ok_and(|output| output.status.success() && !output.stdout.contains(&b'Z'))
 }
 
-/// Returns the resident set size of this process, where `/proc` has it.
+/// Returns the resident set size of this process, or `None` without `/proc`.
 pub fn resident_bytes() -> Option<u64> {
     let kilobytes: u64 = status_field("VmRSS")?.strip_suffix(" kB")?.parse().ok()?;
     kilobytes.checked_mul(1024)

@@ -8,8 +8,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Length of a wait without inotify.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest wait with inotify, which misses the changes that other machines make, and those to a
-/// symbolic link in the target of another one.
+/// Longest wait with inotify. It misses changes that other machines make, and changes to a symlink
+/// that is reached through another symlink.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Watches a file and the directories above it.
@@ -24,10 +24,12 @@ impl RemovalWatch {
     /// Waits until the file may have been deleted or moved. The caller must check whether it was.
     pub fn wait(&self) {
         let Some(events) = &self.0 else {
-            return std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
+            return;
         };
         let timeout = Timespec::try_from(MAX_WAIT).ok();
         let _ = poll(&mut [PollFd::new(events, PollFlags::IN)], timeout.as_ref());
+        // Discard the events, so that the next wait blocks again.
         let _ = rustix::io::read(events, &mut [0; 1024]);
     }
 }

@@ -20,9 +20,9 @@ pub fn stop_signals() -> impl Iterator<Item = c_int> {
 pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
     // A SIGTSTP that arrives before the child has changed its group would suspend it afterwards,
     // where `fg` does not continue it, and `spawn` would never return. The child inherits the mask.
-    let usual = SigSet::from(Signal::SIGTSTP).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let previous_mask = SigSet::from(Signal::SIGTSTP).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
     let child = command.process_group(0).spawn();
-    usual.thread_set_mask()?;
+    previous_mask.thread_set_mask()?;
     child
 }
 
@@ -30,13 +30,20 @@ pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
 pub fn is_ignored(signal: c_int) -> bool {
     // SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.
     let mask = status_field("SigIgn").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
-    mask.map_or_else(|| is_ignored_by_shell(signal), |mask| (mask >> (signal - 1)) & 1 == 1)
+    match mask {
+        Some(mask) => (mask >> (signal - 1)) & 1 == 1,
+        None => is_ignored_by_shell(signal),
+    }
 }
 
-/// A child inherits an ignored signal, and POSIX does not let a script trap such a signal. Asking
+/// Tests the disposition of `signal` with a shell script that sends the signal to itself.
+///
+/// A child inherits an ignored signal, and POSIX does not let a script trap such a signal. Calling
 /// `sigaction` instead would need `unsafe`.
 fn is_ignored_by_shell(signal: c_int) -> bool {
     let script = format!("trap 'exit 1' {signal}; kill -{signal} $$; exit 0");
-    let shell = Command::new("/bin/sh").args(["-c", &script]).output();
-    shell.map_or(true, |shell| shell.status.success())
+    match Command::new("/bin/sh").args(["-c", &script]).output() {
+        Ok(output) => output.status.success(),
+        Err(_) => true,
+    }
 }

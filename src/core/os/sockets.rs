@@ -3,27 +3,38 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-/// Whether a connection from one local port to another belongs to another user. Only Linux says so.
+const ROOT_UID: u32 = 0;
+
+/// Whether a connection from one local port to another belongs to another user. Only Linux reports
+/// owners, so the result is false elsewhere.
 ///
 /// Root does not count: it can read this user's secrets anyway, and relays the connections of a browser
 /// outside WSL.
 pub fn is_of_another_user(from: u16, to: u16) -> bool {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
     let sockets: String = tables.into_iter().flatten().collect();
-    let user = fs::metadata("/proc/self").map_or(0, |process| process.uid());
-    owners(&sockets, from, to).any(|owner| ![user, 0].contains(&owner))
+    let our_uid = fs::metadata("/proc/self").map_or(ROOT_UID, |metadata| metadata.uid());
+    owners(&sockets, from, to).any(|owner| owner != our_uid && owner != ROOT_UID)
 }
 
 /// Returns the user IDs of the sockets that connect two ports, from a table of proc_net(5).
 fn owners(sockets: &str, from: u16, to: u16) -> impl Iterator<Item = u32> {
-    let port = |address: &str| u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok();
     sockets.lines().filter_map(move |line| {
         let fields: Vec<_> = line.split_whitespace().collect();
         let [_, local, remote, _, _, _, _, owner, ..] = fields[..] else {
             return None;
         };
-        ((port(local)?, port(remote)?) == (from, to)).then_some(owner.parse().ok()?)
+        if parse_port(local)? != from || parse_port(remote)? != to {
+            return None;
+        }
+        owner.parse().ok()
     })
+}
+
+/// Returns the port of an address such as `0100007F:1DEC`.
+fn parse_port(address: &str) -> Option<u16> {
+    let (_, port) = address.rsplit_once(':')?;
+    u16::from_str_radix(port, 16).ok()
 }
 
 #[cfg(test)]

@@ -1,5 +1,12 @@
 //! Thread scheduling priority.
 
+use rustix::process::{Pid, getpriority_process, setpriority_pgrp};
+
+use crate::util::log;
+
+/// The process ID with which getpriority(2) and setpriority(2) refer to their caller.
+const CALLER: Option<Pid> = None;
+
 /// Nice value of the threads that process blocks and verify signatures. Their work is long-running,
 /// so short interactive requests should be scheduled first.
 pub const BACKGROUND_NICENESS: u8 = 5;
@@ -11,11 +18,11 @@ pub const BACKGROUND_NICENESS: u8 = 5;
 #[cfg(target_os = "linux")]
 pub fn lower_priority(niceness: u8) {
     let niceness = i32::from(niceness);
-    if rustix::process::getpriority_process(None).is_ok_and(|own| own >= niceness) {
+    if current_niceness().is_some_and(|current| current >= niceness) {
         return;
     }
-    if let Err(error) = rustix::process::setpriority_process(None, niceness) {
-        crate::util::log::debug!(%error, "cannot lower the thread's priority");
+    if let Err(error) = rustix::process::setpriority_process(CALLER, niceness) {
+        log::debug!(%error, "cannot lower the thread's priority");
     }
 }
 
@@ -26,13 +33,16 @@ pub const fn lower_priority(_: u8) {}
 /// Gives all threads of a new child, which leads its own process group, a nice value of at least
 /// `niceness`.
 pub fn lower_child_priority(child: &std::process::Child, niceness: u8) {
-    use rustix::process::{Pid, getpriority_process, setpriority_pgrp};
     let niceness = i32::from(niceness);
-    if getpriority_process(None).is_ok_and(|own| own < niceness)
+    if current_niceness().is_some_and(|current| current < niceness)
         && let Err(error) = setpriority_pgrp(Some(Pid::from_child(child)), niceness)
     {
-        crate::util::log::debug!(%error, "cannot lower the process's priority");
+        log::debug!(%error, "cannot lower the process's priority");
     }
+}
+
+fn current_niceness() -> Option<i32> {
+    getpriority_process(CALLER).ok()
 }
 
 #[cfg(all(test, target_os = "linux"))]

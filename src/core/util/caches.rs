@@ -1,16 +1,18 @@
-//! Whether this process keeps small caches. A class runs dozens of nodes on one machine, and each of them
-//! would otherwise hold all payments of a lecture in memory several times.
+//! A process-wide switch for small caches.
+//!
+//! A class runs dozens of nodes on one machine. With the usual sizes, each node would hold all
+//! transactions of a lecture in memory several times.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-static ARE_SMALL: AtomicBool = AtomicBool::new(false);
+static USE_SMALL_SIZES: AtomicBool = AtomicBool::new(false);
 
-/// Selects the small sizes. It must precede the opening of any database.
+/// Selects the small sizes. Call this before any database is opened.
 pub fn shrink() {
-    ARE_SMALL.store(true, Ordering::Relaxed);
+    USE_SMALL_SIZES.store(true, Ordering::Relaxed);
 }
 
 /// Returns the size that applies to this process.
 pub fn size(usual: usize, small: usize) -> usize {
-    if ARE_SMALL.load(Ordering::Relaxed) { small } else { usual }
+    if USE_SMALL_SIZES.load(Ordering::Relaxed) { small } else { usual }
 }

@@ -3,13 +3,20 @@
 use std::fmt::Display;
 use std::path::Path;
 
+// Units of time, in seconds.
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+
 /// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
 pub fn duration(seconds: u64) -> String {
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let minutes = seconds / MINUTE;
+    let hours = seconds / HOUR;
+    let days = seconds / DAY;
     match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3600 => format!("{minutes} min {} s", seconds % 60),
-        3600..86_400 => format!("{hours} h {} min", minutes % 60),
+        0..MINUTE => format!("{seconds} s"),
+        MINUTE..HOUR => format!("{minutes} min {} s", seconds % 60),
+        HOUR..DAY => format!("{hours} h {} min", minutes % 60),
         _ => format!("{days} d {} h", hours % 24),
     }
 }
@@ -19,7 +26,7 @@ pub fn duration(seconds: u64) -> String {
 pub fn age(time: u32, now: u64) -> String {
     let time = u64::from(time);
     match time.saturating_sub(now) {
-        0..=60 => format!("{} old", duration(now.saturating_sub(time))),
+        0..=MINUTE => format!("{} old", duration(now.saturating_sub(time))),
         ahead => format!("{} in the future", duration(ahead)),
     }
 }
@@ -48,21 +55,22 @@ fn with_prefix(mut value: f64, unit: &str, decimals: usize) -> String {
 }
 
 /// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
-pub fn count(number: impl Display, one: &str) -> String {
-    match number.to_string().as_str() {
-        "1" => format!("1 {one}"),
-        many => format!("{many} {one}s"),
-    }
+pub fn count(number: impl Display, singular: &str) -> String {
+    let number = number.to_string();
+    let suffix = if number == "1" { "" } else { "s" };
+    format!("{number} {singular}{suffix}")
 }
 
 /// Formats sorted numbers as ranges, as in `1-3, 5`.
 pub fn ranges(numbers: &[u64]) -> String {
-    let runs = numbers.chunk_by(|one, next| one + 1 == *next);
-    let shown = runs.map(|run| match run {
-        [first, .., last] => format!("{first}-{last}"),
-        single => single.iter().map(u64::to_string).collect(),
-    });
-    shown.collect::<Vec<_>>().join(", ")
+    let ranges: Vec<String> = numbers
+        .chunk_by(|previous, next| previous + 1 == *next)
+        .map(|run| match run {
+            [first, .., last] => format!("{first}-{last}"),
+            single => single[0].to_string(),
+        })
+        .collect();
+    ranges.join(", ")
 }
 
 /// Returns the last 12 hex digits of a block hash. The leading digits are mostly zeros.
@@ -70,19 +78,23 @@ pub fn tail(hash: &str) -> &str {
     &hash[hash.len().saturating_sub(12)..]
 }
 
-/// Shortens a peer ID to its end, because all IDs begin alike.
+/// Shortens a peer ID to its last 6 characters, because all IDs have the same prefix.
 pub fn peer_id(id: &str) -> String {
-    format!("…{}", id.get(id.len().saturating_sub(6)..).unwrap_or(id))
+    let suffix = id.get(id.len().saturating_sub(6)..).unwrap_or(id);
+    format!("…{suffix}")
 }
 
 /// Formats a number with `decimals` decimals, or with more if it needs them for `digits` significant
 /// digits. A very small number gets an exponent.
 pub fn significant(value: f64, decimals: usize, digits: usize) -> String {
+    /// Numbers with this many leading zeros, which are below 1e-6, get an exponent.
+    const MIN_ZEROS_FOR_EXPONENT: usize = 7;
     let scientific = format!("{value:.*e}", digits - 1);
-    let zeros: Option<usize> =
-        scientific.split_once("e-").and_then(|(_, power)| power.parse().ok());
-    match zeros {
-        Some(7..) => scientific,
+    // A negative exponent is the number of leading zeros, including the one before the point.
+    let leading_zeros: Option<usize> =
+        scientific.split_once("e-").and_then(|(_, exponent)| exponent.parse().ok());
+    match leading_zeros {
+        Some(MIN_ZEROS_FOR_EXPONENT..) => scientific,
         Some(zeros) => format!("{value:.*}", decimals.max(digits + zeros - 1)),
         None => format!("{value:.decimals$}"),
     }
@@ -91,8 +103,8 @@ pub fn significant(value: f64, decimals: usize, digits: usize) -> String {
 /// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
 pub fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
-    if !text.is_empty() && text.chars().all(plain) {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
+    if !text.is_empty() && text.chars().all(is_safe) {
         text
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))

@@ -1,5 +1,5 @@
 //! Normalisation of what users type, paste and save, for flags, variables, files, search boxes, and
-//! the RPC parameters that name or unlock something.
+//! the RPC parameters that name or unlock something. Also quotes such input safely in messages.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -17,7 +17,7 @@ pub const BOM: char = '\u{feff}';
 const QUOTES: [(char, char); 7] =
     [('"', '"'), ('\'', '\''), ('`', '`'), ('“', '”'), ('‘', '’'), ('„', '“'), ('«', '»')];
 
-/// Enough for a hash or an address with a typing error.
+/// Maximum length of an [`excerpt`]: enough for a hash or an address with a typing error.
 const MAX_EXCERPT_CHARS: usize = 80;
 /// Maximum length of a TOML parser's message, which may quote a value of any length.
 const MAX_MESSAGE_CHARS: usize = 400;
@@ -43,7 +43,8 @@ pub fn trim(text: &str) -> &str {
     text.trim_matches(is_blank)
 }
 
-/// Removes the byte order mark and the line end around a passphrase, in which blanks count.
+/// Removes the byte order mark and the line ending around a passphrase. Other white space is part of
+/// the passphrase.
 pub fn secret(text: &str) -> &str {
     text.trim_start_matches(BOM).trim_end_matches(['\r', '\n'])
 }
@@ -56,9 +57,9 @@ pub fn clean(text: &str) -> &str {
         return text;
     }
     let text = trim(text);
-    let mut pairs = QUOTES.iter();
-    let inner = pairs.find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
-    inner.map_or(text, trim)
+    let unquoted =
+        QUOTES.iter().find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
+    unquoted.map_or(text, trim)
 }
 
 /// Extracts the address from pasted text, which may be quoted, broken by white space or a BIP21
@@ -66,9 +67,9 @@ pub fn clean(text: &str) -> &str {
 pub fn address(text: &str) -> String {
     const SCHEME: &str = "bitcoin:";
     let text = clean(text).replace(is_blank, "");
-    let uri = text.split_at_checked(SCHEME.len());
-    let Some((_, rest)) = uri.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)) else {
-        return text;
+    let rest = match text.split_at_checked(SCHEME.len()) {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case(SCHEME) => rest,
+        _ => return text,
     };
     let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
     // BIP21: a URI with a required parameter that the reader does not implement is invalid.
@@ -82,10 +83,9 @@ pub fn address(text: &str) -> String {
 
 /// Parses a duration such as `200ms`, where a number without a unit is in seconds.
 pub fn seconds(text: &str) -> Result<Duration, String> {
-    match clean(text) {
-        number if number.parse::<f64>().is_ok() => parse_duration(&format!("{number}s")),
-        text => parse_duration(text),
-    }
+    let text = clean(text);
+    let is_bare_number = text.parse::<f64>().is_ok();
+    if is_bare_number { parse_duration(&format!("{text}s")) } else { parse_duration(text) }
 }
 
 /// Expands a leading `~`, which shells leave alone in `--flag=~/x`, in quotes and in files.
@@ -93,10 +93,13 @@ pub fn seconds(text: &str) -> Result<Duration, String> {
 /// The path is returned unchanged if it exists under a directory in `base` that is really named
 /// `~`, so that data stored there stays in use.
 pub fn expand_home(path: &Path, base: &Path) -> PathBuf {
-    match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) if !base.join(path).exists() => home.join(rest),
-        _ => path.to_owned(),
+    if let Ok(rest) = path.strip_prefix("~")
+        && let Some(home) = std::env::home_dir()
+        && !base.join(path).exists()
+    {
+        return home.join(rest);
     }
+    path.to_owned()
 }
 
 /// Reads a user's text file of at most `max_bytes`: see [`decode_text`]. Every line ending becomes
@@ -111,7 +114,7 @@ pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
     }
     // Check before opening, because opening a pipe blocks until it has a writer.
     if !fs::metadata(path)?.is_file() {
-        return Err(invalid("not a regular file".to_owned()));
+        return Err(invalid_input("not a regular file".to_owned()));
     }
     let text = read_stream(File::open(path)?, max_bytes)?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
@@ -126,9 +129,10 @@ pub fn read_stream(input: impl Read, max_bytes: u64) -> io::Result<Zeroizing<Str
     // One byte more than the limit detects oversized input.
     let capacity = usize::try_from(max_bytes + 1).map_err(io::Error::other)?;
     let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
-    if input.take(max_bytes + 1).read_to_end(&mut bytes)? == capacity {
-        let kib = max_bytes >> 10;
-        return Err(invalid(format!("the file is larger than {kib} KiB")));
+    let bytes_read = input.take(max_bytes + 1).read_to_end(&mut bytes)?;
+    if bytes_read == capacity {
+        let kib = max_bytes / 1024;
+        return Err(invalid_input(format!("the file is larger than {kib} KiB")));
     }
     decode_text(&bytes)
 }
@@ -142,14 +146,15 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     let text = Zeroizing::new(text.into_owned());
     if is_malformed {
-        let valid = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
-        let (line, name) = (valid.filter(|c| *c == '\n').count() + 1, encoding.name());
-        return Err(invalid(format!("line {line} is not {name}: save the file as UTF-8")));
+        let valid_prefix = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let line = valid_prefix.filter(|c| *c == '\n').count() + 1;
+        let name = encoding.name();
+        return Err(invalid_input(format!("line {line} is not {name}: save the file as UTF-8")));
     }
     Ok(text)
 }
 
-fn invalid(reason: String) -> io::Error {
+fn invalid_input(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, reason)
 }
 
@@ -166,34 +171,38 @@ pub fn toml_error(text: &str, error: &toml::de::Error) -> String {
 
 /// Names the line of `text` that contains the byte at `offset`, and quotes its beginning.
 pub fn position(text: &str, offset: usize) -> String {
-    let before = text.bytes().take(offset);
-    let index = before.filter(|byte| *byte == b'\n').count();
-    let line = text.lines().nth(index).unwrap_or_default().trim();
-    // A no-break or zero-width space would look like no mistake at all.
-    let shown = line.chars().map(|c| match c {
-        c if is_blank(c) && !c.is_ascii() => c.escape_unicode().to_string(),
-        c => c.to_string(),
-    });
-    let shown: String = shown.take(MAX_LINE_CHARS + 1).collect();
-    format!("line {} (`{}`)", index + 1, shorten(&shown, MAX_LINE_CHARS))
+    let line_index = text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+    let line = text.lines().nth(line_index).unwrap_or_default().trim();
+    let mut escaped = String::new();
+    // One character beyond the limit is enough for `shorten` to add its ellipsis.
+    for c in line.chars().take(MAX_LINE_CHARS + 1) {
+        // Unescaped, a no-break or zero-width space would look like no mistake at all.
+        if is_blank(c) && !c.is_ascii() {
+            escaped.extend(c.escape_unicode());
+        } else {
+            escaped.push(c);
+        }
+    }
+    format!("line {} (`{}`)", line_index + 1, shorten(&escaped, MAX_LINE_CHARS))
 }
 
 /// Returns the first `max_chars` characters of `text`.
 pub fn truncate(text: &str, max_chars: usize) -> &str {
-    let end = text.char_indices().nth(max_chars);
-    end.map_or(text, |(end, _)| &text[..end])
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => &text[..end],
+        None => text,
+    }
 }
 
-/// Returns as much of a rejected input, which may have any length, as an error quotes.
+/// Returns the beginning of a rejected input of any length, for quoting in an error.
 pub fn excerpt(text: &str) -> String {
     truncate(text, MAX_EXCERPT_CHARS).to_owned()
 }
 
+/// Like [`truncate`], but marks a cut with an ellipsis.
 fn shorten(text: &str, max_chars: usize) -> String {
-    match truncate(text, max_chars) {
-        start if start.len() < text.len() => format!("{start}…"),
-        whole => whole.to_owned(),
-    }
+    let start = truncate(text, max_chars);
+    if start.len() < text.len() { format!("{start}…") } else { text.to_owned() }
 }
 
 /// Puts a name in quotation marks, on one line. Unlike `{:?}`, this keeps combining marks readable.

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 static IS_UNIT_TEST: AtomicBool = AtomicBool::new(false);
-static ASKS_FOR_SMALL: LazyLock<bool> =
+static IS_SMALL_REQUESTED: LazyLock<bool> =
     LazyLock::new(|| std::env::var("QUARRY_TEST_LIMITS").is_ok_and(|value| value == "small"));
 
 /// Gives this process the limits of unit tests. Each of the node's crates calls this before the `main`
@@ -18,7 +18,7 @@ pub fn enter_unit_tests() {
 
 /// Returns `small` in unit tests and with `QUARRY_TEST_LIMITS=small`, and otherwise `shipped`.
 pub fn small_in_tests<T>(shipped: T, small: T) -> T {
-    if *ASKS_FOR_SMALL { small } else { small_in_unit_tests(shipped, small) }
+    if *IS_SMALL_REQUESTED { small } else { small_in_unit_tests(shipped, small) }
 }
 
 /// Returns `small` in unit tests, and otherwise `shipped`. No input can select the small value.

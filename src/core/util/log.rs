@@ -15,9 +15,12 @@ const PREFIXES: [(&str, &str); 8] = [
     ("quarry_", "quarry::"),
 ];
 
+/// Maximum length of a target in bytes. A longer one fails to compile.
+const MAX_TARGET_LEN: usize = 96;
+
 /// A module's log target, computed at compile time.
 pub struct Target {
-    bytes: [u8; 96],
+    bytes: [u8; MAX_TARGET_LEN],
     len: usize,
 }
 
@@ -27,7 +30,7 @@ impl Target {
         let mut row = 0;
         while row < PREFIXES.len() {
             let (prefix, replacement) = PREFIXES[row];
-            // A constant function can compare strings only in this way.
+            // `strip_prefix` and `==` are not available in a `const fn`.
             if let Some((start, rest)) = module.split_at_checked(prefix.len())
                 && start.eq_ignore_ascii_case(prefix)
             {
@@ -39,20 +42,21 @@ impl Target {
     }
 
     const fn new(text: &str) -> Self {
-        let (bytes, len) = ([0; _], 0);
-        Self { bytes, len }.join(text)
+        Self { bytes: [0; MAX_TARGET_LEN], len: 0 }.join(text)
     }
 
     const fn join(mut self, text: &str) -> Self {
-        let free = self.bytes.split_at_mut(self.len).1;
-        free.split_at_mut(text.len()).0.copy_from_slice(text.as_bytes());
+        let (_, unused) = self.bytes.split_at_mut(self.len);
+        let (destination, _) = unused.split_at_mut(text.len());
+        destination.copy_from_slice(text.as_bytes());
         self.len += text.len();
         self
     }
 
     /// The target as text.
     pub const fn as_str(&self) -> &str {
-        match str::from_utf8(self.bytes.split_at(self.len).0) {
+        let (used, _) = self.bytes.split_at(self.len);
+        match str::from_utf8(used) {
             Ok(text) => text,
             Err(_) => panic!("two joined strings are UTF-8"),
         }

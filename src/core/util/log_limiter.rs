@@ -12,35 +12,35 @@ const WINDOW: Duration = Duration::from_secs(3_600);
 pub struct LogLimiter {
     subject: &'static str,
     /// Lines allowed per [`WINDOW`].
-    lines: u32,
-    /// End of the current window.
-    until: Duration,
-    used: u32,
+    max_lines: u32,
+    window_end: Duration,
+    /// Lines requested in the current window, including suppressed ones.
+    requested_lines: u32,
 }
 
 impl LogLimiter {
-    /// Allows `lines` lines per hour. `subject` names them in the warning about suppression.
-    pub const fn new(subject: &'static str, lines: u32) -> Self {
-        Self { subject, lines, until: Duration::ZERO, used: 0 }
+    /// Allows `max_lines` lines per hour. `subject` names them in the warning about suppression.
+    pub const fn new(subject: &'static str, max_lines: u32) -> Self {
+        Self { subject, max_lines, window_end: Duration::ZERO, requested_lines: 0 }
     }
 
     /// Whether another line may be logged at `now`, in milliseconds since any fixed instant. Logs
     /// one warning per hour when suppression starts.
     pub fn allows(&mut self, now: u64) -> bool {
         let now = Duration::from_millis(now);
-        if now >= self.until {
-            self.until = now + WINDOW;
-            self.used = 0;
+        if now >= self.window_end {
+            self.window_end = now + WINDOW;
+            self.requested_lines = 0;
         }
-        self.used = self.used.saturating_add(1);
-        if self.used == self.lines.saturating_add(1) {
+        self.requested_lines = self.requested_lines.saturating_add(1);
+        if self.requested_lines == self.max_lines.saturating_add(1) {
             log::warn!(
                 "logged {} lines about {} within an hour; suppressing more until the hour ends",
-                self.lines,
+                self.max_lines,
                 self.subject
             );
         }
-        self.used <= self.lines
+        self.requested_lines <= self.max_lines
     }
 }
 

@@ -9,20 +9,21 @@ pub const TARGET: &str = "quarry::util::progress";
 
 /// Logs a line every two seconds. Shorter work logs nothing.
 pub struct ProgressLog {
-    last: Instant,
+    /// The time of the last line, or of the start.
+    last_logged: Instant,
 }
 
-#[allow(missing_docs)]
 impl ProgressLog {
+    /// Starts the interval before the first line.
     pub fn start() -> Self {
-        Self { last: Instant::now() }
+        Self { last_logged: Instant::now() }
     }
 
     /// Logs the share of `total` that is done, if a line is due. It is a warning, because terminals
     /// and offline commands show no lower level.
     pub fn log(&mut self, work: &str, done: u64, total: u64) {
-        if self.last.elapsed() >= INTERVAL {
-            self.last = Instant::now();
+        if self.last_logged.elapsed() >= INTERVAL {
+            self.last_logged = Instant::now();
             let percent = (done.saturating_mul(100) / total.max(1)).min(99);
             tracing::warn!(target: TARGET, "{work}: {percent} % done");
         }

@@ -11,15 +11,20 @@ pub struct TokenBucket {
     period: Duration,
     /// Available tokens multiplied by the period in milliseconds, so that each millisecond adds
     /// exactly `capacity`. Negative when the bucket is in debt.
-    scaled: i64,
-    updated: Duration,
+    balance: i64,
+    refilled_at: Duration,
 }
 
 impl TokenBucket {
     /// Creates a full bucket.
     pub fn new(capacity: u64, period: Duration) -> Self {
         let period = period.max(Duration::from_millis(1));
-        Self { capacity, period, scaled: scaled(capacity, period), updated: Duration::ZERO }
+        Self {
+            capacity,
+            period,
+            balance: token_millis(capacity, period),
+            refilled_at: Duration::ZERO,
+        }
     }
 
     /// Returns a full bucket with 80% of this capacity. A client uses it to stay safely within a
@@ -30,13 +35,14 @@ impl TokenBucket {
 
     /// Refills the bucket up to `now` and returns the available tokens.
     pub fn available(&mut self, now: Duration) -> u64 {
-        // Both times are rounded, or frequent calls would each lose a fraction of a millisecond.
-        let elapsed = Duration::from_millis(millis(now).saturating_sub(millis(self.updated)));
-        let refill = scaled(self.capacity, elapsed);
-        let full = scaled(self.capacity, self.period);
-        self.scaled = self.scaled.saturating_add(refill).min(full);
-        self.updated = self.updated.max(now);
-        u64::try_from(self.scaled).map_or(0, |scaled| scaled / millis(self.period))
+        // Round both times rather than their difference. Otherwise, frequent calls would each lose a
+        // fraction of a millisecond.
+        let elapsed = Duration::from_millis(millis(now).saturating_sub(millis(self.refilled_at)));
+        let refill = token_millis(self.capacity, elapsed);
+        let full = token_millis(self.capacity, self.period);
+        self.balance = self.balance.saturating_add(refill).min(full);
+        self.refilled_at = self.refilled_at.max(now);
+        u64::try_from(self.balance).map_or(0, |balance| balance / millis(self.period))
     }
 
     /// Acquires `tokens` if they are available. Acquiring more than the capacity needs a full
@@ -53,18 +59,19 @@ impl TokenBucket {
     pub fn reserve(&mut self, now: Duration) -> Duration {
         self.available(now);
         self.charge(1);
-        let debt = self.scaled.min(0).unsigned_abs();
+        let debt = self.balance.min(0).unsigned_abs();
         Duration::from_millis(debt.div_ceil(self.capacity.max(1)))
     }
 
     /// Deducts `tokens` unconditionally. Any shortfall becomes debt that refills must pay off
     /// first.
     pub fn charge(&mut self, tokens: u64) {
-        self.scaled = self.scaled.saturating_sub(scaled(tokens, self.period));
+        self.balance = self.balance.saturating_sub(token_millis(tokens, self.period));
     }
 }
 
-fn scaled(tokens: u64, time: Duration) -> i64 {
+/// Multiplies tokens by milliseconds, which gives the unit of a bucket's balance.
+fn token_millis(tokens: u64, time: Duration) -> i64 {
     i64::try_from(tokens.saturating_mul(millis(time))).unwrap_or(i64::MAX)
 }
 

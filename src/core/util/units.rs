@@ -1,7 +1,11 @@
 //! Durations, sizes and bandwidths as users type them, such as `200ms` and `1mbit`.
 
-use super::input::excerpt;
 use std::time::Duration;
+
+use super::input::excerpt;
+
+/// Sizes in bytes and bandwidths in bits per second must be below this value.
+const QUANTITY_LIMIT: f64 = 1e15;
 
 /// Duration units, each with its length in seconds.
 const TIME_UNITS: [(&str, f64); 9] = [
@@ -32,7 +36,7 @@ const SIZE_UNITS: [(&str, f64); 7] = [
 ];
 
 /// Parses a number and a unit, with optional space between them. Only zero needs no unit.
-fn quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
+fn parse_quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     let text = text.trim().to_lowercase();
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     let number: f64 = text[..text.len() - unit.len()].parse().ok()?;
@@ -44,8 +48,9 @@ fn quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
 
 /// Parses a duration such as `200ms`, `1.5s` or `10m`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = quantity(text, &TIME_UNITS).map(Duration::try_from_secs_f64);
-    duration.and_then(Result::ok).ok_or_else(|| {
+    let seconds = parse_quantity(text, &TIME_UNITS);
+    let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    duration.ok_or_else(|| {
         format!(
             "invalid duration '{}': expected a number and a unit, such as 200ms, 2s, 5m, 3h \
              or 1d",
@@ -56,8 +61,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Parses a size such as `1MB` or `500 KiB`, and returns bytes.
 pub fn parse_size(text: &str) -> Option<u64> {
-    let bytes = quantity(text, &SIZE_UNITS).filter(|bytes| *bytes < 1e15);
-    bytes.map(|bytes| bytes.round() as u64)
+    let bytes = parse_quantity(text, &SIZE_UNITS)?;
+    (bytes < QUANTITY_LIMIT).then_some(bytes.round() as u64)
 }
 
 /// Parses a bandwidth such as `1mbit`, `56kbit/s`, `10 Mbps` or `1MB/s`, and returns bits per
@@ -66,27 +71,32 @@ pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
     let trimmed = text.trim();
     let per_second = trimmed.strip_suffix("/s").or(trimmed.strip_suffix("ps"));
     let bits = match per_second {
-        Some(bits) if bits.ends_with('b') => quantity(bits, &SIZE_UNITS),
-        Some(bytes) if bytes.ends_with('B') => quantity(bytes, &SIZE_UNITS).map(|size| 8.0 * size),
-        _ => quantity(trimmed.trim_end_matches("/s"), &BANDWIDTH_UNITS),
+        Some(bits) if bits.ends_with('b') => parse_quantity(bits, &SIZE_UNITS),
+        Some(bytes) if bytes.ends_with('B') => {
+            parse_quantity(bytes, &SIZE_UNITS).map(|size| 8.0 * size)
+        }
+        _ => parse_quantity(trimmed.trim_end_matches("/s"), &BANDWIDTH_UNITS),
     };
-    let bits = bits.filter(|bits| (1.0..1e15).contains(bits));
-    bits.map(|bits| bits.round() as u64).ok_or_else(|| {
-        format!(
+    match bits {
+        Some(bits) if (1.0..QUANTITY_LIMIT).contains(&bits) => Ok(bits.round() as u64),
+        _ => Err(format!(
             "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit, \
              10Mbps or 1MB/s",
             excerpt(text)
-        )
-    })
+        )),
+    }
 }
 
 /// What a quantity measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Dimension {
+    /// A number without a unit, such as a count or a share.
     Number,
+    /// A duration.
     Seconds,
+    /// A size.
     Bytes,
+    /// A bandwidth.
     BitsPerSecond,
 }
 
@@ -100,30 +110,34 @@ impl Dimension {
                 None => number(text)?,
             },
             Self::Seconds => parse_duration(text).ok()?.as_secs_f64(),
-            Self::Bytes => number(text).or_else(|| Some(parse_size(text)? as f64))?,
+            Self::Bytes => match number(text) {
+                Some(bytes) => bytes,
+                None => parse_size(text)? as f64,
+            },
             Self::BitsPerSecond => parse_bandwidth(text).ok()? as f64,
         };
         (0.0..f64::INFINITY).contains(&value).then_some(value)
     }
 
-    /// Parses quantities of any one dimension.
+    /// Returns the first dimension in which all `texts` are valid, and their values.
     pub fn parse_all(texts: &[impl AsRef<str>]) -> Option<(Self, Vec<f64>)> {
-        let all = [Self::Number, Self::Seconds, Self::Bytes, Self::BitsPerSecond];
-        all.into_iter().find_map(|dimension| {
-            let values = texts.iter().map(|text| dimension.parse(text.as_ref()));
-            Some((dimension, values.collect::<Option<_>>()?))
+        let dimensions = [Self::Number, Self::Seconds, Self::Bytes, Self::BitsPerSecond];
+        dimensions.into_iter().find_map(|dimension| {
+            let values: Option<Vec<f64>> =
+                texts.iter().map(|text| dimension.parse(text.as_ref())).collect();
+            Some((dimension, values?))
         })
     }
 
-    /// A unit for values up to `most`, and its size.
-    pub fn unit(self, most: f64) -> (&'static str, f64) {
+    /// Returns the name and the size of a unit that suits values up to `max_value`.
+    pub fn unit(self, max_value: f64) -> (&'static str, f64) {
         match self {
             Self::Number => ("", 1.0),
-            Self::Seconds if most < 10.0 => ("ms", 1e-3),
+            Self::Seconds if max_value < 10.0 => ("ms", 1e-3),
             Self::Seconds => ("s", 1.0),
-            Self::Bytes if most < 1e6 => ("kB", 1e3),
+            Self::Bytes if max_value < 1e6 => ("kB", 1e3),
             Self::Bytes => ("MB", 1e6),
-            Self::BitsPerSecond if most < 1e6 => ("kbit/s", 1e3),
+            Self::BitsPerSecond if max_value < 1e6 => ("kbit/s", 1e3),
             Self::BitsPerSecond => ("Mbit/s", 1e6),
         }
     }
@@ -131,10 +145,8 @@ impl Dimension {
 
 /// Formats a duration so that [`parse_duration`] reads it back, to the microsecond.
 pub fn format_duration(duration: Duration) -> String {
-    match duration.as_micros() as f64 {
-        micros if micros < 1e6 => format!("{}ms", micros / 1e3),
-        micros => format!("{}s", micros / 1e6),
-    }
+    let micros = duration.as_micros() as f64;
+    if micros < 1e6 { format!("{}ms", micros / 1e3) } else { format!("{}s", micros / 1e6) }
 }
 
 /// Formats bits per second so that [`parse_bandwidth`] reads it back.
