@@ -7,17 +7,20 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 
 /// Responds with `text`, or with 304 if the request's `headers` show that the client has it.
-pub fn asset(headers: &HeaderMap, kind: &'static str, text: &'static str) -> Response {
+pub fn asset(headers: &HeaderMap, content_type: &'static str, text: &'static str) -> Response {
     let mut hasher = DefaultHasher::new();
     hasher.write(text.as_bytes());
     let tag = format!("\"{:016x}\"", hasher.finish());
-    let mut known = headers.get_all(IF_NONE_MATCH).iter();
-    let is_known = known.any(|tags| tags.to_str().is_ok_and(|tags| tags.contains(&tag)));
+    let is_cached = headers
+        .get_all(IF_NONE_MATCH)
+        .iter()
+        .any(|tags| tags.to_str().is_ok_and(|tags| tags.contains(&tag)));
+
     // The tag is weak because the compressed response has it too.
-    let tag = [(ETAG, format!("W/{tag}"))];
-    if is_known {
-        (StatusCode::NOT_MODIFIED, tag).into_response()
+    let etag_header = [(ETAG, format!("W/{tag}"))];
+    if is_cached {
+        (StatusCode::NOT_MODIFIED, etag_header).into_response()
     } else {
-        (tag, [(CONTENT_TYPE, kind)], text).into_response()
+        (etag_header, [(CONTENT_TYPE, content_type)], text).into_response()
     }
 }

@@ -17,13 +17,16 @@ pub async fn get(
     path: &str,
     headers: HeaderMap,
 ) -> io::Result<Response<Body>> {
-    let request = Request::get(path).header(HOST, address.to_string());
-    let mut request = request.body(Body::empty()).map_err(io::Error::other)?;
+    let mut request = Request::get(path)
+        .header(HOST, address.to_string())
+        .body(Body::empty())
+        .map_err(io::Error::other)?;
     request.headers_mut().extend(headers);
+
     let stream = TokioIo::new(TcpStream::connect(address).await?);
     let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
     // The response or its body reports the connection's errors.
     tokio::spawn(connection);
-    let response = sender.send_request(request).await;
-    Ok(response.map_err(io::Error::other)?.map(Body::new))
+    let response = sender.send_request(request).await.map_err(io::Error::other)?;
+    Ok(response.map(Body::new))
 }

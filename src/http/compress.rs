@@ -15,30 +15,28 @@ use futures::{StreamExt, stream};
 use quarry_core::util::log;
 use tokio::task::{spawn_blocking, yield_now};
 
-/// A smaller body fits in one packet anyway.
+/// The smallest body that is compressed. A smaller one fits in one packet anyway.
 const MIN_BYTES: u64 = 1024;
 /// The beginnings of the content types that are worth compressing.
 const TEXT_TYPES: [&str; 3] = ["text/", "application/json", "image/svg+xml"];
 
 /// Middleware that compresses text.
 pub(super) async fn compress(request: Request, next: Next) -> Response {
-    let is_accepted = request.method() == Method::GET && accepts_gzip(request.headers());
+    let wants_gzip = request.method() == Method::GET && accepts_gzip(request.headers());
     let (mut head, body) = next.run(request).await.into_parts();
-    let kind = head.headers.get(CONTENT_TYPE);
-    let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+
     let length = body.size_hint().exact();
-    if !TEXT_TYPES.iter().any(|text| kind.starts_with(text))
-        || length.is_some_and(|length| length < MIN_BYTES)
-    {
+    let is_small = length.is_some_and(|length| length < MIN_BYTES);
+    if !is_text(&head.headers) || is_small {
         return Response::from_parts(head, body);
     }
-    let headers = &mut head.headers;
-    headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
-    if !is_accepted {
+    head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
+    if !wants_gzip {
         return Response::from_parts(head, body);
     }
-    headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    headers.remove(CONTENT_LENGTH);
+
+    head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    head.headers.remove(CONTENT_LENGTH);
     if length.is_none() {
         return Response::from_parts(head, compress_stream(body));
     }
@@ -51,14 +49,26 @@ pub(super) async fn compress(request: Request, next: Next) -> Response {
     }
 }
 
+fn is_text(headers: &HeaderMap) -> bool {
+    let content_type =
+        headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    TEXT_TYPES.iter().any(|prefix| content_type.starts_with(prefix))
+}
+
 fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let lists = headers.get_all(ACCEPT_ENCODING).iter();
-    let mut codings = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
-    codings.any(|coding| {
-        let (name, weight) = coding.split_once(';').unwrap_or((coding, "q=1"));
-        let weight = weight.trim().trim_start_matches(['q', 'Q', '=']);
-        name.trim().eq_ignore_ascii_case("gzip") && weight.parse().is_ok_and(|q: f32| q > 0.0)
-    })
+    headers
+        .get_all(ACCEPT_ENCODING)
+        .iter()
+        .flat_map(|list| list.to_str().unwrap_or_default().split(','))
+        .any(allows_gzip)
+}
+
+/// Whether an element of `Accept-Encoding`, such as `gzip;q=0.5`, gives gzip a positive weight.
+fn allows_gzip(coding: &str) -> bool {
+    let (name, weight) = coding.split_once(';').unwrap_or((coding, "q=1"));
+    let weight = weight.trim().trim_start_matches(['q', 'Q', '=']);
+    let is_positive = weight.parse::<f32>().is_ok_and(|weight| weight > 0.0);
+    name.trim().eq_ignore_ascii_case("gzip") && is_positive
 }
 
 fn encoder() -> GzEncoder<Vec<u8>> {
@@ -77,20 +87,23 @@ async fn compress_whole(body: Body) -> io::Result<Vec<u8>> {
 
 /// Flushes after each chunk, so that the client can decode an event as soon as it is sent.
 fn compress_stream(body: Body) -> Body {
-    let start = Some((body.into_data_stream(), encoder()));
-    Body::from_stream(stream::try_unfold(start, async |state| {
+    // The state becomes `None` once the gzip trailer has been sent.
+    let initial_state = Some((body.into_data_stream(), encoder()));
+    Body::from_stream(stream::try_unfold(initial_state, async |state| {
         let Some((mut chunks, mut encoder)) = state else {
             return io::Result::Ok(None);
         };
         let Some(chunk) = chunks.next().await else {
-            return Ok(Some((Bytes::from(encoder.finish()?), None)));
+            let trailer = Bytes::from(encoder.finish()?);
+            return Ok(Some((trailer, None)));
         };
         // Chunks are small, but a long run of them must not occupy the executor.
         yield_now().await;
         encoder.write_all(&chunk.map_err(io::Error::other)?)?;
         encoder.flush()?;
-        let bytes = Bytes::from(mem::take(encoder.get_mut()));
-        Ok(Some((bytes, Some((chunks, encoder)))))
+        let compressed = Bytes::from(mem::take(encoder.get_mut()));
+        let next_state = Some((chunks, encoder));
+        Ok(Some((compressed, next_state)))
     }))
 }
 

@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 
 use super::linger;
 use super::locality::FORWARDED_FOR;
-use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, Stream, stream};
+use super::serve::{ACCEPT_PAUSE, HEADER_TIMEOUT, Stream, prepare_stream};
 
 /// Time that the server has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,7 +51,7 @@ pub async fn forward(
     // Clients retry, so an outage is logged only once.
     let is_reachable = Arc::new(AtomicBool::new(true));
     loop {
-        let (mut client, from) = match listener.accept().await {
+        let (client, client_address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 log::warn!(%error, "cannot accept a connection");
@@ -59,34 +59,55 @@ pub async fn forward(
                 continue;
             }
         };
-        let (locate, is_reachable) = (locate.clone(), Arc::clone(&is_reachable));
+        let locate = locate.clone();
+        let is_reachable = Arc::clone(&is_reachable);
         tokio::spawn(async move {
-            let connect = async { TcpStream::connect(spawn_blocking(locate).await??).await };
-            let connected = timeout(CONNECT_TIMEOUT, connect).await;
-            let connected = connected.unwrap_or_else(|late| Err(late.into()));
+            let connected = connect_to_server(locate).await;
             let was_reachable = is_reachable.swap(connected.is_ok(), Ordering::Relaxed);
-            match (connected, traffic) {
-                (Ok(server), Traffic::Bytes) => bytes(stream(client), stream(server)).await,
-                (Ok(server), Traffic::Http) => {
-                    let mut client = stream(client);
-                    requests(&mut client, stream(server), from.ip()).await;
-                    linger::close(client).await;
-                }
-                (Err(error), _) => {
+            match connected {
+                Ok(server) => relay(client, client_address.ip(), server, traffic).await,
+                Err(error) => {
                     if was_reachable {
                         log::warn!(%error, "cannot forward connections");
                     }
-                    if traffic == Traffic::Http && client.write_all(UNAVAILABLE).await.is_ok() {
-                        linger::close(client).await;
-                    }
+                    reject(client, traffic).await;
                 }
             }
         });
     }
 }
 
-/// An error of either side just ends the connection, here and in [`requests`].
-async fn bytes(client: Stream, server: Stream) {
+async fn connect_to_server(
+    locate: impl FnOnce() -> io::Result<SocketAddr> + Send + 'static,
+) -> io::Result<TcpStream> {
+    let connect = async {
+        let address = spawn_blocking(locate).await??;
+        TcpStream::connect(address).await
+    };
+    timeout(CONNECT_TIMEOUT, connect).await?
+}
+
+/// Closes a connection that cannot be forwarded. An HTTP client first gets status 503.
+async fn reject(mut client: TcpStream, traffic: Traffic) {
+    if traffic == Traffic::Http && client.write_all(UNAVAILABLE).await.is_ok() {
+        linger::close(client).await;
+    }
+}
+
+/// Relays one connection. An error on either side just ends it.
+async fn relay(client: TcpStream, client_ip: IpAddr, server: TcpStream, traffic: Traffic) {
+    let mut client = prepare_stream(client);
+    let server = prepare_stream(server);
+    match traffic {
+        Traffic::Bytes => relay_bytes(client, server).await,
+        Traffic::Http => {
+            relay_requests(&mut client, server, client_ip).await;
+            linger::close(client).await;
+        }
+    }
+}
+
+async fn relay_bytes(client: Stream, server: Stream) {
     let (mut from_client, mut to_client) = split(client);
     let (mut from_server, mut to_server) = split(server);
     let upstream = async {
@@ -101,23 +122,24 @@ async fn bytes(client: Stream, server: Stream) {
     }
 }
 
-async fn requests(client: &mut Stream, server: Stream, from: IpAddr) {
-    let sending = hyper::client::conn::http1::Builder::new();
-    let handshake = sending.handshake(TokioIo::new(server)).await;
+async fn relay_requests(client: &mut Stream, server: Stream, client_ip: IpAddr) {
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(server)).await;
     let Ok((sender, upstream)) = handshake else {
         return;
     };
     let sender = &Mutex::new(sender);
-    let relay = service_fn(|mut request: Request<_>| async move {
-        let from = HeaderValue::try_from(from.to_string()).expect("an IP address is ASCII");
-        request.headers_mut().insert(FORWARDED_FOR, from);
+    let service = service_fn(|mut request: Request<_>| async move {
+        let forwarded_for =
+            HeaderValue::try_from(client_ip.to_string()).expect("an IP address is ASCII");
+        request.headers_mut().insert(FORWARDED_FOR, forwarded_for);
         let mut sender = sender.lock().await;
         sender.ready().await?;
         sender.send_request(request).await
     });
-    let mut serving = hyper::server::conn::http1::Builder::new();
-    serving.timer(TokioTimer::new()).title_case_headers(true).header_read_timeout(HEADER_TIMEOUT);
-    let mut downstream = pin!(serving.serve_connection(TokioIo::new(client), relay));
+
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.timer(TokioTimer::new()).title_case_headers(true).header_read_timeout(HEADER_TIMEOUT);
+    let mut downstream = pin!(builder.serve_connection(TokioIo::new(client), service));
     tokio::select! {
         _ = downstream.as_mut() => return,
         _ = upstream => downstream.as_mut().graceful_shutdown(),

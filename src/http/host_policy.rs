@@ -5,12 +5,12 @@
 //! a request carries the page's name in `Host`, so names that are not configured are rejected. IP
 //! addresses cannot be rebound and are always allowed.
 
-use quarry_core::util::input::excerpt;
 use std::net::IpAddr;
 
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName};
+use quarry_core::util::input::excerpt;
 
 /// The host names that a server accepts in addition to `localhost` and IP addresses.
 #[derive(Debug, Clone, Default)]
@@ -37,8 +37,7 @@ pub enum HostRejection {
 impl HostPolicy {
     /// Allows `names` (case-insensitive, without port) in addition to `localhost` and IP addresses.
     pub fn new(names: impl IntoIterator<Item = String>) -> Self {
-        let names = names.into_iter().map(|name| name.to_ascii_lowercase());
-        Self { names: names.collect() }
+        Self { names: names.into_iter().map(|name| name.to_ascii_lowercase()).collect() }
     }
 
     /// Checks the `Host` and `Origin` headers of a request.
@@ -46,7 +45,7 @@ impl HostPolicy {
     /// # Errors
     /// Returns a [`HostRejection`], to which the caller should respond with status 403.
     pub fn check(&self, headers: &HeaderMap) -> Result<(), HostRejection> {
-        let host = single(headers, &HOST)?.ok_or(HostRejection::BadHost)?;
+        let host = single_header(headers, &HOST)?.ok_or(HostRejection::BadHost)?;
         let authority: Authority = host.parse().map_err(|_| HostRejection::BadHost)?;
         if host.contains('@') {
             return Err(HostRejection::BadHost);
@@ -54,16 +53,18 @@ impl HostPolicy {
         if !self.is_allowed(authority.host()) {
             return Err(HostRejection::ForeignHost(excerpt(authority.host())));
         }
-        match single(headers, &ORIGIN).map_err(|_| HostRejection::ForeignOrigin)? {
-            Some(origin) if !is_same_origin(origin, host) => Err(HostRejection::ForeignOrigin),
-            Some(_) | None => Ok(()),
+
+        let origin = single_header(headers, &ORIGIN).map_err(|_| HostRejection::ForeignOrigin)?;
+        if origin.is_some_and(|origin| !is_same_origin(origin, host)) {
+            return Err(HostRejection::ForeignOrigin);
         }
+        Ok(())
     }
 
     fn is_allowed(&self, host: &str) -> bool {
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
+        let without_brackets = host.trim_start_matches('[').trim_end_matches(']');
         let name = host.to_ascii_lowercase();
-        bare.parse::<IpAddr>().is_ok()
+        without_brackets.parse::<IpAddr>().is_ok()
             || name == "localhost"
             || name.ends_with(".localhost")
             || self.names.contains(&name)
@@ -71,15 +72,18 @@ impl HostPolicy {
 }
 
 /// Returns the header's value, if present. Fails if the header is repeated or is not text.
-fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, HostRejection> {
+fn single_header<'a>(
+    headers: &'a HeaderMap,
+    name: &HeaderName,
+) -> Result<Option<&'a str>, HostRejection> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else {
         return Ok(None);
     };
-    match (value.to_str(), values.next()) {
-        (Ok(text), None) => Ok(Some(text)),
-        (Ok(_) | Err(_), _) => Err(HostRejection::BadHost),
+    if values.next().is_some() {
+        return Err(HostRejection::BadHost);
     }
+    value.to_str().map(Some).map_err(|_| HostRejection::BadHost)
 }
 
 /// The origin `null`, which browsers send for sandboxed pages and local files, never matches.

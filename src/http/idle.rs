@@ -23,30 +23,33 @@ pub(super) struct IdleList(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
-    next: u64,
-    close: BTreeMap<u64, CancellationToken>,
+    next_key: u64,
+    /// The token that closes each idle connection. A lower key has been idle for longer.
+    close_tokens: BTreeMap<u64, CancellationToken>,
 }
 
 impl IdleList {
     /// Signals the longest-idle connection to close. Returns `false` if no connection is idle.
     pub(super) fn evict_oldest(&self) -> bool {
-        let longest = lock(&self.0).close.pop_first();
-        longest.is_some_and(|(_, close)| {
-            close.cancel();
-            true
-        })
+        let oldest = lock(&self.0).close_tokens.pop_first();
+        let Some((_, close)) = oldest else {
+            return false;
+        };
+        close.cancel();
+        true
     }
 
-    fn enter(&self, close: &CancellationToken) -> u64 {
+    /// Adds a connection at the end of the list, and returns the key of its entry.
+    fn insert(&self, close: &CancellationToken) -> u64 {
         let mut entries = lock(&self.0);
-        let number = entries.next;
-        entries.next += 1;
-        entries.close.insert(number, close.clone());
-        number
+        let key = entries.next_key;
+        entries.next_key += 1;
+        entries.close_tokens.insert(key, close.clone());
+        key
     }
 
-    fn leave(&self, number: u64) {
-        lock(&self.0).close.remove(&number);
+    fn remove(&self, key: u64) {
+        lock(&self.0).close_tokens.remove(&key);
     }
 }
 
@@ -56,22 +59,23 @@ pub(super) struct Connection {
     list: Arc<IdleList>,
     /// Cancelled to evict the connection.
     close: CancellationToken,
-    number: AtomicU64,
+    /// The key of the connection's latest entry in `list`.
+    list_key: AtomicU64,
     /// Number of live [`Busy`] guards. The next request can arrive while the end of the previous
     /// response is still being sent.
-    busy: AtomicUsize,
+    busy_count: AtomicUsize,
 }
 
 impl Connection {
     pub(super) fn new(list: Arc<IdleList>, close: CancellationToken) -> Arc<Self> {
-        let number = AtomicU64::new(list.enter(&close));
-        Arc::new(Self { list, close, number, busy: AtomicUsize::new(0) })
+        let list_key = AtomicU64::new(list.insert(&close));
+        Arc::new(Self { list, close, list_key, busy_count: AtomicUsize::new(0) })
     }
 
     /// Marks the connection as busy with a new request.
     pub(super) fn begin(self: &Arc<Self>) -> Busy {
-        if self.busy.fetch_add(1, Ordering::Relaxed) == 0 {
-            self.list.leave(self.number.load(Ordering::Relaxed));
+        if self.busy_count.fetch_add(1, Ordering::Relaxed) == 0 {
+            self.list.remove(self.list_key.load(Ordering::Relaxed));
         }
         Busy(Arc::clone(self))
     }
@@ -79,7 +83,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.list.leave(self.number.load(Ordering::Relaxed));
+        self.list.remove(self.list_key.load(Ordering::Relaxed));
     }
 }
 
@@ -90,9 +94,9 @@ pub(super) struct Busy(Arc<Connection>);
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        let Connection { list, close, number, busy } = &*self.0;
-        if busy.fetch_sub(1, Ordering::Relaxed) == 1 {
-            number.store(list.enter(close), Ordering::Relaxed);
+        let Connection { list, close, list_key, busy_count } = &*self.0;
+        if busy_count.fetch_sub(1, Ordering::Relaxed) == 1 {
+            list_key.store(list.insert(close), Ordering::Relaxed);
         }
     }
 }
@@ -105,8 +109,7 @@ pub(super) struct BusyBody {
 
 impl BusyBody {
     pub(super) fn new(body: Body, busy: Busy) -> Self {
-        let busy = Arc::new(busy);
-        Self { body, busy }
+        Self { body, busy: Arc::new(busy) }
     }
 }
 
@@ -131,9 +134,9 @@ impl HttpBody for BusyBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let _busy = Arc::clone(&self.busy);
-        let frame = Pin::new(&mut self.body).poll_frame(context);
-        frame.map_ok(|frame| frame.map_data(|bytes| Bytes::from_owner(Chunk { bytes, _busy })))
+        let busy = Arc::clone(&self.busy);
+        let attach_guard = |bytes| Bytes::from_owner(Chunk { bytes, _busy: busy });
+        Pin::new(&mut self.body).poll_frame(context).map_ok(|frame| frame.map_data(attach_guard))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -2,8 +2,9 @@
 //!
 //! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this crate
 //!   uses `hyper` directly.
-//! - `serve_browsers` adds compression and room for cookies, and `asset` adds revalidation.
-//! - `Server` keeps the connections of either while its router is replaced.
+//! - [`serve_browsers`] also compresses responses, and allows larger headers for cookies.
+//! - [`asset()`] responds with an embedded file that browsers can revalidate.
+//! - [`Server`] keeps connections open while its router is replaced.
 //! - [`forward()`] passes connections on to another server.
 //! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
 //! - [`MetricsPage`] writes the format of Prometheus.
@@ -36,6 +37,5 @@ pub use locality::{client_ip, is_local};
 pub use metrics::MetricsPage;
 pub use parameters::unknown_parameter;
 pub use permits::{Permit, PermitPool};
-pub use serve::{Limits, serve};
-pub use serve::{reject_connection, serve_browsers};
+pub use serve::{Limits, reject_connection, serve, serve_browsers};
 pub use server::Server;

@@ -13,6 +13,8 @@ use tokio::time::timeout;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time for the rest of a request, as nginx's `lingering_time`.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Size of the buffer into which the remaining input is discarded.
+const DISCARD_BUFFER_BYTES: usize = 16 * 1024;
 /// Bounds the file descriptors that linger in the background, where no server counts them.
 static BACKGROUND_PERMITS: Semaphore = Semaphore::const_new(32);
 
@@ -29,7 +31,8 @@ async fn close_within(
     let drain = async {
         // After an error here, the read fails too.
         let _ = stream.shutdown().await;
-        let mut buffer = vec![0; 16 << 10];
+        let mut buffer = vec![0; DISCARD_BUFFER_BYTES];
+        // Read until the end of the input, an error or the idle timeout.
         while let Ok(Ok(1..)) = timeout(idle_timeout, stream.read(&mut buffer)).await {}
     };
     let _ = timeout(total_timeout, drain).await;

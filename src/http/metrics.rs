@@ -6,6 +6,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use itertools::Itertools;
 
+/// The label names, and equally the label values, of a metric without labels.
+const NO_LABELS: [&str; 0] = [];
+
 /// The response to a request for `/metrics`.
 #[derive(Default)]
 pub struct MetricsPage {
@@ -15,16 +18,16 @@ pub struct MetricsPage {
 impl MetricsPage {
     /// Adds a gauge without labels.
     pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
-        self.labelled("gauge", name, help, [], [([""; 0], value)]);
+        self.labelled("gauge", name, help, NO_LABELS, [(NO_LABELS, value)]);
     }
 
     /// Adds a counter without labels.
     pub fn counter(&mut self, name: &str, help: &str, value: impl Display) {
-        self.labelled("counter", name, help, [], [([""; 0], value)]);
+        self.labelled("counter", name, help, NO_LABELS, [(NO_LABELS, value)]);
     }
 
-    /// Adds a metric of the type `kind`. Each sample has a value for each of `labels`, which may be
-    /// any text.
+    /// Adds a metric of the type `kind`. Each sample consists of one label value for each of
+    /// `labels`, and the measured value. Label values are escaped, so they may be any text.
     pub fn labelled<const N: usize>(
         &mut self,
         kind: &str,
@@ -35,12 +38,15 @@ impl MetricsPage {
     ) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        for (texts, value) in samples {
-            let pairs = labels.iter().zip(texts);
-            let pairs = pairs.map(|(label, text)| format!("{label}=\"{}\"", escape(text.as_ref())));
-            let _ = match N {
-                0 => writeln!(self.text, "{name} {value}"),
-                _ => writeln!(self.text, "{name}{{{}}} {value}", pairs.format(",")),
+        for (label_values, value) in samples {
+            let pairs = labels
+                .iter()
+                .zip(label_values)
+                .map(|(label, text)| format!("{label}=\"{}\"", escape(text.as_ref())));
+            let _ = if labels.is_empty() {
+                writeln!(self.text, "{name} {value}")
+            } else {
+                writeln!(self.text, "{name}{{{}}} {value}", pairs.format(","))
             };
         }
     }

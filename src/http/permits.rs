@@ -16,8 +16,9 @@ use tokio::time::timeout;
 /// A semaphore with an acquisition timeout, which limits one server's concurrent blocking handlers.
 #[derive(Debug)]
 pub struct PermitPool {
-    free: Arc<Semaphore>,
-    count: u32,
+    semaphore: Arc<Semaphore>,
+    /// The total number of permits.
+    size: u32,
     acquire_timeout: Duration,
 }
 
@@ -30,7 +31,8 @@ impl PermitPool {
     /// Creates a pool of `count` permits. A request waits at most `acquire_timeout` for its
     /// permits.
     pub fn new(count: u16, acquire_timeout: Duration) -> Self {
-        Self { free: Arc::new(Semaphore::new(count.into())), count: count.into(), acquire_timeout }
+        let semaphore = Arc::new(Semaphore::new(count.into()));
+        Self { semaphore, size: count.into(), acquire_timeout }
     }
 
     /// Acquires one permit, or returns `None` on timeout.
@@ -38,11 +40,11 @@ impl PermitPool {
         self.acquire_many(1).await
     }
 
-    /// Acquires `wanted` permits at once, capped at the size of the pool, or returns `None` on
+    /// Acquires `count` permits at once, capped at the size of the pool, or returns `None` on
     /// timeout. Requests are served in FIFO order.
-    pub async fn acquire_many(&self, wanted: u32) -> Option<Permit> {
-        let permit = Arc::clone(&self.free).acquire_many_owned(wanted.min(self.count));
-        let permit = timeout(self.acquire_timeout, permit).await.ok()?.ok()?;
+    pub async fn acquire_many(&self, count: u32) -> Option<Permit> {
+        let acquire = Arc::clone(&self.semaphore).acquire_many_owned(count.min(self.size));
+        let permit = timeout(self.acquire_timeout, acquire).await.ok()?.ok()?;
         Some(Permit(RefCell::new(Some(permit))))
     }
 }
@@ -89,13 +91,13 @@ impl Permit {
             return wait();
         };
         let count = u32::try_from(permit.num_permits()).unwrap_or(u32::MAX);
-        let free = Arc::clone(permit.semaphore());
+        let semaphore = Arc::clone(permit.semaphore());
         drop(permit);
-        let found = wait();
+        let result = wait();
         // The semaphore is never closed.
-        let again = Handle::current().block_on(free.acquire_many_owned(count));
-        self.0.replace(again.ok());
-        found
+        let reacquired = Handle::current().block_on(semaphore.acquire_many_owned(count));
+        self.0.replace(reacquired.ok());
+        result
     }
 }
 

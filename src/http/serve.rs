@@ -17,6 +17,7 @@ use axum::extract::{ConnectInfo, Request};
 use axum::http::HeaderValue;
 use axum::http::header::{CONNECTION, CONTENT_TYPE};
 use axum::middleware::from_fn;
+use axum::response::Response;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -36,12 +37,12 @@ use super::linger;
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
-pub(crate) const HEADER_BYTES: usize = 8192;
-/// The same limit for servers that browsers use. Cookies ignore ports, so a browser also sends those
-/// of every other application on the same host.
-const BROWSER_HEADER_BYTES: usize = 64 << 10;
+const MAX_HEADER_BYTES: usize = 8192;
+/// Replaces [`MAX_HEADER_BYTES`] for servers that browsers use. Cookies ignore ports, so a browser
+/// also sends the cookies of every other application on the same host.
+const MAX_BROWSER_HEADER_BYTES: usize = 64 * 1024;
 /// Maximum number of request headers. Requests with more get status 431.
-const HEADER_COUNT: usize = 64;
+const MAX_HEADER_COUNT: usize = 64;
 /// Timeout for reading request headers, which is also the keep-alive timeout. Clients that reuse
 /// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
 pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,6 +56,19 @@ pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const BUSY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 21\r\n\
 Connection: close\r\n\r\ntoo many connections\n";
+
+/// A socket with a write timeout.
+pub(super) type Stream = Pin<Box<TimeoutWriter<TcpStream>>>;
+
+/// How a connection has ended.
+#[derive(PartialEq, Eq)]
+enum End {
+    /// HTTP has finished with the connection. The client may still be sending, because a response
+    /// such as status 413 can come before the end of its request.
+    Finished,
+    /// The server has evicted the connection, or is stopping.
+    Interrupted,
+}
 
 /// Resource limits of one HTTP server.
 #[derive(Debug, Clone, Copy)]
@@ -75,7 +89,7 @@ pub fn serve(
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
     let listener = Listener::new(listener);
-    tokio::spawn(accept(name, listener, app, limits, HEADER_BYTES, cancel))
+    tokio::spawn(accept_loop(name, listener, app, limits, MAX_HEADER_BYTES, cancel))
 }
 
 /// Like [`serve`], but compresses responses and accepts larger headers.
@@ -87,45 +101,55 @@ pub fn serve_browsers(
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
     let app = app.layer(from_fn(compress));
-    tokio::spawn(accept(name, Listener::new(listener), app, limits, BROWSER_HEADER_BYTES, cancel))
+    let listener = Listener::new(listener);
+    tokio::spawn(accept_loop(name, listener, app, limits, MAX_BROWSER_HEADER_BYTES, cancel))
 }
 
-/// A server's socket. One on 127.0.0.1 is joined by one on ::1, to which `localhost` may resolve.
-struct Listener(TcpListener, Option<TcpListener>);
+/// The listening sockets of a server.
+struct Listener {
+    primary: TcpListener,
+    /// A server on 127.0.0.1 also listens on ::1, to which `localhost` may resolve.
+    ipv6_loopback: Option<TcpListener>,
+}
 
 impl Listener {
-    fn new(given: TcpListener) -> Self {
-        let bind = |port| {
-            let socket = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, port))?;
-            socket.set_nonblocking(true)?;
-            TcpListener::from_std(socket)
+    fn new(primary: TcpListener) -> Self {
+        let ipv6_loopback = match primary.local_addr() {
+            // A failure is ignored, because a machine need not have IPv6.
+            Ok(address) if address.ip() == Ipv4Addr::LOCALHOST => {
+                bind_ipv6_loopback(address.port()).ok()
+            }
+            _ => None,
         };
-        let address = given.local_addr().ok();
-        let loopback = address.filter(|address| address.ip() == Ipv4Addr::LOCALHOST);
-        // A machine need not have IPv6.
-        Self(given, loopback.and_then(|it| bind(it.port()).ok()))
+        Self { primary, ipv6_loopback }
     }
 
     async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         let ipv6 = async {
-            match &self.1 {
+            match &self.ipv6_loopback {
                 Some(listener) => listener.accept().await,
                 None => pending().await,
             }
         };
         tokio::select! {
-            accepted = self.0.accept() => accepted,
+            accepted = self.primary.accept() => accepted,
             accepted = ipv6 => accepted,
         }
     }
 }
 
-async fn accept(
+fn bind_ipv6_loopback(port: u16) -> io::Result<TcpListener> {
+    let socket = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, port))?;
+    socket.set_nonblocking(true)?;
+    TcpListener::from_std(socket)
+}
+
+async fn accept_loop(
     name: &'static str,
     listener: Listener,
     app: Router,
     limits: Limits,
-    header_bytes: usize,
+    max_header_bytes: usize,
     cancel: CancellationToken,
 ) {
     let slots = Arc::new(Semaphore::new(limits.connections));
@@ -137,7 +161,7 @@ async fn accept(
             biased;
             () = cancel.cancelled() => break,
             Some(ended) = connections.join_next(), if !connections.is_empty() => {
-                report(name, ended);
+                log_panic(name, ended);
                 continue;
             }
             accepted = listener.accept() => accepted,
@@ -150,6 +174,7 @@ async fn accept(
                 continue;
             }
         };
+
         if slots.available_permits() == 0 && !idle.evict_oldest() {
             reject_connection(socket, BUSY);
             continue;
@@ -158,22 +183,25 @@ async fn accept(
         let Ok(slot) = slots.clone().acquire_owned().await else {
             break;
         };
+
         let idle = Arc::clone(&idle);
         let app = app.clone();
         let cancel = cancel.clone();
         connections.spawn(async move {
             let client = socket.peer_addr().ok();
-            let mut stream = stream(socket);
-            let end = connection(&mut stream, client, app, idle, header_bytes, cancel).await;
+            let mut stream = prepare_stream(socket);
+            let end =
+                serve_connection(&mut stream, client, app, idle, max_header_bytes, cancel).await;
             drop(slot);
             if end == End::Finished {
                 linger::close_in_background(stream);
             }
         });
     }
+
     drop(listener);
     while let Some(ended) = connections.join_next().await {
-        report(name, ended);
+        log_panic(name, ended);
     }
 }
 
@@ -193,16 +221,14 @@ pub fn reject_connection(stream: TcpStream, response: &[u8]) {
 }
 
 /// Logs a panic in a connection task. Such a panic is a bug, but closes only that connection.
-fn report(name: &'static str, ended: Result<(), JoinError>) {
+fn log_panic(name: &'static str, ended: Result<(), JoinError>) {
     if let Err(error) = ended {
         log::error!(server = name, %error, "HTTP connection task failed");
     }
 }
 
-pub(super) type Stream = Pin<Box<TimeoutWriter<TcpStream>>>;
-
 /// Prepares a socket for serving or forwarding.
-pub(super) fn stream(socket: TcpStream) -> Stream {
+pub(super) fn prepare_stream(socket: TcpStream) -> Stream {
     // Disable Nagle's algorithm. A failure only adds latency to small responses.
     let _ = socket.set_nodelay(true);
     // Otherwise a client that never reads would hold its connection slot forever.
@@ -211,73 +237,71 @@ pub(super) fn stream(socket: TcpStream) -> Stream {
     Box::pin(stream)
 }
 
-/// How a connection has ended.
-#[derive(PartialEq, Eq)]
-enum End {
-    /// The last response may have come before the end of its request, as status 413 does.
-    Finished,
-    /// The server has evicted the connection, or is stopping.
-    Interrupted,
-}
-
-async fn connection(
+async fn serve_connection(
     stream: &mut Stream,
     client: Option<SocketAddr>,
     app: Router,
     idle: Arc<IdleList>,
-    header_bytes: usize,
+    max_header_bytes: usize,
     cancel: CancellationToken,
 ) -> End {
-    let io = TokioIo::new(stream);
-    let mut builder = http1::Builder::new();
-    builder
-        .timer(TokioTimer::new())
-        // Some clients match `Content-Length` case-sensitively.
-        .title_case_headers(true)
-        .header_read_timeout(HEADER_TIMEOUT)
-        .max_headers(HEADER_COUNT)
-        .max_buf_size(header_bytes);
-    let close = CancellationToken::new();
-    let state = Connection::new(idle, close.clone());
+    let evicted = CancellationToken::new();
+    let idle_state = Connection::new(idle, evicted.clone());
     let app = TowerToHyperService::new(app);
     let stopping = cancel.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         if let Some(client) = client {
             request.extensions_mut().insert(ConnectInfo(client));
         }
-        let busy = state.begin();
+        let busy = idle_state.begin();
         let response = app.call(request);
         let stopping = stopping.clone();
         async move {
             let mut response = response.await?;
-            // Without this, nginx holds events back until its buffer is full.
-            let kind = response.headers().get(CONTENT_TYPE);
-            if kind.is_some_and(|kind| kind == "text/event-stream") {
-                let no = HeaderValue::from_static("no");
-                response.headers_mut().insert("x-accel-buffering", no);
-            }
+            disable_proxy_buffering_of_events(&mut response);
             // The client must not send another request to a stopping server.
             if stopping.is_cancelled() {
-                let close = HeaderValue::from_static("close");
-                response.headers_mut().insert(CONNECTION, close);
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(response.map(|body| BusyBody::new(body, busy)))
         }
     });
-    let mut connection = pin!(builder.serve_connection(io, service));
-    // These errors are caused by the client: resets, malformed requests and timeouts.
+
+    let builder = connection_builder(max_header_bytes);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         result = connection.as_mut() => {
+            // These errors are caused by the client: resets, malformed requests and timeouts.
             if let Err(error) = result {
                 log::debug!(%error, "connection ended");
             }
             return End::Finished;
         }
-        () = close.cancelled() => return End::Interrupted,
+        () = evicted.cancelled() => return End::Interrupted,
         () = cancel.cancelled() => connection.as_mut().graceful_shutdown(),
     }
     let _ = timeout(SHUTDOWN_GRACE, connection).await;
     End::Interrupted
+}
+
+fn connection_builder(max_header_bytes: usize) -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        // Some clients match `Content-Length` case-sensitively.
+        .title_case_headers(true)
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_headers(MAX_HEADER_COUNT)
+        .max_buf_size(max_header_bytes);
+    builder
+}
+
+/// Marks an event stream so that nginx does not hold events back until its buffer is full.
+fn disable_proxy_buffering_of_events(response: &mut Response) {
+    let content_type = response.headers().get(CONTENT_TYPE);
+    if content_type.is_some_and(|content_type| content_type == "text/event-stream") {
+        response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    }
 }
 
 #[cfg(test)]
@@ -330,7 +354,7 @@ mod tests {
     async fn server_on_the_ipv4_loopback_also_accepts_on_that_of_ipv6() {
         let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
         let listener = Listener::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
-        let port = listener.0.local_addr().unwrap().port();
+        let port = listener.primary.local_addr().unwrap().port();
         let client = tokio::net::TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await;
         assert_eq!(client.is_ok(), has_ipv6);
         if let Ok(client) = client {

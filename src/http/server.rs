@@ -34,13 +34,15 @@ struct App {
     _on_release: DropGuard,
 }
 
-/// A handle of the server.
+/// A handle to a running server, through which its application is replaced.
 #[derive(Debug, Clone, Default)]
 pub struct Server {
     app: watch::Sender<Option<Arc<App>>>,
     /// Cancelled once the last installed application has been removed and has no request in flight.
     released: watch::Sender<Option<CancellationToken>>,
+    /// Cancelled to stop the accept loop.
     stop: CancellationToken,
+    /// Cancelled once the accept loop and all connections have ended.
     stopped: CancellationToken,
 }
 
@@ -49,7 +51,7 @@ impl Server {
     /// until the given token is cancelled.
     pub fn start(serve: impl FnOnce(Router, CancellationToken) -> JoinHandle<()>) -> Self {
         let server = Self::default();
-        let router = Router::new().fallback(forward).with_state(server.clone());
+        let router = Router::new().fallback(dispatch).with_state(server.clone());
         let task = serve(router, server.stop.clone());
         let on_exit = server.stopped.clone().drop_guard();
         tokio::spawn(async move {
@@ -65,11 +67,8 @@ impl Server {
     pub fn install(&self, router: Router, cancel: CancellationToken) {
         let released = CancellationToken::new();
         self.released.send_replace(Some(released.clone()));
-        self.app.send_replace(Some(Arc::new(App {
-            router,
-            cancel,
-            _on_release: released.drop_guard(),
-        })));
+        let app = App { router, cancel, _on_release: released.drop_guard() };
+        self.app.send_replace(Some(Arc::new(app)));
     }
 
     /// Removes the application. Requests in flight continue, and later ones wait.
@@ -106,7 +105,8 @@ impl Server {
     }
 }
 
-async fn forward(State(server): State<Server>, request: Request) -> Response {
+/// Passes a request to the installed application, or waits for the next one.
+async fn dispatch(State(server): State<Server>, request: Request) -> Response {
     let unavailable =
         || (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response();
     let Some(app) = server.app().await else {
@@ -115,7 +115,7 @@ async fn forward(State(server): State<Server>, request: Request) -> Response {
     let response = TowerToHyperService::new(app.router.clone()).call(request);
     tokio::select! {
         biased;
-        Ok(response) = response => response.map(|body| bounded(body, &app.cancel)),
+        Ok(response) = response => response.map(|body| with_grace_limit(body, &app.cancel)),
         () = grace_ends(&app.cancel) => unavailable(),
     }
 }
@@ -127,19 +127,24 @@ async fn grace_ends(cancel: &CancellationToken) {
 
 /// Drops a streaming body at the end of the grace period. A body is polled only while its client
 /// reads, so it might never notice `cancel` by itself.
-fn bounded(body: Body, cancel: &CancellationToken) -> Body {
+fn with_grace_limit(body: Body, cancel: &CancellationToken) -> Body {
     if body.size_hint().exact().is_some() {
         return body;
     }
     let source = Arc::new(Mutex::new(Some(body.into_data_stream())));
-    let (held, cancel, ended) = (source.clone(), cancel.clone(), CancellationToken::new());
-    let on_end = ended.clone().drop_guard();
+    let body_dropped = CancellationToken::new();
+    let drop_guard = body_dropped.clone().drop_guard();
+
+    let source_to_drop = Arc::clone(&source);
+    let cancel = cancel.clone();
     tokio::spawn(async move {
-        ended.run_until_cancelled(grace_ends(&cancel)).await;
-        lock(&held).take();
+        body_dropped.run_until_cancelled(grace_ends(&cancel)).await;
+        lock(&source_to_drop).take();
     });
+
     Body::from_stream(stream::poll_fn(move |context| {
-        let _alive = &on_end;
+        // The body owns the guard, so dropping the body ends the task above.
+        let _drop_guard = &drop_guard;
         match &mut *lock(&source) {
             Some(source) => source.poll_next_unpin(context),
             None => Poll::Ready(None),
@@ -234,7 +239,7 @@ mod tests {
             let _alive = &guard;
             Ok::<_, Infallible>("event")
         });
-        let mut body = bounded(Body::from_stream(endless), &cancel).into_data_stream();
+        let mut body = with_grace_limit(Body::from_stream(endless), &cancel).into_data_stream();
         assert_eq!(body.next().await.unwrap().unwrap(), "event");
         cancel.cancel();
         dropped.cancelled().await;

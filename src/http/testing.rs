@@ -37,16 +37,13 @@ pub fn allow_many_connections() {
     {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
         let maximum = getrlimit(Resource::Nofile).maximum;
-        let current = maximum;
         // Some systems reject their own reported hard limit; the current limit then stays.
-        let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
 }
 
 /// Sends a `GET` request for `path`.
 pub fn get(address: SocketAddr, path: &str) -> Response {
-    exchange(
-        address,
-        format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes(),
-    )
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    exchange(address, request.as_bytes())
 }
