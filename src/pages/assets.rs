@@ -15,7 +15,8 @@ const SHARED: &[(&str, &str)] = embed!("../explorer/assets/shared/":
     "tree-layout.js",
 );
 
-const OWN: &[(&str, &str)] = embed!("assets/":
+/// The files of the dashboard and of the student's page.
+const PAGES: &[(&str, &str)] = embed!("assets/":
     "icon.svg",
     "index.html",
     "join.html",
@@ -128,13 +129,14 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "student/widgets.js",
 );
 
-/// Translators copy this file, because it has every string.
+/// The Spanish translation is served as a template for translators, because it has every string.
 const LANGUAGES: &[(&str, &str)] = &[("languages/es.toml", super::language::SPANISH)];
 
 /// Returns the content type and the content of a file.
 pub fn find(name: &str) -> Option<(&'static str, &'static str)> {
-    let (_, body) = OWN.iter().chain(SHARED).chain(LANGUAGES).find(|(file, _)| *file == name)?;
-    let content_type = match name.rsplit_once('.')?.1 {
+    let (_, body) = PAGES.iter().chain(SHARED).chain(LANGUAGES).find(|(file, _)| *file == name)?;
+    let (_, extension) = name.rsplit_once('.')?;
+    let content_type = match extension {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "js" => "text/javascript; charset=utf-8",

@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use toml::Spanned;
 
-/// It has every string of the pages and of the built-in lessons, which tests check.
+/// The built-in translation. Tests check that it has every string of the pages and of the built-in
+/// lessons.
 pub(super) const SPANISH: &str = include_str!("languages/es.toml");
 /// The plural categories of the Unicode CLDR.
-const FORMS: [&str; 6] = ["zero", "one", "two", "few", "many", "other"];
+const PLURAL_FORMS: [&str; 6] = ["zero", "one", "two", "few", "many", "other"];
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -30,6 +31,7 @@ enum Translation {
     Plural(BTreeMap<String, String>),
 }
 
+/// The content of a language file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -39,6 +41,7 @@ struct File {
     strings: BTreeMap<Spanned<String>, Translation>,
 }
 
+/// One language, merged from all of its files, as the pages receive it.
 #[derive(Default, Serialize)]
 pub struct Language {
     code: String,
@@ -48,59 +51,100 @@ pub struct Language {
     strings: BTreeMap<String, Translation>,
 }
 
-/// By their codes.
+/// All available languages, indexed by their codes.
 pub struct Languages(BTreeMap<String, Language>);
 
+/// Returns the names of the placeholders in `text`, such as `count` for `{count}`.
 fn placeholders(text: &str) -> BTreeSet<&str> {
-    let names = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-    names
+    text.split('{')
+        .skip(1)
+        .filter_map(|rest| rest.split_once('}'))
+        .map(|(name, _)| name)
         .filter(|name| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_'))
         .collect()
 }
 
 impl Translation {
+    /// Whether the translator has left the text empty, so that it counts as missing.
+    fn is_blank(&self) -> bool {
+        matches!(self, Self::Text(text) if text.trim().is_empty())
+    }
+
+    /// Checks the plural forms, and that each text has the placeholders of `english`.
     fn check(&self, english: &str) -> Result<(), String> {
-        let wanted = placeholders(english);
-        let (texts, optional) = match self {
-            Self::Text(text) => (vec![text], None),
+        let expected = placeholders(english);
+        match self {
+            Self::Text(text) => check_placeholders(text, &expected, &expected),
             Self::Plural(forms) => {
-                if !forms.contains_key("other")
-                    || forms.keys().any(|form| !FORMS.contains(&&**form))
-                {
+                let are_forms_known =
+                    forms.keys().all(|form| PLURAL_FORMS.contains(&form.as_str()));
+                if !forms.contains_key("other") || !are_forms_known {
                     return Err(format!(
                         "plural forms must include `other`, and be among {}",
-                        FORMS.join(", ")
+                        PLURAL_FORMS.join(", ")
                     ));
                 }
-                (forms.values().collect(), Some("count"))
-            }
-        };
-        for given in texts.into_iter().map(|text| placeholders(text)) {
-            if let Some(name) = given.difference(&wanted).next() {
-                return Err(format!(
-                    "the English text has no {{{name}}}; do not translate the names in braces"
-                ));
-            }
-            if let Some(name) = wanted.difference(&given).find(|name| Some(**name) != optional) {
-                return Err(format!("the translation lacks {{{name}}}"));
+                // A plural form may express the count in words.
+                let mut required = expected.clone();
+                required.remove("count");
+                forms.values().try_for_each(|text| check_placeholders(text, &expected, &required))
             }
         }
-        Ok(())
     }
 }
 
-/// Returns a BCP 47 tag with a language, and perhaps a script and a region, in its usual spelling.
+/// Checks that `text` has only `allowed` placeholders, and all `required` ones.
+fn check_placeholders(
+    text: &str,
+    allowed: &BTreeSet<&str>,
+    required: &BTreeSet<&str>,
+) -> Result<(), String> {
+    let used = placeholders(text);
+    if let Some(name) = used.difference(allowed).next() {
+        return Err(format!(
+            "the English text has no {{{name}}}; do not translate the names in braces"
+        ));
+    }
+    if let Some(name) = required.difference(&used).next() {
+        return Err(format!("the translation lacks {{{name}}}"));
+    }
+    Ok(())
+}
+
+impl Language {
+    /// Adds the content of a file, which overrides what the language already has.
+    fn merge(&mut self, file: File) {
+        if let Some(name) = file.name.filter(|name| !name.trim().is_empty()) {
+            self.name = name;
+        }
+        if let Some(note) = file.note {
+            self.note = Some(note);
+        }
+        if let Some(direction) = file.direction {
+            self.direction = direction;
+        }
+        for (english, translation) in file.strings {
+            self.strings.insert(english.into_inner(), translation);
+        }
+    }
+}
+
+/// Parses a BCP 47 tag that has a language, and perhaps a script and a region. Returns the tag in its
+/// usual spelling, such as `zh-Hant-TW`.
 fn parse_code(text: &str) -> Option<String> {
-    let letters =
+    let is_letters =
         |part: &str, count| part.len() == count && part.bytes().all(|c| c.is_ascii_alphabetic());
-    let digits = |part: &str| part.len() == 3 && part.bytes().all(|c| c.is_ascii_digit());
+    let is_numeric_region =
+        |part: &str| part.len() == 3 && part.bytes().all(|c| c.is_ascii_digit());
+
     let text = text.to_lowercase();
     let mut parts = text.split(['-', '_']).peekable();
-    let mut code = parts.next_if(|part| letters(part, 2) || letters(part, 3))?.to_owned();
-    if let Some(script) = parts.next_if(|part| letters(part, 4)) {
-        code = format!("{code}-{}{}", script[..1].to_uppercase(), &script[1..]);
+    let mut code = parts.next_if(|part| is_letters(part, 2) || is_letters(part, 3))?.to_owned();
+    if let Some(script) = parts.next_if(|part| is_letters(part, 4)) {
+        let (initial, rest) = script.split_at(1);
+        code = format!("{code}-{}{rest}", initial.to_uppercase());
     }
-    if let Some(region) = parts.next_if(|part| letters(part, 2) || digits(part)) {
+    if let Some(region) = parts.next_if(|part| is_letters(part, 2) || is_numeric_region(part)) {
         code = format!("{code}-{}", region.to_uppercase());
     }
     parts.next().is_none().then_some(code)
@@ -122,44 +166,43 @@ impl Languages {
 
     /// Adds the strings of a file to the language with this code. Returns their English texts.
     pub fn add(&mut self, code: &str, text: &str) -> Result<Vec<Spanned<String>>, String> {
-        let code = parse_code(code).filter(|code| code != "en");
-        let code = code.ok_or(
+        let code = parse_code(code).filter(|code| code != "en").ok_or(
             "name the file by the code of a language other than English, \
              such as fr.toml or pt-BR.toml",
         )?;
         let mut file: File =
             toml::from_str(text).map_err(|error| input::toml_error(text, &error))?;
-        file.strings
-            .retain(|_, given| !matches!(given, Translation::Text(text) if text.trim().is_empty()));
+        file.strings.retain(|_, translation| !translation.is_blank());
+
+        // Check the strings in the order of the file, so that its first error is reported.
         let mut keys: Vec<_> = file.strings.keys().cloned().collect();
         keys.sort_by_key(|key| key.span().start);
         for key in &keys {
-            let checked = file.strings[key].check(key.get_ref());
-            checked.map_err(|reason| {
-                format!("{}: {reason}", input::position(text, key.span().start))
-            })?;
+            if let Err(reason) = file.strings[key].check(key.get_ref()) {
+                return Err(format!("{}: {reason}", input::position(text, key.span().start)));
+            }
         }
+
         let language = self.0.entry(code.clone()).or_insert_with(|| Language {
             name: code.clone(),
             code,
             ..Language::default()
         });
-        if let Some(name) = file.name.filter(|name| !name.trim().is_empty()) {
-            language.name = name;
-        }
-        language.note = file.note.or(language.note.take());
-        language.direction = file.direction.unwrap_or(language.direction);
-        language
-            .strings
-            .extend(file.strings.into_iter().map(|(key, given)| (key.into_inner(), given)));
+        language.merge(file);
         Ok(keys)
     }
 
+    /// Returns the code and the name of each language, as JSON.
     pub fn list(&self) -> Value {
-        let entry = |language: &Language| json!({ "code": language.code, "name": language.name });
-        json!({ "languages": self.0.values().map(entry).collect::<Vec<_>>() })
+        let entries: Vec<_> = self
+            .0
+            .values()
+            .map(|language| json!({ "code": language.code, "name": language.name }))
+            .collect();
+        json!({ "languages": entries })
     }
 
+    /// Returns the language with this code, in any spelling.
     pub fn get(&self, code: &str) -> Option<&Language> {
         self.0.get(&parse_code(code)?)
     }

@@ -1,6 +1,7 @@
 //! A saved run: the dashboard, with its styles, modules and records, as one file that needs no server.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,36 +10,55 @@ use serde_json::json;
 
 use super::assets;
 
-/// The file can make no request, whatever its records contain.
+/// The content security policy. It allows no requests, whatever the records contain.
 const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline' data:; \
     style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
-/// What precedes the name of a module in an import of a saved run.
-const IMPORT: &str = "from \"quarry/";
+/// The text that precedes a module's name in an import statement, after [`with_bare_imports`].
+const IMPORT_PREFIX: &str = "from \"quarry/";
 
 fn asset(name: &str) -> &'static str {
-    let found = assets::find(name).map(|(_, body)| body);
-    found.unwrap_or_else(|| panic!("the dashboard uses {name}, which is not embedded"))
+    let Some((_, content)) = assets::find(name) else {
+        panic!("the dashboard uses {name}, which is not embedded");
+    };
+    content
 }
 
-fn data_url(kind: &str, text: &str) -> String {
-    format!("data:{kind};base64,{}", STANDARD.encode(text))
+fn data_url(content_type: &str, text: &str) -> String {
+    format!("data:{content_type};base64,{}", STANDARD.encode(text))
+}
+
+/// Returns the source of the module `name`, with its relative imports replaced by bare names.
+fn with_bare_imports(name: &str) -> String {
+    // Directories are one level deep, so `../` leads to the top.
+    let directory = match name.find('/') {
+        Some(slash) => &name[..=slash],
+        None => "",
+    };
+    asset(name)
+        .replace("from \"./", &format!("{IMPORT_PREFIX}{directory}"))
+        .replace("from \"../", IMPORT_PREFIX)
+}
+
+/// Returns the names of the modules that a result of [`with_bare_imports`] imports.
+fn imported_modules(source: &str) -> impl Iterator<Item = String> {
+    source
+        .split(IMPORT_PREFIX)
+        .skip(1)
+        .filter_map(|rest| rest.split_once('"'))
+        .map(|(name, _)| name.to_owned())
 }
 
 /// Returns the scripts that run the module `main`. A module in a data URL has no directory, so an
 /// import map gives each one a bare name.
 fn scripts(main: &str) -> String {
-    let (mut wanted, mut imports) = (vec![main.to_owned()], BTreeMap::new());
-    while let Some(name) = wanted.pop() {
-        imports.entry(format!("quarry/{name}")).or_insert_with(|| {
-            // Directories are one level deep, so `../` leads to the top.
-            let directory = &name[..name.find('/').map_or(0, |slash| slash + 1)];
-            let source = asset(&name)
-                .replace("from \"./", &format!("{IMPORT}{directory}"))
-                .replace("from \"../", IMPORT);
-            let imported = source.split(IMPORT).skip(1);
-            wanted.extend(imported.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
-            data_url("text/javascript", &source)
-        });
+    let mut imports = BTreeMap::new();
+    let mut pending = vec![main.to_owned()];
+    while let Some(name) = pending.pop() {
+        if let Entry::Vacant(entry) = imports.entry(format!("quarry/{name}")) {
+            let source = with_bare_imports(&name);
+            pending.extend(imported_modules(&source));
+            entry.insert(data_url("text/javascript", &source));
+        }
     }
     format!(
         "<script type=\"importmap\">{}</script>\n\
@@ -47,27 +67,44 @@ fn scripts(main: &str) -> String {
     )
 }
 
+/// Returns the name of the asset to which a line of HTML refers.
+fn referenced_asset(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("\"assets/")?;
+    rest.split('"').next()
+}
+
+/// Replaces a line's reference to the asset `name` with the asset's content.
+fn inline_asset(line: &str, name: &str) -> String {
+    if name.ends_with(".js") {
+        scripts(name)
+    } else if name.ends_with(".css") {
+        format!("<style>\n{}</style>", asset(name))
+    } else {
+        line.replace(&format!("assets/{name}"), &data_url("image/svg+xml", asset(name)))
+    }
+}
+
+/// Converts one line of the dashboard's `index.html` for a saved run.
+fn render_line(line: &str, escaped_records: &str) -> String {
+    if let Some(name) = referenced_asset(line) {
+        inline_asset(line, name)
+    } else if line.starts_with("<meta charset") {
+        format!(
+            "{line}\n{GENERATOR}\n\
+             <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">"
+        )
+    } else if line == "</body>" {
+        format!(
+            "<script type=\"application/json\" id=\"records\">{escaped_records}</script>\n{line}"
+        )
+    } else {
+        line.to_owned()
+    }
+}
+
 /// Returns the saved run of a JSON array of records, the last of which is a `clock` record.
 pub fn render(records: &str) -> String {
-    // Otherwise a name could end the element.
-    let records = records.replace('<', "\\u003c");
-    let inline = |line: &'static str| {
-        let name = line.split_once("\"assets/").and_then(|(_, rest)| rest.split('"').next());
-        match name {
-            Some(name) if name.ends_with(".js") => scripts(name),
-            Some(name) if name.ends_with(".css") => format!("<style>\n{}</style>", asset(name)),
-            Some(name) => {
-                line.replace(&format!("assets/{name}"), &data_url("image/svg+xml", asset(name)))
-            }
-            None if line.starts_with("<meta charset") => format!(
-                "{line}\n{GENERATOR}\n\
-                 <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">"
-            ),
-            None if line == "</body>" => format!(
-                "<script type=\"application/json\" id=\"records\">{records}</script>\n{line}"
-            ),
-            None => line.to_owned(),
-        }
-    };
-    String::from_iter(asset("index.html").lines().map(|line| inline(line) + "\n"))
+    // Without escaping, a name in the records could end the script element.
+    let escaped_records = records.replace('<', "\\u003c");
+    asset("index.html").lines().map(|line| render_line(line, &escaped_records) + "\n").collect()
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::TryRecvError;
 use std::task::Poll;
+use std::time::Duration;
 
 use quarry_sim::error::LabError;
 use quarry_sim::live::{Response, Simulation};
@@ -22,51 +23,58 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-/// More nodes could exhaust the memory of a phone.
+/// The most nodes that are simulated. More could exhaust the memory of a phone.
 const MAX_NODES: usize = 10_000;
-/// The nodes and the links that the page draws. With more, it could not react to Stop.
+/// The most nodes that the page draws. With more, it could not react to the Stop button.
 const MAX_DRAWN_NODES: usize = 300;
+/// The most links that the page draws, for the same reason as [`MAX_DRAWN_NODES`].
 const MAX_DRAWN_LINKS: usize = 2_500;
-/// The speed of a scenario whose blocks take minutes, and which would otherwise seem to do nothing.
+/// With this block interval or a longer one, a scenario would seem to do nothing in real time.
+const SLOW_BLOCK_INTERVAL: Duration = Duration::from_secs(60);
+/// The speed of a slow scenario without captions, as a multiple of real time.
 const FAST_SPEED: f64 = 600.0;
 
-/// Returns the body of a response, once there is one.
-type Pending = Box<dyn Fn() -> Option<Value>>;
+/// A function that returns the body of a response once it is ready.
+type PendingResponse = Box<dyn Fn() -> Option<Value>>;
+/// The future that plays the scenario.
 type Task = Pin<Box<dyn Future<Output = Result<(), LabError>>>>;
 
+/// A running scenario, with the page's pending requests.
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]
 pub struct Run {
     simulation: Rc<Simulation>,
-    next: Rc<NextButton>,
+    next_button: Rc<NextButton>,
     has_captions: bool,
-    /// What the scenario leaves open or sets in vain, until the log has begun and can take it.
+    /// Warnings about the scenario, such as ambiguous or ineffective settings. They are held here
+    /// until the first poll has started the log.
     notes: Vec<String>,
     /// `None` once the run has stopped.
     task: Option<Task>,
-    /// By the IDs of their requests.
-    pending: BTreeMap<u32, Pending>,
+    /// The responses that the page has not taken yet, by request ID.
+    pending: BTreeMap<u32, PendingResponse>,
 }
 
-fn failure(error: impl ToString) -> Value {
+fn error_body(error: impl ToString) -> Value {
     json!({ "error": error.to_string() })
 }
 
-fn ready(body: Value) -> Pending {
+fn ready_response(body: Value) -> PendingResponse {
     Box::new(move || Some(body.clone()))
 }
 
-fn pending<T: Serialize + 'static>(response: Response<T>) -> Pending {
+fn pending_response<T: Serialize + 'static>(response: Response<T>) -> PendingResponse {
     Box::new(move || match response.try_recv() {
-        Ok(result) => Some(result.map_or_else(failure, |body| json!(body))),
+        Ok(Ok(body)) => Some(json!(body)),
+        Ok(Err(error)) => Some(error_body(error)),
         Err(TryRecvError::Empty) => None,
-        Err(TryRecvError::Disconnected) => Some(failure("the run has stopped")),
+        Err(TryRecvError::Disconnected) => Some(error_body("the run has stopped")),
     })
 }
 
-fn load(text: &str) -> Result<Scenario, Value> {
+fn load_scenario(text: &str) -> Result<Scenario, Value> {
     let source = Source { name: "The scenario".to_owned(), text: text.into() };
     match Scenario::from_source(&source, &[], &[], BackendKind::Simulator) {
-        Ok(scenario) if scenario.config.nodes.len() > MAX_NODES => Err(failure(format!(
+        Ok(scenario) if scenario.config.nodes.len() > MAX_NODES => Err(error_body(format!(
             "The playground runs at most {MAX_NODES} nodes, not {}. Install Quarry for more.",
             scenario.config.nodes.len()
         ))),
@@ -74,46 +82,49 @@ fn load(text: &str) -> Result<Scenario, Value> {
         Err(error @ ScenarioError::Invalid { line, .. }) => {
             Err(json!({ "error": error.to_string(), "line": line }))
         }
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(error_body(error)),
     }
 }
 
-fn check_drawn(observed: &ObservedState) -> Result<(), LabError> {
-    // The nodes outside a sample have had no record.
-    let nodes = observed.nodes.iter().filter(|node| node.state != NodeState::Starting);
-    let links = nodes.clone().map(|node| node.peers.len()).sum::<usize>() / 2;
-    match nodes.count() {
-        ..=MAX_DRAWN_NODES if links <= MAX_DRAWN_LINKS => Ok(()),
-        nodes => Err(LabError::invalid(format!(
+fn check_drawing_limits(observed: &ObservedState) -> Result<(), LabError> {
+    // Nodes outside the simulator's sample have no records, so they stay `Starting` and are not drawn.
+    let drawn_nodes = observed.nodes.iter().filter(|node| node.state != NodeState::Starting);
+    let links = drawn_nodes.clone().map(|node| node.peers.len()).sum::<usize>() / 2;
+    let nodes = drawn_nodes.count();
+    if nodes > MAX_DRAWN_NODES || links > MAX_DRAWN_LINKS {
+        return Err(LabError::invalid(format!(
             "The playground draws at most {MAX_DRAWN_NODES} nodes and {MAX_DRAWN_LINKS} links, not \
              {nodes} and {links}. Choose a sparser topology, or name fewer nodes in the steps."
-        ))),
+        )));
     }
+    Ok(())
 }
 
 /// Each error is a JSON object with the key `error`, and perhaps `line`.
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]
 impl Run {
+    /// Loads a scenario from its text. The simulation begins with the first [`poll`](Self::poll).
     pub fn start(text: &str) -> Result<Self, String> {
-        let scenario = load(text).map_err(|error| error.to_string())?;
+        let scenario = load_scenario(text).map_err(|error| error.to_string())?;
         let interval = scenario.config.interval().unwrap_or_default();
-        let is_slow = interval.as_secs() >= 60 && !scenario.has_captions();
-        let simulation = Rc::new(Simulation::new(
-            scenario.config.clone(),
-            if is_slow { FAST_SPEED } else { 1.0 },
-            CancellationToken::new(),
-        ));
-        let next = Rc::<NextButton>::default();
+        let is_slow = interval >= SLOW_BLOCK_INTERVAL && !scenario.has_captions();
+        let speed = if is_slow { FAST_SPEED } else { 1.0 };
+        let simulation =
+            Rc::new(Simulation::new(scenario.config.clone(), speed, CancellationToken::new()));
+        let next_button = Rc::<NextButton>::default();
         Ok(Self {
             simulation: Rc::clone(&simulation),
-            next: Rc::clone(&next),
+            next_button: Rc::clone(&next_button),
             has_captions: scenario.has_captions(),
             notes: scenario.inputs.notes(),
-            task: Some(Box::pin(async move { simulation.run_yielding(&scenario, &next).await })),
+            task: Some(Box::pin(
+                async move { simulation.run_yielding(&scenario, &next_button).await },
+            )),
             pending: BTreeMap::new(),
         })
     }
 
+    /// Whether the scenario has captions, as a lesson does.
     pub fn has_captions(&self) -> bool {
         self.has_captions
     }
@@ -122,16 +133,18 @@ impl Run {
     pub fn poll(&mut self) -> Result<(), String> {
         let result = match self.task.as_mut().map(|task| poll(task.as_mut())) {
             None => Ok(()),
-            Some(Poll::Pending) => self.simulation.log().observed(check_drawn),
-            Some(Poll::Ready(result)) => result.and(Err(LabError::Stopping)),
+            Some(Poll::Pending) => self.simulation.log().observed(check_drawing_limits),
+            Some(Poll::Ready(Ok(()))) => Err(LabError::Stopping),
+            Some(Poll::Ready(Err(error))) => Err(error),
         };
         for text in self.notes.drain(..) {
             self.simulation.log().note(Level::Warning, text);
         }
-        result.map_err(|error| {
+        if let Err(error) = result {
             self.stop();
-            failure(error).to_string()
-        })
+            return Err(error_body(error).to_string());
+        }
+        Ok(())
     }
 
     /// Ends the simulation, and keeps its log.
@@ -141,44 +154,63 @@ impl Run {
 
     /// Begins a request for `action`, or for the details of a node, a block or a transaction.
     pub fn request(&mut self, id: u32, path: &str, body: &str) {
-        let begun = match path.split_once('/').and_then(|(kind, id)| Query::parse(kind, id)) {
-            Some(query) => query.map(|query| pending(self.simulation.request_details(query))),
-            None if path == "action" => self.act(body).map_err(|error| error.to_string()),
-            None => Err("no such page".to_owned()),
-        };
-        self.pending.insert(id, begun.unwrap_or_else(|error| ready(failure(error))));
+        let response =
+            self.route(path, body).unwrap_or_else(|error| ready_response(error_body(error)));
+        self.pending.insert(id, response);
     }
 
     /// Takes the responses that are ready, as pairs of an ID and a body.
     pub fn responses(&mut self) -> String {
-        let mut done = Vec::new();
-        self.pending.retain(|id, response| response().map(|body| done.push((*id, body))).is_none());
-        json!(done).to_string()
+        let mut ready = Vec::new();
+        self.pending.retain(|id, poll_response| match poll_response() {
+            Some(body) => {
+                ready.push((*id, body));
+                false
+            }
+            None => true,
+        });
+        json!(ready).to_string()
     }
 
-    /// Returns the position at which to continue, and at most `limit` records from `position` on. A `clock`
-    /// record follows the last one of the log.
+    /// Returns two strings: the position at which to continue, and a JSON array of at most `limit`
+    /// records from `position` on. A `clock` record follows the last record of the log.
     pub fn records(&self, position: &str, limit: usize) -> Vec<String> {
         let log = self.simulation.log();
-        let limit = log.observed(check_drawn).map_or(0, |()| limit);
-        let (mut records, next) = log.since(position.parse().unwrap_or(0), limit);
+        // The page gets no records of a network that is too large to draw.
+        let limit = if log.observed(check_drawing_limits).is_ok() { limit } else { 0 };
+        let (mut records, next_position) = log.since(position.parse().unwrap_or(0), limit);
         if records.len() < limit {
             records.push(Arc::new(Record { t: log.now(), event: Event::Clock }));
         }
         let records: Vec<&Record> = records.iter().map(AsRef::as_ref).collect();
         vec![
-            next.to_string(),
+            next_position.to_string(),
             serde_json::to_string(&records).expect("a record has only text keys"),
         ]
     }
 
-    fn act(&self, body: &str) -> Result<Pending, LabError> {
+    fn route(&self, path: &str, body: &str) -> Result<PendingResponse, String> {
+        if let Some((kind, id)) = path.split_once('/')
+            && let Some(query) = Query::parse(kind, id)
+        {
+            return Ok(pending_response(self.simulation.request_details(query?)));
+        }
+        if path == "action" {
+            return self.request_action(body).map_err(|error| error.to_string());
+        }
+        Err("no such page".to_owned())
+    }
+
+    fn request_action(&self, body: &str) -> Result<PendingResponse, LabError> {
         match serde_json::from_str(body).map_err(LabError::invalid)? {
-            Action::Next {} if self.task.is_some() => match self.next.press() {
-                true => Ok(ready(json!(Outcome::done("next step")))),
-                false => Err(LabError::no_lesson_waiting()),
-            },
-            action => self.simulation.request_action(action).map(pending),
+            Action::Next {} if self.task.is_some() => {
+                if self.next_button.press() {
+                    Ok(ready_response(json!(Outcome::done("next step"))))
+                } else {
+                    Err(LabError::no_lesson_waiting())
+                }
+            }
+            action => self.simulation.request_action(action).map(pending_response),
         }
     }
 }
