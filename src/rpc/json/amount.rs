@@ -6,7 +6,7 @@ use serde_json::{Number, Value};
 
 /// Largest accepted exponent in scientific notation. Valid amounts span 1e-8 to 21e6, so this
 /// leaves ample margin for padding zeros.
-const MAX_EXPONENT: i32 = 40;
+const MAX_EXPONENT: u32 = 40;
 /// Longest accepted mantissa in scientific notation, in bytes.
 const MAX_MANTISSA_LEN: usize = 64;
 
@@ -43,7 +43,7 @@ pub(crate) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     };
     let not_a_number = || AmountError::NotANumber(excerpt(text));
     let exponent: i32 = exponent.parse().map_err(|_| not_a_number())?;
-    if exponent.abs() > MAX_EXPONENT || mantissa.len() > MAX_MANTISSA_LEN {
+    if exponent.unsigned_abs() > MAX_EXPONENT || mantissa.len() > MAX_MANTISSA_LEN {
         return Err(not_a_number());
     }
     shift_decimal_point(mantissa, exponent).ok_or_else(not_a_number)?.parse()
@@ -101,6 +101,7 @@ mod tests {
             "1e",
             "e1",
             "1e99999999999",
+            "1e-2147483648",
             "-1e0",
             "1e1e1",
             "0x1",
