@@ -10,28 +10,31 @@ use super::{
     proto::{self, PeerAddress},
 };
 
-pub(super) fn encode_request(most: u32) -> Vec<u8> {
-    proto::AddressesRequest { most }.encode_to_vec()
+/// Protobuf field number of `AddressesResponse.addresses`.
+const ADDRESSES_FIELD: u32 = 1;
+
+pub(super) fn encode_request(max_addresses: u32) -> Vec<u8> {
+    proto::AddressesRequest { most: max_addresses }.encode_to_vec()
 }
 
 pub(super) fn decode_request(bytes: &[u8]) -> Result<u32, WireError> {
     Ok(proto::AddressesRequest::decode(bytes)?.most)
 }
 
-pub(super) fn encode_response(list: &[PeerAddress]) -> Vec<u8> {
-    proto::AddressesResponse { addresses: list.to_vec(), rate_limited: false }.encode_to_vec()
+pub(super) fn encode_response(addresses: &[PeerAddress]) -> Vec<u8> {
+    proto::AddressesResponse { addresses: addresses.to_vec(), rate_limited: false }.encode_to_vec()
 }
 
 /// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<Vec<PeerAddress>>, WireError> {
-    check_count(bytes, 1, "addresses", MAX_ADDRESSES)?;
+    check_count(bytes, ADDRESSES_FIELD, "addresses", MAX_ADDRESSES)?;
     let message = proto::AddressesResponse::decode(bytes)?;
     if message.rate_limited {
         return Ok(None);
     }
-    for one in &message.addresses {
-        check_limit("peer", one.peer.len(), MAX_PEER_ID_BYTES)?;
-        check_limit("address", one.address.len(), MAX_ADDRESS_BYTES)?;
+    for entry in &message.addresses {
+        check_limit("peer", entry.peer.len(), MAX_PEER_ID_BYTES)?;
+        check_limit("address", entry.address.len(), MAX_ADDRESS_BYTES)?;
     }
     Ok(Some(message.addresses))
 }

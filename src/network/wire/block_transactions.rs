@@ -11,6 +11,9 @@ use super::{
     proto,
 };
 
+/// Protobuf field number of `BlockTransactionsResponse.transactions`.
+const TRANSACTIONS_FIELD: u32 = 1;
+
 /// A request for transactions of a block that was announced as a compact block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockTransactionsRequest {
@@ -24,9 +27,9 @@ impl BlockTransactionsRequest {
     pub fn new(block: BlockHash, indexes: Vec<u32>) -> Option<Self> {
         let request = Self { block, indexes };
         let is_ascending = request.indexes.is_sorted_by(|a, b| a < b);
-        let count = request.indexes.len();
+        let has_valid_count = (1..=MAX_BLOCK_TRANSACTIONS).contains(&request.indexes.len());
         let fits = request.encode().len() <= MAX_BLOCK_TRANSACTIONS_REQUEST;
-        (is_ascending && (1..=MAX_BLOCK_TRANSACTIONS).contains(&count) && fits).then_some(request)
+        (is_ascending && has_valid_count && fits).then_some(request)
     }
 
     /// Returns the block's hash.
@@ -41,17 +44,14 @@ impl BlockTransactionsRequest {
 
     /// Encodes the indexes differentially, each as the number of indexes skipped before it.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut next = 0;
-        let gap = |index: &u32| {
-            let gap = index.saturating_sub(next);
-            next = index.saturating_add(1);
-            gap
-        };
-        proto::BlockTransactionsRequest {
-            block: self.block.to_bytes().to_vec(),
-            gaps: self.indexes.iter().map(gap).collect(),
+        let mut gaps = Vec::with_capacity(self.indexes.len());
+        let mut next_index = 0;
+        for index in &self.indexes {
+            gaps.push(index.saturating_sub(next_index));
+            next_index = index.saturating_add(1);
         }
-        .encode_to_vec()
+        let block = self.block.to_bytes().to_vec();
+        proto::BlockTransactionsRequest { block, gaps }.encode_to_vec()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
@@ -61,20 +61,25 @@ impl BlockTransactionsRequest {
             return Err(WireError::Missing("gaps"));
         }
         check_limit("gaps", message.gaps.len(), MAX_BLOCK_TRANSACTIONS)?;
-        let mut next = 0_u32;
-        let index = |gap: &u32| {
-            let index = next.checked_add(*gap)?;
-            next = index.checked_add(1)?;
-            Some(index)
-        };
-        let indexes: Option<Vec<u32>> = message.gaps.iter().map(index).collect();
-        let indexes = indexes.ok_or(WireError::TooLarge {
+        let indexes = indexes_from_gaps(&message.gaps).ok_or(WireError::TooLarge {
             field: "transaction index",
             limit: u32::MAX as usize - 1,
             found: usize::MAX,
         })?;
         Ok(Self { block, indexes })
     }
+}
+
+/// Reverses the differential encoding. Returns `None` if an index overflows.
+fn indexes_from_gaps(gaps: &[u32]) -> Option<Vec<u32>> {
+    let mut indexes = Vec::with_capacity(gaps.len());
+    let mut next_index = 0_u32;
+    for gap in gaps {
+        let index = next_index.checked_add(*gap)?;
+        next_index = index.checked_add(1)?;
+        indexes.push(index);
+    }
+    Some(indexes)
 }
 
 pub(super) fn encode_response(transactions: &[Transaction]) -> Vec<u8> {
@@ -87,7 +92,7 @@ pub(super) fn encode_response(transactions: &[Transaction]) -> Vec<u8> {
 
 /// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<Vec<Transaction>>, WireError> {
-    check_count(bytes, 1, "transactions", MAX_BLOCK_TRANSACTIONS)?;
+    check_count(bytes, TRANSACTIONS_FIELD, "transactions", MAX_BLOCK_TRANSACTIONS)?;
     let message = proto::BlockTransactionsResponse::decode(bytes)?;
     if message.rate_limited {
         return Ok(None);

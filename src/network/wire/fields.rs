@@ -15,26 +15,22 @@ pub(super) fn check_count(
     field: &'static str,
     limit: usize,
 ) -> Result<(), WireError> {
-    let mut found = 0;
+    let mut count = 0;
     while !bytes.is_empty() {
         let (key, wire_type) = decode_key(&mut bytes)?;
         skip_field(wire_type, key, &mut bytes, DecodeContext::default())?;
         if key == tag {
-            found += 1;
-            check_limit(field, found, limit)?;
+            count += 1;
+            check_limit(field, count, limit)?;
         }
     }
     Ok(())
 }
 
-/// Checks that `found` does not exceed `limit`.
-pub(super) fn check_limit(
-    field: &'static str,
-    found: usize,
-    limit: usize,
-) -> Result<(), WireError> {
-    if found > limit {
-        return Err(WireError::TooLarge { field, limit, found });
+/// Checks that `size`, in entries or bytes, does not exceed `limit`.
+pub(super) fn check_limit(field: &'static str, size: usize, limit: usize) -> Result<(), WireError> {
+    if size > limit {
+        return Err(WireError::TooLarge { field, limit, found: size });
     }
     Ok(())
 }

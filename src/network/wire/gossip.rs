@@ -12,6 +12,9 @@ use super::{
     proto,
 };
 
+/// Protobuf field number of `TransactionBatch.transactions`.
+const TRANSACTIONS_FIELD: u32 = 1;
+
 /// A block announcement on the `blocks` topic.
 #[derive(Debug, Clone, PartialEq)]
 pub enum BlockGossip {
@@ -55,19 +58,24 @@ impl BlockGossip {
         Self::abbreviate(block, txids, nonce)
     }
 
-    /// Like [`Self::announce`], for a block with these `txids`, but never sends it in full.
+    /// Builds the compact form of a block with these `txids`. Falls back to the header if that form
+    /// would be too large or `nonce` is `None`.
     pub(crate) fn abbreviate(
         block: &Block,
         txids: impl Iterator<Item = Txid>,
         nonce: Option<u64>,
     ) -> Self {
-        let (Some(nonce), Some((coinbase, others))) = (nonce, block.transactions.split_first())
-        else {
+        let Some(nonce) = nonce else {
             return Self::Header(block.header);
         };
-        if coinbase.encoded_len() + others.len() * SHORT_ID_LEN + HEADER_BYTES > MAX_COMPACT_BLOCK {
+        let Some((coinbase, others)) = block.transactions.split_first() else {
+            return Self::Header(block.header);
+        };
+        let size = HEADER_BYTES + coinbase.encoded_len() + others.len() * SHORT_ID_LEN;
+        if size > MAX_COMPACT_BLOCK {
             return Self::Header(block.header);
         }
+
         let key = ShortIdKey::new(&block.header, nonce);
         Self::Compact(CompactBlock {
             header: block.header,
@@ -111,29 +119,35 @@ impl BlockGossip {
         // Unknown or duplicate fields would let an attacker create many distinct messages with the
         // same content.
         check_canonical(&message, bytes)?;
-        let forms = (&message.block[..], &message.header[..], &message.coinbase[..]);
-        let is_plain = message.short_ids.is_empty() && message.nonce == 0;
-        match forms {
-            (block @ [_, ..], [], []) if is_plain => {
-                check_limit("block", block.len(), MAX_GOSSIP_BLOCK)?;
-                consensus("block", block).map(Self::Whole)
-            }
-            ([], header @ [_, ..], []) if is_plain => decode_header(header).map(Self::Header),
-            ([], header @ [_, ..], coinbase @ [_, ..]) => {
-                let ids = &message.short_ids;
-                let size = HEADER_BYTES + coinbase.len() + ids.len();
-                check_limit("compact block", size, MAX_COMPACT_BLOCK)?;
-                let short_ids = chunks::<SHORT_ID_LEN>("last short id", ids)?;
-                Ok(Self::Compact(CompactBlock {
-                    header: decode_header(header)?,
-                    coinbase: consensus("coinbase", coinbase)?,
-                    nonce: message.nonce,
-                    short_ids: short_ids.iter().copied().map(ShortId::from_bytes).collect(),
-                }))
-            }
-            _ => Err(WireError::Missing("a block, compact block or header")),
+
+        let has_block = !message.block.is_empty();
+        let has_header = !message.header.is_empty();
+        let has_coinbase = !message.coinbase.is_empty();
+        let has_compact_fields =
+            has_coinbase || !message.short_ids.is_empty() || message.nonce != 0;
+        if has_block && !has_header && !has_compact_fields {
+            check_limit("block", message.block.len(), MAX_GOSSIP_BLOCK)?;
+            consensus("block", &message.block).map(Self::Whole)
+        } else if has_header && !has_block && !has_compact_fields {
+            decode_header(&message.header).map(Self::Header)
+        } else if has_header && !has_block && has_coinbase {
+            decode_compact_block(&message).map(Self::Compact)
+        } else {
+            Err(WireError::Missing("a block, compact block or header"))
         }
     }
+}
+
+fn decode_compact_block(message: &proto::BlockGossip) -> Result<CompactBlock, WireError> {
+    let size = HEADER_BYTES + message.coinbase.len() + message.short_ids.len();
+    check_limit("compact block", size, MAX_COMPACT_BLOCK)?;
+    let short_ids = chunks::<SHORT_ID_LEN>("last short id", &message.short_ids)?;
+    Ok(CompactBlock {
+        header: decode_header(&message.header)?,
+        coinbase: consensus("coinbase", &message.coinbase)?,
+        nonce: message.nonce,
+        short_ids: short_ids.iter().copied().map(ShortId::from_bytes).collect(),
+    })
 }
 
 fn decode_header(bytes: &[u8]) -> Result<BlockHeader, WireError> {
@@ -163,11 +177,8 @@ pub fn encode_transaction_batch<'a>(
     transactions: impl IntoIterator<Item = &'a Transaction>,
     round: u32,
 ) -> Vec<u8> {
-    proto::TransactionBatch {
-        transactions: transactions.into_iter().map(Encode::to_bytes).collect(),
-        round,
-    }
-    .encode_to_vec()
+    let transactions = transactions.into_iter().map(Encode::to_bytes).collect();
+    proto::TransactionBatch { transactions, round }.encode_to_vec()
 }
 
 /// Decodes a message from the `txs` topic.
@@ -175,7 +186,7 @@ pub fn encode_transaction_batch<'a>(
 /// # Errors
 /// Returns a [`WireError`] if the message violates the schema or a limit.
 pub fn decode_transaction_batch(bytes: &[u8]) -> Result<Vec<Transaction>, WireError> {
-    check_count(bytes, 1, "transactions", MAX_BATCH_TRANSACTIONS)?;
+    check_count(bytes, TRANSACTIONS_FIELD, "transactions", MAX_BATCH_TRANSACTIONS)?;
     let message = proto::TransactionBatch::decode(bytes)?;
     check_canonical(&message, bytes)?;
     if message.transactions.is_empty() {

@@ -46,19 +46,21 @@ pub struct HintedBlocks {
 impl HintedBlocks {
     /// Returns buffers whose concatenation is the encoding. The blocks are not copied.
     pub fn into_pieces(self) -> Vec<Vec<u8>> {
-        let parts = self.blocks.into_iter().map(|one| (one.block, one.hints));
-        let (blocks, mut hints): (Vec<_>, Vec<_>) = parts.unzip();
-        let last_hinted = hints.iter().rposition(|hints| !hints.is_empty());
-        hints.truncate(last_hinted.map_or(0, |index| index + 1));
-        let compact = self.compact.map(|it| BlockGossip::Compact(*it).encode());
-        let rest = proto::HintedBlocksResponse {
+        let (blocks, mut hints): (Vec<_>, Vec<_>) =
+            self.blocks.into_iter().map(|hinted| (hinted.block, hinted.hints)).unzip();
+        // Empty hints at the end are left out.
+        while hints.last().is_some_and(Vec::is_empty) {
+            hints.pop();
+        }
+        let compact = self.compact.map(|block| BlockGossip::Compact(*block).encode());
+        let other_fields = proto::HintedBlocksResponse {
             hints,
             unmetered: self.is_unmetered,
             compact_block: compact.unwrap_or_default(),
             ..Default::default()
         };
         let mut pieces = encode_version_1(blocks);
-        pieces.push(rest.encode_to_vec());
+        pieces.push(other_fields.encode_to_vec());
         pieces
     }
 
@@ -74,35 +76,39 @@ impl HintedBlocks {
             return Ok(None);
         }
         check_blocks(&message.blocks)?;
-        let mut compact = None;
-        if message.blocks.is_empty() && !message.compact_block.is_empty() {
+        let compact = if message.blocks.is_empty() && !message.compact_block.is_empty() {
             let BlockGossip::Compact(block) = BlockGossip::decode(&message.compact_block)? else {
                 return Err(WireError::Missing("a compact block"));
             };
-            compact = Some(Box::new(block));
-        }
+            Some(Box::new(block))
+        } else {
+            None
+        };
         Ok(Some(Self {
-            blocks: pair(message.blocks, message.hints),
+            blocks: attach_hints(message.blocks, message.hints),
             is_unmetered: message.unmetered,
             compact,
         }))
     }
 
-    /// Like [`Self::decode`], for a version 1 response.
+    /// Decodes a version 1 response, whose blocks have no hints. Returns `None` if the request was
+    /// rate-limited.
     pub(crate) fn decode_unhinted(bytes: &[u8]) -> Result<Option<Self>, WireError> {
-        Ok(decode_version_1(bytes)?
-            .map(|blocks| Self { blocks: pair(blocks, Vec::new()), ..Self::default() }))
+        let Some(blocks) = decode_version_1(bytes)? else {
+            return Ok(None);
+        };
+        Ok(Some(Self { blocks: attach_hints(blocks, Vec::new()), ..Self::default() }))
     }
 }
 
-/// Returns buffers whose concatenation is the encoding. The blocks are not copied.
+/// Returns buffers whose concatenation is a version 1 response. The blocks are not copied.
 pub(super) fn encode_version_1(blocks: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let mut pieces = Vec::with_capacity(2 * blocks.len());
     for block in blocks {
-        let mut head: Vec<u8> = Vec::new();
-        encode_key(BLOCKS_FIELD, WireType::LengthDelimited, &mut head);
-        encode_varint(block.len() as u64, &mut head);
-        pieces.extend([head, block]);
+        let mut prefix: Vec<u8> = Vec::new();
+        encode_key(BLOCKS_FIELD, WireType::LengthDelimited, &mut prefix);
+        encode_varint(block.len() as u64, &mut prefix);
+        pieces.extend([prefix, block]);
     }
     pieces
 }
@@ -118,15 +124,18 @@ pub(super) fn decode_version_1(bytes: &[u8]) -> Result<Option<Vec<Vec<u8>>>, Wir
     Ok(Some(message.blocks))
 }
 
-fn pair(blocks: Vec<Vec<u8>>, hints: Vec<Vec<u8>>) -> Vec<HintedBlock> {
-    let mut hints = hints.into_iter();
-    let with_hints = |block| HintedBlock { block, hints: hints.next().unwrap_or_default() };
-    blocks.into_iter().map(with_hints).collect()
+/// Pairs blocks with their hints by index. Blocks beyond the end of `hints` get none.
+fn attach_hints(blocks: Vec<Vec<u8>>, hints: Vec<Vec<u8>>) -> Vec<HintedBlock> {
+    let padded_hints = hints.into_iter().chain(std::iter::repeat_with(Vec::new));
+    blocks
+        .into_iter()
+        .zip(padded_hints)
+        .map(|(block, hints)| HintedBlock { block, hints })
+        .collect()
 }
 
 fn check_blocks(blocks: &[Vec<u8>]) -> Result<(), WireError> {
-    let check = |block: &Vec<u8>| check_limit("block", block.len(), MAX_BLOCK_BYTES);
-    blocks.iter().try_for_each(check)
+    blocks.iter().try_for_each(|block| check_limit("block", block.len(), MAX_BLOCK_BYTES))
 }
 
 fn check_size(bytes: &[u8]) -> Result<(), WireError> {

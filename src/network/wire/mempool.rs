@@ -12,6 +12,11 @@ use super::{
     proto,
 };
 
+/// The digest of a mempool without transactions.
+pub(crate) const EMPTY_MEMPOOL_DIGEST: u64 = 0;
+/// Protobuf field number of `MempoolResponse.transactions`.
+const TRANSACTIONS_FIELD: u32 = 1;
+
 /// An opaque pagination cursor, meaningful only to the peer that issued it.
 pub(crate) type MempoolCursor = [u8; 32];
 
@@ -20,7 +25,7 @@ pub(crate) type MempoolCursor = [u8; 32];
 pub enum MempoolRequest {
     /// The page after a cursor, or the first page.
     Page(Option<MempoolCursor>),
-    /// The IDs of such a page, among the transactions that pass the filter.
+    /// Only the txids of the page after a cursor, among the transactions that pass the filter.
     Ids(Option<MempoolCursor>, MempoolFilter),
     /// These transactions, with their ages.
     Transactions(Vec<Txid>),
@@ -31,11 +36,11 @@ pub enum MempoolRequest {
 pub struct MempoolFilter {
     /// The digests of the buckets of the requester's mempool; at least one.
     pub(crate) buckets: Vec<u64>,
-    /// In sat/kvB.
+    /// The lowest fee rate that passes, in sat/kvB.
     pub(crate) min_fee_rate: u64,
-    /// Seconds since a transaction entered the responder's mempool.
+    /// The lowest age that passes, in seconds since a transaction entered the responder's mempool.
     pub min_age: u32,
-    /// In seconds.
+    /// The highest age that passes, in seconds.
     pub(crate) max_age: u32,
 }
 
@@ -46,7 +51,7 @@ pub struct MempoolPage {
     pub transactions: Vec<Arc<Transaction>>,
     /// The cursor for the next page, or `None` on the last page.
     pub next: Option<MempoolCursor>,
-    /// For [`MempoolRequest::Ids`], in place of `transactions`.
+    /// For [`MempoolRequest::Ids`]: the txids, in place of `transactions`.
     pub txids: Vec<Txid>,
     /// For [`MempoolRequest::Transactions`]: each transaction's age in seconds.
     pub ages: Vec<u32>,
@@ -56,9 +61,9 @@ impl MempoolRequest {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut message = proto::MempoolRequest::default();
         match self {
-            Self::Page(after) => message.after = cursor_bytes(after.as_ref()),
+            Self::Page(after) => message.after = encode_cursor(after.as_ref()),
             Self::Ids(after, filter) => {
-                message.after = cursor_bytes(after.as_ref());
+                message.after = encode_cursor(after.as_ref());
                 message.filter = Some(proto::MempoolFilter {
                     buckets: join(&filter.buckets, u64::to_be_bytes),
                     min_fee_rate: filter.min_fee_rate,
@@ -73,30 +78,19 @@ impl MempoolRequest {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let message = proto::MempoolRequest::decode(bytes)?;
-        let after = cursor("after", &message.after)?;
+        let after = decode_cursor("after", &message.after)?;
         match message.filter {
-            Some(filter) if filter.buckets.is_empty() => Err(WireError::Missing("buckets")),
-            Some(filter) => {
-                let limit = MAX_MEMPOOL_BUCKETS;
-                let filter = MempoolFilter {
-                    buckets: split("buckets", &filter.buckets, limit, u64::from_be_bytes)?,
-                    min_fee_rate: filter.min_fee_rate,
-                    min_age: filter.min_age,
-                    max_age: filter.max_age,
-                };
-                Ok(Self::Ids(after, filter))
-            }
+            Some(filter) => Ok(Self::Ids(after, decode_filter(&filter)?)),
             None if message.txids.is_empty() => Ok(Self::Page(after)),
-            None => txids(&message.txids).map(Self::Transactions),
+            None => decode_txids(&message.txids).map(Self::Transactions),
         }
     }
 }
 
 pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
-    let transactions = page.transactions.iter();
     proto::MempoolResponse {
-        transactions: transactions.map(|one| one.to_bytes()).collect(),
-        next: cursor_bytes(page.next.as_ref()),
+        transactions: page.transactions.iter().map(|tx| tx.to_bytes()).collect(),
+        next: encode_cursor(page.next.as_ref()),
         rate_limited: false,
         txids: join(&page.txids, Txid::to_bytes),
         ages: join(&page.ages, u32::to_be_bytes),
@@ -106,32 +100,44 @@ pub(super) fn encode_response(page: &MempoolPage) -> Vec<u8> {
 
 /// Returns `None` if the peer rate-limited the request.
 pub(super) fn decode_response(bytes: &[u8]) -> Result<Option<MempoolPage>, WireError> {
-    check_count(bytes, 1, "transactions", MAX_MEMPOOL_PAGE_TRANSACTIONS)?;
+    check_count(bytes, TRANSACTIONS_FIELD, "transactions", MAX_MEMPOOL_PAGE_TRANSACTIONS)?;
     let message = proto::MempoolResponse::decode(bytes)?;
-    let txids = txids(&message.txids)?;
+    let txids = decode_txids(&message.txids)?;
     let ages = split("ages", &message.ages, MAX_MEMPOOL_IDS, u32::from_be_bytes)?;
     if message.rate_limited {
         return Ok(None);
     }
-    let transactions = message.transactions.iter();
-    let transactions = transactions.map(|bytes| consensus("transaction", bytes).map(Arc::new));
-    Ok(Some(MempoolPage {
-        transactions: transactions.collect::<Result<_, _>>()?,
-        next: cursor("next", &message.next)?,
-        txids,
-        ages,
-    }))
+
+    let transactions = message
+        .transactions
+        .iter()
+        .map(|bytes| consensus("transaction", bytes).map(Arc::new))
+        .collect::<Result<_, _>>()?;
+    let next = decode_cursor("next", &message.next)?;
+    Ok(Some(MempoolPage { transactions, next, txids, ages }))
 }
 
-fn txids(bytes: &[u8]) -> Result<Vec<Txid>, WireError> {
+fn decode_filter(filter: &proto::MempoolFilter) -> Result<MempoolFilter, WireError> {
+    if filter.buckets.is_empty() {
+        return Err(WireError::Missing("buckets"));
+    }
+    Ok(MempoolFilter {
+        buckets: split("buckets", &filter.buckets, MAX_MEMPOOL_BUCKETS, u64::from_be_bytes)?,
+        min_fee_rate: filter.min_fee_rate,
+        min_age: filter.min_age,
+        max_age: filter.max_age,
+    })
+}
+
+fn decode_txids(bytes: &[u8]) -> Result<Vec<Txid>, WireError> {
     split("txids", bytes, MAX_MEMPOOL_IDS, Txid::from_bytes)
 }
 
-fn cursor_bytes(cursor: Option<&MempoolCursor>) -> Vec<u8> {
+fn encode_cursor(cursor: Option<&MempoolCursor>) -> Vec<u8> {
     cursor.map_or_else(Vec::new, |bytes| bytes.to_vec())
 }
 
-fn cursor(field: &'static str, bytes: &[u8]) -> Result<Option<MempoolCursor>, WireError> {
+fn decode_cursor(field: &'static str, bytes: &[u8]) -> Result<Option<MempoolCursor>, WireError> {
     if bytes.is_empty() {
         return Ok(None);
     }

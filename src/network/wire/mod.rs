@@ -27,7 +27,7 @@ pub use block_transactions::BlockTransactionsRequest;
 pub(crate) use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
 pub use hinted_blocks::{HintedBlock, HintedBlocks};
-pub(crate) use mempool::{MempoolCursor, MempoolFilter};
+pub(crate) use mempool::{EMPTY_MEMPOOL_DIGEST, MempoolCursor, MempoolFilter};
 pub use mempool::{MempoolPage, MempoolRequest};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
 pub use proto::PeerAddress;

@@ -17,6 +17,11 @@ use super::{
     proto::{self, PeerAddress},
 };
 
+/// Protobuf field number of `HeadersRequest.locator`.
+const LOCATOR_FIELD: u32 = 1;
+/// Protobuf field number of `BlocksRequest.hashes`.
+const HASHES_FIELD: u32 = 1;
+
 /// A request-response protocol, which determines the protocol name and message size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Protocol {
@@ -99,7 +104,8 @@ pub struct Status {
     pub agent: String,
     /// The digest of the peer's mempool. A basic peer sends none.
     pub mempool_digest: Option<u64>,
-    /// Whether the peer can do without the connection. It counts only beside a digest.
+    /// Whether the peer can do without the connection. It is ignored unless the status has a
+    /// mempool digest.
     pub is_optional: bool,
 }
 
@@ -143,7 +149,7 @@ pub enum Response {
     Headers(Vec<BlockHeader>),
     /// Serialized blocks, in version 1 of the protocol.
     RawBlocks(Vec<Vec<u8>>),
-    /// The same in version 2.
+    /// Serialized blocks with their signature hints, in version 2 of the protocol.
     HintedBlocks(HintedBlocks),
     /// A blocks response of either version, as the node receives it. It is not decoded yet, because
     /// that would occupy the executor for too long.
@@ -177,19 +183,11 @@ impl Request {
     pub fn encode(&self) -> Vec<u8> {
         match self {
             Self::Status(status) => encode_status(status).encode_to_vec(),
-            Self::Headers(request) => proto::HeadersRequest {
-                locator: request.locator.iter().map(hash_bytes).collect(),
-                stop: hash_bytes(&request.stop),
-            }
-            .encode_to_vec(),
-            Self::Blocks { hashes, compact } => proto::BlocksRequest {
-                hashes: hashes.iter().map(hash_bytes).collect(),
-                compact: *compact,
-            }
-            .encode_to_vec(),
+            Self::Headers(request) => encode_headers_request(request),
+            Self::Blocks { hashes, compact } => encode_blocks_request(hashes, *compact),
             Self::BlockTransactions(request) => request.encode(),
             Self::Mempool(request) => request.encode(),
-            Self::Addresses(most) => addresses::encode_request(*most),
+            Self::Addresses(max_addresses) => addresses::encode_request(*max_addresses),
         }
     }
 
@@ -201,29 +199,8 @@ impl Request {
         check_limit("request", bytes.len(), protocol.max_request())?;
         match protocol {
             Protocol::Status => decode_status(proto::Status::decode(bytes)?).map(Self::Status),
-            Protocol::Headers => {
-                check_count(bytes, 1, "locator", MAX_LOCATOR)?;
-                let message = proto::HeadersRequest::decode(bytes)?;
-                Ok(Self::Headers(HeadersRequest {
-                    locator: hashes("locator", &message.locator)?,
-                    stop: if message.stop.is_empty() {
-                        BlockHash::default()
-                    } else {
-                        BlockHash::from_bytes(array32("stop", &message.stop)?)
-                    },
-                }))
-            }
-            Protocol::Blocks => {
-                check_count(bytes, 1, "hashes", MAX_BLOCKS)?;
-                let message = proto::BlocksRequest::decode(bytes)?;
-                if message.hashes.is_empty() {
-                    return Err(WireError::Missing("hashes"));
-                }
-                Ok(Self::Blocks {
-                    hashes: hashes("hashes", &message.hashes)?,
-                    compact: message.compact,
-                })
-            }
+            Protocol::Headers => decode_headers_request(bytes).map(Self::Headers),
+            Protocol::Blocks => decode_blocks_request(bytes),
             Protocol::BlockTransactions => {
                 BlockTransactionsRequest::decode(bytes).map(Self::BlockTransactions)
             }
@@ -239,46 +216,18 @@ impl Response {
     pub fn encode(&self, protocol: Protocol) -> Vec<u8> {
         match self {
             Self::Status(status) => encode_status(status).encode_to_vec(),
-            Self::Headers(list) => {
-                let mut headers = Vec::with_capacity(list.len() * HEADER_BYTES);
-                for header in list {
-                    headers.extend_from_slice(&header.to_array());
-                }
-                proto::HeadersResponse { headers, rate_limited: false }.encode_to_vec()
-            }
+            Self::Headers(headers) => encode_headers_response(headers),
             Self::RawBlocks(_) | Self::HintedBlocks(_) | Self::EncodedBlocks(_) => {
                 self.clone().into_pieces(protocol).concat()
             }
-            Self::BlockTransactions(list) => block_transactions::encode_response(list),
+            Self::BlockTransactions(transactions) => {
+                block_transactions::encode_response(transactions)
+            }
             Self::Mempool(page) => mempool::encode_response(page),
-            Self::Addresses(list) => addresses::encode_response(list),
+            Self::Addresses(entries) => addresses::encode_response(entries),
             Self::Full => proto::Status { rate_limited: true, full: true, ..Default::default() }
                 .encode_to_vec(),
-            Self::RateLimited => match protocol {
-                Protocol::Status => {
-                    proto::Status { rate_limited: true, ..Default::default() }.encode_to_vec()
-                }
-                Protocol::Headers => {
-                    proto::HeadersResponse { rate_limited: true, ..Default::default() }
-                        .encode_to_vec()
-                }
-                Protocol::Blocks => {
-                    proto::BlocksResponse { rate_limited: true, ..Default::default() }
-                        .encode_to_vec()
-                }
-                Protocol::BlockTransactions => {
-                    proto::BlockTransactionsResponse { rate_limited: true, ..Default::default() }
-                        .encode_to_vec()
-                }
-                Protocol::Mempool => {
-                    proto::MempoolResponse { rate_limited: true, ..Default::default() }
-                        .encode_to_vec()
-                }
-                Protocol::Addresses => {
-                    proto::AddressesResponse { rate_limited: true, ..Default::default() }
-                        .encode_to_vec()
-                }
-            },
+            Self::RateLimited => encode_rate_limited(protocol),
         }
     }
 
@@ -300,46 +249,109 @@ impl Response {
     /// Returns a [`WireError`] if the message violates the schema or a limit.
     pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
         check_limit("response", bytes.len(), protocol.max_response())?;
-        match protocol {
-            Protocol::Status => {
-                let message = proto::Status::decode(bytes)?;
-                match (message.rate_limited, message.full) {
-                    (true, true) => Ok(Self::Full),
-                    (true, false) => decode_digest(&message).map(|_| Self::RateLimited),
-                    (false, _) => decode_status(message).map(Self::Status),
-                }
+        // Each decoder returns `None` if the peer rate-limited the request.
+        let response = match protocol {
+            Protocol::Status => decode_status_response(bytes)?,
+            Protocol::Headers => decode_headers_response(bytes)?.map(Self::Headers),
+            Protocol::Blocks => hinted_blocks::decode_version_1(bytes)?.map(Self::RawBlocks),
+            Protocol::BlockTransactions => {
+                block_transactions::decode_response(bytes)?.map(Self::BlockTransactions)
             }
-            Protocol::Headers => {
-                let message = proto::HeadersResponse::decode(bytes)?;
-                if message.rate_limited {
-                    return Ok(Self::RateLimited);
-                }
-                check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
-                let headers = chunks::<HEADER_BYTES>("last header", &message.headers)?;
-                headers
-                    .iter()
-                    .map(|header| consensus("header", header))
-                    .collect::<Result<_, _>>()
-                    .map(Self::Headers)
-            }
-            Protocol::Blocks => Ok(match hinted_blocks::decode_version_1(bytes)? {
-                Some(blocks) => Self::RawBlocks(blocks),
-                None => Self::RateLimited,
-            }),
-            Protocol::BlockTransactions => Ok(match block_transactions::decode_response(bytes)? {
-                Some(transactions) => Self::BlockTransactions(transactions),
-                None => Self::RateLimited,
-            }),
-            Protocol::Mempool => Ok(match mempool::decode_response(bytes)? {
-                Some(page) => Self::Mempool(page),
-                None => Self::RateLimited,
-            }),
-            Protocol::Addresses => Ok(match addresses::decode_response(bytes)? {
-                Some(list) => Self::Addresses(list),
-                None => Self::RateLimited,
-            }),
+            Protocol::Mempool => mempool::decode_response(bytes)?.map(Self::Mempool),
+            Protocol::Addresses => addresses::decode_response(bytes)?.map(Self::Addresses),
+        };
+        Ok(response.unwrap_or(Self::RateLimited))
+    }
+}
+
+fn encode_rate_limited(protocol: Protocol) -> Vec<u8> {
+    match protocol {
+        Protocol::Status => {
+            proto::Status { rate_limited: true, ..Default::default() }.encode_to_vec()
+        }
+        Protocol::Headers => {
+            proto::HeadersResponse { rate_limited: true, ..Default::default() }.encode_to_vec()
+        }
+        Protocol::Blocks => {
+            proto::BlocksResponse { rate_limited: true, ..Default::default() }.encode_to_vec()
+        }
+        Protocol::BlockTransactions => {
+            proto::BlockTransactionsResponse { rate_limited: true, ..Default::default() }
+                .encode_to_vec()
+        }
+        Protocol::Mempool => {
+            proto::MempoolResponse { rate_limited: true, ..Default::default() }.encode_to_vec()
+        }
+        Protocol::Addresses => {
+            proto::AddressesResponse { rate_limited: true, ..Default::default() }.encode_to_vec()
         }
     }
+}
+
+fn encode_headers_request(request: &HeadersRequest) -> Vec<u8> {
+    let locator = request.locator.iter().map(hash_bytes).collect();
+    proto::HeadersRequest { locator, stop: hash_bytes(&request.stop) }.encode_to_vec()
+}
+
+fn decode_headers_request(bytes: &[u8]) -> Result<HeadersRequest, WireError> {
+    check_count(bytes, LOCATOR_FIELD, "locator", MAX_LOCATOR)?;
+    let message = proto::HeadersRequest::decode(bytes)?;
+    let locator = decode_hashes("locator", &message.locator)?;
+    let stop = if message.stop.is_empty() {
+        BlockHash::default()
+    } else {
+        BlockHash::from_bytes(array32("stop", &message.stop)?)
+    };
+    Ok(HeadersRequest { locator, stop })
+}
+
+fn encode_headers_response(headers: &[BlockHeader]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(headers.len() * HEADER_BYTES);
+    for header in headers {
+        bytes.extend_from_slice(&header.to_array());
+    }
+    proto::HeadersResponse { headers: bytes, rate_limited: false }.encode_to_vec()
+}
+
+fn decode_headers_response(bytes: &[u8]) -> Result<Option<Vec<BlockHeader>>, WireError> {
+    let message = proto::HeadersResponse::decode(bytes)?;
+    if message.rate_limited {
+        return Ok(None);
+    }
+    check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
+    let headers = chunks::<HEADER_BYTES>("last header", &message.headers)?
+        .iter()
+        .map(|header| consensus("header", header))
+        .collect::<Result<_, _>>()?;
+    Ok(Some(headers))
+}
+
+fn encode_blocks_request(hashes: &[BlockHash], compact: bool) -> Vec<u8> {
+    let hashes = hashes.iter().map(hash_bytes).collect();
+    proto::BlocksRequest { hashes, compact }.encode_to_vec()
+}
+
+fn decode_blocks_request(bytes: &[u8]) -> Result<Request, WireError> {
+    check_count(bytes, HASHES_FIELD, "hashes", MAX_BLOCKS)?;
+    let message = proto::BlocksRequest::decode(bytes)?;
+    if message.hashes.is_empty() {
+        return Err(WireError::Missing("hashes"));
+    }
+    let hashes = decode_hashes("hashes", &message.hashes)?;
+    Ok(Request::Blocks { hashes, compact: message.compact })
+}
+
+fn decode_status_response(bytes: &[u8]) -> Result<Option<Response>, WireError> {
+    let message = proto::Status::decode(bytes)?;
+    if !message.rate_limited {
+        return Ok(Some(Response::Status(decode_status(message)?)));
+    }
+    if message.full {
+        return Ok(Some(Response::Full));
+    }
+    // The digest is unused, but a malformed one is still an error.
+    decode_digest(&message)?;
+    Ok(None)
 }
 
 fn encode_status(status: &Status) -> proto::Status {
@@ -375,8 +387,9 @@ fn decode_digest(message: &proto::Status) -> Result<Option<u64>, WireError> {
     if message.rate_limited && message.full {
         return Ok(None);
     }
-    let digest = &message.mempool_digest;
-    Ok(split("mempool_digest", digest, 1, u64::from_be_bytes)?.pop())
+    // The field is empty, or holds one digest.
+    let mut digests = split("mempool_digest", &message.mempool_digest, 1, u64::from_be_bytes)?;
+    Ok(digests.pop())
 }
 
 /// Restricts a user agent to printable ASCII and truncates it, because it appears in logs and web
@@ -389,8 +402,8 @@ fn hash_bytes(hash: &BlockHash) -> Vec<u8> {
     hash.to_bytes().to_vec()
 }
 
-fn hashes(field: &'static str, list: &[Vec<u8>]) -> Result<Vec<BlockHash>, WireError> {
-    list.iter().map(|bytes| array32(field, bytes).map(BlockHash::from_bytes)).collect()
+fn decode_hashes(field: &'static str, hashes: &[Vec<u8>]) -> Result<Vec<BlockHash>, WireError> {
+    hashes.iter().map(|bytes| array32(field, bytes).map(BlockHash::from_bytes)).collect()
 }
 
 #[cfg(test)]
