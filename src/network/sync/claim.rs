@@ -12,11 +12,12 @@ use super::types::{ChainSnapshot, PeerStatus};
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
 const REFUTED_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a claim is ignored that may be honest: its chain continues in the future, or the peer
-/// may have left it just before it responded. This exceeds a round trip, for the new status.
+/// How long a claim that may be honest is ignored: its chain has timestamps in the future, or the
+/// peer may have left that chain just before it responded. This exceeds a round trip, so that the
+/// peer's new status can arrive.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
-const MAX_WITHHELD: u32 = 6;
+const MAX_WITHHOLD_DOUBLINGS: u32 = 6;
 
 /// Why we do not follow a peer's chain although it has more work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +41,40 @@ struct RequestedClaim {
     is_better: bool,
 }
 
+/// A chain whose presync has ended with too little work for its headers to be stored.
+#[derive(Debug, Clone, Copy)]
+struct LowWorkChain {
+    /// Until when claims of at most `min_work` are ignored.
+    until: Duration,
+    min_work: Work,
+}
+
+/// A chain that contains a block marked invalid.
+#[derive(Debug, Clone, Copy)]
+struct InvalidChain {
+    /// Until when the chain is not validated again.
+    until: Duration,
+    /// The last header that the peer has sent of the chain.
+    tip: BlockHash,
+}
+
+/// The evidence against a claim. Several doubts can hold at once.
+#[derive(Debug, Default)]
+struct Doubts {
+    /// What was wrong with the peer's latest headers.
+    obstacle: Option<Obstacle>,
+    /// Until when the claim is ignored, because the peer's headers did not support it.
+    refuted_until: Option<Duration>,
+    /// Whether the peer's headers have contradicted a claim since it last proved a better chain.
+    is_contradicted: bool,
+    low_work: Option<LowWorkChain>,
+    invalid_chain: Option<InvalidChain>,
+    /// Since when the peer has delivered none of the requested blocks of its own chain.
+    undelivered_since: Option<Duration>,
+    /// How many times in a row the peer was found to be withholding blocks.
+    times_withheld: u32,
+}
+
 /// The chain that a peer claims, and the evidence for and against it.
 #[derive(Debug)]
 pub(super) struct Claim {
@@ -53,28 +88,10 @@ pub(super) struct Claim {
     /// The best chain whose headers the peer sent in response to our requests, as opposed to merely
     /// relaying one header. Cleared when a block is invalidated.
     sent: Option<PeerStatus>,
-    /// `None` if a manual change of the invalid flags has outdated the request.
+    /// The claim at our latest headers request. `None` if there was none, or if `invalidateblock`
+    /// or `reconsiderblock` has outdated it.
     requested: Option<RequestedClaim>,
     doubts: Doubts,
-}
-
-/// What speaks against a claim. Several of these can hold at once.
-#[derive(Debug, Default)]
-struct Doubts {
-    /// What was wrong with the peer's latest headers.
-    obstacle: Option<Obstacle>,
-    /// Until when the claim is ignored, because the peer's headers did not support it.
-    refuted_until: Option<Duration>,
-    /// Whether the peer's headers have contradicted a claim since it last proved a better chain.
-    is_contradicted: bool,
-    /// Until when, and up to which work, claims are ignored because the chain would not be stored.
-    low_work: Option<(Duration, Work)>,
-    /// Until when a chain with an invalid block is not validated again, and its last header.
-    invalid_chain: Option<(Duration, BlockHash)>,
-    /// Since when the peer has delivered none of the requested blocks of its own chain.
-    undelivered_since: Option<Duration>,
-    /// How many times in a row the peer was found to be withholding blocks.
-    withheld: u32,
 }
 
 impl Claim {
@@ -96,8 +113,10 @@ impl Claim {
     /// The best chain that the peer is believed to have.
     pub(super) fn best(&self) -> PeerStatus {
         let is_refuted = self.doubts.refuted_until.is_some();
-        let proven = self.proven.filter(|it| is_refuted || it.work >= self.status.work);
-        proven.unwrap_or(self.status)
+        match self.proven {
+            Some(proven) if is_refuted || proven.work >= self.status.work => proven,
+            _ => self.status,
+        }
     }
 
     /// The tips that the peer has claimed or proven.
@@ -111,12 +130,15 @@ impl Claim {
         self.doubts.refuted_until.is_none() && self.is_unproven(snapshot)
     }
 
+    /// Whether the claim has more work than the sync target, and we still need its headers.
     pub(super) fn is_unproven(&self, snapshot: &ChainSnapshot) -> bool {
-        let (tip, work) = (self.status.best_hash, self.status.work);
-        work > snapshot.goal_work
-            && !self.proven.is_some_and(|it| it.best_hash == tip && it.work >= work)
+        let PeerStatus { best_hash: tip, work, .. } = self.status;
+        let is_proven = |proven: PeerStatus| proven.best_hash == tip && proven.work >= work;
+        work > snapshot.target_work
+            && !self.proven.is_some_and(is_proven)
             // A known tip needs no headers.
-            && ![snapshot.best_header, snapshot.goal].contains(&tip)
+            && tip != snapshot.best_header
+            && tip != snapshot.target
     }
 
     /// The most work of any chain whose headers the peer has sent.
@@ -126,7 +148,7 @@ impl Claim {
 
     /// The better chain that the latest headers request was to prove.
     pub(super) fn requested(&self) -> Option<PeerStatus> {
-        self.requested.filter(|it| it.is_better).map(|it| it.status)
+        self.requested.filter(|claim| claim.is_better).map(|claim| claim.status)
     }
 
     pub(super) fn obstacle(&self, now: Duration) -> Option<Obstacle> {
@@ -141,30 +163,35 @@ impl Claim {
     /// Whether the chain is known to have too little work. Otherwise each of its new tips would
     /// trigger a presync of the whole chain.
     pub(super) fn is_too_low(&self, now: Duration) -> bool {
-        let is_low = |(until, min_work)| now < until && self.status.work <= min_work;
-        self.doubts.low_work.is_some_and(is_low)
+        self.doubts
+            .low_work
+            .is_some_and(|chain| now < chain.until && self.status.work <= chain.min_work)
     }
 
     /// The last header that the peer has sent of a chain with a block marked invalid. Requests
     /// continue after it, so that each new block of that chain costs only its own header.
     pub(super) fn invalid_tip(&self) -> Option<BlockHash> {
-        self.doubts.invalid_chain.map(|(_, last)| last)
+        self.doubts.invalid_chain.map(|chain| chain.tip)
     }
 
     pub(super) fn is_withholding(&self, now: Duration) -> bool {
-        let is_long = |since: Duration| now >= since.saturating_add(WITHHOLD_TIMEOUT);
-        self.doubts.undelivered_since.is_some_and(is_long)
+        self.doubts
+            .undelivered_since
+            .is_some_and(|since| now >= since.saturating_add(WITHHOLD_TIMEOUT))
     }
 
-    /// Records the peer's latest status. Returns whether it has another tip.
+    /// Records the peer's latest status. Returns whether its tip has changed.
     pub(super) fn update(&mut self, status: PeerStatus) -> bool {
         // A tip loses work only when the peer invalidates a block, perhaps the same one as we did.
         if self.doubts.invalid_chain.is_some() && status.work < self.status.work {
             self.doubts.obstacle = None;
         }
-        let is_new = std::mem::replace(&mut self.status, status).best_hash != status.best_hash;
-        self.doubts.refuted_until.take_if(|_| is_new);
-        is_new
+        let is_new_tip = status.best_hash != self.status.best_hash;
+        self.status = status;
+        if is_new_tip {
+            self.doubts.refuted_until = None;
+        }
+        is_new_tip
     }
 
     /// Records that the peer referenced a valid header and should have the chain up to it.
@@ -191,34 +218,42 @@ impl Claim {
         self.sent = None;
     }
 
-    /// Forgets a proven chain that the peer's status lacks. Its next status says when it has more.
+    /// Forgets a proven chain that has more work than the peer's status. A later status will tell
+    /// us when the peer has that chain.
     pub(super) fn forget_unclaimed(&mut self) {
-        if self.proven.is_some_and(|it| it.work > self.status.work) {
-            (self.proven, self.sent, self.latest) = (None, None, None);
+        if self.proven.is_some_and(|proven| proven.work > self.status.work) {
+            self.proven = None;
+            self.sent = None;
+            self.latest = None;
             self.doubts.undelivered_since = None;
         }
     }
 
     pub(super) const fn on_headers_requested(&mut self, is_better: bool) {
-        let status = self.status;
-        self.requested = Some(RequestedClaim { status, is_better });
+        self.requested = Some(RequestedClaim { status: self.status, is_better });
     }
 
-    pub(super) fn on_valid_headers(&mut self, are_stored: bool) {
+    pub(super) const fn on_valid_headers(&mut self, are_stored: bool) {
         self.doubts.invalid_chain = None;
-        self.doubts.obstacle.take_if(|_| are_stored);
+        if are_stored {
+            self.doubts.obstacle = None;
+        }
+    }
+
+    /// Records that one of the peer's headers violates a consensus rule.
+    pub(super) const fn on_invalid_headers(&mut self) {
+        self.doubts.obstacle = Some(Obstacle::InvalidBlock);
     }
 
     /// Ignores the claim after an invalid response.
-    pub(super) fn refute(&mut self, now: Duration, obstacle: Option<Obstacle>) {
+    pub(super) fn refute(&mut self, now: Duration) {
         self.refute_until(now + REFUTED_TIMEOUT);
-        self.doubts.obstacle = obstacle.or(self.doubts.obstacle);
     }
 
     /// Ignores the claim that the latest headers request was to prove, unless the peer has made
     /// another since.
     fn refute_requested(&mut self, until: Duration) {
-        if self.requested.map(|it| it.status.best_hash) == Some(self.status.best_hash) {
+        if self.requested.is_some_and(|claim| claim.status.best_hash == self.status.best_hash) {
             self.refute_until(until);
         }
     }
@@ -228,26 +263,30 @@ impl Claim {
         self.doubts.refuted_until = Some(until);
     }
 
-    /// Records that the peer's chain up to `last` contains a block marked invalid. There is no
+    /// Records that the peer's chain up to `tip` contains a block marked invalid. There is no
     /// backoff, so that the peer is followed as soon as it leaves that chain.
-    pub(super) fn found_on_invalid(&mut self, now: Duration, last: BlockHash) {
-        if self.requested.is_some() {
-            let until = now + REFUTED_TIMEOUT;
-            self.refute_requested(until);
-            self.doubts.invalid_chain.get_or_insert((until, last)).1 = last;
-            self.doubts.obstacle = Some(Obstacle::InvalidBlock);
+    pub(super) fn on_invalid_chain(&mut self, now: Duration, tip: BlockHash) {
+        if self.requested.is_none() {
+            return;
         }
+        let until = now + REFUTED_TIMEOUT;
+        self.refute_requested(until);
+        match &mut self.doubts.invalid_chain {
+            Some(chain) => chain.tip = tip,
+            None => self.doubts.invalid_chain = Some(InvalidChain { until, tip }),
+        }
+        self.doubts.obstacle = Some(Obstacle::InvalidBlock);
     }
 
-    /// Ignores for a while the claim of a peer whose chain continues in the future. There is no
-    /// backoff, so that the blocks before that point are downloaded.
-    pub(super) fn found_in_future(&mut self, now: Duration) {
+    /// Ignores the claim for a while, because one of its headers is dated too far in the future.
+    /// There is no backoff, so that the blocks before that header are downloaded.
+    pub(super) fn on_future_header(&mut self, now: Duration) {
         self.refute_requested(now + RECHECK_TIMEOUT);
         self.doubts.obstacle = Some(Obstacle::FutureBlock);
     }
 
     /// Checks the requested claim, now that the peer has sent all its headers, and returns whether
-    /// it was false. `was_long` is whether that took a presync of several responses.
+    /// it was false. `was_long` is whether the headers took a presync of several responses.
     pub(super) fn settle(
         &mut self,
         now: Duration,
@@ -255,32 +294,48 @@ impl Claim {
         presync: Option<&HeadersPresync>,
         was_long: bool,
     ) -> bool {
-        let Some(claim) = self.requested().filter(|_| self.is_better(snapshot)) else {
+        let Some(claim) = self.requested() else {
             return false;
         };
-        // A chain may match the claim and still have too little work, as for a peer in IBD.
-        if let Some(presync) = presync.filter(|presync| presync.work() >= claim.work) {
-            self.doubts.obstacle = Some(Obstacle::LowWork);
-            self.doubts.low_work = Some((now + REFUTED_TIMEOUT, presync.min_work()));
-        } else if claim.work <= snapshot.best_header_work {
-            // An empty response is honest if we already have all the peer's headers.
-            self.refute_requested(now + REFUTED_TIMEOUT);
-        } else if !std::mem::replace(&mut self.doubts.is_contradicted, true) && !was_long {
-            // The peer may have invalidated a block just before it responded.
-            self.refute_requested(now + RECHECK_TIMEOUT);
-        } else {
-            self.refute_requested(now + REFUTED_TIMEOUT);
-            self.doubts.obstacle = Some(Obstacle::Undelivered);
-            return true;
+        if !self.is_better(snapshot) {
+            return false;
         }
-        false
+
+        // A chain may match the claim and still have too little work, as for a peer in IBD.
+        if let Some(presync) = presync
+            && presync.work() >= claim.work
+        {
+            self.doubts.obstacle = Some(Obstacle::LowWork);
+            self.doubts.low_work =
+                Some(LowWorkChain { until: now + REFUTED_TIMEOUT, min_work: presync.min_work() });
+            return false;
+        }
+
+        // An empty response is honest if we already have all the peer's headers.
+        if claim.work <= snapshot.best_header_work {
+            self.refute_requested(now + REFUTED_TIMEOUT);
+            return false;
+        }
+
+        // Excuse one contradiction: the peer may have invalidated a block just before it responded.
+        let is_first_contradiction = !self.doubts.is_contradicted;
+        self.doubts.is_contradicted = true;
+        if is_first_contradiction && !was_long {
+            self.refute_requested(now + RECHECK_TIMEOUT);
+            return false;
+        }
+
+        self.refute_requested(now + REFUTED_TIMEOUT);
+        self.doubts.obstacle = Some(Obstacle::Undelivered);
+        true
     }
 
     /// Records a failure to deliver a block of the chain ending at `target`. It counts only if that
     /// is the peer's own chain: other peers, even those that relayed the header, may lack the
     /// block.
     pub(super) fn on_block_missing(&mut self, now: Duration, target: BlockHash) {
-        if self.status.best_hash == target || self.sent.is_some_and(|it| it.best_hash == target) {
+        let has_sent_headers = self.sent.is_some_and(|sent| sent.best_hash == target);
+        if self.status.best_hash == target || has_sent_headers {
             self.doubts.undelivered_since.get_or_insert(now);
         }
     }
@@ -291,27 +346,30 @@ impl Claim {
     }
 
     pub(super) const fn on_block_delivered(&mut self) {
-        (self.doubts.undelivered_since, self.doubts.withheld) = (None, 0);
+        self.doubts.undelivered_since = None;
+        self.doubts.times_withheld = 0;
     }
 
-    /// Discards what was concluded from the invalid flags, which the operator has changed.
+    /// Discards what was concluded from the invalidity flags, which the operator has changed.
     pub(super) fn on_validity_changed(&mut self, is_invalid: impl Fn(&BlockHash) -> bool) {
-        self.proven.take_if(|it| is_invalid(&it.best_hash));
-        self.sent.take_if(|it| is_invalid(&it.best_hash));
+        self.proven.take_if(|chain| is_invalid(&chain.best_hash));
+        self.sent.take_if(|chain| is_invalid(&chain.best_hash));
         self.requested = None;
-        let doubts = &mut self.doubts;
-        (doubts.refuted_until, doubts.low_work, doubts.invalid_chain) = (None, None, None);
+        self.doubts.refuted_until = None;
+        self.doubts.low_work = None;
+        self.doubts.invalid_chain = None;
     }
 
     /// Drops old doubts. The pause of a withholding peer grows exponentially.
     pub(super) fn expire_doubts(&mut self, now: Duration, awaits_headers: bool) {
         let doubts = &mut self.doubts;
-        let pause = WITHHOLD_TIMEOUT + REFUTED_TIMEOUT * (1 << doubts.withheld.min(MAX_WITHHELD));
-        let is_over = |since: &mut Duration| now >= since.saturating_add(pause);
-        if doubts.undelivered_since.take_if(is_over).is_some() {
-            doubts.withheld = doubts.withheld.saturating_add(1);
+        let doublings = doubts.times_withheld.min(MAX_WITHHOLD_DOUBLINGS);
+        let pause = WITHHOLD_TIMEOUT + REFUTED_TIMEOUT * (1 << doublings);
+        if doubts.undelivered_since.is_some_and(|since| now >= since.saturating_add(pause)) {
+            doubts.undelivered_since = None;
+            doubts.times_withheld = doubts.times_withheld.saturating_add(1);
         }
         doubts.refuted_until.take_if(|until| now >= *until);
-        doubts.invalid_chain.take_if(|(until, _)| now >= *until && !awaits_headers);
+        doubts.invalid_chain.take_if(|chain| now >= chain.until && !awaits_headers);
     }
 }

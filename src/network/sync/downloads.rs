@@ -7,26 +7,30 @@ use itertools::Itertools;
 use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, CoinHasher};
 
-use super::timeouts::retry_after;
+use super::timeouts::retry_delay;
 use super::types::{Download, PeerKey};
+use super::unavailable_blocks::AwaitedBlock;
 
 /// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
 /// always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
-/// Bytes of consecutive downloaded blocks from which validation, and not the network, limits sync.
+/// There is a backlog once this many bytes of consecutive blocks are downloaded. Validation then
+/// limits sync, and not the network.
 const BACKLOG_BYTES: usize = 1 << 20;
-/// The limit for new requests during such a backlog, including the blocks under validation.
+/// The limit for new requests during a backlog, including the blocks under validation.
 /// Downloading further ahead would only cost memory: a decoded block takes three times its size.
 const BACKLOG_WINDOW_BYTES: usize = 4 << 20;
 /// Maximum blocks under validation. The chain reports results only when it commits a segment of up
 /// to 500 blocks, and fills a second one meanwhile. With fewer than that it would wait for blocks
 /// while sync waits for results.
 pub(super) const MAX_VALIDATING: usize = 1_536;
-/// Bytes under validation from which further blocks wait. They fill three of the chain's segments,
-/// even if each is one full block.
+/// Further blocks wait once this many bytes are under validation. This fills three of the chain's
+/// segments, even if each segment is one full block.
 const MAX_VALIDATING_BYTES: usize = 5 << 19;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
+/// Each block contributes one part in this many to the moving average of block sizes.
+const AVERAGE_BLOCKS: usize = 16;
 
 /// The download state of a block.
 #[derive(Debug)]
@@ -41,6 +45,7 @@ enum Stage {
     Validating { bytes: usize },
 }
 
+/// A missing block.
 #[derive(Debug)]
 struct Wanted {
     hash: BlockHash,
@@ -52,8 +57,47 @@ struct Wanted {
     /// Connected peers that have ever failed to deliver this block.
     tried: Vec<PeerKey>,
     /// The peer that delivered the block.
-    from: Option<PeerKey>,
-    attempts: u32,
+    sender: Option<PeerKey>,
+    /// How often `failed` was cleared because no other peer was available.
+    retries: u32,
+}
+
+impl Wanted {
+    const fn new(hash: BlockHash) -> Self {
+        Self {
+            hash,
+            stage: Stage::Open { not_before: Duration::ZERO },
+            requested: Vec::new(),
+            failed: Vec::new(),
+            tried: Vec::new(),
+            sender: None,
+            retries: 0,
+        }
+    }
+
+    /// Whether the block has not been downloaded.
+    fn is_absent(&self) -> bool {
+        matches!(self.stage, Stage::Open { .. } | Stage::Requested(_))
+    }
+
+    /// Whether the block is unassigned, and may be requested at `now`.
+    fn is_due(&self, now: Duration) -> bool {
+        matches!(self.stage, Stage::Open { not_before } if not_before <= now)
+    }
+
+    /// Whether `peer` has neither a request for the block in flight, nor failed to deliver it.
+    fn may_request_from(&self, peer: PeerKey) -> bool {
+        !self.requested.contains(&peer) && !self.failed.contains(&peer)
+    }
+
+    /// Unassigns the block if it is assigned to `peer`, and returns whether it was.
+    fn give_up_on(&mut self, peer: PeerKey) -> bool {
+        let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
+        if was_awaited {
+            self.stage = Stage::Open { not_before: Duration::ZERO };
+        }
+        was_awaited
+    }
 }
 
 /// A connected peer as a source of blocks.
@@ -64,7 +108,7 @@ pub(super) struct BlockSource {
     pub(super) height: u32,
     /// Whether a request can be sent to the peer now.
     pub(super) is_free: bool,
-    /// Whether the peer is responsive.
+    /// Whether the peer has not stalled, or has delivered a block recently.
     pub(super) is_responsive: bool,
 }
 
@@ -83,12 +127,12 @@ pub(crate) struct Reconstructing {
 pub(super) struct Downloads {
     wanted: BTreeMap<u32, Wanted>,
     heights: HashMap<BlockHash, u32, CoinHasher>,
-    /// Blocks that left the window while they were requested, because the sync target changed. If it
-    /// changes back, they are not downloaded again. Holds the blocks of one response at most.
+    /// Blocks that left the window while they were requested, because the sync target changed. If
+    /// it changes back, they are not downloaded again. Holds the blocks of one response at most.
     detached: HashMap<BlockHash, Wanted>,
     reconstructions: Vec<Reconstructing>,
     /// Moving average of block sizes in bytes.
-    average: usize,
+    average_size: usize,
 }
 
 impl Default for Downloads {
@@ -98,7 +142,7 @@ impl Default for Downloads {
             heights: HashMap::default(),
             detached: HashMap::new(),
             reconstructions: Vec::new(),
-            average: INITIAL_BLOCK_SIZE,
+            average_size: INITIAL_BLOCK_SIZE,
         }
     }
 }
@@ -123,14 +167,16 @@ impl Downloads {
             .sum()
     }
 
-    /// The first missing block, unless it is already downloaded, and whether a responsive peer in
-    /// `sources` has not yet failed to deliver it.
-    pub(super) fn awaited(&self, sources: &[BlockSource]) -> Option<(BlockHash, bool)> {
+    /// The first missing block, unless it is already downloaded.
+    pub(super) fn awaited(&self, sources: &[BlockSource]) -> Option<AwaitedBlock> {
         let (height, first) = self.wanted.first_key_value()?;
-        let may_come = |peer: &BlockSource| {
+        if !first.is_absent() {
+            return None;
+        }
+        let has_untried_peer = sources.iter().any(|peer| {
             peer.is_responsive && peer.height >= *height && !first.tried.contains(&peer.key)
-        };
-        first.is_absent().then(|| (first.hash, sources.iter().any(may_come)))
+        });
+        Some(AwaitedBlock { hash: first.hash, has_untried_peer })
     }
 
     /// Height of the first missing block.
@@ -140,11 +186,15 @@ impl Downloads {
 
     /// Replaces the set of missing blocks, keeping the state of those that remain.
     pub(super) fn set_missing(&mut self, missing: &[(u32, BlockHash)]) {
-        // Both are in chain order, and mostly equal.
-        let (mut listed, mut added) = (missing.iter().peekable(), Vec::new());
+        // The old and the new list are both in chain order and mostly equal, so one pass over the
+        // two finds the blocks that have left and those that were added.
+        let mut remaining = missing.iter().peekable();
+        let mut added = Vec::new();
         let has_left = |height: &u32, wanted: &mut Wanted| {
-            added.extend(listed.peeking_take_while(|(at, _)| at < height).copied());
-            listed.next_if_eq(&&(*height, wanted.hash)).is_none()
+            let lower = remaining.peeking_take_while(|(new_height, _)| new_height < height);
+            added.extend(lower.copied());
+            let is_still_missing = remaining.next_if_eq(&&(*height, wanted.hash)).is_some();
+            !is_still_missing
         };
         for (_, wanted) in self.wanted.extract_if(.., has_left) {
             self.heights.remove(&wanted.hash);
@@ -152,32 +202,43 @@ impl Downloads {
                 self.detached.insert(wanted.hash, wanted);
             }
         }
-        for (height, hash) in added.into_iter().chain(listed.copied()) {
-            let wanted = self.detached.remove(&hash);
-            self.wanted.insert(height, wanted.unwrap_or_else(|| Wanted::new(hash)));
+
+        for (height, hash) in added.into_iter().chain(remaining.copied()) {
+            let wanted = self.detached.remove(&hash).unwrap_or_else(|| Wanted::new(hash));
+            self.wanted.insert(height, wanted);
             self.heights.insert(hash, height);
         }
     }
 
-    /// Removes the blocks that match `which` from the window.
-    pub(super) fn remove(&mut self, which: impl Fn(&BlockHash) -> bool) {
-        self.wanted.retain(|_, wanted| !which(&wanted.hash));
-        self.heights.retain(|hash, _| !which(hash));
+    /// Removes the blocks that match `predicate` from the window.
+    pub(super) fn remove(&mut self, predicate: impl Fn(&BlockHash) -> bool) {
+        self.wanted.retain(|_, wanted| !predicate(&wanted.hash));
+        self.heights.retain(|hash, _| !predicate(hash));
     }
 
     /// Replaces the list of reconstructions. Returns whether it has changed.
-    pub(super) fn set_reconstructions(&mut self, list: Vec<Reconstructing>) -> bool {
-        std::mem::replace(&mut self.reconstructions, list) != self.reconstructions
+    pub(super) fn set_reconstructions(&mut self, reconstructions: Vec<Reconstructing>) -> bool {
+        let has_changed = reconstructions != self.reconstructions;
+        self.reconstructions = reconstructions;
+        has_changed
     }
 
     /// Whether the node counts on a reconstruction for one of its blocks.
     pub(super) fn is_reconstructing(&self) -> bool {
-        self.reconstructions.iter().any(|it| it.is_exclusive)
+        self.reconstructions.iter().any(|reconstruction| reconstruction.is_exclusive)
+    }
+
+    /// Whether a reconstruction keeps a block from being requested from `peer`.
+    fn is_left_to_reconstruction(&self, hash: &BlockHash, peer: PeerKey) -> bool {
+        self.reconstructions
+            .iter()
+            .filter(|reconstruction| reconstruction.block == *hash)
+            .any(|reconstruction| reconstruction.is_exclusive || reconstruction.peer == peer)
     }
 
     /// Whether a block has arrived, or is requested from a peer that has not stalled.
     pub(super) fn is_assigned(&self, hash: &BlockHash) -> bool {
-        let wanted = self.heights.get(hash).and_then(|at| self.wanted.get(at));
+        let wanted = self.heights.get(hash).and_then(|height| self.wanted.get(height));
         wanted.is_some_and(|wanted| !matches!(wanted.stage, Stage::Open { .. }))
     }
 
@@ -188,7 +249,7 @@ impl Downloads {
                 list.retain(|key| *key != peer);
             }
         }
-        self.detached.retain(|_, it| !it.requested.is_empty());
+        self.detached.retain(|_, wanted| !wanted.requested.is_empty());
     }
 
     /// Records that `hash` was requested from `peer`.
@@ -205,20 +266,26 @@ impl Downloads {
         self.get_mut(hash).is_some_and(|wanted| wanted.give_up_on(peer))
     }
 
-    /// Records the end of a request to `peer` for `hash`. If it `failed`, other peers are
-    /// preferred.
-    pub(super) fn end(&mut self, hash: &BlockHash, peer: PeerKey, failed: bool) {
+    /// Records that `peer` has failed to deliver `hash`, so that other peers are preferred.
+    pub(super) fn mark_failed(&mut self, hash: &BlockHash, peer: PeerKey) {
+        let Some(wanted) = self.get_mut(hash) else {
+            return;
+        };
+        if !wanted.failed.contains(&peer) {
+            wanted.failed.push(peer);
+        }
+        if !wanted.tried.contains(&peer) {
+            wanted.tried.push(peer);
+        }
+    }
+
+    /// Records the end of a request to `peer` for `hash`.
+    pub(super) fn end_request(&mut self, hash: &BlockHash, peer: PeerKey) {
         let Some(wanted) = self.get_mut(hash) else {
             return;
         };
         wanted.give_up_on(peer);
         wanted.requested.retain(|key| *key != peer);
-        if failed && !wanted.failed.contains(&peer) {
-            wanted.failed.push(peer);
-        }
-        if failed && !wanted.tried.contains(&peer) {
-            wanted.tried.push(peer);
-        }
         if wanted.is_absent() && wanted.requested.is_empty() {
             self.detached.remove(hash);
         }
@@ -231,45 +298,43 @@ impl Downloads {
             self.detached.retain(|_, wanted| wanted.is_absent());
             // The estimate rises at once, because too low an estimate overfills the window.
             let bytes: usize = downloads.iter().map(|download| download.bytes).sum();
-            self.average = self.average.max(bytes / downloads.len());
+            self.average_size = self.average_size.max(bytes / downloads.len());
         }
-        let mut held = self.held_bytes();
+
+        let mut held_bytes = self.held_bytes();
         for Download { block, bytes } in downloads {
             let hash = block.hash();
-            self.average = (self.average * 15 + bytes) / 16;
+            self.average_size = (self.average_size * (AVERAGE_BLOCKS - 1) + bytes) / AVERAGE_BLOCKS;
             let is_next = self.heights.get(&hash).copied() == self.first_height();
-            let fits = is_next || held + bytes <= WINDOW_BYTES;
+            let fits = is_next || held_bytes + bytes <= WINDOW_BYTES;
             if let Some(wanted) = self.get_mut(&hash)
                 && wanted.is_absent()
                 && fits
             {
-                let block = Box::new(block);
-                wanted.stage = Stage::Ready { block, bytes };
-                wanted.from = Some(peer);
-                held += bytes;
+                wanted.stage = Stage::Ready { block: Box::new(block), bytes };
+                wanted.sender = Some(peer);
+                held_bytes += bytes;
             }
         }
     }
 
-    /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
-    /// delivered the block, unless the block was already reset because an earlier one failed.
-    pub(super) fn validated(
-        &mut self,
-        hash: &BlockHash,
-        retry_at: Option<Duration>,
-    ) -> Option<PeerKey> {
-        let height = *self.heights.get(hash)?;
-        let wanted = self.wanted.get_mut(&height)?;
-        let Some(not_before) = retry_at else {
-            self.heights.remove(hash);
-            return self.wanted.remove(&height)?.from;
-        };
-        // The block was reset when an earlier one failed, so only a success would matter.
+    /// Removes a block that the chain has accepted.
+    pub(super) fn on_accepted(&mut self, hash: &BlockHash) {
+        if let Some(height) = self.heights.remove(hash) {
+            self.wanted.remove(&height);
+        }
+    }
+
+    /// Reopens a block that the chain has rejected. Returns the peer that delivered the block,
+    /// unless the block was already reset because an earlier one failed.
+    pub(super) fn on_rejected(&mut self, hash: &BlockHash, retry_at: Duration) -> Option<PeerKey> {
+        let height = self.heights.get(hash)?;
+        let wanted = self.wanted.get_mut(height)?;
         if !matches!(wanted.stage, Stage::Validating { .. }) {
             return None;
         }
-        wanted.stage = Stage::Open { not_before };
-        wanted.from.take()
+        wanted.stage = Stage::Open { not_before: retry_at };
+        wanted.sender.take()
     }
 
     /// Resets all submitted blocks after a failure: they were skipped or failed with their
@@ -284,13 +349,12 @@ impl Downloads {
 
     /// Number of blocks that are not assigned to a peer.
     pub(super) fn open_count(&self) -> usize {
-        let wanted = self.wanted.values();
-        wanted.filter(|wanted| matches!(wanted.stage, Stage::Open { .. })).count()
+        self.wanted.values().filter(|wanted| matches!(wanted.stage, Stage::Open { .. })).count()
     }
 
     /// Estimated block size, in bytes.
-    pub(super) fn average(&self) -> usize {
-        self.average.max(1)
+    pub(super) fn average_block_size(&self) -> usize {
+        self.average_size.max(1)
     }
 
     fn get_mut(&mut self, hash: &BlockHash) -> Option<&mut Wanted> {
@@ -306,7 +370,7 @@ impl Downloads {
             .values()
             .map(|wanted| match &wanted.stage {
                 Stage::Open { .. } | Stage::Validating { .. } => 0,
-                Stage::Requested(_) => self.average,
+                Stage::Requested(_) => self.average_size,
                 Stage::Ready { bytes, .. } => *bytes,
             })
             .sum()
@@ -314,18 +378,19 @@ impl Downloads {
 
     /// The limit on [`Self::load`] for new requests.
     fn window(&self) -> usize {
-        let (mut validating, mut ready) = (0, 0);
+        let mut validating_bytes = 0;
+        let mut ready_bytes = 0;
         for wanted in self.wanted.values() {
             match wanted.stage {
-                Stage::Validating { bytes } => validating += bytes,
-                Stage::Ready { bytes, .. } => ready += bytes,
+                Stage::Validating { bytes } => validating_bytes += bytes,
+                Stage::Ready { bytes, .. } => ready_bytes += bytes,
                 Stage::Open { .. } | Stage::Requested(_) => break,
             }
         }
-        if validating + ready < BACKLOG_BYTES {
+        if validating_bytes + ready_bytes < BACKLOG_BYTES {
             return WINDOW_BYTES;
         }
-        BACKLOG_WINDOW_BYTES.saturating_sub(validating).max(2 * self.average)
+        BACKLOG_WINDOW_BYTES.saturating_sub(validating_bytes).max(2 * self.average_size)
     }
 
     /// Selects the blocks to request from `peer` now, in chain order.
@@ -334,29 +399,26 @@ impl Downloads {
         now: Duration,
         peer: PeerKey,
         best_height: u32,
-        max: usize,
+        max_blocks: usize,
     ) -> Vec<BlockHash> {
-        let first = self.first_height();
-        let (mut load, window) = (self.load(), self.window());
+        let first_height = self.first_height();
+        let mut load = self.load();
+        let window = self.window();
         let mut chosen = Vec::new();
         for (height, wanted) in &self.wanted {
-            if chosen.len() >= max || *height > best_height {
+            if chosen.len() >= max_blocks || *height > best_height {
                 break;
             }
-            let open = matches!(wanted.stage, Stage::Open { not_before } if not_before <= now);
-            if !open || wanted.requested.contains(&peer) || wanted.failed.contains(&peer) {
-                continue;
-            }
-            let mut reconstructions = self.reconstructions.iter();
-            if reconstructions
-                .any(|it| it.block == wanted.hash && (it.is_exclusive || it.peer == peer))
+            if !wanted.is_due(now)
+                || !wanted.may_request_from(peer)
+                || self.is_left_to_reconstruction(&wanted.hash, peer)
             {
                 continue;
             }
-            if load + self.average > window && Some(*height) != first {
+            if load + self.average_size > window && Some(*height) != first_height {
                 break;
             }
-            load += self.average;
+            load += self.average_size;
             chosen.push(wanted.hash);
         }
         chosen
@@ -367,68 +429,34 @@ impl Downloads {
     pub(super) fn allow_retries(&mut self, now: Duration, sources: &[BlockSource]) {
         for (height, wanted) in &mut self.wanted {
             let is_usable = |peer: &BlockSource| {
-                let lists = [&wanted.failed, &wanted.requested];
-                peer.is_free
-                    && peer.height >= *height
-                    && !lists.iter().any(|list| list.contains(&peer.key))
+                peer.is_free && peer.height >= *height && wanted.may_request_from(peer.key)
             };
-            if matches!(wanted.stage, Stage::Open { not_before } if not_before <= now)
-                && !wanted.failed.is_empty()
-                && !sources.iter().any(is_usable)
-            {
+            if wanted.is_due(now) && !wanted.failed.is_empty() && !sources.iter().any(is_usable) {
                 wanted.failed.clear();
-                wanted.stage = Stage::Open { not_before: now + retry_after(wanted.attempts) };
-                wanted.attempts = wanted.attempts.saturating_add(1);
+                wanted.stage = Stage::Open { not_before: now + retry_delay(wanted.retries) };
+                wanted.retries = wanted.retries.saturating_add(1);
             }
         }
     }
 
     /// Takes the next consecutive downloaded blocks, within the validation limits.
     pub(super) fn take_ready(&mut self) -> Vec<PreparedBlock> {
-        let (mut validated, mut validated_bytes) = (0, 0);
+        let mut validating_bytes = 0;
         let mut blocks = Vec::new();
-        for wanted in self.wanted.values_mut() {
+        for (index, wanted) in self.wanted.values_mut().enumerate() {
             let (Stage::Ready { bytes, .. } | Stage::Validating { bytes }) = wanted.stage else {
                 break;
             };
-            if validated >= MAX_VALIDATING || validated_bytes >= MAX_VALIDATING_BYTES {
+            if index >= MAX_VALIDATING || validating_bytes >= MAX_VALIDATING_BYTES {
                 break;
             }
-            let before = std::mem::replace(&mut wanted.stage, Stage::Validating { bytes });
-            if let Stage::Ready { block, .. } = before {
+            let previous = std::mem::replace(&mut wanted.stage, Stage::Validating { bytes });
+            if let Stage::Ready { block, .. } = previous {
                 blocks.push(*block);
             }
-            validated += 1;
-            validated_bytes += bytes;
+            validating_bytes += bytes;
         }
         blocks
-    }
-}
-
-impl Wanted {
-    const fn new(hash: BlockHash) -> Self {
-        Self {
-            hash,
-            stage: Stage::Open { not_before: Duration::ZERO },
-            requested: Vec::new(),
-            failed: Vec::new(),
-            tried: Vec::new(),
-            from: None,
-            attempts: 0,
-        }
-    }
-
-    fn is_absent(&self) -> bool {
-        matches!(self.stage, Stage::Open { .. } | Stage::Requested(_))
-    }
-
-    /// See [`Downloads::reopen`].
-    fn give_up_on(&mut self, peer: PeerKey) -> bool {
-        let was_awaited = matches!(self.stage, Stage::Requested(requested) if requested == peer);
-        if was_awaited {
-            self.stage = Stage::Open { not_before: Duration::ZERO };
-        }
-        was_awaited
     }
 }
 
@@ -466,7 +494,7 @@ mod tests {
         for block in blocks.iter().rev() {
             downloads.mark_requested(&block.hash(), peer);
             downloads.arrived(peer, vec![download(block, block.encoded_len())]);
-            downloads.end(&block.hash(), peer, false);
+            downloads.end_request(&block.hash(), peer);
         }
         assert!(downloads.held_bytes() <= WINDOW_BYTES + (6 << 20));
         // The next block in order is always kept. Those that did not fit are requested again.
@@ -500,7 +528,7 @@ mod tests {
             download(&block, 1 << 20)
         }));
         let missing = Vec::from_iter((1..).zip(response.iter().map(|it| it.block.hash())));
-        let mut downloads = Downloads { average: 1 << 20, ..Downloads::default() };
+        let mut downloads = Downloads { average_size: 1 << 20, ..Downloads::default() };
         downloads.set_missing(&missing);
         let requested = |it: &Downloads| it.choose(Duration::ZERO, PeerKey(1), 60, 60).len();
         assert_eq!(requested(&downloads), 32);
@@ -509,11 +537,11 @@ mod tests {
         assert_eq!(downloads.take_ready().len(), 3);
         assert_eq!(requested(&downloads), 1);
         for (_, hash) in &missing[..3] {
-            downloads.validated(hash, None);
+            downloads.on_accepted(hash);
         }
         assert_eq!(downloads.take_ready().len(), 1);
         assert_eq!(requested(&downloads), 3);
-        downloads.validated(&missing[3].1, None);
+        downloads.on_accepted(&missing[3].1);
         assert_eq!(requested(&downloads), 32);
     }
 }

@@ -3,16 +3,16 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHeader, Decode, Work};
+use itertools::Itertools;
+use quarry_core::primitives::{BlockHash, BlockHeader, Decode, Work};
 use quarry_core::util::log;
 
-use super::claim::Obstacle;
 use super::presync::HeadersPresync;
 use super::shared::{Next, Peer, Shared, Stage};
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{
-    BetterChain, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus, SyncAction,
-    SyncMisbehavior,
+    BetterChain, ChainSnapshot, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus,
+    SyncAction, SyncMisbehavior,
 };
 use crate::limits::REQUEST_COST;
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
@@ -22,22 +22,38 @@ use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
 const MAX_HEADER_DOWNLOADS: usize = 2;
 /// The higher limit that applies when continuing a download or resolving an unknown parent.
 const MAX_FORCED_HEADER_DOWNLOADS: usize = 8;
+/// Maximum presyncs of about the same chain. Two suffice even if one peer is slow.
+const MAX_SIMILAR_PRESYNCS: usize = 2;
 /// Consecutive unconnecting responses that count as misbehavior. One is normal, because our chain
 /// may have changed since the locator was built.
 const MAX_UNCONNECTED: u32 = 3;
-/// Headers requests without a proof after which claims no longer count, so that false ones cannot
-/// pause mining for ever. Those for the presync of a fork twice as long as our chain are added.
+/// Claims are no longer believed after this many headers requests that prove none, so that false
+/// claims cannot pause mining for ever.
 const MAX_UNPROVEN_REQUESTS: usize = 8;
+/// For each block of our chain, further requests for this many headers are allowed. That suffices
+/// for both presync passes over a fork twice as long as our chain.
+const UNPROVEN_HEADERS_PER_BLOCK: usize = 4;
 /// Header download pauses while the sync target is this far ahead of the tip, so that a chain with
 /// withheld blocks cannot grow in memory without bound. It is several download windows.
 const MAX_AHEAD: u32 = 10_000;
 
 const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
 
+/// A peer from which headers could be requested. The smallest is preferred: downloads in progress
+/// come first, then peers without setbacks, then the most claimed work.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_new_download: bool,
+    stalls: u32,
+    is_doubtful: bool,
+    work: Reverse<Work>,
+    key: PeerKey,
+}
+
 /// Whether nothing speaks against the peer's claim.
 fn is_credible(peer: &Peer, now: Duration) -> bool {
     // In a presync, the peer has delivered headers, so a request must fail and not just be slow.
-    let excused_stalls = peer.headers.presync_heights().map_or(0, |_| 1);
+    let excused_stalls = if peer.headers.presync_heights().is_some() { 1 } else { 0 };
     peer.stalls <= excused_stalls && peer.claim.obstacle(now).is_none()
 }
 
@@ -46,51 +62,77 @@ pub(super) fn is_presyncing(peer: &Peer, now: Duration) -> bool {
     peer.headers.presync_heights().is_some() && peer.stalls == 0 && is_credible(peer, now)
 }
 
-fn has_same_tip(one: &Peer, other: &Peer) -> bool {
-    one.claim.status().best_hash == other.claim.status().best_hash
+fn has_same_tip(peer: &Peer, other: &Peer) -> bool {
+    peer.claim.status().best_hash == other.claim.status().best_hash
 }
 
-fn is_near(one: &Peer, other: &Peer) -> bool {
-    let (one, other) = (one.claim.status(), other.claim.status());
-    one.best_height.abs_diff(other.best_height) <= IBD_THRESHOLD
+fn has_similar_height(peer: &Peer, other: &Peer) -> bool {
+    peer.claim.status().best_height.abs_diff(other.claim.status().best_height) <= IBD_THRESHOLD
 }
 
 /// The peers that occupy a header download slot.
 fn senders(shared: &Shared) -> impl Iterator<Item = &Peer> {
-    shared.peers.values().filter(|it| it.headers.uses_slot())
+    shared.peers.values().filter(|peer| peer.headers.uses_slot())
 }
 
-/// Whether two presyncs of about the same chain run, which suffice even if one peer is slow. Only
-/// older peers count, so that new ones cannot keep the chain back.
+/// Whether enough other peers run a presync of about the same chain. Only peers that connected
+/// earlier count, so that an attacker's new peers cannot hold the chain back.
 fn is_presynced_by_others(shared: &Shared, key: PeerKey) -> bool {
-    let presyncs = shared
+    let peer = &shared.peers[&key];
+    let similar_presyncs = shared
         .peers
         .range(..key)
-        .filter(|(_, peer)| is_presyncing(peer, shared.now) && is_near(peer, &shared.peers[&key]));
-    presyncs.count() >= 2
+        .filter(|(_, other)| is_presyncing(other, shared.now) && has_similar_height(other, peer))
+        .count();
+    similar_presyncs >= MAX_SIMILAR_PRESYNCS
 }
 
-/// Whether another peer is sending the many headers that we lack of this peer's chain. Each new
+/// Whether we lack many headers of this peer's chain, and another peer is sending them. Each new
 /// block then has an unknown parent, and must not make every peer send the whole chain.
 fn is_long_download_covered(shared: &Shared, peer: &Peer) -> bool {
     let height = peer.claim.status().best_height;
-    let delivers = |other: &Peer| other.claim.sent_work().is_some() && is_near(other, peer);
-    height.saturating_sub(shared.snapshot.best_header_height) as usize > MAX_HEADERS
-        && senders(shared).any(|it| has_same_tip(it, peer) || delivers(it))
+    let missing_headers = height.saturating_sub(shared.snapshot.best_header_height) as usize;
+    let is_sending_similar_chain =
+        |other: &Peer| other.claim.sent_work().is_some() && has_similar_height(other, peer);
+    missing_headers > MAX_HEADERS
+        && senders(shared).any(|other| has_same_tip(other, peer) || is_sending_similar_chain(other))
+}
+
+/// A presync continues only while the peer's claim is better, and only up to the claimed height.
+fn should_continue_presync(
+    presync: &HeadersPresync,
+    peer: &Peer,
+    snapshot: &ChainSnapshot,
+    is_response_full: bool,
+) -> bool {
+    let has_more_headers = is_response_full || presync.is_redownload_starting();
+    has_more_headers
+        && peer.claim.is_better(snapshot)
+        && presync.height() < peer.claim.status().best_height
+}
+
+/// The locator for the `next` request to a peer.
+fn locator(shared: &Shared, peer: &Peer, next: Next) -> Vec<BlockHash> {
+    let resume_after = match next {
+        Next::After(hash) => Some(hash),
+        Next::IfBetter | Next::Restart => peer.claim.invalid_tip(),
+    };
+    resume_after.iter().chain(&shared.snapshot.locator).copied().take(MAX_LOCATOR).collect()
 }
 
 #[derive(Debug, Default)]
 pub(super) struct HeaderSync {
     /// Headers requests for credible claims since a peer last proved a better chain. Each new tip
-    /// takes one off, so that a bad link does not count for ever.
+    /// subtracts one, so that failures on a bad link are forgotten in time.
     unproven_requests: usize,
 }
 
 impl HeaderSync {
     /// Whether the node waits for the headers of a peer's claim.
     pub(super) fn believes(&self, shared: &Shared, peer: &Peer) -> bool {
-        let for_fork = 4 * shared.snapshot.tip_height as usize / MAX_HEADERS;
-        is_credible(peer, shared.now) && self.unproven_requests <= MAX_UNPROVEN_REQUESTS + for_fork
+        let fork_headers = UNPROVEN_HEADERS_PER_BLOCK * shared.snapshot.tip_height as usize;
+        let max_requests = MAX_UNPROVEN_REQUESTS + fork_headers / MAX_HEADERS;
+        is_credible(peer, shared.now) && self.unproven_requests <= max_requests
     }
 
     /// The best chain whose headers are arriving: from a peer that `is_trusted`, or during IBD from
@@ -101,16 +143,28 @@ impl HeaderSync {
         is_in_ibd: bool,
         is_trusted: impl Fn(PeerKey) -> bool,
     ) -> Option<BetterChain> {
-        let claims = shared.peers.iter().filter(|(key, peer)| {
-            peer.claim.is_better(&shared.snapshot)
-                && (is_trusted(**key) && self.believes(shared, peer)
-                    || is_in_ibd && peer.claim.sent_work().is_some())
-        });
-        let tip = shared.snapshot.tip_height;
-        let presyncs = claims.clone().filter_map(|it| it.1.headers.presync_heights());
-        let fork = presyncs.map(|heights| heights.start).fold(tip, u32::min);
-        let ends = claims.map(|(_, peer)| peer.claim.status());
-        Some(BetterChain::new(ends.max_by_key(|it| it.work)?, fork, tip))
+        let tip_height = shared.snapshot.tip_height;
+        let mut fork_height = tip_height;
+        let mut best: Option<PeerStatus> = None;
+        for (key, peer) in &shared.peers {
+            if !peer.claim.is_better(&shared.snapshot) {
+                continue;
+            }
+            let is_believed = is_trusted(*key) && self.believes(shared, peer);
+            let is_ibd_source = is_in_ibd && peer.claim.sent_work().is_some();
+            if !is_believed && !is_ibd_source {
+                continue;
+            }
+
+            if let Some(heights) = peer.headers.presync_heights() {
+                fork_height = fork_height.min(heights.start);
+            }
+            let status = peer.claim.status();
+            if best.is_none_or(|best| status.work >= best.work) {
+                best = Some(status);
+            }
+        }
+        best.map(|best| BetterChain::new(best, fork_height, tip_height))
     }
 
     pub(super) const fn on_new_tip(&mut self) {
@@ -130,68 +184,72 @@ impl HeaderSync {
 
     /// Sends all requests that are possible now.
     pub(super) fn drive(&mut self, shared: &mut Shared) {
-        let (now, snapshot) = (shared.now, &shared.snapshot);
+        let now = shared.now;
+        let snapshot = &shared.snapshot;
         let mut candidates = Vec::new();
         for (key, peer) in &mut shared.peers {
-            let state = &peer.headers;
-            let is_idle = matches!(state.stage, Stage::Idle);
-            peer.claim.expire_doubts(now, !is_idle);
-            let (claim, is_forced) = (&peer.claim, state.next != Next::IfBetter);
-            if is_idle
-                && peer.paused_until <= now
-                && !claim.is_too_low(now)
-                && (is_forced || claim.is_better(snapshot))
-            {
-                let work = Reverse(claim.status().work);
-                candidates.push((!is_forced, peer.stalls, claim.is_doubtful(), work, *key));
+            let awaits_headers = !matches!(peer.headers.stage, Stage::Idle);
+            peer.claim.expire_doubts(now, awaits_headers);
+            if awaits_headers || now < peer.paused_until || peer.claim.is_too_low(now) {
+                continue;
+            }
+            let is_forced = peer.headers.next != Next::IfBetter;
+            if is_forced || peer.claim.is_better(snapshot) {
+                candidates.push(Candidate {
+                    is_new_download: !is_forced,
+                    stalls: peer.stalls,
+                    is_doubtful: peer.claim.is_doubtful(),
+                    work: Reverse(peer.claim.status().work),
+                    key: *key,
+                });
             }
         }
-        if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
+
+        if snapshot.target_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
             return;
         }
-        // Prefer downloads in progress, then peers without setbacks, then the most claimed work.
         candidates.sort();
-        for (.., key) in candidates {
-            self.request(shared, key);
+        for candidate in candidates {
+            self.request(shared, candidate.key);
         }
     }
 
     /// Requests headers from a peer, unless enough others are sending them.
     fn request(&mut self, shared: &mut Shared, key: PeerKey) {
-        let (now, snapshot, peer) = (shared.now, &shared.snapshot, &shared.peers[&key]);
-        let is_better = peer.claim.is_better(snapshot);
-        if is_better && is_presynced_by_others(shared, key)
-            || peer.headers.presync.is_none() && is_long_download_covered(shared, peer)
-        {
-            return shared.with_peer(key, |it| {
-                (it.headers.next, it.headers.presync) = (Next::IfBetter, None)
-            });
+        let now = shared.now;
+        let peer = &shared.peers[&key];
+        let is_better = peer.claim.is_better(&shared.snapshot);
+        let is_redundant = (is_better && is_presynced_by_others(shared, key))
+            || (peer.headers.presync.is_none() && is_long_download_covered(shared, peer));
+        if is_redundant {
+            shared.with_peer(key, |peer| peer.headers.abandon_download());
+            return;
         }
-        let (next, limit) = match (&peer.headers.presync, peer.headers.next) {
+
+        let (next, max_senders) = match (&peer.headers.presync, peer.headers.next) {
             (Some(presync), _) => (Next::After(presync.next()), usize::MAX),
             (None, Next::IfBetter) => (Next::IfBetter, MAX_HEADER_DOWNLOADS),
             (None, next) => (next, MAX_FORCED_HEADER_DOWNLOADS),
         };
         let is_duplicate =
-            next == Next::IfBetter && senders(shared).any(|it| has_same_tip(it, peer));
-        if is_duplicate || senders(shared).count() >= limit || !shared.may_request() {
+            next == Next::IfBetter && senders(shared).any(|other| has_same_tip(other, peer));
+        if is_duplicate || senders(shared).count() >= max_senders || !shared.may_request() {
             return;
         }
-        let after = match next {
-            Next::After(hash) => Some(hash),
-            Next::IfBetter | Next::Restart => peer.claim.invalid_tip(),
-        };
-        let locator = after.iter().chain(&snapshot.locator).copied();
-        let locator = locator.take(MAX_LOCATOR).collect();
+
+        let locator = locator(shared, peer, next);
         let is_awaited = is_better && self.believes(shared, peer);
-        let request = shared.request_id();
+        let request = shared.next_request_id();
         let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
         if !peer.quota.try_acquire(now, REQUEST_COST) {
             return;
         }
-        self.unproven_requests += usize::from(is_awaited);
+
+        if is_awaited {
+            self.unproven_requests += 1;
+        }
         peer.claim.on_headers_requested(is_better);
         peer.headers.next = Next::IfBetter;
         peer.headers.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
@@ -201,48 +259,55 @@ impl HeaderSync {
     }
 
     pub(super) fn on_response(shared: &mut Shared, key: PeerKey, headers: Vec<BlockHeader>) {
+        let now = shared.now;
         let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
         peer.headers.stage = Stage::Idle;
-        let (now, presync) = (shared.now, peer.headers.presync.take());
+        let presync = peer.headers.presync.take();
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
+
         let last = headers.last().map(BlockHeader::hash);
-        if let Some(tip) = peer.claim.invalid_tip()
-            && headers.first().is_none_or(|it| it.prev_block == tip)
+        if let Some(invalid_tip) = peer.claim.invalid_tip()
+            && headers.first().is_none_or(|first| first.prev_block == invalid_tip)
         {
-            return peer.claim.found_on_invalid(now, last.unwrap_or(tip));
+            peer.claim.on_invalid_chain(now, last.unwrap_or(invalid_tip));
+            return;
         }
         let Some(last) = last else {
-            if peer.claim.settle(now, &shared.snapshot, presync.as_deref(), presync.is_some()) {
+            // The response is empty, so the peer has sent all its headers.
+            let was_long = presync.is_some();
+            if peer.claim.settle(now, &shared.snapshot, presync.as_deref(), was_long) {
                 shared.penalize(key, SyncMisbehavior::FalseClaim);
             }
             return;
         };
-        if headers.windows(2).any(|it| it[1].prev_block != it[0].hash()) {
-            peer.claim.refute(now, None);
+        if headers.iter().tuple_windows().any(|(parent, child)| child.prev_block != parent.hash()) {
+            peer.claim.refute(now);
             peer.back_off(now);
-            return shared.penalize(key, SyncMisbehavior::DiscontinuousHeaders);
+            shared.penalize(key, SyncMisbehavior::DiscontinuousHeaders);
+            return;
         }
+
         peer.headers.stage = Stage::Validating {
             last,
             is_full: headers.len() >= MAX_HEADERS,
-            presync_heights: presync.as_ref().map(|it| it.heights()),
+            presync_heights: presync.as_deref().map(HeadersPresync::heights),
         };
         let sent_work = peer.claim.sent_work().unwrap_or(Work::ZERO);
         shared.actions.push(SyncAction::ValidateHeaders {
             peer: key,
             headers,
-            min_work: shared.snapshot.goal_work.max(sent_work),
+            min_work: shared.snapshot.target_work.max(sent_work),
             presync,
         });
     }
 
-    /// Records that a peer's headers up to `chain` were stored. `known` is the most work that a
-    /// sync target has had.
-    pub(super) fn on_stored(&mut self, peer: &mut Peer, chain: PeerStatus, known: Work) {
-        let is_proven = peer.claim.requested().is_some_and(|it| chain.work >= it.work);
-        if is_proven || chain.work > known {
+    /// Records that a peer's headers up to `chain` were stored. `max_target_work` is the most work
+    /// that a sync target has had.
+    pub(super) fn on_stored(&mut self, peer: &mut Peer, chain: PeerStatus, max_target_work: Work) {
+        let is_proven = peer.claim.requested().is_some_and(|claim| chain.work >= claim.work);
+        if is_proven || chain.work > max_target_work {
             self.unproven_requests = 0;
         }
         peer.claim.prove_by_headers(chain);
@@ -262,23 +327,26 @@ impl HeaderSync {
         else {
             return;
         };
-        let (now, snapshot) = (shared.now, &shared.snapshot);
-        let (misbehavior, obstacle) = match result {
+
+        let now = shared.now;
+        let snapshot = &shared.snapshot;
+        let misbehavior = match result {
             HeadersValidationResult::Accepted => {
+                let are_stored = presync.is_none();
                 peer.stalls = 0;
-                peer.claim.on_valid_headers(presync.is_none());
-                if presync.is_none() {
-                    peer.headers.unconnected = 0;
+                peer.claim.on_valid_headers(are_stored);
+                if are_stored {
+                    peer.headers.unconnected_responses = 0;
                 }
-                // A presync continues only while the claim is better, and only up to its height.
-                let goes_on = presync.as_ref().map_or(is_full, |presync| {
-                    (is_full || presync.is_redownload_starting())
-                        && peer.claim.is_better(snapshot)
-                        && presync.height() < peer.claim.status().best_height
-                });
+
+                let resume_after = match &presync {
+                    Some(presync) => should_continue_presync(presync, peer, snapshot, is_full)
+                        .then_some(presync.next()),
+                    None => is_full.then_some(last),
+                };
                 let was_long = presync_heights.is_some();
-                if goes_on {
-                    peer.headers.next = Next::After(presync.as_ref().map_or(last, |it| it.next()));
+                if let Some(hash) = resume_after {
+                    peer.headers.next = Next::After(hash);
                     peer.headers.presync = presync;
                 } else if peer.claim.settle(now, snapshot, presync.as_deref(), was_long) {
                     shared.penalize(key, SyncMisbehavior::FalseClaim);
@@ -286,23 +354,24 @@ impl HeaderSync {
                 return;
             }
             HeadersValidationResult::Unconnected => {
-                peer.headers.unconnected += 1;
-                if peer.headers.unconnected < MAX_UNCONNECTED {
+                peer.headers.unconnected_responses += 1;
+                if peer.headers.unconnected_responses < MAX_UNCONNECTED {
                     peer.headers.next = Next::Restart;
                     return;
                 }
-                peer.headers.unconnected = 0;
-                (SyncMisbehavior::UnconnectedHeaders, None)
+                peer.headers.unconnected_responses = 0;
+                SyncMisbehavior::UnconnectedHeaders
             }
             HeadersValidationResult::Invalid => {
-                (SyncMisbehavior::InvalidHeaders, Some(Obstacle::InvalidBlock))
+                peer.claim.on_invalid_headers();
+                SyncMisbehavior::InvalidHeaders
             }
-            HeadersValidationResult::OtherChain => (SyncMisbehavior::FalseClaim, None),
-            HeadersValidationResult::OnInvalid => return peer.claim.found_on_invalid(now, last),
-            HeadersValidationResult::Future => return peer.claim.found_in_future(now),
+            HeadersValidationResult::OtherChain => SyncMisbehavior::FalseClaim,
+            HeadersValidationResult::OnInvalid => return peer.claim.on_invalid_chain(now, last),
+            HeadersValidationResult::Future => return peer.claim.on_future_header(now),
             HeadersValidationResult::OurFault => return peer.back_off(now),
         };
-        peer.claim.refute(now, obstacle);
+        peer.claim.refute(now);
         peer.back_off(now);
         shared.penalize(key, misbehavior);
     }

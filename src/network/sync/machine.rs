@@ -32,7 +32,7 @@ pub(crate) struct Sizes {
     /// Bytes of downloaded blocks that have not been submitted yet.
     pub(crate) held_bytes: usize,
     /// Bytes of presync state, excluding state currently held by validation tasks.
-    pub(crate) weighing_bytes: usize,
+    pub(crate) presync_bytes: usize,
 }
 
 /// The headers-first sync state machine. See the [module documentation](super) for its contract.
@@ -74,7 +74,7 @@ impl Sync {
                 }
             }
             SyncEvent::PeerHas { peer, status } => {
-                shared.with_peer(peer, |it| it.claim.prove(status))
+                shared.with_peer(peer, |peer| peer.claim.prove(status))
             }
             SyncEvent::PeerGone { peer } => {
                 shared.peers.remove(&peer);
@@ -83,7 +83,7 @@ impl Sync {
             }
             SyncEvent::Snapshot(snapshot) => self.on_snapshot(snapshot),
             SyncEvent::UnknownParent { peer } => {
-                shared.with_peer(peer, |it| it.headers.on_unknown_parent())
+                shared.with_peer(peer, |peer| peer.headers.on_unknown_parent())
             }
             SyncEvent::HeadersReceived { request, headers } => {
                 if !self.blocks.has_request(request)
@@ -96,10 +96,13 @@ impl Sync {
                 self.blocks.on_response(shared, request, response)
             }
             SyncEvent::RequestFailed { request, failure } => self.on_failed(request, failure),
-            SyncEvent::HeadersValidated { peer, result, presync, has, snapshot } => {
-                if let Some((chain, peer)) = has.zip(shared.peers.get_mut(&peer)) {
-                    let known = self.blocks.begun.max(shared.snapshot.goal_work);
-                    self.headers.on_stored(peer, chain, known);
+            SyncEvent::HeadersValidated { peer, result, presync, proven_chain, snapshot } => {
+                if let Some(chain) = proven_chain
+                    && let Some(peer) = shared.peers.get_mut(&peer)
+                {
+                    let max_target_work =
+                        self.blocks.max_started_work.max(shared.snapshot.target_work);
+                    self.headers.on_stored(peer, chain, max_target_work);
                 }
                 self.on_snapshot(snapshot);
                 HeaderSync::on_validated(&mut self.shared, peer, result, presync);
@@ -107,7 +110,7 @@ impl Sync {
             SyncEvent::BlocksValidated { results, snapshot } => {
                 // Apply the results first, so that the snapshot decides what is still missing.
                 for peer in self.blocks.on_validated(shared, &results) {
-                    shared.with_peer(peer, |it| it.headers.restart());
+                    shared.with_peer(peer, |peer| peer.headers.restart());
                 }
                 self.on_snapshot(snapshot);
             }
@@ -150,7 +153,8 @@ impl Sync {
     }
 
     fn on_failed(&mut self, request: RequestId, failure: RequestFailure) {
-        let (now, shared) = (self.shared.now, &mut self.shared);
+        let shared = &mut self.shared;
+        let now = shared.now;
         let Some(key) = shared.requests.remove(&request) else {
             return;
         };
@@ -158,9 +162,9 @@ impl Sync {
         if self.blocks.has_request(request) {
             self.blocks.on_failed(shared, request, failure);
         } else {
-            shared.with_peer(key, |it| it.headers.on_failed());
+            shared.with_peer(key, |peer| peer.headers.on_failed());
         }
-        shared.with_peer(key, |it| it.back_off(now));
+        shared.with_peer(key, |peer| peer.back_off(now));
         match failure {
             RequestFailure::Timeout => shared.penalize(key, SyncMisbehavior::Silent),
             RequestFailure::Malformed => shared.penalize(key, SyncMisbehavior::Malformed),
@@ -174,7 +178,7 @@ impl Sync {
         if self.blocks.has_request(request) {
             self.blocks.on_progress(shared, now, request, progress);
         } else if let Some(&key) = shared.requests.get(&request) {
-            shared.with_peer(key, |it| it.headers.extend(progress.until));
+            shared.with_peer(key, |peer| peer.headers.extend_deadline(progress.until));
         }
     }
 
@@ -182,15 +186,17 @@ impl Sync {
     pub(crate) fn on_traffic(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
         let is_busy = self.blocks.is_link_busy(now, received, arrivals);
         self.blocks.excuse_requests(&mut self.shared, now, is_busy);
-        // Only a download of blocks excuses slow headers, or they would excuse each other.
+        // Only a block download excuses slow headers responses. Otherwise they would excuse each
+        // other.
         if is_busy && !self.blocks.downloads.is_empty() {
-            let peers = self.shared.peers.values_mut();
-            peers.for_each(|it| it.headers.extend(now + STALL_TIMEOUT));
+            for peer in self.shared.peers.values_mut() {
+                peer.headers.extend_deadline(now + STALL_TIMEOUT);
+            }
         }
     }
 
-    /// Ends a blocks request whose response was a compact block, and returns its peer. No new request
-    /// starts, so that the caller can first report the reconstruction.
+    /// Ends a blocks request whose response was a compact block, and returns its peer. No new
+    /// request starts, so that the caller can first report the reconstruction.
     pub(crate) fn on_compact_block(&mut self, request: RequestId) -> Option<PeerKey> {
         self.blocks.withdraw(&mut self.shared, request)
     }
@@ -199,9 +205,9 @@ impl Sync {
     pub(crate) fn set_reconstructions(
         &mut self,
         now: Duration,
-        list: Vec<Reconstructing>,
+        reconstructions: Vec<Reconstructing>,
     ) -> Vec<SyncAction> {
-        if !self.blocks.downloads.set_reconstructions(list) {
+        if !self.blocks.downloads.set_reconstructions(reconstructions) {
             return Vec::new();
         }
         self.shared.now = now;
@@ -249,77 +255,116 @@ impl Sync {
     #[cfg(test)]
     pub(super) fn blocks_behind(&self) -> u32 {
         let chains = self.peer_chains(|_| true);
-        let chains = chains.download.into_iter().chain(chains.claim);
-        let missing = chains.map(|it| it.end.best_height.saturating_sub(it.height));
-        missing.max().unwrap_or(0)
+        [chains.download, chains.claim]
+            .into_iter()
+            .flatten()
+            .map(|chain| chain.end.best_height.saturating_sub(chain.height))
+            .max()
+            .unwrap_or(0)
     }
 
+    /// Summarizes what sync knows about the chains of our peers.
     pub(crate) fn peer_chains(&self, is_trusted: impl Fn(PeerKey) -> bool) -> PeerChains {
-        let snapshot = &self.shared.snapshot;
-        let target = PeerStatus {
-            best_hash: snapshot.goal,
-            best_height: snapshot.goal_height,
-            work: snapshot.goal_work,
-        };
-        let first = snapshot.missing.first().filter(|_| self.is_downloading());
-        let lacks_best = |peer: &Peer| peer.claim.status().work < snapshot.best_header_work;
-        let has_given_up =
-            |key| is_trusted(key) && self.obstacle(key) == Some(Obstacle::Undelivered);
-        let given_up = self.shared.peers.iter().filter(|it| has_given_up(*it.0));
-        let given_up = given_up.map(|(_, peer)| peer.claim.status());
+        let best_header_work = self.shared.snapshot.best_header_work;
+        let lacks_best_header = |peer: &Peer| peer.claim.status().work < best_header_work;
         PeerChains {
-            undelivered: given_up.max_by_key(|it| it.work),
-            download: first.map(|it| BetterChain::new(target, it.0 - 1, snapshot.tip_height)),
+            undelivered: self.best_undelivered_claim(&is_trusted),
+            download: self.downloading_chain(),
             claim: self.best_claim(is_trusted),
-            has_other_chain: self.shared.peers.values().any(lacks_best),
+            has_other_chain: self.shared.peers.values().any(lacks_best_header),
             is_connecting: false,
             lacks_mempool: false,
         }
     }
 
+    /// The best claim of a trusted peer for which we have stopped waiting.
+    fn best_undelivered_claim(&self, is_trusted: impl Fn(PeerKey) -> bool) -> Option<PeerStatus> {
+        self.shared
+            .peers
+            .iter()
+            .filter(|&(&key, _)| {
+                is_trusted(key) && self.obstacle(key) == Some(Obstacle::Undelivered)
+            })
+            .map(|(_, peer)| peer.claim.status())
+            .max_by_key(|status| status.work)
+    }
+
+    /// The sync target, while its blocks are being downloaded.
+    fn downloading_chain(&self) -> Option<BetterChain> {
+        let snapshot = &self.shared.snapshot;
+        let (first_missing_height, _) = snapshot.missing.first()?;
+        if !self.is_downloading() {
+            return None;
+        }
+        let target = PeerStatus {
+            best_hash: snapshot.target,
+            best_height: snapshot.target_height,
+            work: snapshot.target_work,
+        };
+        Some(BetterChain::new(target, first_missing_height - 1, snapshot.tip_height))
+    }
+
     /// Returns the sizes of the internal collections.
     #[cfg(test)]
     pub(crate) fn sizes(&self) -> Sizes {
-        let peers = self.shared.peers.values();
         Sizes {
             peers: self.shared.peers.len(),
             requests: self.shared.requests.len(),
             wanted: self.blocks.downloads.len(),
             held_bytes: self.blocks.downloads.held_bytes(),
-            weighing_bytes: peers.map(|it| it.headers.presync_bytes()).sum(),
+            presync_bytes: self
+                .shared
+                .peers
+                .values()
+                .map(|peer| peer.headers.presync_bytes())
+                .sum(),
         }
     }
 
     /// Returns the chains that could be downloaded. When they change, the caller must supply a new
     /// [`ChainSnapshot`].
     pub(crate) fn candidate_tips(&self) -> CandidateTips {
-        let claims = self.shared.peers.values().map(|peer| &peer.claim);
-        let claims = claims.filter(|claim| !claim.is_withholding(self.shared.now));
-        let mut tips: Vec<_> = claims.flat_map(|claim| claim.tips()).collect();
-        tips.sort_unstable();
-        tips.dedup();
-        CandidateTips { had: tips, stuck: self.blocks.unavailable.blocks(self.shared.now) }
+        let now = self.shared.now;
+        let mut peer_tips: Vec<_> = self
+            .shared
+            .peers
+            .values()
+            .filter(|peer| !peer.claim.is_withholding(now))
+            .flat_map(|peer| peer.claim.tips())
+            .collect();
+        peer_tips.sort_unstable();
+        peer_tips.dedup();
+        CandidateTips { peer_tips, unavailable_blocks: self.blocks.unavailable.blocks(now) }
     }
 
     /// What keeps us from following a peer's chain, assuming that it has more work than ours.
     pub(crate) fn obstacle(&self, key: PeerKey) -> Option<Obstacle> {
-        let (shared, peer) = (&self.shared, self.shared.peers.get(&key)?);
-        let (downloads, work) = (&self.blocks.downloads, peer.claim.status().work);
-        let has_given_up = if downloads.is_reconstructing() {
+        let peer = self.shared.peers.get(&key)?;
+        let undelivered = self.has_given_up_on(peer).then_some(Obstacle::Undelivered);
+        peer.claim.obstacle(self.shared.now).or(undelivered)
+    }
+
+    /// Whether we have stopped waiting for the headers or the blocks of a peer's chain.
+    fn has_given_up_on(&self, peer: &Peer) -> bool {
+        let shared = &self.shared;
+        let downloads = &self.blocks.downloads;
+        if downloads.is_reconstructing() {
             // On a slow link, all other responses wait behind that block's transactions.
-            false
-        } else if peer.claim.is_unproven(&shared.snapshot) {
-            !self.headers.believes(shared, peer) && !is_presyncing(peer, shared.now)
-        } else {
-            let has_arrived = downloads.is_empty() && work <= shared.snapshot.goal_work;
-            work <= self.blocks.begun && !has_arrived && !self.is_downloading()
-        };
-        let obstacle = peer.claim.obstacle(shared.now);
-        obstacle.or(has_given_up.then_some(Obstacle::Undelivered))
+            return false;
+        }
+        if peer.claim.is_unproven(&shared.snapshot) {
+            return !self.headers.believes(shared, peer) && !is_presyncing(peer, shared.now);
+        }
+
+        let work = peer.claim.status().work;
+        let has_started = work <= self.blocks.max_started_work;
+        let has_finished = downloads.is_empty() && work <= shared.snapshot.target_work;
+        has_started && !has_finished && !self.is_downloading()
     }
 
     /// The height that the presync of a peer's headers has reached, while it runs.
     pub(crate) fn presync_height(&self, key: PeerKey) -> Option<u32> {
-        Some(self.shared.peers.get(&key)?.headers.presync_heights()?.end)
+        let peer = self.shared.peers.get(&key)?;
+        peer.headers.presync_heights().map(|heights| heights.end)
     }
 }

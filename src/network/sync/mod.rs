@@ -2,9 +2,9 @@
 //!
 //! 1. A peer's status makes a `claim` to a chain. If that has more work than the sync target,
 //!    `headers` requests its headers. `presync` verifies their work before they are stored.
-//! 2. The *sync target* (`goal`) is the most-work chain that we have or that a connected peer can
-//!    supply. `driver::chain_snapshot` chooses it. A chain with `unavailable_blocks` is excluded,
-//!    so the best header can have more work.
+//! 2. The *sync target* is the most-work chain that we have or that a connected peer can supply.
+//!    `driver::chain_snapshot` chooses it. A chain with `unavailable_blocks` is excluded, so the
+//!    best header can have more work.
 //! 3. `blocks` requests the target's missing blocks from all suitable peers, as fast as our
 //!    `downlink` allows. They wait in the window of `downloads`, and go to the chain in order.
 //! 4. A request that is overdue (`timeouts`) is given to another peer as well.

@@ -45,9 +45,12 @@ impl Bits {
         self.len += 1;
     }
 
-    fn get(&self, at: usize) -> Option<bool> {
-        let byte = self.bytes.get(at / 8).filter(|_| at < self.len)?;
-        Some(byte >> (at % 8) & 1 == 1)
+    fn get(&self, index: usize) -> Option<bool> {
+        if index >= self.len {
+            return None;
+        }
+        let byte = self.bytes.get(index / 8)?;
+        Some((byte >> (index % 8)) & 1 == 1)
     }
 }
 
@@ -60,9 +63,9 @@ enum Pass {
         /// Commitments verified so far.
         matched: usize,
         /// Headers not yet released, oldest first.
-        held: VecDeque<BlockHeader>,
+        buffer: VecDeque<BlockHeader>,
         /// Whether the required work has been reached in this pass.
-        enough: bool,
+        is_proven: bool,
     },
 }
 
@@ -142,7 +145,7 @@ impl HeadersPresync {
             let hash = header.hash();
             self.end.extend(&self.spec, header, &hash, now)?;
             let commitment = self.commitment(&hash);
-            let enough_now = self.end.work() > self.min_work;
+            let has_enough_work = self.end.work() > self.min_work;
             match &mut self.pass {
                 Pass::Presync => {
                     if self.commitments.len >= MAX_COMMITMENTS {
@@ -151,23 +154,26 @@ impl HeadersPresync {
                     if let Some(bit) = commitment {
                         self.commitments.push(bit);
                     }
-                    if enough_now {
+                    if has_enough_work {
                         self.end = self.start.clone();
-                        self.pass =
-                            Pass::Redownload { matched: 0, held: VecDeque::new(), enough: false };
+                        self.pass = Pass::Redownload {
+                            matched: 0,
+                            buffer: VecDeque::new(),
+                            is_proven: false,
+                        };
                         return Ok(Vec::new());
                     }
                 }
-                Pass::Redownload { matched, held, enough } => {
+                Pass::Redownload { matched, buffer, is_proven } => {
                     // There are no commitments beyond the header that ended the presync pass.
-                    if let Some(bit) = commitment.filter(|_| !*enough) {
+                    if !*is_proven && let Some(bit) = commitment {
                         if self.commitments.get(*matched) != Some(bit) {
                             return Err(PresyncError::OtherChain);
                         }
                         *matched += 1;
                     }
-                    held.push_back(*header);
-                    *enough |= enough_now;
+                    buffer.push_back(*header);
+                    *is_proven |= has_enough_work;
                 }
             }
         }
@@ -178,19 +184,21 @@ impl HeadersPresync {
     fn commitment(&self, hash: &BlockHash) -> Option<bool> {
         // The offset is secret too, so that an attacker cannot know which heights are checked.
         let offset = u32::from(self.salt[31]) % COMMITMENT_PERIOD;
-        (self.end.height() % COMMITMENT_PERIOD == offset).then(|| {
-            let salted = [self.salt, hash.to_bytes()].concat();
-            sha256(&salted)[0] & 1 == 1
-        })
+        if self.end.height() % COMMITMENT_PERIOD != offset {
+            return None;
+        }
+        let salted_hash = sha256(&[self.salt, hash.to_bytes()].concat());
+        Some(salted_hash[0] & 1 == 1)
     }
 
+    /// Takes the buffered headers that may be stored.
     fn release(&mut self) -> Vec<BlockHeader> {
         match &mut self.pass {
             Pass::Presync => Vec::new(),
-            Pass::Redownload { held, enough, .. } => {
-                let kept = if *enough { 0 } else { REDOWNLOAD_BUFFER };
-                let count = held.len().saturating_sub(kept);
-                held.drain(..count).collect()
+            Pass::Redownload { buffer, is_proven, .. } => {
+                let retained = if *is_proven { 0 } else { REDOWNLOAD_BUFFER };
+                let released = buffer.len().saturating_sub(retained);
+                buffer.drain(..released).collect()
             }
         }
     }
@@ -203,24 +211,23 @@ impl HeadersPresync {
     /// Whether the work is proven and all headers are released. Later headers can be stored
     /// directly.
     pub(crate) const fn is_done(&self) -> bool {
-        matches!(&self.pass, Pass::Redownload { enough: true, .. })
+        matches!(&self.pass, Pass::Redownload { is_proven: true, .. })
     }
 
     /// Current memory use, in bytes.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
-        let held = match &self.pass {
+        let buffer_bytes = match &self.pass {
             Pass::Presync => 0,
-            Pass::Redownload { held, .. } => held.capacity(),
+            Pass::Redownload { buffer, .. } => buffer.capacity() * size_of::<BlockHeader>(),
         };
-        size_of::<Self>() + self.commitments.bytes.capacity() + held * size_of::<BlockHeader>()
+        size_of::<Self>() + self.commitments.bytes.capacity() + buffer_bytes
     }
 
     /// Whether the presync pass has just ended. The redownload must then start even if the last
     /// response was not full.
     pub(crate) fn is_redownload_starting(&self) -> bool {
-        let is_second = matches!(&self.pass, Pass::Redownload { .. });
-        is_second && self.end.hash() == self.start.hash()
+        matches!(&self.pass, Pass::Redownload { .. }) && self.end.hash() == self.start.hash()
     }
 
     /// Chain work at the last header of the current pass.
@@ -233,7 +240,7 @@ impl HeadersPresync {
         self.end.hash()
     }
 
-    /// From the fork point to the last header of the current pass.
+    /// The heights from the fork point to the last header of the current pass.
     pub(super) const fn heights(&self) -> Range<u32> {
         self.start.height()..self.height()
     }
@@ -271,9 +278,8 @@ pub(crate) fn check_work(
         // Verify proof of work first, or the last header could claim enough work for all the
         // others.
         check_header_context_free(spec, header, &header.hash())?;
-        let target = header.bits.to_target();
-        let own = target.map_or(Work::ZERO, |target| target.work());
-        work = work.checked_add(own).unwrap_or(work);
+        let header_work = header.bits.to_target().map_or(Work::ZERO, |target| target.work());
+        work = work.checked_add(header_work).unwrap_or(work);
     }
     if work > min_work {
         return Ok(CheckedHeaders { store: headers, presync: None });

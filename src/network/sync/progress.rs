@@ -1,5 +1,6 @@
-//! Whether the node is behind: it is while a peer delivers a chain that is far ahead. The miner, the
-//! wallet, the chain's batching, `/ready`, RPC, the log and the commands all take that from here.
+//! Decides whether the node is behind, as it is while a peer delivers a chain that is far ahead.
+//! The miner, the wallet, the chain's batching, `/ready`, RPC, the log and the commands all rely on
+//! this.
 
 use std::fmt::{self, Display};
 
@@ -39,46 +40,69 @@ pub struct SyncProgress {
     pub undelivered: bool,
 }
 
+/// Decides whether another chain is far enough ahead of our tip for the node to be behind.
+struct LagThreshold {
+    tip_work: Work,
+    /// The work of [`IBD_THRESHOLD`] blocks.
+    margin: f64,
+}
+
+impl LagThreshold {
+    /// Whether `chain` is far ahead, given that we have its blocks up to `our_height`.
+    fn is_exceeded_by(&self, chain: PeerStatus, our_height: u32) -> bool {
+        let work_lead = chain.work.saturating_sub(self.tip_work).to_f64();
+        let missing_blocks = chain.best_height.saturating_sub(our_height);
+        work_lead > self.margin || (work_lead > 0.0 && missing_blocks > IBD_THRESHOLD)
+    }
+}
+
+fn block_work(header: &BlockHeader) -> f64 {
+    header.bits.to_target().map_or(0.0, |target| target.work().to_f64())
+}
+
 impl SyncProgress {
-    pub(crate) fn of(reader: &ChainReader, peers: PeerChains, minimum: Work) -> Self {
+    pub(crate) fn of(reader: &ChainReader, peers: PeerChains, minimum_work: Work) -> Self {
         // The tip is read last, so that a burst of new blocks does not look like a lag.
-        let (best, tip) = (reader.best_header(), reader.tip());
-        // The harder of the two last blocks is the unit, because one may have an emergency target.
-        let work_of = |it: &BlockHeader| it.bits.to_target().map_or(0.0, |it| it.work().to_f64());
-        let margin = f64::from(IBD_THRESHOLD) * work_of(&best.header).max(work_of(&tip.header));
-        let is_far = |work: Work, blocks: u32| {
-            let lead = work.saturating_sub(tip.chainwork).to_f64();
-            lead > margin || lead > 0.0 && blocks > IBD_THRESHOLD
+        let best = reader.best_header();
+        let tip = reader.tip();
+        // The harder of these two blocks is the unit, because one may have an emergency target.
+        let unit_work = block_work(&best.header).max(block_work(&tip.header));
+        let threshold =
+            LagThreshold { tip_work: tip.chainwork, margin: f64::from(IBD_THRESHOLD) * unit_work };
+
+        let is_far_ahead = |chain: &BetterChain| threshold.is_exceeded_by(chain.end, chain.height);
+        let download = peers.download.filter(is_far_ahead);
+        let claim = peers.claim.filter(is_far_ahead);
+        let header_chain =
+            PeerStatus { best_hash: best.hash, best_height: best.height, work: best.chainwork };
+        let are_headers_ahead = threshold.is_exceeded_by(header_chain, tip.height);
+        let headers_extend_tip = || reader.ancestor(&best.hash, tip.height) == Some(tip.hash);
+
+        let (state, height) = if let Some(chain) = download {
+            (SyncStage::Downloading, chain.height)
+        } else if let Some(chain) = claim {
+            (SyncStage::Claimed, chain.height)
+        } else if tip.chainwork < minimum_work {
+            (SyncStage::BelowMinimumWork, tip.height)
+        } else if are_headers_ahead && !peers.has_other_chain && headers_extend_tip() {
+            (SyncStage::Stalled, tip.height)
+        } else {
+            (SyncStage::Synced, tip.height)
         };
-        let is_ahead =
-            |it: &BetterChain| is_far(it.end.work, it.end.best_height.saturating_sub(it.height));
-        let knows_better = is_far(best.chainwork, best.height.saturating_sub(tip.height));
-        let is_unfinished = || reader.ancestor(&best.hash, tip.height) == Some(tip.hash);
-        let claim = peers.claim.filter(is_ahead);
-        let (state, height) = match (peers.download.filter(is_ahead), claim) {
-            (Some(chain), _) => (SyncStage::Downloading, chain.height),
-            (None, Some(chain)) => (SyncStage::Claimed, chain.height),
-            _ if tip.chainwork < minimum => (SyncStage::BelowMinimumWork, tip.height),
-            _ if knows_better && !peers.has_other_chain && is_unfinished() => {
-                (SyncStage::Stalled, tip.height)
-            }
-            _ => (SyncStage::Synced, tip.height),
+
+        let is_synced = state == SyncStage::Synced;
+        let target = match claim.or(peers.download) {
+            Some(chain) => chain.end.best_height,
+            None if is_synced => tip.height,
+            None => best.height,
         };
-        let is_claimed =
-            |it: PeerStatus| is_far(it.work, it.best_height.saturating_sub(tip.height));
-        let undelivered = (knows_better || peers.undelivered.is_some_and(is_claimed))
-            && state == SyncStage::Synced;
-        let known = if state == SyncStage::Synced { tip.height } else { best.height };
-        Self {
-            state,
-            height,
-            target: claim.or(peers.download).map_or(known, |it| it.end.best_height),
-            connecting: peers.is_connecting,
-            undelivered,
-        }
+        let has_undelivered_claim =
+            peers.undelivered.is_some_and(|chain| threshold.is_exceeded_by(chain, tip.height));
+        let undelivered = is_synced && (are_headers_ahead || has_undelivered_claim);
+        Self { state, height, target, connecting: peers.is_connecting, undelivered }
     }
 
-    /// Whether what the node reports is partial.
+    /// Whether the node is far behind, so that what it reports of the chain is incomplete.
     pub fn is_behind(self) -> bool {
         self.state != SyncStage::Synced
     }
@@ -93,7 +117,7 @@ impl SyncProgress {
         matches!(self.state, SyncStage::Claimed | SyncStage::Downloading)
     }
 
-    /// Whether the miners wait. In a stall they do not, because their next block ends it.
+    /// Whether mining is paused. It continues in a stall, because our next block ends the stall.
     pub fn pauses_mining(self) -> bool {
         self.is_behind() && self.state != SyncStage::Stalled
     }
@@ -102,15 +126,17 @@ impl SyncProgress {
     pub fn fraction(self) -> f64 {
         if self.height < self.target {
             f64::from(self.height) / f64::from(self.target)
+        } else if self.is_behind() {
+            0.0
         } else {
-            f64::from(!self.is_behind())
+            1.0
         }
     }
 }
 
 impl Display for SyncProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.state {
+        let activity = match self.state {
             SyncStage::Synced if self.undelivered => {
                 return f.write_str(
                     "synced, but a chain with more work exists, which no peer delivers",
@@ -121,7 +147,8 @@ impl Display for SyncProgress {
             SyncStage::Downloading => "syncing blocks",
             SyncStage::Stalled => "waiting for a peer that has the blocks",
             SyncStage::BelowMinimumWork => "waiting for a chain with the --minimum-chain-work",
-        })?;
+        };
+        f.write_str(activity)?;
         if self.height < self.target {
             let percent = u64::from(self.height) * 100 / u64::from(self.target);
             write!(f, ", {} of {} ({percent} %)", self.height, self.target)?;

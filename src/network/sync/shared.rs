@@ -27,13 +27,16 @@ const MAX_REQUEST_BYTES: usize = 5 << 18;
 /// Request size in bytes before the peer's throughput is known.
 const INITIAL_REQUEST_BYTES: usize = 256 << 10;
 
+/// The progress of a peer's current headers request.
 #[derive(Debug, Default)]
 pub(super) enum Stage {
     #[default]
     Idle,
     Requested(Deadline),
     Validating {
+        /// The hash of the last header in the response.
         last: BlockHash,
+        /// Whether the response has the maximum number of headers, so that more may follow.
         is_full: bool,
         /// The heights that the presync had covered, if the response continues one.
         presync_heights: Option<Range<u32>>,
@@ -60,7 +63,7 @@ pub(super) struct HeaderPeer {
     /// Presync state, while the peer's chain has not shown enough work to be stored.
     pub(super) presync: Option<Box<HeadersPresync>>,
     /// Consecutive responses with unconnecting headers.
-    pub(super) unconnected: u32,
+    pub(super) unconnected_responses: u32,
 }
 
 impl HeaderPeer {
@@ -68,7 +71,9 @@ impl HeaderPeer {
     pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
         match &self.stage {
             Stage::Validating { presync_heights, .. } => presync_heights.clone(),
-            Stage::Idle | Stage::Requested(_) => self.presync.as_ref().map(|it| it.heights()),
+            Stage::Idle | Stage::Requested(_) => {
+                self.presync.as_deref().map(HeadersPresync::heights)
+            }
         }
     }
 
@@ -95,8 +100,14 @@ impl HeaderPeer {
         self.next = Next::Restart;
     }
 
+    /// Gives up the presync or download in progress.
+    pub(super) fn abandon_download(&mut self) {
+        self.next = Next::IfBetter;
+        self.presync = None;
+    }
+
     /// Extends the deadline of the request in flight.
-    pub(super) fn extend(&mut self, until: Duration) {
+    pub(super) fn extend_deadline(&mut self, until: Duration) {
         if let Stage::Requested(deadline) = &mut self.stage {
             deadline.extend_to(until);
         }
@@ -115,12 +126,13 @@ pub(super) struct BlockPeer {
     /// Target size of a request.
     pub(super) request_bytes: usize,
     /// Consecutive responses with none of the requested blocks.
-    pub(super) empty: u32,
-    /// After such a response, no blocks are requested before this time or the peer's next tip.
+    pub(super) empty_responses: u32,
+    /// After an empty response, no blocks are requested before this time or the peer's next tip.
     pub(super) retry_at: Duration,
     /// When the peer last delivered a block.
     pub(super) delivered_at: Option<Duration>,
-    /// Whether a slow response has come to nothing. The peer is then not granted more time again.
+    /// Whether the peer has sent a bad block, or was granted more time for a response that then
+    /// delivered nothing. Its deadlines are no longer extended.
     pub(super) is_unreliable: bool,
     /// Whether the peer's last response was unmetered.
     pub(super) is_unmetered: bool,
@@ -132,14 +144,16 @@ impl BlockPeer {
     }
 
     pub(super) const fn on_new_tip(&mut self) {
-        (self.empty, self.retry_at) = (0, Duration::ZERO);
+        self.empty_responses = 0;
+        self.retry_at = Duration::ZERO;
     }
 
-    /// Whether a request can be sent now. A peer whose request size is below the average `block`
-    /// size gets only one request at a time.
-    pub(super) fn is_free(&self, now: Duration, block: usize) -> bool {
-        let is_slow = self.request_bytes < block.min(MAX_REQUEST_BYTES);
-        self.retry_at <= now && self.requests < if is_slow { 1 } else { MAX_REQUESTS_PER_PEER }
+    /// Whether a request can be sent now. A peer whose request size is below the average block size
+    /// gets only one request at a time.
+    pub(super) fn is_free(&self, now: Duration, average_block_size: usize) -> bool {
+        let is_slow = self.request_bytes < average_block_size.min(MAX_REQUEST_BYTES);
+        let max_requests = if is_slow { 1 } else { MAX_REQUESTS_PER_PEER };
+        self.retry_at <= now && self.requests < max_requests
     }
 
     /// Adapts the request size to the peer's throughput, so that responses arrive before they count
@@ -189,12 +203,12 @@ impl Peer {
 pub(super) struct Shared {
     pub(super) snapshot: ChainSnapshot,
     pub(super) peers: BTreeMap<PeerKey, Peer>,
-    /// The requests in flight, of both kinds.
+    /// The headers and blocks requests in flight.
     pub(super) requests: BTreeMap<RequestId, PeerKey>,
     pub(super) last_request: u64,
     /// The time of the latest event or tick.
     pub(super) now: Duration,
-    /// The actions that it has caused.
+    /// The actions that have not been returned to the caller yet.
     pub(super) actions: Vec<SyncAction>,
 }
 
@@ -208,7 +222,7 @@ impl Shared {
         self.requests.len() < MAX_REQUESTS
     }
 
-    pub(super) fn request_id(&mut self) -> RequestId {
+    pub(super) fn next_request_id(&mut self) -> RequestId {
         self.last_request += 1;
         RequestId(self.last_request)
     }

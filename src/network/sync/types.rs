@@ -6,6 +6,10 @@ use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 use super::presync::HeadersPresync;
 use crate::wire::CompactBlock;
 
+/// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
+/// mining.
+pub(crate) const IBD_THRESHOLD: u32 = 6;
+
 /// Identifies a connected peer. Keys are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PeerKey(pub u64);
@@ -30,17 +34,18 @@ pub(crate) struct PeerStatus {
 pub(crate) struct CandidateTips {
     /// Sorted, deduplicated tips that connected peers have claimed or proven, excluding peers that
     /// withhold blocks.
-    pub had: Vec<BlockHash>,
+    pub(crate) peer_tips: Vec<BlockHash>,
     /// Sorted hashes of blocks that no peer delivers. A chain whose first missing block is in this
     /// list is not chosen as the sync target.
-    pub(crate) stuck: Vec<BlockHash>,
+    pub(crate) unavailable_blocks: Vec<BlockHash>,
 }
 
 impl CandidateTips {
     /// Whether a chain is excluded because no peer delivers its first missing block.
     pub(crate) fn is_unavailable(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
         // The list is usually empty, which avoids the chain lookup.
-        !self.stuck.is_empty() && first_missing().is_some_and(|hash| self.stuck.contains(&hash))
+        !self.unavailable_blocks.is_empty()
+            && first_missing().is_some_and(|hash| self.unavailable_blocks.contains(&hash))
     }
 }
 
@@ -57,14 +62,14 @@ pub struct ChainSnapshot {
     pub(crate) best_header_height: u32,
     /// Chain work of the best header.
     pub(crate) best_header_work: Work,
-    /// Tip of the sync target: our own tip, or the available entry of [`CandidateTips::had`] with
-    /// the most work if that is more. The best header can have more work still, if the peer that
-    /// sent it has disconnected.
-    pub goal: BlockHash,
+    /// Tip of the sync target: the available entry of [`CandidateTips::peer_tips`] with the most
+    /// work, or our own tip if none exceeds it. The best header can have more work still, if the
+    /// peer that sent it has disconnected.
+    pub target: BlockHash,
     /// Height of the sync target.
-    pub(crate) goal_height: u32,
+    pub(crate) target_height: u32,
     /// Chain work of the sync target.
-    pub(crate) goal_work: Work,
+    pub(crate) target_work: Work,
     /// Block locator for headers requests, newest first.
     pub locator: Vec<BlockHash>,
     /// Height and hash of the first missing blocks of the sync target, in chain order.
@@ -83,7 +88,8 @@ pub(crate) struct Download {
 #[derive(Debug, Default)]
 pub(crate) struct BlocksResponse {
     pub(crate) blocks: Vec<Download>,
-    /// A compact block in place of `blocks`. The driver takes it out.
+    /// A compact block in place of `blocks`. The driver handles it, so [`Sync`](super::Sync) never
+    /// receives one.
     pub(crate) compact: Option<Box<CompactBlock>>,
     /// Whether the peer left this response's size out of its quota for us.
     pub(crate) is_unmetered: bool,
@@ -117,7 +123,7 @@ pub(crate) enum SyncEvent {
         /// Presync state to use with the next response, if the chain has not been fully verified.
         presync: Option<Box<HeadersPresync>>,
         /// The chain that the stored headers prove the peer to have.
-        has: Option<PeerStatus>,
+        proven_chain: Option<PeerStatus>,
         /// The chain state after validation.
         snapshot: ChainSnapshot,
     },
@@ -232,23 +238,20 @@ pub(crate) enum SyncMisbehavior {
     Malformed,
 }
 
-/// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
-/// mining.
-pub(crate) const IBD_THRESHOLD: u32 = 6;
-
 /// A chain with more work that a peer is delivering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BetterChain {
+    /// The tip of the chain.
     pub(crate) end: PeerStatus,
-    /// The height up to which we have its blocks, as far as we know.
+    /// The height up to which we have the chain's blocks, as far as we know.
     pub(crate) height: u32,
-    /// The number of our blocks above that height.
+    /// The number of our blocks above `height`, which the chain would replace.
     pub(crate) replaced: u32,
 }
 
 impl BetterChain {
-    pub(super) const fn new(end: PeerStatus, height: u32, tip: u32) -> Self {
-        Self { end, height, replaced: tip.saturating_sub(height) }
+    pub(super) const fn new(end: PeerStatus, height: u32, our_height: u32) -> Self {
+        Self { end, height, replaced: our_height.saturating_sub(height) }
     }
 }
 
@@ -261,7 +264,8 @@ pub(crate) struct PeerChains {
     pub(crate) claim: Option<BetterChain>,
     /// The best claim of a trusted peer for which the node no longer waits.
     pub(crate) undelivered: Option<PeerStatus>,
-    /// Whether a peer has less work than our best header, and so goes on without that chain.
+    /// Whether a peer has less work than our best header, and so does not follow that header's
+    /// chain.
     pub(crate) has_other_chain: bool,
     /// Whether the node still waits for its peers after its start.
     pub(crate) is_connecting: bool,

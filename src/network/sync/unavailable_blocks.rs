@@ -20,10 +20,19 @@ const MAX_WAIT: Duration = WITHHOLD_TIMEOUT.saturating_mul(4);
 /// Maximum blocks tracked. Each one costs an attacker real proof of work.
 const MAX_TRACKED: usize = 64;
 
+/// The first missing block of the sync target, while no peer has delivered it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AwaitedBlock {
+    pub(super) hash: BlockHash,
+    /// Whether a responsive peer that should have the block has not failed to deliver it yet.
+    pub(super) has_untried_peer: bool,
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Pause {
     until: Duration,
-    times: u32,
+    /// The number of earlier pauses for the same block.
+    repeats: u32,
 }
 
 /// Blocks whose chains are temporarily excluded from being the sync target.
@@ -35,30 +44,38 @@ pub(super) struct UnavailableBlocks {
 }
 
 impl UnavailableBlocks {
-    /// Updates the wait. `awaited` is the first undelivered block of the sync target, and whether
-    /// an untried peer may still deliver it.
-    pub(super) fn update(&mut self, now: Duration, awaited: Option<(BlockHash, bool)>) {
-        let may_come = awaited.is_some_and(|(_, may_come)| may_come);
-        let awaited = awaited.map(|(hash, _)| hash);
-        if self.awaited.map(|(hash, _)| hash) != awaited {
-            self.awaited = awaited.map(|hash| (hash, now));
-        }
-        let Some((hash, since)) = self.awaited else {
+    /// Continues or starts the wait for a block, and marks the block unavailable after the timeout.
+    pub(super) fn update(&mut self, now: Duration, awaited: Option<AwaitedBlock>) {
+        let Some(block) = awaited else {
+            self.reset_wait();
             return;
         };
-        let timeout = if may_come { MAX_WAIT } else { WITHHOLD_TIMEOUT };
+        let since = match self.awaited {
+            Some((hash, since)) if hash == block.hash => since,
+            _ => now,
+        };
+        let timeout = if block.has_untried_peer { MAX_WAIT } else { WITHHOLD_TIMEOUT };
         if now < since.saturating_add(timeout) {
-            return;
+            self.awaited = Some((block.hash, since));
+        } else {
+            self.reset_wait();
+            self.pause(now, block.hash);
         }
-        let times = self.pauses.get(&hash).map_or(0, |pause| pause.times + 1);
-        let until = now + PAUSE * (1 << times.min(MAX_DOUBLINGS));
-        self.pauses.insert(hash, Pause { until, times });
+    }
+
+    /// Forgets how long we have waited for the current block.
+    pub(super) const fn reset_wait(&mut self) {
         self.awaited = None;
-        if self.pauses.len() > MAX_TRACKED {
-            let oldest = self.pauses.iter().min_by_key(|(_, pause)| pause.until);
-            if let Some(hash) = oldest.map(|(hash, _)| *hash) {
-                self.pauses.remove(&hash);
-            }
+    }
+
+    fn pause(&mut self, now: Duration, hash: BlockHash) {
+        let repeats = self.pauses.get(&hash).map_or(0, |pause| pause.repeats + 1);
+        let until = now + PAUSE * (1 << repeats.min(MAX_DOUBLINGS));
+        self.pauses.insert(hash, Pause { until, repeats });
+        if self.pauses.len() > MAX_TRACKED
+            && let Some((&oldest, _)) = self.pauses.iter().min_by_key(|(_, pause)| pause.until)
+        {
+            self.pauses.remove(&oldest);
         }
     }
 
@@ -69,8 +86,6 @@ impl UnavailableBlocks {
 
     /// The sorted hashes of the blocks that are currently unavailable.
     pub(super) fn blocks(&self, now: Duration) -> Vec<BlockHash> {
-        let pauses = self.pauses.iter();
-        let paused = pauses.filter(|(_, pause)| now < pause.until);
-        paused.map(|(hash, _)| *hash).collect()
+        self.pauses.iter().filter(|(_, pause)| now < pause.until).map(|(hash, _)| *hash).collect()
     }
 }

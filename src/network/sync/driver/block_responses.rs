@@ -13,7 +13,8 @@ use crate::sync::{BlocksResponse, Download, RequestFailure};
 use crate::wire::limits::BLOCKS_SOFT_LIMIT;
 use crate::wire::{BlockGossip, HintedBlock, HintedBlocks, Response};
 
-/// Shorter requests are for large blocks, of which an iterator would read too much ahead.
+/// The fewest requested blocks that are read with an iterator. Shorter requests are for large
+/// blocks, of which an iterator would read too much ahead.
 fn min_scan_blocks() -> usize {
     small_in_unit_tests(16, 2)
 }
@@ -28,35 +29,36 @@ pub(crate) fn build(
 ) -> Result<Response, NetworkError> {
     let mut blocks = Vec::with_capacity(hashes.len());
     let mut bytes = 0;
-    // A download requests consecutive blocks.
-    let first = hashes.first().filter(|_| hashes.len() >= min_scan_blocks());
-    let mut scanned = first.into_iter().flat_map(|it| reader.old_blocks_from(it)).peekable();
+    // A download requests consecutive blocks, so a scan from the first one usually finds the rest.
+    let scan_start = if hashes.len() >= min_scan_blocks() { hashes.first() } else { None };
+    let mut scan = scan_start.into_iter().flat_map(|hash| reader.old_blocks_from(hash)).peekable();
     for hash in hashes {
         if bytes > BLOCKS_SOFT_LIMIT {
             break;
         }
-        let found = match scanned.next_if(|stored| stored.hash == *hash) {
+        let stored = match scan.next_if(|stored| stored.hash == *hash) {
             Some(stored) => Some(HintedBlock { block: stored.body, hints: stored.hints }),
             None => look_up(reader, hash)?,
         };
-        let Some(mut next) = found else {
+        let Some(mut block) = stored else {
             continue;
         };
         if version == Version::V1 {
-            next.hints = Vec::new();
+            block.hints = Vec::new();
         }
-        if bytes + next.size() > budget {
+        if bytes + block.size() > budget {
             if !blocks.is_empty() {
                 break;
             }
             // Every budget holds a block of the maximum size, but not necessarily its hints.
-            next.hints = Vec::new();
+            block.hints = Vec::new();
         }
-        bytes += next.size();
-        blocks.push(next);
+        bytes += block.size();
+        blocks.push(block);
     }
+
     Ok(match version {
-        Version::V1 => Response::RawBlocks(blocks.into_iter().map(|one| one.block).collect()),
+        Version::V1 => Response::RawBlocks(blocks.into_iter().map(|hinted| hinted.block).collect()),
         Version::V2 => Response::HintedBlocks(HintedBlocks { blocks, ..HintedBlocks::default() }),
     })
 }
@@ -89,37 +91,39 @@ fn look_up(reader: &ChainReader, hash: &BlockHash) -> Result<Option<HintedBlock>
     Ok(block.map(|block| HintedBlock { block, hints: stored_hints(reader, hash) }))
 }
 
-/// A block's hints. They are optional, so a damaged record does not stop the node.
+/// A block's hints. They are optional, so a corrupt record does not stop the node.
 fn stored_hints(reader: &ChainReader, hash: &BlockHash) -> Vec<u8> {
-    reader.hints(hash).map_or_else(
-        |error| {
+    match reader.hints(hash) {
+        Ok(hints) => hints.unwrap_or_default(),
+        Err(error) => {
             log::debug!(%hash, %error, "serving a block without its unreadable hints");
             Vec::new()
-        },
-        Option::unwrap_or_default,
-    )
+        }
+    }
 }
 
-/// Decodes a response and prepares its blocks for the chain. `source` answers for their hints.
+/// Decodes a response and prepares its blocks for the chain. Wrong hints are blamed on `source`.
 pub(crate) fn decode(
     spec: &ChainSpec,
     version: Version,
     bytes: Vec<u8>,
     source: &HintSource,
 ) -> Result<BlocksResponse, RequestFailure> {
-    let response = match version {
+    let decoded = match version {
         Version::V1 => HintedBlocks::decode_unhinted(&bytes),
         Version::V2 => HintedBlocks::decode(&bytes),
     };
-    let response = response.map_err(malformed)?;
-    let response = response.ok_or(RequestFailure::RateLimited)?;
+    let Some(response) = decoded.map_err(malformed)? else {
+        return Err(RequestFailure::RateLimited);
+    };
     drop(bytes);
-    let hint_bytes: usize = response.blocks.iter().map(|one| one.hints.len()).sum();
+
+    let hint_bytes: usize = response.blocks.iter().map(|hinted| hinted.hints.len()).sum();
     let mut blocks = Vec::with_capacity(response.blocks.len());
-    for one in response.blocks {
-        let bytes = one.size();
-        let block = PreparedBlock::decode(spec, one.block).map_err(malformed)?;
-        let block = block.with_hints(&one.hints, source);
+    for hinted in response.blocks {
+        let bytes = hinted.size();
+        let block = PreparedBlock::decode(spec, hinted.block).map_err(malformed)?;
+        let block = block.with_hints(&hinted.hints, source);
         blocks.push(Download { block, bytes });
     }
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Mutex;
 
-use quarry_chain::{ChainReader, HeaderInfo};
+use quarry_chain::ChainReader;
 use quarry_core::consensus::min_relay_height;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 use quarry_core::util::sync::lock;
@@ -27,7 +27,7 @@ const ONE_HASH: Work = {
 #[derive(Debug)]
 pub(crate) struct SnapshotSource {
     /// Minimum chain work; chains with less are never stored.
-    minimum: Work,
+    minimum_work: Work,
     /// Secret salt for presync commitments.
     salt: [u8; 32],
     /// Stamp of the latest snapshot. Locked during a read, so that stamps follow the order of
@@ -39,25 +39,25 @@ pub(crate) struct SnapshotSource {
 
 impl SnapshotSource {
     /// Creates a source with no candidate tips. `salt` must be random.
-    pub(crate) fn new(minimum: Work, salt: [u8; 32]) -> Self {
-        Self { minimum, salt, stamp: Mutex::default(), tips: Mutex::default() }
+    pub(crate) fn new(minimum_work: Work, salt: [u8; 32]) -> Self {
+        Self { minimum_work, salt, stamp: Mutex::default(), tips: Mutex::default() }
     }
 
     /// Replaces the candidate tips. Returns whether they changed.
     pub(crate) fn set_tips(&self, tips: CandidateTips) -> bool {
-        let mut known = lock(&self.tips);
-        let changed = *known != tips;
-        *known = tips;
-        changed
+        let mut current = lock(&self.tips);
+        let has_changed = *current != tips;
+        *current = tips;
+        has_changed
     }
 
-    /// Returns the valid chain up to `end`, which a peer has just proven, and adds it to the tips,
+    /// Returns the valid chain up to `tip`, which a peer has just proven, and adds it to the tips,
     /// so that the next snapshot includes it before sync has processed the result.
-    pub(crate) fn add_chain(&self, reader: &ChainReader, end: &BlockHash) -> Option<PeerStatus> {
-        let chain = chain_up_to(reader, end)?;
-        let mut known = lock(&self.tips);
-        if let Err(place) = known.had.binary_search(end) {
-            known.had.insert(place, *end);
+    pub(crate) fn add_chain(&self, reader: &ChainReader, tip: &BlockHash) -> Option<PeerStatus> {
+        let chain = chain_up_to(reader, tip)?;
+        let mut tips = lock(&self.tips);
+        if let Err(index) = tips.peer_tips.binary_search(tip) {
+            tips.peer_tips.insert(index, *tip);
         }
         Some(chain)
     }
@@ -67,44 +67,36 @@ impl SnapshotSource {
         let mut stamp = lock(&self.stamp);
         *stamp += 1;
         let tips = lock(&self.tips).clone();
-        let (best, tip) = (reader.best_header(), reader.tip());
+        let best = reader.best_header();
+        let tip = reader.tip();
+
         // Start the locator at the best header, so that peers do not resend known headers.
         let mut locator = reader.locator();
         if locator.first() != Some(&best.hash) {
             locator.insert(0, best.hash);
             locator.truncate(MAX_LOCATOR);
         }
-        let had = tips.had.iter();
-        let mut better: Vec<_> = had
-            .filter_map(|end| reader.header_info(end))
-            .filter(|info| !info.is_invalid && info.chainwork > tip.chainwork)
-            .collect();
-        better.sort_by_key(|info| Reverse((info.chainwork, info.hash == best.hash)));
-        let first_missing = |end: &BlockHash| {
-            let missing = reader.missing_blocks_towards(end, 1);
-            missing.first().map(|(_, hash)| *hash)
-        };
-        let goal =
-            better.into_iter().find(|info| !tips.is_unavailable(|| first_missing(&info.hash)));
-        let (goal, goal_height, goal_work) = match goal {
-            Some(info) => (info.hash, info.height, info.chainwork),
-            None => (tip.hash, tip.height, tip.chainwork),
-        };
-        let mut missing = reader.missing_blocks_towards(&goal, MISSING_WINDOW);
+
+        let our_chain =
+            PeerStatus { best_hash: tip.hash, best_height: tip.height, work: tip.chainwork };
+        let target =
+            best_available_chain(reader, &tips, tip.chainwork, best.hash).unwrap_or(our_chain);
+        let mut missing = reader.missing_blocks_towards(&target.best_hash, MISSING_WINDOW);
         // An invalid block counts as missing, and even our tip is invalid until `invalidateblock`
         // has disconnected it.
-        if chain_up_to(reader, &goal).is_none() {
+        if chain_up_to(reader, &target.best_hash).is_none() {
             missing.clear();
         }
+
         ChainSnapshot {
             stamp: *stamp,
             tip_height: tip.height,
             best_header: best.hash,
             best_header_height: best.height,
             best_header_work: best.chainwork,
-            goal,
-            goal_height,
-            goal_work,
+            target: target.best_hash,
+            target_height: target.best_height,
+            target_work: target.work,
             locator,
             missing,
         }
@@ -122,49 +114,73 @@ impl SnapshotSource {
     ) -> Result<CheckedHeaders, PresyncError> {
         if let Some(mut presync) = presync {
             let store = presync.process(&headers, now)?;
-            let presync = Some(presync).filter(|presync| !presync.is_done());
+            let presync = if presync.is_done() { None } else { Some(presync) };
             return Ok(CheckedHeaders { store, presync });
         }
-        let info = |hash: &BlockHash| reader.header_info(hash);
-        let known = |header: &&BlockHeader| info(&header.hash()).is_some();
-        let known = headers.iter().take_while(known).count();
-        let parent = headers.get(known).map(|header| header.prev_block);
-        let is_invalid = |hash| info(&hash).is_some_and(|info| info.is_invalid);
-        let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
-            // The headers are all known or follow an invalid block. The chain will store none of
-            // them, and reports which case applies.
+
+        // If the headers are all known or follow an invalid block, the chain stores none of them,
+        // and reports which case applies.
+        let is_unknown = |header: &BlockHeader| reader.header_info(&header.hash()).is_none();
+        let Some(first_unknown) = headers.iter().position(is_unknown) else {
             return Ok(CheckedHeaders { store: headers, presync: None });
         };
-        let start = reader.header_chain(&parent);
-        let start = start.ok_or(PresyncError::Unconnected)?;
-        let min_work = min_work.max(self.minimum.saturating_sub(ONE_HASH));
-        let new = headers[known..].to_vec();
-        check_work(reader.spec(), self.salt, min_work, start, new, now)
+        let parent = headers[first_unknown].prev_block;
+        if reader.header_info(&parent).is_some_and(|info| info.is_invalid) {
+            return Ok(CheckedHeaders { store: headers, presync: None });
+        }
+
+        let start = reader.header_chain(&parent).ok_or(PresyncError::Unconnected)?;
+        let min_work = min_work.max(self.minimum_work.saturating_sub(ONE_HASH));
+        let unknown_headers = headers[first_unknown..].to_vec();
+        check_work(reader.spec(), self.salt, min_work, start, unknown_headers, now)
     }
 
     /// Whether a valid header's block should be relayed: its parent is not far behind our tip and
     /// has the minimum chain work.
     pub(crate) fn should_relay(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
         let work_of = |hash: &BlockHash| reader.header_info(hash).map(|info| info.chainwork);
-        let oldest = reader.hash_at(min_relay_height(reader.tip().height));
-        let min_work = oldest.as_ref().and_then(work_of);
-        work_of(&header.prev_block) >= min_work.max(Some(self.minimum))
+        let oldest_parent = reader.hash_at(min_relay_height(reader.tip().height));
+        let oldest_parent_work = oldest_parent.as_ref().and_then(work_of).unwrap_or(Work::ZERO);
+        let min_work = oldest_parent_work.max(self.minimum_work);
+        work_of(&header.prev_block).is_some_and(|parent_work| parent_work >= min_work)
     }
+}
+
+/// Among the peers' valid chains with more than `tip_work`, the one with the most work whose next
+/// block is available. The chain of `best_header` wins a tie.
+fn best_available_chain(
+    reader: &ChainReader,
+    tips: &CandidateTips,
+    tip_work: Work,
+    best_header: BlockHash,
+) -> Option<PeerStatus> {
+    let mut better_chains: Vec<_> = tips
+        .peer_tips
+        .iter()
+        .filter_map(|tip| chain_up_to(reader, tip))
+        .filter(|chain| chain.work > tip_work)
+        .collect();
+    better_chains.sort_by_key(|chain| Reverse((chain.work, chain.best_hash == best_header)));
+
+    let first_missing =
+        |tip: &BlockHash| reader.missing_blocks_towards(tip, 1).first().map(|(_, hash)| *hash);
+    better_chains.into_iter().find(|chain| !tips.is_unavailable(|| first_missing(&chain.best_hash)))
 }
 
 /// Whether a valid header's chain has more work than the active chain.
 pub(crate) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bool {
-    let parent = reader.header_info(&header.prev_block);
-    let own = header.bits.to_target().ok().map(|target| target.work());
-    let whole = parent.zip(own);
-    let whole = whole.and_then(|(parent, own)| parent.chainwork.checked_add(own));
-    whole > Some(reader.tip().chainwork)
+    let Some(parent) = reader.header_info(&header.prev_block) else {
+        return false;
+    };
+    let Ok(target) = header.bits.to_target() else {
+        return false;
+    };
+    parent.chainwork.checked_add(target.work()).is_some_and(|work| work > reader.tip().chainwork)
 }
 
 /// The chain that ends at `hash`, if that header is known and not marked invalid.
 pub(crate) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
-    let is_valid = |info: &HeaderInfo| !info.is_invalid;
-    let info = reader.header_info(hash).filter(is_valid)?;
+    let info = reader.header_info(hash).filter(|info| !info.is_invalid)?;
     Some(PeerStatus { best_hash: *hash, best_height: info.height, work: info.chainwork })
 }
 
@@ -179,8 +195,8 @@ mod tests {
     use crate::sync::{HeadersValidationResult, PeerKey, SyncEvent};
     use crate::task_result::TaskResult;
 
-    fn tips(had: &[BlockHash]) -> CandidateTips {
-        CandidateTips { had: had.to_vec(), stuck: Vec::new() }
+    fn tips(peer_tips: &[BlockHash]) -> CandidateTips {
+        CandidateTips { peer_tips: peer_tips.to_vec(), unavailable_blocks: Vec::new() }
     }
 
     /// ```text
@@ -225,27 +241,27 @@ mod tests {
 
         let source = SnapshotSource::new(Work::ZERO, [0; 32]);
         let alone = source.read(chain.reader());
-        assert_eq!(alone.goal, a[0].hash());
+        assert_eq!(alone.target, a[0].hash());
         assert_eq!(alone.best_header, c[2].hash());
         assert!(alone.missing.is_empty());
 
         assert!(source.set_tips(tips(&[b[1].hash()])));
         assert!(!source.set_tips(tips(&[b[1].hash()])));
         let snapshot = source.read(chain.reader());
-        assert_eq!((snapshot.goal, snapshot.goal_height), (b[1].hash(), 2));
+        assert_eq!((snapshot.target, snapshot.target_height), (b[1].hash(), 2));
         assert_eq!(snapshot.missing, [(1, b[0].hash()), (2, b[1].hash())]);
         assert!(snapshot.stamp > alone.stamp);
 
         source.add_chain(chain.reader(), &c[2].hash());
         assert_eq!(source.read(chain.reader()).missing.len(), 3);
         // No peer delivers c1, so chain b is the best available.
-        let had = vec![b[1].hash(), c[2].hash()];
-        let stuck = vec![c[0].hash()];
-        assert!(source.set_tips(CandidateTips { had, stuck }));
-        assert_eq!(source.read(chain.reader()).goal, b[1].hash());
+        let peer_tips = vec![b[1].hash(), c[2].hash()];
+        let unavailable_blocks = vec![c[0].hash()];
+        assert!(source.set_tips(CandidateTips { peer_tips, unavailable_blocks }));
+        assert_eq!(source.read(chain.reader()).target, b[1].hash());
         // Unknown tips and tips with less work are not chosen.
         assert!(source.set_tips(tips(&[genesis, BlockHash::from_bytes([9; 32])])));
-        assert_eq!(source.read(chain.reader()).goal, a[0].hash());
+        assert_eq!(source.read(chain.reader()).target, a[0].hash());
     }
 
     /// The headers of a separately mined chain of `length` blocks from the genesis block.
@@ -275,14 +291,17 @@ mod tests {
         let source = Arc::new(SnapshotSource::new(Work::ZERO, [1; 32]));
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let validate = |headers: Vec<BlockHeader>| {
-            let min_work = source.read(chain.reader()).goal_work;
+            let min_work = source.read(chain.reader()).target_work;
             let handle = chain.handle().clone();
             let snapshot = Arc::clone(&source);
             let call = validate_headers(handle, snapshot, PeerKey(1), headers, min_work, None);
             match runtime.block_on(call) {
                 TaskResult::Validated(SyncEvent::HeadersValidated {
-                    result, presync, has, ..
-                }) => (result, presync.is_some(), has),
+                    result,
+                    presync,
+                    proven_chain,
+                    ..
+                }) => (result, presync.is_some(), proven_chain),
                 other => panic!("unexpected {other:?}"),
             }
         };

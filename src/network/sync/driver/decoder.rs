@@ -27,9 +27,17 @@ impl Decoder {
     ) -> oneshot::Receiver<T> {
         let (sender, result) = oneshot::channel();
         let job = Box::new(move || drop(sender.send(job())));
-        match self.jobs.take().map_or_else(start, Ok) {
-            Ok(jobs) => self.jobs = jobs.send(job).is_ok().then_some(jobs),
-            Err(error) => log::error!(%error, "cannot start the thread that decodes blocks"),
+        if self.jobs.is_none() {
+            match spawn_thread() {
+                Ok(jobs) => self.jobs = Some(jobs),
+                Err(error) => log::error!(%error, "cannot start the thread that decodes blocks"),
+            }
+        }
+        if let Some(jobs) = &self.jobs
+            && jobs.send(job).is_err()
+        {
+            // The thread has panicked. The next job starts another.
+            self.jobs = None;
         }
         result
     }
@@ -40,10 +48,13 @@ impl Decoder {
     }
 }
 
-fn start() -> io::Result<Sender<Job>> {
+fn spawn_thread() -> io::Result<Sender<Job>> {
     let (jobs, queue) = mpsc::channel::<Job>();
-    let thread = thread::Builder::new().name("block-decoder".into());
-    thread.spawn(move || queue.into_iter().for_each(|job| job()))?;
+    thread::Builder::new().name("block-decoder".into()).spawn(move || {
+        for job in queue {
+            job();
+        }
+    })?;
     Ok(jobs)
 }
 

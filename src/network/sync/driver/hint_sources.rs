@@ -26,12 +26,10 @@ impl HintSources {
     /// Returns the source for `peer`'s hints, creating it if necessary.
     pub(crate) fn of(&mut self, peer: PeerId) -> HintSource {
         let index = self.entries.iter().position(|entry| entry.peer == peer);
-        let known = index.and_then(|index| self.entries.remove(index));
-        let entry = known.unwrap_or_else(|| Entry {
-            peer,
-            source: HintSource::default(),
-            is_reported: false,
-        });
+        let entry = match index.and_then(|index| self.entries.remove(index)) {
+            Some(entry) => entry,
+            None => Entry { peer, source: HintSource::default(), is_reported: false },
+        };
         let source = entry.source.clone();
         self.entries.push_front(entry);
         self.entries.truncate(MAX_SOURCES);

@@ -2,12 +2,12 @@
 
 pub(crate) mod block_responses;
 mod chain_snapshot;
+mod compact_attempts;
 mod decoder;
 mod hint_sources;
 pub(crate) mod startup;
 mod validation;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use libp2p::PeerId;
@@ -25,8 +25,9 @@ use crate::sync::{
     Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::task_result::TaskResult;
-use crate::wire::{HeadersRequest, Request, Response};
+use crate::wire::{CompactBlock, EMPTY_MEMPOOL_DIGEST, HeadersRequest, Request, Response};
 pub(crate) use chain_snapshot::{SnapshotSource, chain_up_to, exceeds_tip_work};
+use compact_attempts::CompactAttempts;
 use decoder::Decoder;
 use hint_sources::HintSources;
 use validation::SubmitOrder;
@@ -41,8 +42,6 @@ const TASK_BYTES: usize = 256 << 10;
 /// Maximum distance from our tip at which blocks are requested as compact blocks. The transactions
 /// of later blocks are unlikely to be in our mempool.
 const MAX_COMPACT_DISTANCE: u32 = 4;
-/// Blocks remembered as tried in compact form.
-const MAX_COMPACT_ATTEMPTS: usize = 64;
 
 /// The state of the task that takes a new chain snapshot.
 #[derive(PartialEq)]
@@ -56,30 +55,28 @@ enum Refresh {
 /// Owns the sync state machine and keeps it supplied with chain snapshots.
 pub(crate) struct SyncDriver {
     pub(crate) machine: Sync,
-    source: Arc<SnapshotSource>,
+    snapshots: Arc<SnapshotSource>,
     refresh: Refresh,
     /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
     hint_sources: HintSources,
     decoder: Decoder,
-    /// The latest blocks that were tried in compact form, with our request while it is in flight.
-    /// If they are still missing, they are downloaded in full.
-    compact_attempts: VecDeque<(BlockHash, Option<RequestId>)>,
+    compact_attempts: CompactAttempts,
     /// The chain's count of manual validity changes that the state machine knows of.
     validity_changes: u64,
 }
 
 impl SyncDriver {
-    /// `first` must be a snapshot taken from `source`.
-    pub(crate) fn new(first: ChainSnapshot, source: Arc<SnapshotSource>) -> Self {
+    /// Creates a driver. `first_snapshot` must have been taken from `snapshots`.
+    pub(crate) fn new(first_snapshot: ChainSnapshot, snapshots: Arc<SnapshotSource>) -> Self {
         Self {
-            machine: Sync::new(first),
-            source,
+            machine: Sync::new(first_snapshot),
+            snapshots,
             refresh: Refresh::Idle,
             blocks_sent: None,
             hint_sources: HintSources::default(),
             decoder: Decoder::default(),
-            compact_attempts: VecDeque::new(),
+            compact_attempts: CompactAttempts::default(),
             validity_changes: 0,
         }
     }
@@ -110,16 +107,22 @@ impl SyncDriver {
     fn check_validity_changes(&mut self, ctx: &mut Context) {
         let reader = ctx.chain.reader();
         let changes = reader.manual_validity_changes();
-        if std::mem::replace(&mut self.validity_changes, changes) != changes {
-            let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|it| it.is_invalid);
-            self.machine.on_validity_changed(is_invalid);
-            self.refresh_snapshot(ctx);
+        if changes == self.validity_changes {
+            return;
         }
+        self.validity_changes = changes;
+        let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|info| info.is_invalid);
+        self.machine.on_validity_changed(is_invalid);
+        self.refresh_snapshot(ctx);
     }
 
     /// Passes on the blocks that are being reconstructed from compact blocks.
-    pub(crate) fn set_reconstructions(&mut self, ctx: &mut Context, list: Vec<Reconstructing>) {
-        let actions = self.machine.set_reconstructions(ctx.now(), list);
+    pub(crate) fn set_reconstructions(
+        &mut self,
+        ctx: &mut Context,
+        reconstructions: Vec<Reconstructing>,
+    ) {
+        let actions = self.machine.set_reconstructions(ctx.now(), reconstructions);
         self.perform(ctx, actions);
     }
 
@@ -180,24 +183,38 @@ impl SyncDriver {
     ) {
         match result {
             Ok(BlocksResponse { compact: Some(compact), .. }) => {
-                let hash = compact.header.hash();
-                // If gossip was faster, the mempool has already dropped the block's transactions.
-                let stored = ctx.chain.reader().header_info(&hash);
-                if self.end_compact_request(request) != Some(hash) {
-                    self.on_request_failed(ctx, request, RequestFailure::Broken);
-                } else if let Some(peer) = self.machine.on_compact_block(request)
-                    && stored.is_none_or(|it| it.tx_count.is_none())
-                {
-                    ctx.emit(Effect::CompactBlock { peer, compact, relayed: false });
-                }
+                self.on_compact_response(ctx, request, compact)
             }
             Ok(response) => {
-                self.end_compact_request(request);
+                self.compact_attempts.end_request(request);
                 let event = SyncEvent::BlocksReceived { request, response };
                 let actions = self.machine.on_event(ctx.now(), event);
                 self.apply(ctx, actions);
             }
             Err(failure) => self.on_request_failed(ctx, request, failure),
+        }
+    }
+
+    /// Starts the reconstruction of a compact block that a peer has sent in response to `request`.
+    fn on_compact_response(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        compact: Box<CompactBlock>,
+    ) {
+        let hash = compact.header.hash();
+        // If gossip was faster, the mempool has already dropped the block's transactions.
+        let is_stored =
+            ctx.chain.reader().header_info(&hash).is_some_and(|info| info.tx_count.is_some());
+        let requested_block = self.compact_attempts.end_request(request);
+        if requested_block != Some(hash) {
+            self.on_request_failed(ctx, request, RequestFailure::Broken);
+            return;
+        }
+        if let Some(peer) = self.machine.on_compact_block(request)
+            && !is_stored
+        {
+            ctx.emit(Effect::CompactBlock { peer, compact, relayed: false });
         }
     }
 
@@ -208,7 +225,7 @@ impl SyncDriver {
         request: RequestId,
         failure: RequestFailure,
     ) {
-        self.end_compact_request(request);
+        self.compact_attempts.end_request(request);
         self.handle(ctx, SyncEvent::RequestFailed { request, failure });
     }
 
@@ -219,16 +236,18 @@ impl SyncDriver {
             return;
         }
         self.refresh = Refresh::Running;
-        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        let chain = ctx.chain.clone();
+        let snapshots = Arc::clone(&self.snapshots);
         ctx.tasks.spawn(with_snapshot(chain, snapshots, TaskResult::Snapshot));
     }
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
     pub(crate) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
-        let was = std::mem::replace(&mut self.refresh, Refresh::Idle);
+        let is_outdated = self.refresh == Refresh::Outdated;
+        self.refresh = Refresh::Idle;
         self.handle(ctx, SyncEvent::Snapshot(snapshot));
         // Handling the snapshot may have started the next task already.
-        if was == Refresh::Outdated && self.refresh == Refresh::Idle {
+        if is_outdated && self.refresh == Refresh::Idle {
             self.refresh_snapshot(ctx);
         }
         ctx.emit(Effect::PublishStatus);
@@ -240,11 +259,12 @@ impl SyncDriver {
         ctx.emit(Effect::PublishStatus);
     }
 
+    /// Performs the actions, and takes a new snapshot if the candidate tips have changed.
     fn apply(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         self.perform(ctx, actions);
         // The sync target depends on which tips peers have.
         let tips = self.machine.candidate_tips();
-        if self.source.set_tips(tips) {
+        if self.snapshots.set_tips(tips) {
             self.refresh_snapshot(ctx);
         }
     }
@@ -258,21 +278,14 @@ impl SyncDriver {
                     send_request(ctx, peer, request, Envelope::new(message, Version::V1));
                 }
                 SyncAction::RequestBlocks { peer, request, hashes } => {
-                    let version = self.blocks_version(ctx, peer);
-                    // A compact response has one block, so each further one would cost a round trip.
-                    let compact = hashes.len() == 1
-                        && version == Version::V2
-                        && is_near_tip(ctx, &hashes[0])
-                        && self.try_compact(hashes[0], Some(request));
-                    let message = Request::Blocks { hashes, compact };
-                    send_request(ctx, peer, request, Envelope::new(message, version));
+                    self.request_blocks(ctx, peer, request, hashes)
                 }
                 SyncAction::ValidateHeaders { peer, headers, min_work, presync } => {
-                    let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-                    let call = validation::validate_headers(
+                    let chain = ctx.chain.clone();
+                    let snapshots = Arc::clone(&self.snapshots);
+                    ctx.tasks.spawn(validation::validate_headers(
                         chain, snapshots, peer, headers, min_work, presync,
-                    );
-                    ctx.tasks.spawn(call);
+                    ));
                 }
                 SyncAction::ValidateBlocks(blocks) => self.submit(ctx, blocks),
                 SyncAction::Misbehaved { peer, misbehavior: SyncMisbehavior::Silent }
@@ -286,30 +299,37 @@ impl SyncDriver {
         }
     }
 
-    /// Records that a block is tried in compact form. Returns false if it has been tried before.
-    pub(crate) fn try_compact(&mut self, hash: BlockHash, request: Option<RequestId>) -> bool {
-        let is_new = self.compact_attempts.iter().all(|(tried, _)| *tried != hash);
-        if is_new {
-            self.compact_attempts.truncate(MAX_COMPACT_ATTEMPTS - 1);
-            self.compact_attempts.push_front((hash, request));
-        }
-        is_new
+    fn request_blocks(
+        &mut self,
+        ctx: &mut Context,
+        peer: PeerKey,
+        request: RequestId,
+        hashes: Vec<BlockHash>,
+    ) {
+        let version = self.blocks_version(ctx, peer);
+        // A compact response has one block, so each further one would cost a round trip.
+        let compact = match hashes[..] {
+            [hash] if version == Version::V2 && is_near_tip(ctx, &hash) => {
+                self.compact_attempts.try_request(hash, request)
+            }
+            _ => false,
+        };
+        let message = Request::Blocks { hashes, compact };
+        send_request(ctx, peer, request, Envelope::new(message, version));
     }
 
-    /// Returns the block that `request` has asked for in compact form, if it has.
-    fn end_compact_request(&mut self, request: RequestId) -> Option<BlockHash> {
-        let mut attempts = self.compact_attempts.iter_mut();
-        attempts.find_map(|(hash, open)| open.take_if(|it| *it == request).map(|_| *hash))
+    /// Records that a block has arrived in compact form, so that it is not requested in that form.
+    pub(crate) fn on_compact_block_received(&mut self, hash: BlockHash) {
+        self.compact_attempts.on_received(hash);
     }
 
     /// Whether a block has arrived, or is requested in full from a peer that has not stalled.
     pub(crate) fn is_downloading_in_full(&self, hash: &BlockHash) -> bool {
-        let mut attempts = self.compact_attempts.iter();
-        self.machine.is_downloading_block(hash)
-            && !attempts.any(|(tried, open)| tried == hash && open.is_some())
+        self.machine.is_downloading_block(hash) && !self.compact_attempts.is_requested(hash)
     }
 
-    /// The version in which to request blocks: with hints, unless the peer is basic or sent wrong ones.
+    /// The version in which to request blocks: with hints, unless the peer is basic or sent wrong
+    /// ones.
     fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
         let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| !peer.is_basic);
         match ctx.peers.by_key(key).filter(serves_hints) {
@@ -321,33 +341,44 @@ impl SyncDriver {
     /// Submits blocks to the chain in order, in as many validation tasks as they fill.
     fn submit(&mut self, ctx: &mut Context, blocks: Vec<PreparedBlock>) {
         let in_batches = self.progress(ctx).is_syncing();
-        let mut task: Vec<PreparedBlock> = Vec::new();
-        let mut bytes = 0;
-        let count = blocks.len();
-        for (number, block) in (1..).zip(blocks) {
-            bytes += block.raw_len();
-            task.push(block);
-            if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {
-                let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-                let (blocks, (sent, all_sent)) = (std::mem::take(&mut task), oneshot::channel());
-                let before = self.blocks_sent.replace(all_sent);
-                let order = SubmitOrder { before, sent };
-                let call = validation::validate_blocks(chain, snapshots, blocks, in_batches, order);
-                ctx.tasks.spawn(call);
-                bytes = 0;
+        let mut task_blocks = Vec::new();
+        let mut task_bytes = 0;
+        for block in blocks {
+            task_bytes += block.raw_len();
+            task_blocks.push(block);
+            if task_blocks.len() >= TASK_BLOCKS || task_bytes >= TASK_BYTES {
+                self.spawn_validation(ctx, std::mem::take(&mut task_blocks), in_batches);
+                task_bytes = 0;
             }
         }
+        if !task_blocks.is_empty() {
+            self.spawn_validation(ctx, task_blocks, in_batches);
+        }
+    }
+
+    /// Starts a task that submits `blocks` after those of the previous task.
+    fn spawn_validation(
+        &mut self,
+        ctx: &mut Context,
+        blocks: Vec<PreparedBlock>,
+        in_batches: bool,
+    ) {
+        let chain = ctx.chain.clone();
+        let snapshots = Arc::clone(&self.snapshots);
+        let (sent, blocks_sent) = oneshot::channel();
+        let order = SubmitOrder { previous: self.blocks_sent.replace(blocks_sent), sent };
+        ctx.tasks.spawn(validation::validate_blocks(chain, snapshots, blocks, in_batches, order));
     }
 }
 
-/// Whether our mempool may have the transactions of a missing block. Those of a block that competes
-/// with one of ours have usually left it.
+/// Whether our mempool may have the transactions of a missing block. If the block competes with one
+/// of ours, its transactions have usually left the mempool.
 fn is_near_tip(ctx: &Context, hash: &BlockHash) -> bool {
     let reader = ctx.chain.reader();
-    let tip = reader.tip().height;
-    ctx.mempool.digest() != 0
-        && reader.best_header().height.saturating_sub(tip) <= MAX_COMPACT_DISTANCE
-        && reader.header_info(hash).is_some_and(|it| it.height > tip)
+    let tip_height = reader.tip().height;
+    ctx.mempool.digest() != EMPTY_MEMPOOL_DIGEST
+        && reader.best_header().height.saturating_sub(tip_height) <= MAX_COMPACT_DISTANCE
+        && reader.header_info(hash).is_some_and(|info| info.height > tip_height)
 }
 
 /// Whether congestion explains a timeout, which is then not the peer's fault.

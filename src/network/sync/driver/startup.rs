@@ -22,19 +22,32 @@ pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
         return;
     };
     let now = ctx.now();
-    startup.rejection.take_if(|it| now >= it.0 + REJECTION_MEMORY || ctx.is_restricted());
-    let has_free_slot = dialer.enough(now).is_none_or(|it| ctx.peers.outbound() < it);
+    startup
+        .rejection
+        .take_if(|(rejected_at, _)| now >= *rejected_at + REJECTION_MEMORY || ctx.is_restricted());
+
+    let may_learn_of_chain =
+        is_syncing || startup.rejection.is_some() || has_pending_peers(ctx, dialer, now);
+    // A joining node without blocks waits without a time limit. If it mined a chain of its own,
+    // that could later replace every block of the network.
+    let needs_chain = startup.is_joining && ctx.chain.reader().tip().height == 0;
+    let awaits_chain =
+        may_learn_of_chain && (needs_chain || now < DIAL_TIMEOUT + HANDSHAKE_TIMEOUT);
+    let (ready_peers, _) = ctx.peers.counts();
+    let awaits_first_peer = startup.expects_peers && ready_peers == 0 && now < DIAL_TIMEOUT;
+    let awaits_mdns = ctx.config.mdns && now < MDNS_TIME;
+
+    if awaits_chain || awaits_first_peer || awaits_mdns {
+        ctx.startup = Some(startup);
+    }
+}
+
+/// Whether a peer is about to be dialed for the first time, or a trusted peer is in its handshake.
+fn has_pending_peers(ctx: &Context, dialer: &Dialer, now: Duration) -> bool {
+    let has_free_slot = dialer.enough(now).is_none_or(|target| ctx.peers.outbound() < target);
+    let has_pending_dial = has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id));
     let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
         peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
     };
-    let is_meeting = is_syncing
-        || startup.rejection.is_some()
-        || has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id))
-        || ctx.peers.iter().any(is_in_handshake);
-    // A chain of its own would later replace every block of the network.
-    let needs_chain = startup.is_joining && ctx.chain.reader().tip().height == 0;
-    let lasts = is_meeting && (needs_chain || now < DIAL_TIMEOUT + HANDSHAKE_TIMEOUT)
-        || startup.expects_peers && ctx.peers.counts().0 == 0 && now < DIAL_TIMEOUT
-        || ctx.config.mdns && now < MDNS_TIME;
-    ctx.startup = lasts.then_some(startup);
+    has_pending_dial || ctx.peers.iter().any(is_in_handshake)
 }

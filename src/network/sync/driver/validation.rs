@@ -13,26 +13,39 @@ use tokio::sync::oneshot;
 
 use super::chain_snapshot::SnapshotSource;
 use crate::sync::{
-    BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
-    PresyncError, SyncEvent,
+    BlockValidationResult, ChainSnapshot, CheckedHeaders, HeadersPresync, HeadersValidationResult,
+    PeerKey, PresyncError, SyncEvent,
 };
 use crate::task_result::TaskResult;
 
-/// Ends a task with the `result` of a new chain snapshot. That is taken on a blocking thread,
-/// unless it needs only a few lookups because the node has all blocks but one.
+/// Orders calls to [`validate_blocks`], while letting one call submit its blocks as the previous
+/// call awaits its results.
+#[derive(Debug)]
+pub(super) struct SubmitOrder {
+    /// Resolves when the previous call has submitted its blocks or ended.
+    pub(super) previous: Option<oneshot::Receiver<()>>,
+    /// Dropped to release the next call.
+    pub(super) sent: oneshot::Sender<()>,
+}
+
+/// Takes a new chain snapshot, and builds a task's result from it.
+///
+/// The snapshot is taken on a blocking thread, unless the node lacks at most one block. It then
+/// needs only a few lookups.
 pub(crate) async fn with_snapshot(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
-    result: impl FnOnce(ChainSnapshot) -> TaskResult,
+    to_result: impl FnOnce(ChainSnapshot) -> TaskResult,
 ) -> TaskResult {
     let reader = chain.reader().clone();
-    let (best, tip) = (reader.best_header(), reader.tip().hash);
-    let is_next = |info: HeaderInfo| info.header.prev_block == tip;
-    if best.hash == tip || reader.header_info(&best.hash).is_some_and(is_next) {
-        return result(snapshots.read(&reader));
+    let best_hash = reader.best_header().hash;
+    let tip_hash = reader.tip().hash;
+    let extends_tip = |info: HeaderInfo| info.header.prev_block == tip_hash;
+    if best_hash == tip_hash || reader.header_info(&best_hash).is_some_and(extends_tip) {
+        return to_result(snapshots.read(&reader));
     }
     match tokio::task::spawn_blocking(move || snapshots.read(&reader)).await {
-        Ok(snapshot) => result(snapshot),
+        Ok(snapshot) => to_result(snapshot),
         Err(error) => TaskResult::ChainStopped(error.to_string()),
     }
 }
@@ -46,51 +59,70 @@ pub(crate) async fn validate_headers(
     min_work: Work,
     presync: Option<Box<HeadersPresync>>,
 ) -> TaskResult {
-    let (reader, source) = (chain.reader().clone(), Arc::clone(&snapshots));
+    let reader = chain.reader().clone();
+    let source = Arc::clone(&snapshots);
     let now = chain.now();
-    let ends_in_future = drop_future_headers(&reader, now, &mut headers);
+    let had_future_headers = drop_future_headers(&reader, now, &mut headers);
+
     let check = move || source.check_headers_work(&reader, now, headers, min_work, presync);
-    let (stored, presync) = match tokio::task::spawn_blocking(check).await {
-        Ok(Ok(outcome)) => (Ok(outcome.store), outcome.presync),
+    let CheckedHeaders { store, presync } = match tokio::task::spawn_blocking(check).await {
+        Ok(Ok(checked)) => checked,
         Ok(Err(error)) => {
             log::debug!(?peer, %error, "headers rejected before storage");
-            (Err(presync_result(error)), None)
+            let to_result = |snapshot| {
+                TaskResult::Validated(SyncEvent::HeadersValidated {
+                    peer,
+                    result: presync_result(error),
+                    presync: None,
+                    proven_chain: None,
+                    snapshot,
+                })
+            };
+            return with_snapshot(chain, snapshots, to_result).await;
         }
         Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };
-    let (result, last) = match stored {
-        Ok(headers) => {
-            let last = headers.last().map(BlockHeader::hash);
-            match store_headers(&chain, headers).await {
-                Ok(HeadersValidationResult::Accepted) if ends_in_future => {
-                    (HeadersValidationResult::Future, last)
-                }
-                Ok(result) => (result, last),
-                Err(gone) => return TaskResult::ChainStopped(gone),
-            }
+
+    let last_hash = store.last().map(BlockHeader::hash);
+    let result = match store_headers(&chain, store).await {
+        Ok(HeadersValidationResult::Accepted) if had_future_headers => {
+            HeadersValidationResult::Future
         }
-        Err(result) => (result, None),
+        Ok(result) => result,
+        Err(reason) => return TaskResult::ChainStopped(reason),
     };
-    let has = last.and_then(|hash| snapshots.add_chain(chain.reader(), &hash));
-    let event = |snapshot| SyncEvent::HeadersValidated { peer, result, presync, has, snapshot };
-    with_snapshot(chain, snapshots, |it| TaskResult::Validated(event(it))).await
+    let proven_chain = last_hash.and_then(|hash| snapshots.add_chain(chain.reader(), &hash));
+
+    let to_result = |snapshot| {
+        TaskResult::Validated(SyncEvent::HeadersValidated {
+            peer,
+            result,
+            presync,
+            proven_chain,
+            snapshot,
+        })
+    };
+    with_snapshot(chain, snapshots, to_result).await
 }
 
 /// Removes the headers from the first one that is dated too far in the future, so that those before
 /// it can be stored. Returns whether any were removed.
 fn drop_future_headers(reader: &ChainReader, now: u64, headers: &mut Vec<BlockHeader>) -> bool {
     let spec = reader.spec();
-    let latest = now.saturating_add(spec.max_future_drift.into());
+    let max_time = now.saturating_add(spec.max_future_drift.into());
     let is_future = |header: &BlockHeader| {
-        u64::from(header.time) > latest && reader.header_info(&header.hash()).is_none()
+        u64::from(header.time) > max_time && reader.header_info(&header.hash()).is_none()
+    };
+    let index = match headers.iter().position(is_future) {
+        None | Some(0) => return false,
+        Some(index) => index,
     };
     // A header without proof of work stays, so that its sender is penalized.
-    let has_work = |header| check_header_context_free(spec, header, &header.hash()).is_ok();
-    let first = headers.iter().position(is_future);
-    let Some(first) = first.filter(|at| *at > 0 && has_work(&headers[*at])) else {
+    let header = &headers[index];
+    if check_header_context_free(spec, header, &header.hash()).is_err() {
         return false;
-    };
-    headers.truncate(first);
+    }
+    headers.truncate(index);
     true
 }
 
@@ -117,55 +149,51 @@ fn presync_result(error: PresyncError) -> HeadersValidationResult {
     }
 }
 
-/// Orders calls to [`validate_blocks`], while letting one call submit its blocks as the previous
-/// call awaits its results.
-#[derive(Debug)]
-pub(crate) struct SubmitOrder {
-    /// Resolves when the previous call has submitted its blocks or ended.
-    pub(crate) before: Option<oneshot::Receiver<()>>,
-    /// Dropped to release the next call.
-    pub(crate) sent: oneshot::Sender<()>,
-}
-
-/// Submits blocks in order without awaiting each result, so that the chain can batch their writes,
-/// also with the next call's if `in_batches` is set. Reports results up to the first failure. Later
-/// blocks fail with it, or stay stored on their branch.
-pub(crate) async fn validate_blocks(
+/// Submits blocks in order without awaiting each result, so that the chain can batch their writes.
+/// If `in_batches` is set, it may also batch them with those of the next call.
+///
+/// Reports results up to the first failure. Later blocks fail with it, or stay stored on their
+/// branch.
+pub(super) async fn validate_blocks(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     blocks: Vec<PreparedBlock>,
     in_batches: bool,
     order: SubmitOrder,
 ) -> TaskResult {
-    if let Some(before) = order.before {
+    if let Some(previous) = order.previous {
         // The sender is dropped as the signal, so an error is the normal outcome.
-        let _ = before.await;
+        let _ = previous.await;
     }
+
     let mut results = Vec::with_capacity(blocks.len());
     let mut pending = Vec::with_capacity(blocks.len());
     for block in blocks {
         let hash = block.hash();
         match chain.send_prepared(block, in_batches).await {
             Ok(reply) => pending.push((hash, reply)),
-            Err(gone) => return TaskResult::ChainStopped(gone.to_string()),
+            Err(error) => return TaskResult::ChainStopped(error.to_string()),
         }
     }
     drop(order.sent);
+
     for (hash, reply) in pending {
         let result = match block_result(reply.wait().await) {
             Ok(result) => result,
-            Err(gone) => return TaskResult::ChainStopped(gone),
+            Err(reason) => return TaskResult::ChainStopped(reason),
         };
         results.push((hash, result));
         if result != BlockValidationResult::Accepted {
             break;
         }
     }
-    let event = |snapshot| SyncEvent::BlocksValidated { results, snapshot };
-    with_snapshot(chain, snapshots, |it| TaskResult::Validated(event(it))).await
+
+    let to_result =
+        |snapshot| TaskResult::Validated(SyncEvent::BlocksValidated { results, snapshot });
+    with_snapshot(chain, snapshots, to_result).await
 }
 
-/// Returns `None` if the chain has stopped.
+/// Classifies the error from submitting headers. Returns `None` if the chain has stopped.
 pub(crate) fn headers_result(error: &SubmitError) -> Option<HeadersValidationResult> {
     Some(match error {
         SubmitError::Invalid(_) => HeadersValidationResult::Invalid,
@@ -180,7 +208,7 @@ pub(crate) fn headers_result(error: &SubmitError) -> Option<HeadersValidationRes
     })
 }
 
-/// An error means that the chain has stopped.
+/// Classifies the chain's reply to a submitted block. An error means that the chain has stopped.
 pub(crate) fn block_result(
     reply: Result<BlockAccepted, SubmitError>,
 ) -> Result<BlockValidationResult, String> {

@@ -82,7 +82,7 @@ fn withholding_peers_do_not_starve_a_slow_peer() {
     while sim.tip().0 < 300 {
         sim.run(sim.now + 1_000);
         assert!(sim.now < 240_000, "at {:?}", sim.tip());
-        assert!(sim.sync().candidate_tips().stuck.is_empty(), "at {} ms", sim.now);
+        assert!(sim.sync().candidate_tips().unavailable_blocks.is_empty(), "at {} ms", sim.now);
     }
     assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer != slow));
 }

@@ -277,7 +277,7 @@ impl Chain {
         let tip = self.tip();
         let tip_work = block_store.work(&tip);
         let target = candidate_tips
-            .had
+            .peer_tips
             .iter()
             .filter(|last| self.has_header(last) && block_store.work(last) > tip_work)
             .filter(|last| !self.invalid.contains(last))
@@ -296,9 +296,9 @@ impl Chain {
             best_header: self.best,
             best_header_height: block_store.height(&self.best),
             best_header_work: block_store.work(&self.best),
-            goal: target,
-            goal_height: block_store.height(&target),
-            goal_work: block_store.work(&target),
+            target,
+            target_height: block_store.height(&target),
+            target_work: block_store.work(&target),
             locator: self.locator(),
             missing,
         }

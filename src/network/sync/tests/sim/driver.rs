@@ -223,7 +223,7 @@ impl World {
         assert!(sizes.peers <= peers, "sync knows {} of {peers} peers", sizes.peers);
         assert!(sizes.requests <= 10 * peers, "{sizes:?} with {peers} peers");
         assert!(sizes.wanted <= MISSING_WINDOW, "{sizes:?}");
-        assert!(sizes.weighing_bytes <= HeadersPresync::MAX_BYTES * peers, "{sizes:?}");
+        assert!(sizes.presync_bytes <= HeadersPresync::MAX_BYTES * peers, "{sizes:?}");
         let report = &mut self.report;
         report.max_requests = report.max_requests.max(sizes.requests);
         report.max_held_bytes = report.max_held_bytes.max(sizes.held_bytes);
@@ -284,7 +284,7 @@ impl World {
             peer,
             result,
             presync: next_presync,
-            has: last.map(|hash| self.block_store.status(&hash)),
+            proven_chain: last.map(|hash| self.block_store.status(&hash)),
             snapshot: self.hosts[host].snapshot(&self.block_store, last),
         };
         self.sync_event(host, event);

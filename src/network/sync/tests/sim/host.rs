@@ -141,7 +141,7 @@ impl Host {
         peer_tip: Option<BlockHash>,
     ) -> ChainSnapshot {
         self.stamp += 1;
-        self.candidate_tips.had.extend(peer_tip);
+        self.candidate_tips.peer_tips.extend(peer_tip);
         self.chain.snapshot(block_store, &self.candidate_tips, self.stamp)
     }
 
