@@ -50,20 +50,20 @@ pub(crate) enum TaskResult {
         hash: BlockHash,
         result: BlockValidationResult,
         /// The chain that the block proves the sender to have.
-        has: Option<PeerStatus>,
+        proven_chain: Option<PeerStatus>,
         snapshot: ChainSnapshot,
     },
     /// The header of an announced block was submitted to the chain.
     GossipHeaderSubmitted {
         source: Option<PeerId>,
         /// The chain that the header proves the sender to have, if it was accepted.
-        has: Option<PeerStatus>,
+        proven_chain: Option<PeerStatus>,
         snapshot: ChainSnapshot,
     },
     /// The short IDs of a compact block were looked up in the mempool.
-    CompactMatched { fill: ReconstructionId, matches: Vec<Option<HashedTx>> },
+    CompactMatched { id: ReconstructionId, matches: Vec<Option<HashedTx>> },
     /// A compact block was assembled; `block` is `None` if it does not match its header.
-    CompactAssembled { fill: ReconstructionId, block: Option<Box<PreparedBlock>> },
+    CompactAssembled { id: ReconstructionId, block: Option<Box<PreparedBlock>> },
     /// The filter for a request of the mempool page after this cursor was built.
     MempoolFilterBuilt(PeerKey, Option<MempoolCursor>, Option<MempoolFilter>),
     /// A page of a peer's mempool was validated.

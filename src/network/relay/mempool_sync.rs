@@ -1,5 +1,5 @@
-//! Mempool sync (as in BIP35), the safety net under transaction gossip: decides when to compare
-//! mempools with which peer. It is a state machine without I/O or a clock.
+//! Mempool sync (as in BIP35) fetches the transactions that gossip has missed. This state machine,
+//! which has no I/O and no clock, decides when to compare mempools with which peer.
 //!
 //! A comparison is due whenever there is a sign that a peer has what we lack. The periodic status
 //! poll repeats that sign for as long as the mempools differ. Peers take turns, page by page, so no
@@ -13,16 +13,17 @@ use quarry_core::util::TokenBucket;
 
 use crate::limits::{STALL_TIMEOUT, comparisons_quota, mempool_quota};
 use crate::sync::PeerKey;
-use crate::wire::MempoolCursor;
+use crate::wire::{EMPTY_MEMPOOL_DIGEST, MempoolCursor};
 
 /// Delay of a comparison that follows a failure. What was missing is often on its way.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The trusted peers that connect within this time of the first one count as our first peers. It covers
-/// the dials after a start. With a longer one, a peer that reconnects could keep the wallets waiting.
+/// The trusted peers that connect within this time of the first one count as our first peers. It
+/// covers the dials after a start. With a longer one, a peer that reconnects could keep the wallets
+/// waiting.
 const FIRST_PEERS_TIME: Duration = Duration::from_secs(10);
-/// How long the first comparison with such a peer is awaited: 35 MB at 1 Mbit/s. A peer that sends pages
-/// without end delays the payments of new IDs by this much.
+/// How long the first comparison with such a peer is awaited: 35 MB at 1 Mbit/s. A peer that sends
+/// pages without end holds up for this long the wallet payments that wait for the mempool.
 const FIRST_COMPARISON_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A request for one page of a peer's mempool.
@@ -35,14 +36,24 @@ pub(crate) struct PageRequest {
     pub(crate) has_gap: bool,
 }
 
+/// The next page of a comparison in progress.
+#[derive(Debug, Clone, Copy)]
+struct NextPage {
+    /// When the previous page ended.
+    since: Duration,
+    after: MempoolCursor,
+}
+
 #[derive(Debug)]
 struct Peer {
-    /// Trusted and other peers take turns separately, so that hostile ones delay only their kind.
+    /// Trusted and untrusted peers take turns separately, so that a hostile peer delays only the
+    /// peers of its own kind.
     is_trusted: bool,
     /// The digest in the peer's latest status. A basic peer has none.
     digest: Option<u64>,
     /// When the next comparison is due.
     due: Option<Duration>,
+    /// Whether we have dropped or rejected transactions from this peer since the last comparison.
     has_gap: bool,
     /// Whether this is one of our first peers, and its mempool may still have what we lack.
     is_awaited: bool,
@@ -50,8 +61,7 @@ struct Peer {
     first_request: Option<Duration>,
     /// Our tip when we last found transactions here that we could not accept.
     blocked_at: Option<BlockHash>,
-    /// The rest of the current comparison, with the time at which the last page ended.
-    next: Option<(Duration, MempoolCursor)>,
+    next_page: Option<NextPage>,
     /// While a page is requested: when it stops holding up the other peers.
     stall_at: Option<Duration>,
     comparisons: TokenBucket,
@@ -60,20 +70,59 @@ struct Peer {
 }
 
 impl Peer {
-    fn want(&mut self, due: Duration) {
+    /// Makes a comparison due at `due`, unless one is due earlier.
+    fn schedule(&mut self, due: Duration) {
         self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
     }
 
+    /// Whether the first comparison has taken too long to be awaited.
     fn is_overdue(&self, now: Duration) -> bool {
-        let first = self.first_request;
-        first.is_some_and(|first| now >= first + FIRST_COMPARISON_TIMEOUT)
+        self.first_request.is_some_and(|first| now >= first + FIRST_COMPARISON_TIMEOUT)
     }
 
     /// Since when the peer has waited for its turn, if it could take one now.
     fn waiting_since(&mut self, now: Duration) -> Option<Duration> {
-        let first_page = self.due.filter(|due| *due <= now && self.comparisons.available(now) > 0);
-        let since = self.next.map(|(since, _)| since).or(first_page);
-        since.filter(|_| self.stall_at.is_none() && self.pages.available(now) > 0)
+        let comparison_due =
+            self.due.filter(|due| *due <= now && self.comparisons.available(now) > 0);
+        let since = match self.next_page {
+            Some(page) => page.since,
+            None => comparison_due?,
+        };
+        let can_request = self.stall_at.is_none() && self.pages.available(now) > 0;
+        can_request.then_some(since)
+    }
+
+    /// Schedules a comparison if a new tip may have made rejected transactions acceptable, and
+    /// cancels one that could find nothing.
+    fn update_schedule(&mut self, now: Duration, our_digest: u64, tip: BlockHash) {
+        if self.blocked_at.is_some_and(|blocked_at| blocked_at != tip) {
+            self.blocked_at = None;
+            self.has_gap = true;
+            self.schedule(now);
+        }
+        let has_nothing_new = self
+            .digest
+            .is_some_and(|digest| digest == our_digest || digest == EMPTY_MEMPOOL_DIGEST);
+        if has_nothing_new && !self.has_gap {
+            self.due = None;
+            self.next_page = None;
+            self.is_awaited = false;
+        }
+    }
+
+    /// Starts the peer's turn, with the next page of its comparison or the first page of a new one.
+    fn start_turn(&mut self, now: Duration, key: PeerKey) -> PageRequest {
+        let after = self.next_page.take().map(|page| page.after);
+        let request = PageRequest { peer: key, after, has_gap: self.has_gap };
+        if after.is_none() {
+            self.due = None;
+            self.has_gap = false;
+            self.comparisons.charge(1);
+        }
+        self.pages.charge(1);
+        self.first_request.get_or_insert(now);
+        self.stall_at = Some(now + STALL_TIMEOUT);
+        request
     }
 }
 
@@ -110,14 +159,14 @@ impl MempoolSync {
             is_awaited,
             first_request: None,
             blocked_at: None,
-            next: None,
+            next_page: None,
             stall_at: None,
             comparisons: comparisons_quota(),
             pages: mempool_quota().with_margin(),
         });
         peer.digest = digest;
         if digest.is_some() {
-            peer.want(now);
+            peer.schedule(now);
         }
     }
 
@@ -125,14 +174,14 @@ impl MempoolSync {
     pub(crate) fn on_gap(&mut self, now: Duration, key: PeerKey) {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.has_gap = true;
-            peer.want(now + RETRY_DELAY);
+            peer.schedule(now + RETRY_DELAY);
         }
     }
 
     /// Repeats a comparison that has failed, or has left transactions out.
     pub(crate) fn retry(&mut self, now: Duration, key: PeerKey) {
         if let Some(peer) = self.peers.get_mut(&key) {
-            peer.want(now + RETRY_DELAY);
+            peer.schedule(now + RETRY_DELAY);
         }
     }
 
@@ -154,33 +203,41 @@ impl MempoolSync {
     pub(crate) fn on_page(&mut self, now: Duration, key: PeerKey, next: Option<MempoolCursor>) {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.stall_at = None;
-            peer.next = next.map(|cursor| (now, cursor));
+            peer.next_page = next.map(|after| NextPage { since: now, after });
             peer.is_awaited &= next.is_some() && !peer.is_overdue(now);
         }
     }
 
-    /// Ends a peer's turn after a failed request.
-    pub(crate) fn on_failed(&mut self, now: Duration, key: PeerKey, may_retry: bool) {
+    /// Ends a comparison after a failure that may not recur, and schedules another.
+    pub(crate) fn on_transient_failure(&mut self, now: Duration, key: PeerKey) {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.stall_at = None;
-            peer.next = None;
-            peer.is_awaited &= may_retry && !peer.is_overdue(now);
+            peer.next_page = None;
+            peer.is_awaited &= !peer.is_overdue(now);
+            peer.schedule(now + RETRY_DELAY);
         }
-        if may_retry {
-            self.retry(now, key);
+    }
+
+    /// Ends a comparison after a failure that a retry would only repeat.
+    pub(crate) fn on_failure(&mut self, key: PeerKey) {
+        if let Some(peer) = self.peers.get_mut(&key) {
+            peer.stall_at = None;
+            peer.next_page = None;
+            peer.is_awaited = false;
         }
     }
 
     /// Whether a comparison has yet to begin or to continue.
     pub(crate) fn has_work(&self, tip: BlockHash) -> bool {
-        let mut peers = self.peers.values();
-        peers.any(|peer| {
-            peer.due.is_some() || peer.next.is_some() || peer.blocked_at.is_some_and(|at| at != tip)
+        self.peers.values().any(|peer| {
+            peer.due.is_some()
+                || peer.next_page.is_some()
+                || peer.blocked_at.is_some_and(|blocked_at| blocked_at != tip)
         })
     }
 
-    /// Whether one of our first peers may have transactions that we have yet to fetch. One peer is not
-    /// enough, because it may have just started too.
+    /// Whether one of our first peers may have transactions that we have yet to fetch. One peer is
+    /// not enough, because it may have just started too.
     pub(crate) fn lacks_mempool(&self) -> bool {
         self.peers.values().any(|peer| peer.is_awaited)
     }
@@ -188,45 +245,39 @@ impl MempoolSync {
     /// Whether the first comparison can still wait for the peer's last few blocks, whose coins its
     /// transactions may spend.
     pub(crate) fn can_await_blocks(&self, now: Duration) -> bool {
-        let is_new = |peer: &Peer| peer.due.is_some_and(|due| now < due + STALL_TIMEOUT);
-        let mut awaited = self.peers.values().filter(|peer| peer.is_awaited);
-        self.lacks_mempool() && awaited.all(is_new)
+        let is_recently_due = |peer: &Peer| peer.due.is_some_and(|due| now < due + STALL_TIMEOUT);
+        self.lacks_mempool()
+            && self.peers.values().filter(|peer| peer.is_awaited).all(is_recently_due)
     }
 
-    /// Starts the turn of the peer that has waited longest. `ours` is our digest.
+    /// Starts the turn of the peer that has waited longest.
     pub(crate) fn next_request(
         &mut self,
         now: Duration,
-        ours: u64,
+        our_digest: u64,
         tip: BlockHash,
     ) -> Option<PageRequest> {
-        let mut is_busy = [false; 2];
+        let mut trusted_has_turn = false;
+        let mut untrusted_has_turn = false;
         for peer in self.peers.values_mut() {
-            if peer.blocked_at.take_if(|at| *at != tip).is_some() {
-                peer.has_gap = true;
-                peer.want(now);
+            peer.update_schedule(now, our_digest, tip);
+            let has_turn = peer.stall_at.is_some_and(|stall_at| now < stall_at);
+            if peer.is_trusted {
+                trusted_has_turn |= has_turn;
+            } else {
+                untrusted_has_turn |= has_turn;
             }
-            // The digest of an empty mempool is 0.
-            if !peer.has_gap && [Some(ours), Some(0)].contains(&peer.digest) {
-                (peer.due, peer.next) = (None, None);
-                peer.is_awaited = false;
-            }
-            is_busy[usize::from(peer.is_trusted)] |= peer.stall_at > Some(now);
         }
-        let peers = self.peers.iter_mut();
-        let (_, key, peer) = peers
-            .filter(|(_, peer)| !is_busy[usize::from(peer.is_trusted)])
-            .filter_map(|(key, peer)| Some((peer.waiting_since(now)?, *key, peer)))
-            .min_by_key(|(since, ..)| *since)?;
-        let (after, has_gap) = (peer.next.take().map(|(_, cursor)| cursor), peer.has_gap);
-        if after.is_none() {
-            (peer.due, peer.has_gap) = (None, false);
-            peer.comparisons.charge(1);
-        }
-        peer.pages.charge(1);
-        peer.first_request.get_or_insert(now);
-        peer.stall_at = Some(now + STALL_TIMEOUT);
-        Some(PageRequest { peer: key, after, has_gap })
+
+        let must_wait =
+            |peer: &Peer| if peer.is_trusted { trusted_has_turn } else { untrusted_has_turn };
+        let (_, key) = self
+            .peers
+            .iter_mut()
+            .filter(|(_, peer)| !must_wait(peer))
+            .filter_map(|(key, peer)| Some((peer.waiting_since(now)?, *key)))
+            .min_by_key(|(since, _)| *since)?;
+        Some(self.peers.get_mut(&key)?.start_turn(now, key))
     }
 }
 
@@ -282,7 +333,7 @@ mod tests {
         assert_eq!(turn(&mut sync, 0), Some(0));
         sync.on_page(ms(1), PeerKey(0), Some(CURSOR));
         assert!(sync.lacks_mempool(), "the other peers have nothing for us");
-        sync.on_failed(ms(2), PeerKey(0), true);
+        sync.on_transient_failure(ms(2), PeerKey(0));
         assert!(sync.lacks_mempool());
         assert_eq!(compare_all(&mut sync, 2_000), [0]);
         assert!(!sync.lacks_mempool());
@@ -307,7 +358,7 @@ mod tests {
         let mut sync = with_peers(&[Some(2), Some(3)]);
         assert_eq!(turn(&mut sync, 0), Some(0));
         sync.on_page(ms(0), PeerKey(0), Some(CURSOR));
-        sync.on_failed(ms(0), PeerKey(1), false);
+        sync.on_failure(PeerKey(1));
         assert!(sync.lacks_mempool());
         sync.on_page(FIRST_COMPARISON_TIMEOUT, PeerKey(0), Some(CURSOR));
         assert!(!sync.lacks_mempool());

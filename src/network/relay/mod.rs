@@ -5,9 +5,9 @@
 //! to the chain. [`compact`] first rebuilds a compact block from the mempool. If that fails, or
 //! only the header has come, or the parent is unknown, `sync` downloads the block.
 //!
-//! A transaction has one fast route and one safety net. `driver::transactions` gossips those that the
-//! mempool accepts, and `mempool_sync` fetches what gossip has missed, except the `rejected` ones.
-//! [`gossip`] has what blocks and transactions share.
+//! Transactions spread in two ways. `driver::transactions` gossips each one that the mempool
+//! accepts. `mempool_sync` later fetches those that gossip has missed, unless the mempool has
+//! `rejected` them. [`gossip`] has what blocks and transactions share.
 
 pub(super) mod compact;
 pub(super) mod driver;

@@ -20,11 +20,13 @@ pub(crate) struct Rejection {
     pub(crate) conflict: Option<Txid>,
 }
 
+/// What keeps a transaction out of the mempool.
 #[derive(Debug, Clone, Copy)]
 enum Obstacle {
     /// A rule that depends on neither the chain nor the mempool.
     Policy,
-    /// A conflict, or a parent that a replacement may spend only once it is confirmed.
+    /// This transaction is in the mempool. It is a conflict, or a parent that a replacement may
+    /// spend only once it is confirmed.
     InMempool(Txid),
     /// The absence of this parent, at this tip.
     MissingParent(Txid, BlockHash),
@@ -32,9 +34,10 @@ enum Obstacle {
     Tip(BlockHash),
 }
 
+/// The latest rejected transactions, each with the reason.
 #[derive(Debug, Default)]
 pub(crate) struct Rejected {
-    /// Oldest first. Peers choose the keys, and hashlink's default hasher is not made for that.
+    /// Oldest first. Peers choose the keys, and hashlink's default hasher does not resist that.
     obstacles: LinkedHashMap<Txid, Obstacle, RandomState>,
 }
 
@@ -46,19 +49,19 @@ impl Rejected {
         tip: BlockHash,
         in_mempool: impl Fn(&Txid) -> bool,
     ) {
-        let obstacle = match (&rejection.error, rejection.conflict) {
-            (RejectError::MissingInputs { outpoint }, _) => self
+        let obstacle = match &rejection.error {
+            // The child of a rejected parent inherits the parent's obstacle.
+            RejectError::MissingInputs { outpoint } => self
                 .obstacle(&outpoint.txid, tip, in_mempool)
                 .unwrap_or(Obstacle::MissingParent(outpoint.txid, tip)),
-            (
-                RejectError::TooLarge { .. }
-                | RejectError::TooManySigops { .. }
-                | RejectError::Dust { .. },
-                _,
-            ) => Obstacle::Policy,
-            (RejectError::NewUnconfirmed { parent }, _) => Obstacle::InMempool(*parent),
-            (_, Some(conflict)) => Obstacle::InMempool(conflict),
-            (_, None) => Obstacle::Tip(tip),
+            RejectError::TooLarge { .. }
+            | RejectError::TooManySigops { .. }
+            | RejectError::Dust { .. } => Obstacle::Policy,
+            RejectError::NewUnconfirmed { parent } => Obstacle::InMempool(*parent),
+            _ => match rejection.conflict {
+                Some(conflict) => Obstacle::InMempool(conflict),
+                None => Obstacle::Tip(tip),
+            },
         };
         self.obstacles.replace(rejection.txid, obstacle);
         if self.obstacles.len() > MAX_REJECTED {
@@ -83,13 +86,16 @@ impl Rejected {
         tip: BlockHash,
         in_mempool: impl Fn(&Txid) -> bool,
     ) -> Option<Obstacle> {
-        let exists = |obstacle: &Obstacle| match obstacle {
+        let obstacle = *self.obstacles.get(txid)?;
+        let still_exists = match obstacle {
             Obstacle::Policy => true,
-            Obstacle::InMempool(other) => in_mempool(other),
-            Obstacle::MissingParent(parent, at) => *at == tip && !in_mempool(parent),
-            Obstacle::Tip(at) => *at == tip,
+            Obstacle::InMempool(other) => in_mempool(&other),
+            Obstacle::MissingParent(parent, rejected_at) => {
+                rejected_at == tip && !in_mempool(&parent)
+            }
+            Obstacle::Tip(rejected_at) => rejected_at == tip,
         };
-        self.obstacles.get(txid).copied().filter(exists)
+        still_exists.then_some(obstacle)
     }
 }
 

@@ -9,7 +9,7 @@ use quarry_core::primitives::{Block, BlockHash, BlockHeader, ShortId, ShortIdKey
 use quarry_core::util::TokenBucket;
 use quarry_mempool::HashedTx;
 
-use super::assemble::Part;
+use super::assemble::Candidate;
 use crate::limits::{STALL_TIMEOUT, block_transactions_quota, max_streams};
 use crate::sync::{PeerKey, Progress, Reconstructing};
 use crate::wire::{BlockTransactionsRequest, CompactBlock, Protocol};
@@ -40,20 +40,20 @@ pub(crate) struct ReconstructionId {
 pub(crate) enum Action {
     /// Look up short IDs in the mempool.
     Match {
-        fill: ReconstructionId,
+        id: ReconstructionId,
         /// The key from which the short IDs were derived.
         key: ShortIdKey,
         /// Contains no duplicates.
-        ids: Vec<ShortId>,
+        short_ids: Vec<ShortId>,
     },
     /// Request missing transactions from the announcing peer.
-    Request { fill: ReconstructionId, request: BlockTransactionsRequest },
+    Request { id: ReconstructionId, request: BlockTransactionsRequest },
     /// Assemble the block and check its merkle root.
     Assemble {
-        fill: ReconstructionId,
+        id: ReconstructionId,
         header: BlockHeader,
-        /// Candidate transactions, in block order.
-        transactions: Vec<Part>,
+        /// The transactions, in block order.
+        transactions: Vec<Candidate>,
     },
     /// Submit the reconstructed block to the chain.
     Submit {
@@ -91,7 +91,7 @@ enum State {
 struct Request {
     header: BlockHeader,
     /// The block's transactions in order; `None` where missing.
-    found: Vec<Option<Part>>,
+    slots: Vec<Option<Candidate>>,
     /// When the request counts as stalled; `None` once it has. A late response is still accepted.
     stall_at: Option<Duration>,
 }
@@ -104,7 +104,7 @@ struct Reconstruction {
     /// When the earliest reconstruction of this block started.
     since: Duration,
     /// Whether the request was granted more time because its response was arriving.
-    has_received: bool,
+    was_extended: bool,
     /// Whether the mempool lacked transactions.
     has_requested: bool,
 }
@@ -118,7 +118,7 @@ impl Reconstruction {
     }
 
     fn is_stalled(&self) -> bool {
-        self.request().is_some_and(|it| it.stall_at.is_none())
+        self.request().is_some_and(|request| request.stall_at.is_none())
     }
 }
 
@@ -129,7 +129,8 @@ pub(crate) struct CompactBlocks {
     /// Per-peer rate limit on reconstructions. Each one scans the mempool and may need a request,
     /// so the limit is 80% of the peer's quota for such requests.
     quotas: HashMap<PeerKey, TokenBucket>,
-    /// Peers whose slow response came to nothing. They are not granted more time again.
+    /// Peers that were granted more time for a reconstruction that then failed. Their deadlines are
+    /// no longer extended.
     unreliable: HashSet<PeerKey>,
     /// The latest blocks for which we have fallen back to a full download. Further announcements do
     /// not hold it up, or an attacker could delay a block forever by repeating them.
@@ -147,52 +148,58 @@ impl CompactBlocks {
     ) -> Option<Action> {
         let header = compact.header;
         let block = header.hash();
-        let fill = ReconstructionId { block, peer };
-        let (count, is_complete) = self.progress_of(&block);
-        if is_complete || count >= MAX_RECONSTRUCTIONS_PER_BLOCK || self.entries.contains_key(&fill)
+        let id = ReconstructionId { block, peer };
+        let active_count = self.active(&block).count();
+        if self.validating(&block).is_some()
+            || active_count >= MAX_RECONSTRUCTIONS_PER_BLOCK
+            || self.entries.contains_key(&id)
         {
             return None;
         }
-        let different: HashSet<_> = compact.short_ids.iter().collect();
-        let is_ambiguous = different.len() < compact.short_ids.len();
-        if is_ambiguous || !self.may_begin(now, peer) || !self.free_slot() {
-            return (count == 0).then(|| self.fetch_full(peer, header));
+
+        let distinct_ids: HashSet<_> = compact.short_ids.iter().collect();
+        let has_duplicate_ids = distinct_ids.len() < compact.short_ids.len();
+        if has_duplicate_ids || !self.try_charge_quota(now, peer) || !self.make_room() {
+            if active_count > 0 {
+                return None;
+            }
+            return Some(self.fetch_full(peer, header));
         }
-        let (key, ids) = (compact.key(), compact.short_ids.clone());
+
+        let key = compact.key();
+        let short_ids = compact.short_ids.clone();
         let entry = Reconstruction {
             state: State::Matching(compact),
             relayed,
             since: self.started_at(&block).unwrap_or(now),
-            has_received: false,
+            was_extended: false,
             has_requested: false,
         };
-        self.entries.insert(fill, entry);
-        Some(Action::Match { fill, key, ids })
+        self.entries.insert(id, entry);
+        Some(Action::Match { id, key, short_ids })
     }
 
-    /// Whether another reconstruction fits, if necessary in place of a stalled one.
-    fn free_slot(&mut self) -> bool {
+    /// Returns whether another reconstruction fits. Drops a stalled one if that is necessary.
+    fn make_room(&mut self) -> bool {
         if self.entries.len() < MAX_RECONSTRUCTIONS {
             return true;
         }
-        let mut stalled = self.entries.extract_if(|_, entry| entry.is_stalled());
-        stalled.next().is_some()
+        let dropped = self.entries.extract_if(|_, entry| entry.is_stalled()).next();
+        dropped.is_some()
+    }
+
+    /// All reconstructions of a block.
+    fn entries_of(&self, block: BlockHash) -> impl Iterator<Item = &Reconstruction> {
+        self.entries.iter().filter(move |(id, _)| id.block == block).map(|(_, entry)| entry)
     }
 
     /// The reconstructions of a block that have not stalled.
     fn active(&self, block: &BlockHash) -> impl Iterator<Item = &Reconstruction> {
-        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
-        entries.map(|(_, entry)| entry).filter(|it| !it.is_stalled())
-    }
-
-    /// Returns the number of active reconstructions of a block, and whether one has completed.
-    fn progress_of(&self, block: &BlockHash) -> (usize, bool) {
-        (self.active(block).count(), self.validating(block).is_some())
+        self.entries_of(*block).filter(|entry| !entry.is_stalled())
     }
 
     fn started_at(&self, block: &BlockHash) -> Option<Duration> {
-        let entries = self.entries.iter().filter(|(fill, _)| fill.block == *block);
-        entries.map(|(_, entry)| entry.since).min()
+        self.entries_of(*block).map(|entry| entry.since).min()
     }
 
     /// Handles the mempool lookup result. If `matches` is too short, the rest count as missing.
@@ -200,50 +207,53 @@ impl CompactBlocks {
     pub(crate) fn matched(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         matches: Vec<Option<HashedTx>>,
         is_downloading: bool,
     ) -> Option<Action> {
-        let State::Matching(compact) = &self.entries.get(&fill)?.state else {
+        let State::Matching(compact) = &self.entries.get(&id)?.state else {
             return None;
         };
-        let (header, count) = (compact.header, compact.short_ids.len());
-        let coinbase = Some((None, Arc::new(compact.coinbase.clone())));
-        let to_part = |(txid, tx)| (Some(txid), tx);
-        let matches = matches.into_iter().map(|found| found.map(to_part));
-        let matches = matches.chain(std::iter::repeat(None));
-        let found: Vec<_> = std::iter::once(coinbase).chain(matches.take(count)).collect();
-        if found.iter().all(Option::is_some) {
-            return self.assemble(fill, header, found.into_iter().flatten().collect());
+        let header = compact.header;
+        // The coinbase has the first slot, and each short ID one more.
+        let slot_count = 1 + compact.short_ids.len();
+        let mut slots = Vec::with_capacity(slot_count);
+        slots.push(Some(Candidate::from_peer(compact.coinbase.clone())));
+        slots.extend(matches.into_iter().map(|tx| tx.map(Candidate::from_mempool)));
+        slots.resize_with(slot_count, || None);
+
+        if slots.iter().all(Option::is_some) {
+            return self.assemble(id, header, slots.into_iter().flatten().collect());
         }
-        if self.active(&fill.block).any(|other| other.has_received) {
-            self.entries.remove(&fill);
+        // The transactions are already arriving from another peer.
+        if self.active(&id.block).any(|other| other.was_extended) {
+            self.entries.remove(&id);
             return None;
         }
-        if is_downloading || !self.may_request(fill.peer) {
-            return self.abandon(now, fill, header);
+        if is_downloading || !self.may_request(id.peer) {
+            return self.abandon(now, id, header);
         }
-        self.request(now, fill, header, found)
+        self.request(now, id, header, slots)
     }
 
-    /// Requests the transactions that are missing from `found`.
+    /// Requests the transactions that are missing from `slots`.
     fn request(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         header: BlockHeader,
-        found: Vec<Option<Part>>,
+        slots: Vec<Option<Candidate>>,
     ) -> Option<Action> {
-        let missing = (0..).zip(&found).filter(|(_, tx)| tx.is_none());
-        let indexes = missing.map(|(index, _)| index).collect();
-        let Some(request) = BlockTransactionsRequest::new(fill.block, indexes) else {
-            return self.abandon(now, fill, header);
+        let missing_indexes =
+            (0..).zip(&slots).filter(|(_, slot)| slot.is_none()).map(|(index, _)| index).collect();
+        let Some(request) = BlockTransactionsRequest::new(id.block, missing_indexes) else {
+            return self.abandon(now, id, header);
         };
-        let entry = self.entries.get_mut(&fill)?;
+        let entry = self.entries.get_mut(&id)?;
         entry.has_requested = true;
         entry.state =
-            State::Requesting(Request { header, found, stall_at: Some(now + STALL_TIMEOUT) });
-        Some(Action::Request { fill, request })
+            State::Requesting(Request { header, slots, stall_at: Some(now + STALL_TIMEOUT) });
+        Some(Action::Request { id, request })
     }
 
     /// Refills the quota of a peer that is exempt from rate limits.
@@ -251,34 +261,38 @@ impl CompactBlocks {
         self.quotas.remove(&peer);
     }
 
-    fn may_begin(&mut self, now: Duration, peer: PeerKey) -> bool {
-        let quota = self.quotas.entry(peer);
-        quota.or_insert_with(|| block_transactions_quota().with_margin()).try_acquire(now, 1)
+    /// Charges one attempt to the peer's quota. Returns false if the quota is used up.
+    fn try_charge_quota(&mut self, now: Duration, peer: PeerKey) -> bool {
+        let quota =
+            self.quotas.entry(peer).or_insert_with(|| block_transactions_quota().with_margin());
+        quota.try_acquire(now, 1)
     }
 
     fn may_request(&self, peer: PeerKey) -> bool {
-        let is_requested = |(fill, entry): &(&ReconstructionId, &Reconstruction)| {
-            fill.peer == peer && entry.request().is_some()
-        };
-        self.entries.iter().filter(is_requested).count() < MAX_REQUESTS_PER_PEER
+        let requests = self
+            .entries
+            .iter()
+            .filter(|(id, entry)| id.peer == peer && entry.request().is_some())
+            .count();
+        requests < MAX_REQUESTS_PER_PEER
     }
 
-    fn request_mut(&mut self, fill: &ReconstructionId) -> Option<&mut Request> {
-        match &mut self.entries.get_mut(fill)?.state {
+    fn request_mut(&mut self, id: &ReconstructionId) -> Option<&mut Request> {
+        match &mut self.entries.get_mut(id)?.state {
             State::Requesting(request) => Some(request),
             State::Matching(_) | State::Assembling(_) | State::Validating(_) => None,
         }
     }
 
     /// Extends the stall timeout of a request whose response is arriving.
-    pub(crate) fn on_progress(&mut self, fill: ReconstructionId, progress: Progress) {
-        if !self.unreliable.contains(&fill.peer)
-            && let Some(entry) = self.entries.get_mut(&fill)
+    pub(crate) fn on_progress(&mut self, id: ReconstructionId, progress: Progress) {
+        if !self.unreliable.contains(&id.peer)
+            && let Some(entry) = self.entries.get_mut(&id)
             && let State::Requesting(request) = &mut entry.state
             && let Some(stall_at) = &mut request.stall_at
         {
             *stall_at = progress.until.max(*stall_at);
-            entry.has_received |= progress.is_receiving;
+            entry.was_extended |= progress.is_receiving;
         }
     }
 
@@ -287,18 +301,22 @@ impl CompactBlocks {
     pub(crate) fn on_response(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         transactions: Vec<Transaction>,
     ) -> Option<Action> {
-        let Request { header, found, .. } = self.request_mut(&fill)?;
-        let header = *header;
-        if transactions.len() != found.iter().filter(|tx| tx.is_none()).count() {
-            return self.abandon(now, fill, header);
+        let request = self.request_mut(&id)?;
+        let header = request.header;
+        let missing_count = request.slots.iter().filter(|slot| slot.is_none()).count();
+        if transactions.len() != missing_count {
+            return self.abandon(now, id, header);
         }
-        let mut sent = transactions.into_iter().map(|tx| (None, Arc::new(tx)));
-        let found = std::mem::take(found).into_iter();
-        let all = found.filter_map(|tx| tx.or_else(|| sent.next())).collect();
-        self.assemble(fill, header, all)
+
+        // The received transactions go into the empty slots, in order.
+        let slots = std::mem::take(&mut request.slots);
+        let mut received = transactions.into_iter().map(Candidate::from_peer);
+        let candidates =
+            slots.into_iter().filter_map(|slot| slot.or_else(|| received.next())).collect();
+        self.assemble(id, header, candidates)
     }
 
     /// Handles the response that the peer is still reconstructing the block itself. Requests the
@@ -306,71 +324,71 @@ impl CompactBlocks {
     pub(crate) fn on_not_ready(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         may_wait: bool,
     ) -> Option<Action> {
-        let entry = self.entries.get(&fill)?;
+        let entry = self.entries.get(&id)?;
         let header = entry.request()?.header;
         let may_wait = may_wait && !entry.is_stalled() && now < entry.since + MAX_WAIT;
-        if !may_wait || !self.may_begin(now, fill.peer) {
-            return self.abandon(now, fill, header);
+        if !may_wait || !self.try_charge_quota(now, id.peer) {
+            return self.abandon(now, id, header);
         }
-        let found = std::mem::take(&mut self.request_mut(&fill)?.found);
-        self.request(now, fill, header, found)
+        let slots = std::mem::take(&mut self.request_mut(&id)?.slots);
+        self.request(now, id, header, slots)
     }
 
     /// Handles a failed request for missing transactions.
     pub(crate) fn on_request_failed(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
     ) -> Option<Action> {
-        let header = self.entries.get(&fill)?.request()?.header;
-        self.abandon(now, fill, header)
+        let header = self.entries.get(&id)?.request()?.header;
+        self.abandon(now, id, header)
     }
 
     fn assemble(
         &mut self,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         header: BlockHeader,
-        transactions: Vec<Part>,
+        transactions: Vec<Candidate>,
     ) -> Option<Action> {
-        self.entries.get_mut(&fill)?.state = State::Assembling(header);
-        Some(Action::Assemble { fill, header, transactions })
+        self.entries.get_mut(&id)?.state = State::Assembling(header);
+        Some(Action::Assemble { id, header, transactions })
     }
 
     /// Handles the assembly result; `None` means that the transactions do not match the header.
     pub(crate) fn assembled(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         block: Option<Box<PreparedBlock>>,
     ) -> Option<Action> {
-        let entry = self.entries.get_mut(&fill)?;
+        let entry = self.entries.get_mut(&id)?;
         let State::Assembling(header) = entry.state else {
             return None;
         };
         let Some(block) = block else {
-            return self.abandon(now, fill, header);
+            return self.abandon(now, id, header);
         };
         entry.state = State::Validating(Arc::clone(block.block()));
         let announce = !entry.relayed;
-        self.entries.retain(|other, _| other.block != fill.block || *other == fill);
-        Some(Action::Submit { peer: fill.peer, block, announce })
+        self.entries.retain(|other, _| other.block != id.block || *other == id);
+        Some(Action::Submit { peer: id.peer, block, announce })
     }
 
     /// Ends a failed reconstruction.
     fn abandon(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         header: BlockHeader,
     ) -> Option<Action> {
-        let entry = self.entries.remove(&fill)?;
-        if entry.has_received {
-            self.unreliable.insert(fill.peer);
+        let entry = self.entries.remove(&id)?;
+        if entry.was_extended {
+            self.unreliable.insert(id.peer);
         }
-        self.fall_back(now, fill, header, entry.since)
+        self.fall_back(now, id, header, entry.since)
     }
 
     /// Falls back to a full download, unless another reconstruction of the block is in progress.
@@ -379,12 +397,15 @@ impl CompactBlocks {
     fn fall_back(
         &mut self,
         now: Duration,
-        fill: ReconstructionId,
+        id: ReconstructionId,
         header: BlockHeader,
         since: Duration,
     ) -> Option<Action> {
-        let is_last = self.active(&fill.block).next().is_none();
-        (is_last || now >= since + STALL_TIMEOUT).then(|| self.fetch_full(fill.peer, header))
+        let is_other_active = self.active(&id.block).next().is_some();
+        if is_other_active && now < since + STALL_TIMEOUT {
+            return None;
+        }
+        Some(self.fetch_full(id.peer, header))
     }
 
     fn fetch_full(&mut self, peer: PeerKey, header: BlockHeader) -> Action {
@@ -398,18 +419,18 @@ impl CompactBlocks {
 
     /// Refills the quota of a peer whose announcement has become a valid block without a request.
     /// The quota would otherwise turn a quick series of blocks into full downloads.
-    pub(crate) fn on_accepted(&mut self, fill: ReconstructionId) {
-        if !self.entries.get(&fill).is_some_and(|it| it.has_requested) {
-            self.refill_quota(fill.peer);
+    pub(crate) fn on_accepted(&mut self, id: ReconstructionId) {
+        if !self.entries.get(&id).is_some_and(|entry| entry.has_requested) {
+            self.refill_quota(id.peer);
         }
     }
 
     /// Drops all reconstructions of a block that the chain has accepted or rejected.
     pub(crate) fn forget(&mut self, hash: &BlockHash) {
-        self.entries.retain(|fill, _| fill.block != *hash);
+        self.entries.retain(|id, _| id.block != *hash);
     }
 
-    /// Drops the unfinished reconstructions of a block that the chain has got in another way.
+    /// Drops the unfinished reconstructions of a block that has reached the chain in another way.
     pub(crate) fn on_connected(&mut self, hash: &BlockHash) {
         if self.validating(hash).is_none() {
             self.forget(hash);
@@ -418,9 +439,8 @@ impl CompactBlocks {
 
     /// Abandons the reconstructions that are waiting for a disconnected peer.
     pub(crate) fn remove_peer(&mut self, now: Duration, peer: PeerKey) -> Vec<Action> {
-        let own: Vec<_> = self.entries.keys().filter(|it| it.peer == peer).copied().collect();
-        let failed = |fill| self.on_request_failed(now, fill);
-        let actions = own.into_iter().filter_map(failed).collect();
+        let ids: Vec<_> = self.entries.keys().filter(|id| id.peer == peer).copied().collect();
+        let actions = ids.into_iter().filter_map(|id| self.on_request_failed(now, id)).collect();
         self.quotas.remove(&peer);
         self.unreliable.remove(&peer);
         actions
@@ -429,15 +449,21 @@ impl CompactBlocks {
     /// Lets sync try other peers for the blocks whose request has stalled.
     pub(crate) fn tick(&mut self, now: Duration) -> Vec<Action> {
         let mut stalled = Vec::new();
-        for (fill, entry) in &mut self.entries {
+        for (id, entry) in &mut self.entries {
             if let State::Requesting(request) = &mut entry.state
-                && request.stall_at.take_if(|at| *at <= now).is_some()
+                && request.stall_at.is_some_and(|stall_at| stall_at <= now)
             {
-                stalled.push((*fill, request.header, entry.since));
+                request.stall_at = None;
+                stalled.push((*id, request.header));
             }
         }
-        let fall_back = |(fill, header, since)| self.fall_back(now, fill, header, since);
-        stalled.into_iter().filter_map(fall_back).collect()
+
+        let mut actions = Vec::new();
+        for (id, header) in stalled {
+            let since = self.entries[&id].since;
+            actions.extend(self.fall_back(now, id, header, since));
+        }
+        actions
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -446,35 +472,39 @@ impl CompactBlocks {
 
     /// The reconstructions in progress, which sync must not duplicate.
     pub(crate) fn reconstructions(&self) -> Vec<Reconstructing> {
-        let describe = |(fill, entry): (&ReconstructionId, &Reconstruction)| Reconstructing {
-            block: fill.block,
-            peer: fill.peer,
-            is_exclusive: matches!(entry.state, State::Validating(_))
-                || !(entry.is_stalled() || self.left_to_sync.contains(&fill.block)),
-        };
-        self.entries.iter().map(describe).collect()
+        let mut reconstructions = Vec::with_capacity(self.entries.len());
+        for (id, entry) in &self.entries {
+            let is_complete = matches!(entry.state, State::Validating(_));
+            let needs_sync = entry.is_stalled() || self.left_to_sync.contains(&id.block);
+            reconstructions.push(Reconstructing {
+                block: id.block,
+                peer: id.peer,
+                is_exclusive: is_complete || !needs_sync,
+            });
+        }
+        reconstructions
     }
 
     /// The peers whose requests for the block's transactions have not stalled.
     pub(crate) fn senders_of(&self, block: BlockHash) -> impl Iterator<Item = PeerKey> {
-        let requested = self.entries.iter().filter(move |(fill, entry)| {
-            fill.block == block && entry.request().is_some() && !entry.is_stalled()
-        });
-        requested.map(|(fill, _)| fill.peer)
+        self.entries
+            .iter()
+            .filter(move |(id, entry)| {
+                id.block == block && entry.request().is_some() && !entry.is_stalled()
+            })
+            .map(|(id, _)| id.peer)
     }
 
     /// Whether reconstruction of the block is in progress and has not completed.
     pub(crate) fn is_reconstructing(&self, hash: &BlockHash) -> bool {
-        self.entries.keys().any(|fill| fill.block == *hash) && self.validating(hash).is_none()
+        self.entries.keys().any(|id| id.block == *hash) && self.validating(hash).is_none()
     }
 
     /// Returns the reconstructed block while the chain is validating it.
     pub(crate) fn validating(&self, hash: &BlockHash) -> Option<&Arc<Block>> {
-        self.entries.iter().find_map(|(fill, entry)| {
-            if let (State::Validating(block), true) = (&entry.state, fill.block == *hash) {
-                return Some(block);
-            }
-            None
+        self.entries_of(*hash).find_map(|entry| match &entry.state {
+            State::Validating(block) => Some(block),
+            State::Matching(_) | State::Requesting(_) | State::Assembling(_) => None,
         })
     }
 }

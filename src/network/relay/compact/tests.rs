@@ -10,6 +10,7 @@ use quarry_core::primitives::{
 };
 use quarry_mempool::HashedTx;
 
+use super::assemble::Candidate;
 use super::machine::MAX_REQUESTS_PER_PEER;
 use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
 use crate::sync::{PeerKey, Progress};
@@ -82,7 +83,7 @@ fn begin(
     knows: impl Fn(usize) -> bool,
 ) -> Option<Action> {
     match compact.announced(ms(now), PEER, announce(block), true) {
-        Some(Action::Match { fill: at, key, ids }) => {
+        Some(Action::Match { id: at, key, short_ids: ids }) => {
             assert_eq!(at, fill(block));
             let others = block.transactions.iter().skip(1);
             let expected: Vec<_> = others.map(|tx| key.short_id(&tx.txid())).collect();
@@ -96,7 +97,7 @@ fn begin(
 /// Performs an [`Action::Assemble`].
 fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<Action> {
     match action {
-        Some(Action::Assemble { fill, header, transactions }) => {
+        Some(Action::Assemble { id: fill, header, transactions }) => {
             assert!(compact.is_reconstructing(&fill.block));
             let block = assemble(&ChainSpec::regtest(), header, &transactions);
             compact.assembled(ms(0), fill, block.map(Box::new))
@@ -124,7 +125,7 @@ proptest! {
         let hash = block.hash();
         let mut compact = CompactBlocks::default();
         let mut action = begin(&mut compact, 0, &block, |index| known[index - 1]);
-        if let Some(Action::Request { fill: at, request }) = &action {
+        if let Some(Action::Request { id: at, request }) = &action {
             prop_assert_eq!(*at, fill(&block));
             prop_assert_eq!(request.block(), hash);
             let missing = pick(&block, request.indexes());
@@ -209,16 +210,15 @@ fn forged_compact_block_does_not_block_the_real_one() {
     let mut copied = announce(&block);
     copied.coinbase = transaction(77);
     let forger = PeerKey(6);
-    let Some(Action::Match { fill: at, .. }) =
-        compact.announced(ms(0), forger, copied.clone(), true)
+    let Some(Action::Match { id: at, .. }) = compact.announced(ms(0), forger, copied.clone(), true)
     else {
         panic!("a forged compact block is indistinguishable at this stage");
     };
     let requested = compact.matched(ms(0), at, Vec::new(), false);
-    assert!(matches!(requested, Some(Action::Request { fill, .. }) if fill == at));
+    assert!(matches!(requested, Some(Action::Request { id, .. }) if id == at));
     // The unresponsive attacker causes no delay, and we announce the real block ourselves.
     let action = compact.announced(ms(1), PEER, announce(&block), false);
-    assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
+    assert!(matches!(action, Some(Action::Match { id: right, .. }) if right == fill(&block)));
     let action = compact.matched(ms(1), fill(&block), matches(&block, |_| true), false);
     match run_assembly(&mut compact, action) {
         Some(Action::Submit { announce, .. }) => assert!(announce),
@@ -396,7 +396,7 @@ fn alternating_attackers_cannot_delay_a_block() {
 #[test]
 fn mutated_block_is_not_assembled() {
     let block = block(0, 6);
-    let parts = block.transactions.iter().map(|tx| (None, Arc::new(tx.clone())));
+    let parts = block.transactions.iter().cloned().map(Candidate::from_peer);
     let (spec, mut parts) = (ChainSpec::regtest(), parts.collect::<Vec<_>>());
     assert!(assemble(&spec, block.header, &parts).is_some());
     parts.extend_from_within(4..);

@@ -27,7 +27,9 @@ pub(super) fn check_announcement(
             return AnnouncementResult::Bad(Misbehavior::BadGossip);
         }
     };
-    let (header, form) = (*message.header(), Form::of(&message));
+
+    let header = *message.header();
+    let form = Form::of(&message);
     let content = match message {
         BlockGossip::Whole(block) => {
             let mut block = Box::new(PreparedBlock::received(Arc::new(block)));
@@ -39,6 +41,7 @@ pub(super) fn check_announcement(
         BlockGossip::Compact(compact) => Announced::Compact(Box::new(compact)),
         BlockGossip::Header(header) => Announced::Header(header),
     };
+
     if let Err(error) = chain.check_header(&header) {
         return announcement_result(&error, &header);
     }
@@ -46,10 +49,12 @@ pub(super) fn check_announcement(
     if !snapshots.should_relay(reader, &header) {
         return AnnouncementResult::Ignored;
     }
-    let (hash, bytes) = (header.hash(), data.len());
+
+    let hash = header.hash();
+    let bytes = data.len();
     // The header may be known without the block.
-    let have = reader.header_info(&hash).is_some_and(|info| info.tx_count.is_some());
-    if have {
+    let is_stored = reader.header_info(&hash).is_some_and(|info| info.tx_count.is_some());
+    if is_stored {
         AnnouncementResult::Known { hash, form, bytes }
     } else {
         AnnouncementResult::NewBlock { hash, form, bytes, content }
@@ -81,15 +86,24 @@ pub(super) async fn submit_gossip_block(
     block: PreparedBlock,
 ) -> TaskResult {
     let hash = block.hash();
-    let accepted = async { chain.send_prepared(block, false).await?.wait().await };
-    let result = match block_result(accepted.await) {
-        Ok(result) => result,
-        Err(gone) => return TaskResult::ChainStopped(gone),
+    let more_blocks_follow = false;
+    let reply = match chain.send_prepared(block, more_blocks_follow).await {
+        Ok(pending) => pending.wait().await,
+        Err(error) => Err(error),
     };
-    let has = snapshots.add_chain(chain.reader(), &hash);
-    let result =
-        |snapshot| TaskResult::GossipBlockValidated { source, hash, result, has, snapshot };
-    with_snapshot(chain, snapshots, result).await
+    let result = match block_result(reply) {
+        Ok(result) => result,
+        Err(reason) => return TaskResult::ChainStopped(reason),
+    };
+    let proven_chain = snapshots.add_chain(chain.reader(), &hash);
+    let to_result = |snapshot| TaskResult::GossipBlockValidated {
+        source,
+        hash,
+        result,
+        proven_chain,
+        snapshot,
+    };
+    with_snapshot(chain, snapshots, to_result).await
 }
 
 /// Submits the header of an announced block to the chain.
@@ -99,11 +113,11 @@ pub(super) async fn submit_gossip_header(
     source: Option<PeerId>,
     header: BlockHeader,
 ) -> TaskResult {
-    let has = match chain.submit_headers(vec![header]).await {
+    let proven_chain = match chain.submit_headers(vec![header]).await {
         Ok(_) => snapshots.add_chain(chain.reader(), &header.hash()),
         Err(error) if headers_result(&error).is_some() => None,
         Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };
-    let result = |snapshot| TaskResult::GossipHeaderSubmitted { source, has, snapshot };
-    with_snapshot(chain, snapshots, result).await
+    let to_result = |snapshot| TaskResult::GossipHeaderSubmitted { source, proven_chain, snapshot };
+    with_snapshot(chain, snapshots, to_result).await
 }

@@ -15,7 +15,6 @@ use quarry_core::util::{TokenBucket, log};
 use super::{block_validation, count_ignored, ignore, liveness, report};
 use crate::context::{Context, Effect};
 use crate::limits::{MAX_BLOCK_VALIDATIONS, MIN_SIDE_BLOCK_COST, TINY_BLOCK, side_blocks_quota};
-use crate::peers::Peer;
 use crate::relay::gossip::{Form, Incoming, Orphan, Orphans, RecentBlocks, ValidationQuota};
 use crate::sync::driver::{SnapshotSource, SyncDriver, chain_up_to, exceeds_tip_work};
 use crate::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
@@ -30,6 +29,8 @@ const MAX_ANNOUNCED_BLOCKS: usize = 8;
 /// that, we announce a compact block once we have connected the block.
 const MAX_FORWARDED_BYTES: usize = 8 * MAX_GOSSIP_BLOCK;
 
+/// The cost of one block or header in the validation quota, which counts messages.
+const VALIDATION_COST: usize = 1;
 /// Announcements whose recipients are remembered until the block becomes our tip.
 const MAX_RECIPIENT_LISTS: usize = 64;
 /// Delay of the status that we request from a peer whose block we cannot use. The peer may have
@@ -38,8 +39,8 @@ const STATUS_DELAY: Duration = Duration::from_secs(1);
 
 /// Owns the state of block gossip.
 pub(crate) struct BlockRelay {
-    source: Arc<SnapshotSource>,
-    /// Separate from that of transactions, so that a transaction flood cannot displace a block.
+    snapshots: Arc<SnapshotSource>,
+    /// Transactions have a separate quota, so that a transaction flood cannot displace a block.
     quota: ValidationQuota,
     /// Limits the bytes stored for blocks whose chain has no more work than our tip.
     pub(crate) side_blocks: TokenBucket,
@@ -53,10 +54,10 @@ pub(crate) struct BlockRelay {
 }
 
 impl BlockRelay {
-    pub(crate) fn new(source: Arc<SnapshotSource>) -> Self {
+    pub(crate) fn new(snapshots: Arc<SnapshotSource>) -> Self {
         Self {
-            source,
-            quota: ValidationQuota::new(MAX_BLOCK_VALIDATIONS, 1),
+            snapshots,
+            quota: ValidationQuota::new(MAX_BLOCK_VALIDATIONS, VALIDATION_COST),
             side_blocks: side_blocks_quota(),
             recent_blocks: RecentBlocks::default(),
             orphans: Orphans::default(),
@@ -70,35 +71,43 @@ impl BlockRelay {
         self.recent_blocks.contains(hash)
     }
 
+    /// Whether announcements wait for their parent.
+    pub(crate) const fn has_orphans(&self) -> bool {
+        !self.orphans.is_empty()
+    }
+
     /// Whether a gossiped block waits for its parent, or for the chain.
     pub(crate) const fn is_busy(&self) -> bool {
         self.has_orphans() || !self.quota.is_idle()
     }
 
-    fn note_recipients(&mut self, ctx: &Context, hash: BlockHash, excluded: &[PeerId]) {
-        let (gossip, topic) = (&ctx.swarm.behaviour().gossip, ctx.topics.blocks.hash());
-        let mesh = gossip.mesh_peers(&topic).copied();
-        let mesh = mesh.filter(|peer| !excluded.contains(peer)).collect();
+    /// Records that a block was gossiped to all mesh peers but the `excluded` ones.
+    fn record_recipients(&mut self, ctx: &Context, hash: BlockHash, excluded: &[PeerId]) {
+        let gossip = &ctx.swarm.behaviour().gossip;
+        let topic = ctx.topics.blocks.hash();
+        let recipients =
+            gossip.mesh_peers(&topic).copied().filter(|peer| !excluded.contains(peer)).collect();
         self.recipients.truncate(MAX_RECIPIENT_LISTS - 1);
-        self.recipients.push_front((hash, mesh));
+        self.recipients.push_front((hash, recipients));
     }
 
-    /// The peers that gossip has sent a new tip to. If the block becomes our tip again, it is not resent.
+    /// Returns the peers to which gossip has sent a new tip. They are then forgotten, because the
+    /// block is not resent if it becomes our tip again.
     pub(crate) fn take_recipients(&mut self, tip: &BlockHash) -> Vec<PeerId> {
-        let mut all = Vec::new();
+        let mut recipients = Vec::new();
         self.recipients.retain_mut(|(hash, peers)| {
             if hash == tip {
-                all.append(peers);
+                recipients.append(peers);
             }
             hash != tip
         });
-        all
+        recipients
     }
 
     /// Checks an announcement, unless its sender has used up its quota.
     pub(crate) fn on_message(&mut self, ctx: &mut Context, message: Incoming) {
         let Incoming { source, id, data, .. } = message;
-        if self.quota.has_capacity(source, 1) {
+        if self.quota.has_capacity(source, VALIDATION_COST) {
             self.check_announcement(ctx, source, id, data);
         } else {
             request_headers(ctx, source);
@@ -108,7 +117,8 @@ impl BlockRelay {
 
     /// Holds an announcement until its parent is known, and requests the missing headers.
     fn hold_orphan(&mut self, ctx: &mut Context, orphan: Orphan) {
-        let (source, id) = (orphan.source, orphan.id.clone());
+        let source = orphan.source;
+        let id = orphan.id.clone();
         request_headers(ctx, source);
         if !self.orphans.add(ctx.now(), orphan) {
             give_up(ctx, &id, source);
@@ -134,36 +144,39 @@ impl BlockRelay {
         id: MessageId,
         data: Vec<u8>,
     ) {
-        let outcome = block_validation::check_announcement(&ctx.chain, &self.source, &data);
-        if let AnnouncementResult::UnknownParent { parent } = outcome {
-            let orphan = Orphan { source, id, parent, data };
-            return self.hold_orphan(ctx, orphan);
-        }
-        let announced = match &outcome {
+        let outcome = block_validation::check_announcement(&ctx.chain, &self.snapshots, &data);
+        let is_suppressed = match outcome {
+            AnnouncementResult::UnknownParent { parent } => {
+                self.hold_orphan(ctx, Orphan { source, id, parent, data });
+                return;
+            }
             AnnouncementResult::NewBlock { hash, form, bytes, .. }
-            | AnnouncementResult::Known { hash, form, bytes } => Some((*hash, *form, *bytes)),
-            _ => None,
+            | AnnouncementResult::Known { hash, form, bytes } => {
+                liveness::clear_ungossiped_tip(ctx, hash);
+                let is_too_large = form == Form::Whole && !may_forward_in_full(ctx, bytes);
+                // Each form of announcement is relayed once per block.
+                is_too_large || !self.recent_blocks.insert(hash, form)
+            }
+            AnnouncementResult::Ignored | AnnouncementResult::Bad(_) => false,
         };
-        // Each form of announcement is relayed once per block.
-        let is_first = announced.is_none_or(|(hash, form, bytes)| {
-            liveness::clear_ungossiped_tip(ctx, hash);
-            (form != Form::Whole || may_forward_in_full(ctx, bytes))
-                && self.recent_blocks.note(hash, form)
-        });
-        let relay = if is_first { outcome.relay() } else { MessageAcceptance::Ignore };
-        if relay == MessageAcceptance::Ignore {
+
+        let acceptance = if is_suppressed { MessageAcceptance::Ignore } else { outcome.relay() };
+        if acceptance == MessageAcceptance::Ignore {
             count_ignored(ctx, source);
         }
-        let is_relayed = report(ctx, &id, source, relay);
+        let is_forwarded = report(ctx, &id, source, acceptance);
+
         match outcome {
             AnnouncementResult::NewBlock { hash, content, .. } => {
-                if is_relayed {
-                    self.note_recipients(ctx, hash, &[]);
+                if is_forwarded {
+                    self.record_recipients(ctx, hash, &[]);
                 }
-                self.on_new_block(ctx, source, content, is_first);
+                self.on_new_block(ctx, source, content, !is_suppressed);
             }
             AnnouncementResult::Known { hash, .. } => {
-                note_has(ctx, Some(source), chain_up_to(ctx.chain.reader(), &hash));
+                if let Some(chain) = chain_up_to(ctx.chain.reader(), &hash) {
+                    record_proven_chain(ctx, source, chain);
+                }
             }
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
             AnnouncementResult::UnknownParent { .. } | AnnouncementResult::Ignored => {
@@ -173,20 +186,26 @@ impl BlockRelay {
     }
 
     /// Processes the announcement of a block that we lack. `relayed` is whether we forwarded it.
-    fn on_new_block(&mut self, ctx: &mut Context, source: PeerId, block: Announced, relayed: bool) {
+    fn on_new_block(
+        &mut self,
+        ctx: &mut Context,
+        source: PeerId,
+        content: Announced,
+        relayed: bool,
+    ) {
         let now = ctx.now();
-        let peer = ctx.peers.get_mut(&source).map(|peer| {
+        if let Some(peer) = ctx.peers.get_mut(&source) {
             peer.block_at = Some(now);
-            peer.key
-        });
-        match (block, peer) {
-            (Announced::Whole(block), _) => self.submit_block(ctx, Some(source), *block),
-            (Announced::Compact(compact), Some(peer)) => {
-                ctx.emit(Effect::CompactBlock { peer, compact, relayed })
+        }
+        match content {
+            Announced::Whole(block) => self.submit_block(ctx, Some(source), *block),
+            Announced::Compact(compact) => {
+                if let Some(peer) = ctx.peers.get(&source) {
+                    ctx.emit(Effect::CompactBlock { peer: peer.key, compact, relayed });
+                }
             }
-            (Announced::Compact(_), None) => {}
             // Sync downloads the block once its header is stored.
-            (Announced::Header(header), _) => self.submit_header(ctx, Some(source), header),
+            Announced::Header(header) => self.submit_header(ctx, Some(source), header),
         }
     }
 
@@ -216,10 +235,10 @@ impl BlockRelay {
             ctx.emit(Effect::BlockDropped(block.hash()));
             return;
         }
-        self.quota.begin(source, 1);
-        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-        let call = block_validation::submit_gossip_block(chain, snapshots, source, block);
-        ctx.tasks.spawn(call);
+        self.quota.begin(source, VALIDATION_COST);
+        let chain = ctx.chain.clone();
+        let snapshots = Arc::clone(&self.snapshots);
+        ctx.tasks.spawn(block_validation::submit_gossip_block(chain, snapshots, source, block));
     }
 
     /// Submits the header of an announced block, so that sync downloads the block.
@@ -232,10 +251,10 @@ impl BlockRelay {
         if !self.may_store(ctx, source, &header, header.encoded_len()) {
             return;
         }
-        self.quota.begin(source, 1);
-        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-        let call = block_validation::submit_gossip_header(chain, snapshots, source, header);
-        ctx.tasks.spawn(call);
+        self.quota.begin(source, VALIDATION_COST);
+        let chain = ctx.chain.clone();
+        let snapshots = Arc::clone(&self.snapshots);
+        ctx.tasks.spawn(block_validation::submit_gossip_header(chain, snapshots, source, header));
     }
 
     /// Notifies sync that a gossiped block or header was processed.
@@ -243,11 +262,13 @@ impl BlockRelay {
         &mut self,
         ctx: &mut Context,
         source: Option<PeerId>,
-        has: Option<PeerStatus>,
+        proven_chain: Option<PeerStatus>,
         snapshot: ChainSnapshot,
     ) {
-        self.quota.end(source, 1);
-        note_has(ctx, source, has);
+        self.quota.end(source, VALIDATION_COST);
+        if let (Some(source), Some(chain)) = (source, proven_chain) {
+            record_proven_chain(ctx, source, chain);
+        }
         ctx.notify_sync(SyncEvent::Snapshot(snapshot));
     }
 
@@ -296,14 +317,13 @@ impl BlockRelay {
     }
 
     fn announce_later(&mut self, block: Arc<CheckedBlock>) {
-        match &mut self.unannounced {
-            Some(blocks)
-                if blocks.len() < MAX_ANNOUNCED_BLOCKS
-                    && block.encoded_len() <= MAX_GOSSIP_BLOCK =>
-            {
-                blocks.push(block);
-            }
-            blocks => *blocks = None,
+        if let Some(blocks) = &mut self.unannounced
+            && blocks.len() < MAX_ANNOUNCED_BLOCKS
+            && block.encoded_len() <= MAX_GOSSIP_BLOCK
+        {
+            blocks.push(block);
+        } else {
+            self.unannounced = None;
         }
     }
 
@@ -319,21 +339,19 @@ impl BlockRelay {
         self.publish(ctx, &announcement(block));
     }
 
-    /// Whether announcements wait for their parent.
-    pub(crate) const fn has_orphans(&self) -> bool {
-        !self.orphans.is_empty()
-    }
-
     fn publish(&mut self, ctx: &mut Context, message: &BlockGossip) {
         let hash = message.header().hash();
-        self.recent_blocks.note(hash, Form::of(message));
-        // We have downloaded the block from one of these.
-        let has_it = |peer: &Peer| peer.best().is_some_and(|best| best.best_hash == hash);
-        let holders = ctx.peers.iter().filter(|(_, peer)| has_it(peer));
-        let holders: Vec<_> = holders.map(|(id, _)| *id).collect();
+        self.recent_blocks.insert(hash, Form::of(message));
+        // Skip the peers that already have the block, such as the one that we downloaded it from.
+        let holders: Vec<_> = ctx
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.best().is_some_and(|best| best.best_hash == hash))
+            .map(|(id, _)| *id)
+            .collect();
         let gossip = &mut ctx.swarm.behaviour_mut().gossip;
         match gossip.publish_block(message.encode(), &holders) {
-            Ok(_) => self.note_recipients(ctx, hash, &holders),
+            Ok(_) => self.record_recipients(ctx, hash, &holders),
             // After these errors, peers learn of the block from our status.
             Err(
                 PublishError::NoPeersSubscribedToTopic
@@ -355,16 +373,19 @@ fn announcement(block: &CheckedBlock) -> BlockGossip {
 }
 
 /// Records the chain that a peer's announcement proves it to have, whatever its latest status says.
-fn note_has(ctx: &mut Context, source: Option<PeerId>, has: Option<PeerStatus>) {
-    let peer = source.and_then(|source| ctx.peers.get_mut(&source));
-    if let (Some(status), Some(peer)) = (has, peer) {
-        peer.relayed = peer.relayed.filter(|best| best.work > status.work).or(has);
-        let peer = peer.key;
-        ctx.notify_sync(SyncEvent::PeerHas { peer, status });
+fn record_proven_chain(ctx: &mut Context, source: PeerId, chain: PeerStatus) {
+    let Some(peer) = ctx.peers.get_mut(&source) else {
+        return;
+    };
+    if peer.relayed.is_none_or(|best| chain.work >= best.work) {
+        peer.relayed = Some(chain);
     }
+    let event = SyncEvent::PeerHas { peer: peer.key, status: chain };
+    ctx.notify_sync(event);
 }
 
-/// Drops an announcement unchecked. The sender counts us as served, so we request its status.
+/// Drops an announcement unchecked. The sender assumes that we now have the block and will not
+/// report it again, so we request its status.
 fn give_up(ctx: &mut Context, id: &MessageId, source: PeerId) {
     ignore(ctx, id, source);
     ctx.schedule_status(&source, STATUS_DELAY);
@@ -403,15 +424,14 @@ fn may_forward_in_full(ctx: &Context, bytes: usize) -> bool {
 /// must be announced. Unproven claims and withheld blocks do not suppress announcements.
 fn is_behind(ctx: &Context, sync: &SyncDriver) -> bool {
     let reader = ctx.chain.reader();
-    let (best, tip) = (reader.best_header().height, reader.tip().height);
-    best.saturating_sub(tip) > 1 && sync.machine.is_downloading()
+    let missing_blocks = reader.best_header().height.saturating_sub(reader.tip().height);
+    missing_blocks > 1 && sync.machine.is_downloading()
 }
 
 /// Requests headers from a peer whose block we could not process, since gossip will not resend
 /// it.
 fn request_headers(ctx: &mut Context, source: PeerId) {
     if let Some(peer) = ctx.peers.get(&source) {
-        let peer = peer.key;
-        ctx.notify_sync(SyncEvent::UnknownParent { peer });
+        ctx.notify_sync(SyncEvent::UnknownParent { peer: peer.key });
     }
 }

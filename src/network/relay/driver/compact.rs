@@ -34,30 +34,31 @@ impl CompactDriver {
 
     fn perform(&mut self, ctx: &mut Context, blocks: &mut BlockRelay, action: Action) {
         match action {
-            Action::Match { fill, key, ids } => {
+            Action::Match { id, key, short_ids } => {
                 let mempool = ctx.mempool.clone();
                 ctx.tasks.spawn(async move {
-                    let matches = mempool.match_short_ids(key, ids).await;
-                    TaskResult::CompactMatched { fill, matches }
+                    let matches = mempool.match_short_ids(key, short_ids).await;
+                    TaskResult::CompactMatched { id, matches }
                 });
             }
-            Action::Request { fill, request } => {
-                let hash = fill.block;
-                match ctx.peers.by_key(fill.peer) {
-                    Some(peer) => {
-                        log::debug!(%peer, block = %hash, missing = request.indexes().len(), "requesting missing transactions of a compact block");
-                        let purpose = Outgoing::BlockTransactions(fill);
-                        ctx.send_request(peer, Request::BlockTransactions(request), purpose);
-                    }
-                    None => {
-                        self.drive(ctx, blocks, |machine, now| machine.on_request_failed(now, fill))
-                    }
-                }
+            Action::Request { id, request } => {
+                let Some(peer) = ctx.peers.by_key(id.peer) else {
+                    self.drive(ctx, blocks, |machine, now| machine.on_request_failed(now, id));
+                    return;
+                };
+                log::debug!(
+                    %peer,
+                    block = %id.block,
+                    missing = request.indexes().len(),
+                    "requesting missing transactions of a compact block"
+                );
+                let purpose = Outgoing::BlockTransactions(id);
+                ctx.send_request(peer, Request::BlockTransactions(request), purpose);
             }
-            Action::Assemble { fill, header, transactions } => {
+            Action::Assemble { id, header, transactions } => {
                 let spec = Arc::clone(ctx.chain.reader().spec());
                 ctx.tasks.spawn_blocking(move || TaskResult::CompactAssembled {
-                    fill,
+                    id,
                     block: assemble(&spec, header, &transactions).map(Box::new),
                 });
             }
@@ -78,10 +79,13 @@ impl CompactDriver {
     }
 }
 
-/// Whether a peer other than `announcer` reports more work than our tip has, and so probably has the
-/// block that we are reconstructing.
+/// Whether a peer other than `announcer` reports more work than our tip has, and so probably has
+/// the block that we are reconstructing.
 pub(crate) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
-    let work = ctx.chain.reader().tip().chainwork;
-    let others = ctx.peers.iter().filter(|(id, _)| *id != announcer);
-    others.filter_map(|(_, peer)| peer.status.as_ref()).any(|status| status.total_work > work)
+    let tip_work = ctx.chain.reader().tip().chainwork;
+    ctx.peers
+        .iter()
+        .filter(|(id, _)| *id != announcer)
+        .filter_map(|(_, peer)| peer.status.as_ref())
+        .any(|status| status.total_work > tip_work)
 }

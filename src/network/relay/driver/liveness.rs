@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use libp2p::PeerId;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
@@ -12,12 +13,16 @@ use crate::context::Context;
 const GOSSIP_GRACE: Duration = Duration::from_secs(3);
 /// Consecutive tips that a mesh peer may report only by status before its gossip counts as broken.
 const MAX_MISSED: u32 = 3;
+/// Gossip counts as broken only after a silence of at least this many target spacings.
+const MIN_SILENT_SPACINGS: u64 = 10;
 
 /// Records which peers have delivered block gossip, including duplicates.
 fn record_deliveries(ctx: &mut Context, now: Duration) {
     for id in ctx.swarm.behaviour_mut().gossip.block_senders.drain() {
         if let Some(peer) = ctx.peers.get_mut(&id) {
-            (peer.delivered_at, peer.missed, peer.polled_tip) = (now, 0, None);
+            peer.delivered_at = now;
+            peer.missed = 0;
+            peer.polled_tip = None;
         }
     }
 }
@@ -29,30 +34,8 @@ fn record_deliveries(ctx: &mut Context, now: Duration) {
 /// gossip has already delivered.
 pub(crate) fn check(ctx: &mut Context, now: Duration) {
     record_deliveries(ctx, now);
-    let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
-    let silence = ctx.config.link_times.gossip_silence;
-    let timeout = silence.max(Duration::from_secs(spacing * 10));
-    let mut dead = Vec::new();
-    for (id, peer) in ctx.peers.iter_mut() {
-        let Some((reported, _)) = peer.ungossiped_tip else {
-            continue;
-        };
-        if now < reported + GOSSIP_GRACE {
-            continue;
-        }
-        peer.ungossiped_tip = None;
-        if peer.delivered_at >= reported {
-            peer.missed = 0;
-            continue;
-        }
-        peer.missed += 1;
-        let silence = now.saturating_sub(peer.delivered_at);
-        if peer.missed >= MAX_MISSED && silence >= timeout {
-            dead.push(*id);
-        }
-    }
     let topic = ctx.topics.blocks.hash();
-    for id in dead {
+    for id in find_silent_peers(ctx, now) {
         let gossip = &ctx.swarm.behaviour().gossip;
         if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
             // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
@@ -63,6 +46,34 @@ pub(crate) fn check(ctx: &mut Context, now: Duration) {
             ctx.disconnect(id);
         }
     }
+}
+
+/// Counts the tips whose gossip is overdue, and returns the peers that have missed too many.
+fn find_silent_peers(ctx: &mut Context, now: Duration) -> Vec<PeerId> {
+    let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
+    let min_silence = Duration::from_secs(spacing * MIN_SILENT_SPACINGS);
+    let timeout = ctx.config.link_times.gossip_silence.max(min_silence);
+
+    let mut silent_peers = Vec::new();
+    for (id, peer) in ctx.peers.iter_mut() {
+        let Some((reported_at, _)) = peer.ungossiped_tip else {
+            continue;
+        };
+        if now < reported_at + GOSSIP_GRACE {
+            continue;
+        }
+        peer.ungossiped_tip = None;
+        if peer.delivered_at >= reported_at {
+            peer.missed = 0;
+            continue;
+        }
+        peer.missed += 1;
+        let silence = now.saturating_sub(peer.delivered_at);
+        if peer.missed >= MAX_MISSED && silence >= timeout {
+            silent_peers.push(*id);
+        }
+    }
+    silent_peers
 }
 
 /// Records that gossip delivered `block`, so that peers that reported it by status are not

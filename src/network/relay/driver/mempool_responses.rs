@@ -31,14 +31,15 @@ fn ids(
     after: Option<MempoolCursor>,
     filter: MempoolFilter,
 ) -> MempoolPage {
-    let other = Summary {
+    let peer_summary = Summary {
         buckets: filter.buckets,
         min_fee_rate: filter.min_fee_rate,
         ages: filter.min_age.into()..=filter.max_age.into(),
     };
-    let (after, max_bytes) = (after.map(Cursor::from_bytes), MAX_MEMPOOL_PAGE_BYTES as u64);
+    let after = after.map(Cursor::from_bytes);
+    let max_bytes = MAX_MEMPOOL_PAGE_BYTES as u64;
     let min_size = max_bytes.div_ceil(MAX_MEMPOOL_IDS as u64);
-    let page = mempool.difference_blocking(other, after, max_bytes, min_size);
+    let page = mempool.difference_blocking(peer_summary, after, max_bytes, min_size);
     MempoolPage {
         txids: page.transactions.iter().map(|(txid, _)| *txid).collect(),
         next: page.next.map(Cursor::to_bytes),
@@ -48,10 +49,13 @@ fn ids(
 
 /// The requested transactions with their ages, up to `budget` bytes.
 fn transactions(mempool: &MempoolHandle, txids: Vec<Txid>, budget: usize) -> MempoolPage {
-    let (mut transactions, mut ages, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let max_bytes = budget.min(MAX_MEMPOOL_PAGE_BYTES);
+    let mut transactions = Vec::new();
+    let mut ages = Vec::new();
+    let mut bytes = 0;
     for (transaction, age) in mempool.aged_blocking(txids) {
         bytes += transaction.encoded_len();
-        if bytes > budget.min(MAX_MEMPOOL_PAGE_BYTES) {
+        if bytes > max_bytes {
             break;
         }
         transactions.push(transaction);

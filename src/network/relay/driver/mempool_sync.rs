@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use libp2p::PeerId;
+use quarry_chain::ChainReader;
 use quarry_core::primitives::Txid;
 use quarry_core::util::log;
 use quarry_mempool::MempoolHandle;
@@ -15,19 +16,23 @@ use quarry_mempool::MempoolHandle;
 use super::transactions::TransactionRelay;
 use super::tx_validation::{self, is_orphan};
 use crate::context::{Context, Outgoing};
+use crate::peers::Peer;
 use crate::relay::gossip::QUEUE_TIME;
 use crate::relay::mempool_sync::{MempoolSync, PageRequest};
 use crate::relay::rejected::Rejected;
 use crate::sync::PeerKey;
 use crate::task_result::{PageResult, TaskResult};
 use crate::wire::limits::MAX_MEMPOOL_BUCKETS;
-use crate::wire::{MempoolCursor, MempoolFilter, MempoolRequest, Request, Response, Status};
+use crate::wire::{
+    EMPTY_MEMPOOL_DIGEST, MempoolCursor, MempoolFilter, MempoolRequest, Request, Response, Status,
+};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
 const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
-/// Maximum transactions in the blocks that a peer lacks, for a comparison with its mempool. It still
-/// has them, so we would download them all. Without any margin, quick blocks would prevent comparisons.
+/// We do not compare mempools with a peer that lacks blocks with more than this many transactions.
+/// They are still in its mempool, so we would download them all. With a limit of zero, blocks in
+/// quick succession would prevent every comparison.
 const MAX_PEER_LAG: u64 = 250;
 
 /// Owns the mempool sync schedule and performs its requests.
@@ -40,30 +45,24 @@ pub(crate) struct MempoolSyncDriver {
 impl MempoolSyncDriver {
     /// Records the mempool digest in a peer's status.
     pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, status: &Status) {
-        let (now, is_trusted, digest) = (ctx.now(), ctx.is_trusted(id), status.mempool_digest);
-        if digest == Some(ctx.mempool.digest()) {
+        let now = ctx.now();
+        let is_trusted = ctx.is_trusted(id);
+        if status.mempool_digest == Some(ctx.mempool.digest()) {
             let unbroadcast = ctx.mempool.with_unbroadcast(HashSet::clone);
             ctx.mempool.mark_broadcast(unbroadcast);
         }
-        let chain = ctx.chain.reader();
-        if let Some(peer) = ctx.peers.get_mut(id) {
-            // On a busy chain, a distant peer never has our tip, so the goal must not move with it.
-            let tip = chain.tip().height;
-            let goal = peer.awaited_height.unwrap_or(tip).min(tip);
-            let heights = [goal, status.best_height.min(goal)];
-            let [ours, theirs] = heights.map(|it| chain.transactions_up_to(it));
-            let is_lagging = ours > theirs + MAX_PEER_LAG;
-            peer.awaited_height = is_lagging.then_some(goal);
-            // The digest of an empty mempool is 0.
-            let digest = digest.map(|it| if is_lagging { 0 } else { it });
-            peer.is_basic &= digest.is_none();
-            self.schedule.on_status(now, peer.key, is_trusted, digest);
-        }
-    }
 
-    /// Ends a comparison whose request has failed.
-    pub(crate) fn on_failed(&mut self, now: Duration, key: PeerKey, may_retry: bool) {
-        self.schedule.on_failed(now, key, may_retry);
+        let Some(peer) = ctx.peers.get_mut(id) else {
+            return;
+        };
+        peer.awaited_height = awaited_height(ctx.chain.reader(), peer, status.best_height);
+        peer.is_basic &= status.mempool_digest.is_none();
+        let digest = match status.mempool_digest {
+            // The mempool of a lagging peer counts as empty, so that it is not compared.
+            Some(_) if peer.awaited_height.is_some() => Some(EMPTY_MEMPOOL_DIGEST),
+            digest => digest,
+        };
+        self.schedule.on_status(now, peer.key, is_trusted, digest);
     }
 
     pub(crate) fn has_work(&self, ctx: &Context) -> bool {
@@ -72,32 +71,38 @@ impl MempoolSyncDriver {
 
     /// Requests a page from the peer whose turn it is, if any.
     pub(crate) fn request_page(&mut self, ctx: &mut Context, relay: &TransactionRelay) {
-        let (now, tip) = (ctx.now(), ctx.chain.reader().tip().hash);
+        let now = ctx.now();
+        let tip = ctx.chain.reader().tip().hash;
         let Some(PageRequest { peer: key, after, has_gap }) =
             self.schedule.next_request(now, ctx.mempool.digest(), tip)
         else {
             return;
         };
-        let Some((id, peer)) = ctx.peers.iter().find(|(_, peer)| peer.key == key) else {
+        let Some((&id, peer)) = ctx.peers.iter().find(|(_, peer)| peer.key == key) else {
             return;
         };
-        let id = *id;
         if peer.is_basic {
             let request = Request::Mempool(MempoolRequest::Page(after));
-            return ctx.send_request(id, request, Outgoing::Mempool(key));
+            ctx.send_request(id, request, Outgoing::Mempool(key));
+            return;
         }
-        // On a slow link, recent transactions may still be queued for us, but none that the peer
-        // had before it connected. If ours are queued, the peer would list all that it has of them.
-        let is_busy = relay.is_receiving(now) || ctx.swarm.behaviour().gossip.may_have_backlog();
-        let min_age = if !has_gap && is_busy {
+
+        // While gossip is queued on a slow link, leave recent transactions for a later comparison.
+        // The peer's may still be on their way to us, unless it had them before it connected. If
+        // our own are queued, the peer would list all those that it has received so far.
+        let is_gossip_queued =
+            relay.is_receiving(now) || ctx.swarm.behaviour().gossip.may_have_backlog();
+        let min_age = if is_gossip_queued && !has_gap {
             self.schedule.retry(now, key);
-            QUEUE_TIME.min(now.saturating_sub(peer.since().unwrap_or_default()))
+            let connected_for = now.saturating_sub(peer.since().unwrap_or_default());
+            QUEUE_TIME.min(connected_for)
         } else {
             Duration::ZERO
         };
         let mempool = ctx.mempool.clone();
         ctx.tasks.spawn(async move {
-            TaskResult::MempoolFilterBuilt(key, after, filter(mempool, min_age).await)
+            let filter = build_filter(mempool, min_age).await;
+            TaskResult::MempoolFilterBuilt(key, after, filter)
         });
     }
 
@@ -115,13 +120,15 @@ impl MempoolSyncDriver {
             (Outgoing::Mempool(_), Response::Mempool(page)) => {
                 return self.request_transactions(ctx, id, key, page.txids, page.next);
             }
-            // Rate-limited.
-            _ => return self.on_failed(ctx.now(), key, true),
+            // The peer has rate-limited the request.
+            _ => return self.schedule.on_transient_failure(ctx.now(), key),
         };
         if let Outgoing::MempoolTransactions(_, next) = purpose {
             page.next = next;
         }
-        let (mempool, tip) = (ctx.mempool.clone(), ctx.chain.reader().tip().hash);
+
+        let mempool = ctx.mempool.clone();
+        let tip = ctx.chain.reader().tip().hash;
         ctx.tasks.spawn(async move {
             let page = tx_validation::validate_mempool_page(mempool, id, page, tip).await;
             TaskResult::MempoolPageValidated(id, key, page)
@@ -137,16 +144,20 @@ impl MempoolSyncDriver {
         mut txids: Vec<Txid>,
         next: Option<MempoolCursor>,
     ) {
-        let (tip, listed) = (ctx.chain.reader().tip().hash, txids.len());
+        let tip = ctx.chain.reader().tip().hash;
+        let listed = txids.len();
         let in_mempool = |txid: &Txid| ctx.mempool.get_cached(txid).is_some();
         txids.retain(|txid| !in_mempool(txid));
-        let rejected = txids.extract_if(.., |txid| self.rejected.contains(txid, tip, in_mempool));
-        if rejected.count() > 0 {
+        let missing = txids.len();
+        txids.retain(|txid| !self.rejected.contains(txid, tip, in_mempool));
+        if txids.len() < missing {
             self.schedule.on_rejected(key, tip);
         }
+
         log::debug!(peer = %id, listed, wanted = txids.len(), "mempool IDs received");
         if txids.is_empty() {
-            return self.schedule.on_page(ctx.now(), key, next);
+            self.schedule.on_page(ctx.now(), key, next);
+            return;
         }
         let request = Request::Mempool(MempoolRequest::Transactions(txids));
         ctx.send_request(id, request, Outgoing::MempoolTransactions(key, next));
@@ -164,8 +175,10 @@ impl MempoolSyncDriver {
         log::debug!(peer = %id, new = page.new.len(), more = page.next.is_some(), "mempool page processed");
         if let Some(misbehavior) = page.misbehavior {
             ctx.penalize(id, misbehavior);
-            return self.on_failed(ctx.now(), key, false);
+            self.schedule.on_failure(key);
+            return;
         }
+
         let in_mempool = |txid: &Txid| ctx.mempool.get_cached(txid).is_some();
         for rejection in &page.rejected {
             self.rejected.insert(rejection, page.tip, in_mempool);
@@ -174,8 +187,9 @@ impl MempoolSyncDriver {
                 self.schedule.on_rejected(key, page.tip);
             }
         }
-        let orphans = page.rejected.iter().filter(|it| is_orphan(&it.error));
-        relay.note_orphans(orphans.map(|it| it.txid), key);
+        let orphans = page.rejected.iter().filter(|rejection| is_orphan(&rejection.error));
+        relay.record_orphans(orphans.map(|rejection| rejection.txid), key);
+
         page.new.truncate(MAX_ANNOUNCED_PER_PAGE);
         // Our new digest makes the other peers fetch what we do not gossip.
         if page.added > page.new.len() && page.next.is_none() {
@@ -189,8 +203,20 @@ impl MempoolSyncDriver {
     }
 }
 
+/// The height that a peer must approach before we compare mempools, or `None` if it is close
+/// enough.
+fn awaited_height(reader: &ChainReader, peer: &Peer, peer_height: u32) -> Option<u32> {
+    // On a busy chain, a distant peer never has our tip, so this height must not move with the tip.
+    let tip_height = reader.tip().height;
+    let height = peer.awaited_height.unwrap_or(tip_height).min(tip_height);
+    let our_transactions = reader.transactions_up_to(height);
+    let peer_transactions = reader.transactions_up_to(peer_height.min(height));
+    let is_lagging = our_transactions > peer_transactions + MAX_PEER_LAG;
+    is_lagging.then_some(height)
+}
+
 /// Describes our mempool for a peer. Returns `None` once the mempool has stopped.
-async fn filter(mempool: MempoolHandle, min_age: Duration) -> Option<MempoolFilter> {
+async fn build_filter(mempool: MempoolHandle, min_age: Duration) -> Option<MempoolFilter> {
     let summary = mempool.summary(MAX_MEMPOOL_BUCKETS).await?;
     let seconds = |age: u64| u32::try_from(age).unwrap_or(u32::MAX);
     Some(MempoolFilter {
@@ -208,7 +234,9 @@ pub(crate) fn request_ids(
     after: Option<MempoolCursor>,
     filter: Option<MempoolFilter>,
 ) {
-    if let Some((id, filter)) = ctx.peers.by_key(key).zip(filter) {
+    if let Some(id) = ctx.peers.by_key(key)
+        && let Some(filter) = filter
+    {
         let request = Request::Mempool(MempoolRequest::Ids(after, filter));
         ctx.send_request(id, request, Outgoing::Mempool(key));
     }

@@ -1,4 +1,5 @@
-//! Passes gossipsub's events to the relay of blocks or of transactions, and reports their verdicts.
+//! Passes gossipsub's events to the relay of blocks or of transactions, and reports the validation
+//! results back.
 
 mod block_validation;
 pub(crate) mod blocks;
@@ -22,8 +23,8 @@ use crate::context::Context;
 use crate::limits::ignored_quota;
 use crate::relay::gossip::{Inbox, Incoming, Kind};
 
-/// Each message gets exactly one [`report`]: without validation if we are overloaded, which is not
-/// penalized, and otherwise after it.
+/// Handles a gossipsub event. A message is queued, and later gets exactly one [`report`]. That
+/// follows its validation, unless we are overloaded and ignore the message without a penalty.
 pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
     match event {
         Event::Message { propagation_source: source, message_id: id, message } => {
@@ -67,10 +68,15 @@ fn ignore(ctx: &mut Context, id: &MessageId, source: PeerId) {
 /// # Security
 /// [`MessageAcceptance::Reject`] penalizes every peer that sent the message, so use it only for
 /// messages that no honest peer forwards.
-fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: MessageAcceptance) -> bool {
+fn report(
+    ctx: &mut Context,
+    id: &MessageId,
+    source: PeerId,
+    acceptance: MessageAcceptance,
+) -> bool {
     let gossip = &mut ctx.swarm.behaviour_mut().gossip;
-    gossip.report_message_validation_result(id, &source, relay)
-        && relay == MessageAcceptance::Accept
+    let was_cached = gossip.report_message_validation_result(id, &source, acceptance);
+    was_cached && acceptance == MessageAcceptance::Accept
 }
 
 /// Counts an ignored message, and disconnects a peer that exceeds its quota, because gossipsub

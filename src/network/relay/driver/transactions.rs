@@ -35,10 +35,13 @@ const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// While gossip arrives at this rate, more of it may be queued for us on a slow link.
 const BUSY_RATE: MinRate = MinRate { kbit_per_second: 200 };
-/// How long that lasts after a batch, at most: a full one takes 2.6 s at that rate.
+/// The longest time after a batch for which gossip counts as arriving. A full batch takes 2.6 s at
+/// [`BUSY_RATE`].
 const MAX_RECEIVING_TIME: Duration = Duration::from_secs(3);
 /// Orphans whose source is remembered: as many as the mempool holds.
 const MAX_ORPHAN_SOURCES: usize = 3_000;
+/// The `round` with which a batch is first published.
+const FIRST_ROUND: u32 = 0;
 
 /// A peer's batch after its validation.
 pub(crate) struct Validated {
@@ -50,13 +53,15 @@ pub(crate) struct Validated {
 
 /// Owns the state of transaction gossip.
 pub(crate) struct TransactionRelay {
-    /// Separate tasks could submit or forward a child before its parent.
+    /// The batches under validation, in order of arrival. Separate tasks could submit or forward a
+    /// child before its parent.
     pub(crate) validations: FuturesOrdered<BoxFuture<'static, Validated>>,
     quota: ValidationQuota,
     /// Limits relayed batches to what a peer tolerates if it already has all of them.
     relayed: TokenBucket,
     outbox: Outbox,
-    /// Oldest first. Peers choose the keys.
+    /// The peer that sent each orphan, oldest first. The hasher is keyed, because peers choose the
+    /// txids.
     orphan_sources: LinkedHashMap<Txid, PeerKey, RandomState>,
     /// Until when gossip counts as arriving.
     receiving_until: Duration,
@@ -83,29 +88,31 @@ impl TransactionRelay {
 
     /// Starts validating a batch, unless its sender has used up its quota.
     pub(crate) fn on_message(&mut self, ctx: &mut Context, message: Incoming) {
-        let (now, source, bytes) = (ctx.now(), message.source, message.data.len());
-        let sent_at = self.receiving_until.max(now) + BUSY_RATE.earned_by(bytes);
-        self.receiving_until = sent_at.min(now + MAX_RECEIVING_TIME);
+        let Incoming { source, id, data, .. } = message;
+        let now = ctx.now();
+        let bytes = data.len();
+        let busy_until = self.receiving_until.max(now) + BUSY_RATE.earned_by(bytes);
+        self.receiving_until = busy_until.min(now + MAX_RECEIVING_TIME);
+
         if !self.quota.has_capacity(source, bytes) {
             ctx.emit(Effect::TransactionsDropped(source));
-            return ignore(ctx, &message.id, source);
+            ignore(ctx, &id, source);
+            return;
         }
         self.quota.begin(Some(source), bytes);
         let mempool = ctx.mempool.clone();
         self.validations.push_back(Box::pin(async move {
-            Validated {
-                source,
-                id: message.id,
-                bytes,
-                result: tx_validation::validate_batch(&mempool, source, message.data).await,
-            }
+            let result = tx_validation::validate_batch(&mempool, source, data).await;
+            Validated { source, id, bytes, result }
         }));
     }
 
     /// Forwards a validated batch, or announces its new transactions ourselves.
     pub(crate) fn on_batch_validated(&mut self, ctx: &mut Context, batch: Validated) {
-        let (now, source, result) = (ctx.now(), batch.source, batch.result);
-        self.quota.end(Some(source), batch.bytes);
+        let Validated { source, id, bytes, result } = batch;
+        let now = ctx.now();
+        self.quota.end(Some(source), bytes);
+
         if result.relay == MessageAcceptance::Ignore && result.new.is_empty() {
             count_ignored(ctx, source);
         }
@@ -119,26 +126,33 @@ impl TransactionRelay {
         {
             peer.transactions_at = Some(now);
         }
-        let key = ctx.peers.get(&source).map(|peer| peer.key);
-        if let Some(key) = key {
-            self.note_orphans(result.orphans, key);
+        let source_key = ctx.peers.get(&source).map(|peer| peer.key);
+        if let Some(key) = source_key {
+            self.record_orphans(result.orphans, key);
         }
-        // Beyond this rate, the transactions of all peers share our own, larger batches.
+
+        // Beyond this quota, batches are not forwarded. Their transactions go to all peers, even
+        // their source, so that those of different sources can share our own, larger batches.
         let has_quota = result.new.is_empty() || self.relayed.try_acquire(now, 1);
-        let relay = match result.relay {
+        let acceptance = match result.relay {
             MessageAcceptance::Accept if !has_quota => MessageAcceptance::Ignore,
-            relay => relay,
+            acceptance => acceptance,
         };
-        if report(ctx, &batch.id, source, relay) {
-            let gossip = &mut ctx.swarm.behaviour_mut().gossip;
-            gossip.on_batch_sent(&batch.id, batch.bytes);
+        let is_forwarded = report(ctx, &id, source, acceptance);
+        if is_forwarded {
+            ctx.swarm.behaviour_mut().gossip.on_batch_sent(&id, bytes);
         } else {
-            self.announce(result.new, key.filter(|_| has_quota));
+            let excluded = if has_quota { source_key } else { None };
+            self.announce(result.new, excluded);
         }
     }
 
     /// Remembers the source of transactions that the mempool may accept later.
-    pub(super) fn note_orphans(&mut self, txids: impl IntoIterator<Item = Txid>, source: PeerKey) {
+    pub(super) fn record_orphans(
+        &mut self,
+        txids: impl IntoIterator<Item = Txid>,
+        source: PeerKey,
+    ) {
         for txid in txids {
             self.orphan_sources.replace(txid, source);
             if self.orphan_sources.len() > MAX_ORPHAN_SOURCES {
@@ -154,8 +168,9 @@ impl TransactionRelay {
         txid: &Txid,
         transaction: Arc<Transaction>,
     ) {
-        // The mempool has finished the batches with an orphan and its parents. The first names its
-        // source, and the others must leave before it.
+        // For a former orphan, the mempool has finished its batch and those of its parents. Handle
+        // those results first: the orphan's batch records its source, and the parents must be
+        // gossiped before it.
         while let Some(Some(batch)) = unconstrained(self.validations.next()).now_or_never() {
             self.on_batch_validated(ctx, batch);
         }
@@ -187,26 +202,26 @@ impl TransactionRelay {
     /// Publishes the batches that are due.
     pub(crate) fn publish_due(&mut self, ctx: &mut Context) {
         for batch in self.outbox.take_ready(ctx.now()) {
-            publish(ctx, &batch, 0);
+            publish(ctx, &batch, FIRST_ROUND);
         }
     }
 
     /// Publishes all batches, as before a block that may contain their transactions.
     pub(crate) fn flush(&mut self, ctx: &mut Context) {
         for batch in self.outbox.take_all() {
-            publish(ctx, &batch, 0);
+            publish(ctx, &batch, FIRST_ROUND);
         }
     }
 
     /// Starts a rebroadcast if it is due. It takes the place of mempool sync for basic peers.
     pub(crate) fn rebroadcast_if_due(&mut self, ctx: &mut Context, now: Duration) {
-        if ctx.peers.iter().any(|(_, peer)| peer.is_basic && peer.status.is_some())
-            && self.take_rebroadcast_due(now)
-        {
+        let has_basic_peer =
+            ctx.peers.iter().any(|(_, peer)| peer.is_basic && peer.status.is_some());
+        if has_basic_peer && self.take_rebroadcast_due(now) {
             let mempool = ctx.mempool.clone();
-            let own =
-                async move { TaskResult::OwnTransactions(mempool.local_transactions().await) };
-            ctx.tasks.spawn(own);
+            ctx.tasks.spawn(async move {
+                TaskResult::OwnTransactions(mempool.local_transactions().await)
+            });
         }
     }
 
@@ -225,23 +240,27 @@ impl TransactionRelay {
         self.rebroadcast_timer.advance_to(earliest.max(now + EARLY_REBROADCAST_DELAY));
     }
 
-    /// Rebroadcasts our own unconfirmed transactions to all peers but the `excluded` ones. `own` must
-    /// list parents before children.
-    pub(crate) fn rebroadcast_own(&mut self, own: &[Arc<Transaction>], excluded: &[PeerKey]) {
-        let begin = if own.len() > MAX_REBROADCAST { self.next_rebroadcast % own.len() } else { 0 };
-        let count = own.len().min(MAX_REBROADCAST);
-        self.next_rebroadcast = begin + count;
-        for transaction in own.iter().cycle().skip(begin).take(count) {
+    /// Rebroadcasts our own unconfirmed `transactions` to all peers but the `excluded` ones.
+    /// Parents must be listed before their children.
+    pub(crate) fn rebroadcast_own(
+        &mut self,
+        transactions: &[Arc<Transaction>],
+        excluded: &[PeerKey],
+    ) {
+        let total = transactions.len();
+        let start = if total > MAX_REBROADCAST { self.next_rebroadcast % total } else { 0 };
+        let count = total.min(MAX_REBROADCAST);
+        self.next_rebroadcast = start + count;
+        for transaction in transactions.iter().cycle().skip(start).take(count) {
             self.outbox.add(Arc::clone(transaction), excluded);
         }
     }
 }
 
-/// Each `round` gives the same transactions other bytes.
+/// Publishes a batch. Each `round` encodes the same transactions as a different message.
 fn publish(ctx: &mut Context, batch: &Batch, round: u32) {
     let data = encode_transaction_batch(batch.transactions.iter().map(Arc::as_ref), round);
-    let excluded = batch.excluded.iter();
-    let excluded: Vec<_> = excluded.filter_map(|key| ctx.peers.by_key(*key)).collect();
+    let excluded: Vec<_> = batch.excluded.iter().filter_map(|key| ctx.peers.by_key(*key)).collect();
     let gossip = &mut ctx.swarm.behaviour_mut().gossip;
     match gossip.publish_batch(data, &excluded) {
         Ok(()) => {

@@ -13,8 +13,9 @@ use crate::relay::Rejection;
 use crate::task_result::{BatchResult, PageResult};
 use crate::wire::{MempoolPage, decode_transaction_batch};
 
-/// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age, so
-/// it restarts the expiry at each node that lacks the transaction. Older ones spread by mempool sync.
+/// Greatest age, in seconds, at which a downloaded transaction is gossiped. Gossip carries no age,
+/// so it restarts the expiry at each node that lacks the transaction. Older ones spread by mempool
+/// sync.
 const MAX_GOSSIP_AGE: u32 = 3_600;
 
 /// Validates a gossiped transaction batch.
@@ -32,8 +33,7 @@ pub(super) async fn validate_batch(
     match decoded {
         Ok(batch) => {
             let transactions: Vec<_> = batch.into_iter().map(Arc::new).collect();
-            let from = TxSource::Peer(source.to_string().into());
-            let results = mempool.submit_many(transactions.clone(), from).await;
+            let results = mempool.submit_many(transactions.clone(), tx_source(source)).await;
             batch_result(transactions.into_iter().zip(results))
         }
         Err(error) => {
@@ -49,8 +49,8 @@ pub(super) async fn validate_batch(
     }
 }
 
-/// Validates a page of a peer's mempool. As with gossip, a
-/// transaction that is invalid in any chain state is penalized.
+/// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
+/// state is penalized.
 pub(super) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
@@ -58,11 +58,12 @@ pub(super) async fn validate_mempool_page(
     tip: BlockHash,
 ) -> PageResult {
     let MempoolPage { transactions, next, ages, .. } = page;
-    let from = TxSource::Peer(source.to_string().into());
-    let results = mempool.submit_aged(transactions.clone(), ages.clone(), from);
-    let results = results.await;
-    let added = results.iter().flatten().filter(|it| it.newly).count();
-    let (mut new, mut failed) = (Vec::new(), Vec::new());
+    let results = mempool.submit_aged(transactions.clone(), ages.clone(), tx_source(source)).await;
+    let added = results.iter().flatten().filter(|accepted| accepted.newly).count();
+
+    let mut new = Vec::new();
+    let mut failed = Vec::new();
+    // A basic peer sends no ages, so its transactions count as new.
     let ages = ages.into_iter().chain(std::iter::repeat(0));
     for ((transaction, result), age) in transactions.into_iter().zip(results).zip(ages) {
         match result {
@@ -71,9 +72,10 @@ pub(super) async fn validate_mempool_page(
             Err(error) => failed.push((transaction, error)),
         }
     }
-    let is_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
+
+    let has_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
     PageResult {
-        misbehavior: is_invalid.then_some(Misbehavior::InvalidTransaction),
+        misbehavior: has_invalid.then_some(Misbehavior::InvalidTransaction),
         added,
         new,
         rejected: rejections(&mempool, failed).await,
@@ -82,20 +84,26 @@ pub(super) async fn validate_mempool_page(
     }
 }
 
+fn tx_source(peer: PeerId) -> TxSource {
+    TxSource::Peer(peer.to_string().into())
+}
+
 /// Looks up the conflicts of rejected transactions.
 async fn rejections(
     mempool: &MempoolHandle,
     failed: Vec<(Arc<Transaction>, RejectError)>,
 ) -> Vec<Rejection> {
-    let inputs = failed.iter().flat_map(|(tx, _)| &tx.inputs);
-    let outpoints = inputs.map(|input| input.previous_output).collect();
+    let outpoints =
+        failed.iter().flat_map(|(tx, _)| &tx.inputs).map(|input| input.previous_output).collect();
+    // This has one entry for each input, in the order of `failed`.
     let mut spenders = mempool.spenders(outpoints).await.into_iter();
-    let describe = |(tx, error): (Arc<Transaction>, _)| Rejection {
-        txid: tx.txid(),
-        error,
-        conflict: spenders.by_ref().take(tx.inputs.len()).flatten().last(),
-    };
-    failed.into_iter().map(describe).collect()
+
+    let mut rejections = Vec::with_capacity(failed.len());
+    for (tx, error) in failed {
+        let conflict = spenders.by_ref().take(tx.inputs.len()).flatten().last();
+        rejections.push(Rejection { txid: tx.txid(), error, conflict });
+    }
+    rejections
 }
 
 /// Whether the mempool keeps a rejected transaction until its parents arrive.
@@ -106,15 +114,19 @@ pub(super) const fn is_orphan(error: &RejectError) -> bool {
 fn batch_result(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
 ) -> BatchResult {
-    let (mut all_valid, mut misbehavior) = (true, None);
-    let (mut new, mut orphans) = (Vec::new(), Vec::new());
+    let mut all_valid = true;
+    let mut misbehavior = None;
+    let mut new = Vec::new();
+    let mut orphans = Vec::new();
     for (transaction, result) in results {
         match result {
             Ok(accepted) if accepted.newly => new.push(transaction),
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
-                orphans.extend(is_orphan(&error).then(|| transaction.txid()));
+                if is_orphan(&error) {
+                    orphans.push(transaction.txid());
+                }
                 if error.is_misbehavior() {
                     log::debug!(%error, "batch contains an invalid transaction");
                     misbehavior = Some(Misbehavior::InvalidTransaction);
@@ -122,6 +134,7 @@ fn batch_result(
             }
         }
     }
+
     let relay = match misbehavior {
         Some(_) => MessageAcceptance::Reject,
         None if all_valid && !new.is_empty() => MessageAcceptance::Accept,

@@ -37,28 +37,42 @@ type HandlerEvent = THandlerOutEvent<GossipBehaviour>;
 
 /// The state that a message leaves for two minutes, in bytes.
 const MESSAGE_COST: usize = 512;
-/// The data of a message counts only in this proportion, because it is cached for under 10 s.
+/// The size of a message's data is divided by this, because the data is cached for under 10 s.
 const DATA_DISCOUNT: usize = 16;
 /// The state of each item of a control message, besides its bytes.
 const ITEM_COST: usize = 64;
 /// How long further copies of a message are free. Every peer forwards one within moments.
 const COPY_TIME: Duration = Duration::from_secs(10);
-/// The rate of a slow link, 256 kbit/s. Gossipsub does not reveal what a real one has yet to send.
+/// The rate of a slow link, 256 kbit/s. We estimate the send backlog from it, because gossipsub
+/// does not reveal what a real link has yet to send.
 const SLOW_BYTES_PER_SECOND: f64 = 32e3;
-/// A backlog is noticeable from the first duration. Beyond the second, a poll overtakes it anyway.
+/// A shorter backlog is not noticeable.
 const MIN_BACKLOG: Duration = Duration::from_secs(1);
+/// A longer backlog is not tracked, because a status poll overtakes it anyway.
 const MAX_BACKLOG: Duration = Duration::from_secs(30);
 
+/// An application score at which gossipsub publishes nothing to a peer.
+const EXCLUDED_SCORE: f64 = f64::NEG_INFINITY;
+/// An application score at which gossipsub heeds a peer, whatever its other scores are.
+const HEEDED_SCORE: f64 = f64::INFINITY;
+/// The application score that all peers have otherwise.
+const NEUTRAL_SCORE: f64 = 0.0;
+
+/// Gossipsub, behind quotas for public inbound peers.
 pub(crate) struct InboundQuota {
     inner: GossipBehaviour,
     topics: Topics,
+    /// The peer and the quota of each public inbound connection.
     quotas: HashMap<ConnectionId, (PeerId, TokenBucket)>,
+    /// The quota that all those connections share once their own is used up.
     shared: TokenBucket,
-    /// The messages that these peers have paid for, oldest first. The peers choose the keys.
+    /// The messages that were charged to a quota, and when, oldest first. The hasher is keyed,
+    /// because peers choose the IDs.
     admitted: LinkedHashMap<MessageId, Duration, RandomState>,
     window: SendWindow,
     /// When a slow link would have sent all our transactions.
     drained_at: Duration,
+    /// Gossipsub's protocol upgrade, with which we build IDONTWANT messages.
     upgrade: Option<Upgrade>,
     /// All peers that have delivered block gossip. Gossipsub reports only the first for a message.
     pub(crate) block_senders: HashSet<PeerId>,
@@ -93,8 +107,7 @@ impl InboundQuota {
         excluded: &[PeerId],
     ) -> Result<MessageId, PublishError> {
         let topic = self.topics.blocks.hash();
-        let publish = |gossip: &mut GossipBehaviour| gossip.publish(topic, data);
-        with_score(&mut self.inner, excluded, f64::NEG_INFINITY, publish)
+        with_score(&mut self.inner, excluded, EXCLUDED_SCORE, |gossip| gossip.publish(topic, data))
     }
 
     /// Publishes a batch of transactions to all peers but the `excluded` ones.
@@ -103,9 +116,11 @@ impl InboundQuota {
         data: Vec<u8>,
         excluded: &[PeerId],
     ) -> Result<(), PublishError> {
-        let (topic, bytes) = (self.topics.transactions.hash(), data.len());
-        let publish = |gossip: &mut GossipBehaviour| gossip.publish(topic, data);
-        let id = with_score(&mut self.inner, excluded, f64::NEG_INFINITY, publish)?;
+        let topic = self.topics.transactions.hash();
+        let bytes = data.len();
+        let id = with_score(&mut self.inner, excluded, EXCLUDED_SCORE, |gossip| {
+            gossip.publish(topic, data)
+        })?;
         self.on_batch_sent(&id, bytes);
         Ok(())
     }
@@ -113,8 +128,8 @@ impl InboundQuota {
     /// Records that a batch of transactions has entered the send queues.
     pub(crate) fn on_batch_sent(&mut self, id: &MessageId, bytes: usize) {
         let now = self.clock.now();
-        let time = Duration::from_secs_f64(bytes as f64 / SLOW_BYTES_PER_SECOND);
-        self.drained_at = (self.drained_at.max(now) + time).min(now + MAX_BACKLOG);
+        let send_time = Duration::from_secs_f64(bytes as f64 / SLOW_BYTES_PER_SECOND);
+        self.drained_at = (self.drained_at.max(now) + send_time).min(now + MAX_BACKLOG);
         self.window.push(id, bytes);
         self.withdraw_excess();
     }
@@ -127,7 +142,7 @@ impl InboundQuota {
     /// Removes the batches that have left the [`SendWindow`] from the queues and the cache.
     fn withdraw_excess(&mut self) {
         while let Some(id) = self.window.pop_excess(self.quotas.len()) {
-            let event = self.upgrade.as_ref().and_then(|it| idontwant(it, &id));
+            let event = self.upgrade.as_ref().and_then(|upgrade| idontwant(upgrade, &id));
             let Some(HandlerEvent::Message { rpc, .. }) = event else {
                 continue;
             };
@@ -135,19 +150,19 @@ impl InboundQuota {
                 let event =
                     HandlerEvent::Message { rpc: rpc.clone(), invalid_messages: Vec::new() };
                 // Gossipsub ignores the control messages of a peer with a low score.
-                with_score(&mut self.inner, &[*peer], f64::INFINITY, |gossip| {
+                with_score(&mut self.inner, &[*peer], HEEDED_SCORE, |gossip| {
                     gossip.on_connection_handler_event(*peer, *connection, event);
                 });
             }
+            // Ignoring a message removes it from the cache.
             if let Some((peer, _)) = self.quotas.values().next() {
-                let inner = &mut self.inner;
-                inner.report_message_validation_result(&id, peer, MessageAcceptance::Ignore);
+                self.inner.report_message_validation_result(&id, peer, MessageAcceptance::Ignore);
             }
         }
     }
 
     fn add_quota(&mut self, now: Duration, connection: ConnectionId, peer: PeerId) {
-        // It starts empty, or each reconnection would earn a full one.
+        // The quota starts empty. Otherwise each reconnection would earn a full one.
         let mut quota = gossip_state_quota();
         let tokens = quota.available(now);
         quota.charge(tokens);
@@ -155,17 +170,23 @@ impl InboundQuota {
         self.withdraw_excess();
     }
 
+    /// Charges `cost` to the connection's quota, or else to the shared one. Returns false if
+    /// neither has enough.
     fn admits(&mut self, now: Duration, connection: ConnectionId, cost: usize) -> bool {
         let Some((_, quota)) = self.quotas.get_mut(&connection) else {
             return true;
         };
         let cost = cost as u64;
-        let pays = |it: &mut TokenBucket| it.available(now) >= cost && it.try_acquire(now, cost);
-        pays(quota) || pays(&mut self.shared)
+        let try_charge = |bucket: &mut TokenBucket| {
+            bucket.available(now) >= cost && bucket.try_acquire(now, cost)
+        };
+        try_charge(quota) || try_charge(&mut self.shared)
     }
 
-    /// Charges for a message. A copy of a recent one is dropped instead, or a class that is also
-    /// connected to each other would pay for each payment once per student.
+    /// Charges for a message, and returns whether it may reach gossipsub.
+    ///
+    /// A copy of a recent message is dropped without a charge. Otherwise, in a classroom whose
+    /// nodes are also connected to each other, each transaction would be charged once per student.
     fn admits_message(
         &mut self,
         now: Duration,
@@ -173,21 +194,27 @@ impl InboundQuota {
         topic: &TopicHash,
         data: &[u8],
     ) -> bool {
-        while self.admitted.front().is_some_and(|it| *it.1 + COPY_TIME <= now) {
+        while self.admitted.front().is_some_and(|(_, admitted_at)| *admitted_at + COPY_TIME <= now)
+        {
             self.admitted.pop_front();
         }
-        let (id, cost) = (message_id(topic, data), MESSAGE_COST + data.len() / DATA_DISCOUNT);
-        let is_admitted = !self.admitted.contains_key(&id) && self.admits(now, connection, cost);
+
+        let id = message_id(topic, data);
+        let cost = MESSAGE_COST + data.len() / DATA_DISCOUNT;
+        if self.admitted.contains_key(&id) || !self.admits(now, connection, cost) {
+            return false;
+        }
         // Gossipsub ignores a peer with a low score, whose message must not suppress the copies.
-        let score = |(peer, _): &(PeerId, _)| self.inner.peer_score(peer);
-        if is_admitted && self.quotas.get(&connection).and_then(score) >= Some(0.0) {
+        if let Some((peer, _)) = self.quotas.get(&connection)
+            && self.inner.peer_score(peer).is_some_and(|score| score >= 0.0)
+        {
             self.admitted.insert(id, now);
         }
-        is_admitted
+        true
     }
 }
 
-/// Gives `peers` a score for the duration of a call, which has no other way to single them out.
+/// Gives `peers` an application score during `call`. Gossipsub has no other way to single them out.
 fn with_score<T>(
     gossip: &mut GossipBehaviour,
     peers: &[PeerId],
@@ -199,21 +226,24 @@ fn with_score<T>(
     }
     let result = call(gossip);
     for peer in peers {
-        gossip.set_application_score(peer, 0.0);
+        gossip.set_application_score(peer, NEUTRAL_SCORE);
     }
     result
 }
 
 /// Adds up the cost of a control message through its `Hash`, because its fields are private.
-struct ControlCost(usize);
+#[derive(Default)]
+struct ControlCost {
+    total: usize,
+}
 
 impl Hasher for ControlCost {
     fn write(&mut self, bytes: &[u8]) {
-        self.0 += ITEM_COST + bytes.len();
+        self.total += ITEM_COST + bytes.len();
     }
 
     fn finish(&self) -> u64 {
-        self.0 as u64
+        self.total as u64
     }
 }
 
@@ -242,8 +272,7 @@ impl NetworkBehaviour for InboundQuota {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let inner = &mut self.inner;
-        let handler = inner.handle_established_inbound_connection(id, peer, local, remote)?;
+        let handler = self.inner.handle_established_inbound_connection(id, peer, local, remote)?;
         if ip_of(remote).is_some_and(is_local) {
             return Ok(handler);
         }
@@ -251,8 +280,8 @@ impl NetworkBehaviour for InboundQuota {
         // the first version reported for that peer lacks them.
         self.upgrade = handler.listen_protocol().upgrade().clone().left();
         let mut versions = self.upgrade.iter().flat_map(UpgradeInfo::protocol_info);
-        if let Some(version) = versions.find(|it| it.as_ref() == "/meshsub/1.1.0") {
-            inner.on_connection_handler_event(peer, id, HandlerEvent::PeerKind(version.kind));
+        if let Some(version) = versions.find(|version| version.as_ref() == "/meshsub/1.1.0") {
+            self.inner.on_connection_handler_event(peer, id, HandlerEvent::PeerKind(version.kind));
         }
         self.add_quota(self.clock.now(), id, peer);
         Ok(handler)
@@ -266,8 +295,7 @@ impl NetworkBehaviour for InboundQuota {
         role: Endpoint,
         port_use: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let inner = &mut self.inner;
-        inner.handle_established_outbound_connection(id, peer, address, role, port_use)
+        self.inner.handle_established_outbound_connection(id, peer, address, role, port_use)
     }
 
     fn on_connection_handler_event(
@@ -277,15 +305,19 @@ impl NetworkBehaviour for InboundQuota {
         mut event: HandlerEvent,
     ) {
         if let HandlerEvent::Message { rpc, .. } = &mut event {
-            let (now, blocks) = (self.clock.now(), self.topics.blocks.hash());
-            if rpc.messages.iter().any(|message| message.topic == blocks) {
+            let now = self.clock.now();
+            let blocks_topic = self.topics.blocks.hash();
+            if rpc.messages.iter().any(|message| message.topic == blocks_topic) {
                 self.block_senders.insert(peer);
             }
             if self.quotas.contains_key(&id) {
-                rpc.messages.retain(|it| self.admits_message(now, id, &it.topic, &it.data));
-                let mut cost = ControlCost(0);
-                rpc.control_msgs.iter().for_each(|it| it.hash(&mut cost));
-                if !self.admits(now, id, cost.0) {
+                rpc.messages
+                    .retain(|message| self.admits_message(now, id, &message.topic, &message.data));
+                let mut cost = ControlCost::default();
+                for control in &rpc.control_msgs {
+                    control.hash(&mut cost);
+                }
+                if !self.admits(now, id, cost.total) {
                     rpc.control_msgs.clear();
                 }
             }

@@ -1,8 +1,8 @@
 //! Keeps blocks and transactions in the order in which they have arrived.
 //!
-//! The two kinds are validated separately. A block that passed earlier transactions would find them
-//! in no mempool, here or at the next node. A transaction that passed an earlier block could be
-//! invalid without it.
+//! The two kinds are validated separately. If a block overtook earlier transactions, they would be
+//! missing from the mempool, here and at the next node. A transaction that overtook an earlier
+//! block could be invalid without it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 
 /// Longest wait for the other kind. A flood of transactions can delay a block by this much at each
-/// hop. With a shorter wait, blocks would pass the full batches of a busy chain.
+/// hop. With a shorter wait, blocks would overtake the full batches of a busy chain.
 const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Maximum waiting messages, each of up to 512 KiB. One more ends the wait of the oldest.
 const MAX_WAITING: usize = 32;
@@ -33,28 +33,32 @@ pub(crate) struct Incoming {
 
 /// The waiting messages with their deadlines, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Inbox(VecDeque<(Duration, Incoming)>);
+pub(crate) struct Inbox {
+    queue: VecDeque<(Duration, Incoming)>,
+}
 
 impl Inbox {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.queue.is_empty()
     }
 
     pub(crate) fn push(&mut self, now: Duration, message: Incoming) {
-        self.0.push_back((now + MAX_WAIT, message));
+        self.queue.push_back((now + MAX_WAIT, message));
     }
 
-    /// Removes the oldest message, unless its kind `must_wait` and still may.
+    /// Removes the oldest message, unless its kind `must_wait`. The wait ends at the message's
+    /// deadline, or when the inbox is full.
     pub(crate) fn pop(
         &mut self,
         now: Duration,
         must_wait: impl FnOnce(Kind) -> bool,
     ) -> Option<Incoming> {
-        let is_full = self.0.len() > MAX_WAITING;
-        let is_ready = |(deadline, message): &mut (Duration, Incoming)| {
-            is_full || *deadline <= now || !must_wait(message.kind)
-        };
-        self.0.pop_front_if(is_ready).map(|(_, message)| message)
+        let (deadline, oldest) = self.queue.front()?;
+        let can_wait = self.queue.len() <= MAX_WAITING && now < *deadline;
+        if can_wait && must_wait(oldest.kind) {
+            return None;
+        }
+        self.queue.pop_front().map(|(_, message)| message)
     }
 }
 

@@ -4,8 +4,8 @@
 //! (`PeerScore::peer_ips`, as of 0.50.1), so an attacker with an IPv6 /64 could exhaust memory. The
 //! IPs are used only for the colocation penalty (gossipsub's P6), which is disabled.
 //!
-//! Remove this when `PeerScore::remove_ip` and `remove_ips_for_peer` drop an IP whose set of peers is
-//! empty, or when an `ip_colocation_factor_weight` of 0 turns the tracking off.
+//! Remove this when `PeerScore::remove_ip` and `remove_ips_for_peer` drop an IP whose set of peers
+//! is empty, or when an `ip_colocation_factor_weight` of 0 turns the tracking off.
 
 use libp2p::Multiaddr;
 use libp2p::core::ConnectedPoint;
@@ -17,16 +17,16 @@ use super::GossipBehaviour;
 /// Forwards an event to gossipsub, with the remote address removed.
 pub(super) fn forward_without_ip(gossip: &mut GossipBehaviour, event: FromSwarm) {
     match event {
-        FromSwarm::ConnectionEstablished(new) => {
-            let mut endpoint = new.endpoint.clone();
+        FromSwarm::ConnectionEstablished(established) => {
+            let mut endpoint = established.endpoint.clone();
             match &mut endpoint {
                 ConnectedPoint::Dialer { address, .. } => *address = Multiaddr::empty(),
                 ConnectedPoint::Listener { send_back_addr, .. } => {
                     *send_back_addr = Multiaddr::empty();
                 }
             }
-            let new = ConnectionEstablished { endpoint: &endpoint, ..new };
-            gossip.on_swarm_event(FromSwarm::ConnectionEstablished(new));
+            let without_ip = ConnectionEstablished { endpoint: &endpoint, ..established };
+            gossip.on_swarm_event(FromSwarm::ConnectionEstablished(without_ip));
         }
         // This event carries only a new remote address.
         FromSwarm::AddressChange(_) => {}

@@ -10,8 +10,9 @@ use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use quarry_core::primitives::BlockHash;
 
-/// Limits on the waiting announcements. Sync downloads the blocks of those that do not fit.
+/// Maximum waiting announcements. Sync downloads the blocks of those that do not fit.
 const MAX_ORPHANS: usize = 64;
+/// Maximum total size of the waiting announcements.
 const MAX_BYTES: usize = 2 << 20;
 /// How long an announcement waits. Gossipsub forgets an unvalidated message after eight seconds.
 const MAX_WAIT: Duration = Duration::from_secs(5);
@@ -27,32 +28,34 @@ pub(crate) struct Orphan {
 
 /// The waiting announcements with their deadlines, in order of arrival.
 #[derive(Debug, Default)]
-pub(crate) struct Orphans(Vec<(Duration, Orphan)>);
+pub(crate) struct Orphans {
+    entries: Vec<(Duration, Orphan)>,
+}
 
 impl Orphans {
     pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.entries.is_empty()
     }
 
-    /// Adds an announcement. Returns false if there is no room.
+    /// Adds an announcement. Returns false if it does not fit.
     pub(crate) fn add(&mut self, now: Duration, orphan: Orphan) -> bool {
-        let bytes: usize = self.0.iter().map(|(_, other)| other.data.len()).sum();
-        let fits = self.0.len() < MAX_ORPHANS && bytes + orphan.data.len() <= MAX_BYTES;
+        let bytes: usize = self.entries.iter().map(|(_, other)| other.data.len()).sum();
+        let fits = self.entries.len() < MAX_ORPHANS && bytes + orphan.data.len() <= MAX_BYTES;
         if fits {
-            self.0.push((now + MAX_WAIT, orphan));
+            self.entries.push((now + MAX_WAIT, orphan));
         }
         fits
     }
 
     /// Removes the announcements whose parent is now known.
     pub(crate) fn take_ready(&mut self, is_known: impl Fn(&BlockHash) -> bool) -> Vec<Orphan> {
-        let ready = self.0.extract_if(.., |(_, orphan)| is_known(&orphan.parent));
+        let ready = self.entries.extract_if(.., |(_, orphan)| is_known(&orphan.parent));
         ready.map(|(_, orphan)| orphan).collect()
     }
 
     /// Removes the announcements that have waited too long.
     pub(crate) fn take_expired(&mut self, now: Duration) -> Vec<Orphan> {
-        let expired = self.0.extract_if(.., |(deadline, _)| *deadline <= now);
+        let expired = self.entries.extract_if(.., |(deadline, _)| *deadline <= now);
         expired.map(|(_, orphan)| orphan).collect()
     }
 }

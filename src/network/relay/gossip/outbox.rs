@@ -49,30 +49,36 @@ impl Outbox {
             log::warn!(bytes, "transaction is too large to gossip");
             return;
         }
-        let fits = |batch: &mut Batch| {
-            batch.excluded == excluded
-                && batch.transactions.len() < MAX_BATCH_TRANSACTIONS
-                && batch.bytes + bytes <= BATCH_TARGET_BYTES
-        };
-        let mut batch = self
-            .batches
-            .pop_if(fits)
-            .unwrap_or_else(|| Batch { excluded: excluded.to_vec(), ..Batch::default() });
-        batch.transactions.push(transaction);
-        batch.bytes += bytes;
-        self.batches.push(batch);
+        if let Some(batch) = self.batches.last_mut()
+            && batch.excluded == excluded
+            && batch.transactions.len() < MAX_BATCH_TRANSACTIONS
+            && batch.bytes + bytes <= BATCH_TARGET_BYTES
+        {
+            batch.transactions.push(transaction);
+            batch.bytes += bytes;
+        } else {
+            self.batches.push(Batch {
+                transactions: vec![transaction],
+                excluded: excluded.to_vec(),
+                bytes,
+            });
+        }
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }
 
-    /// Removes the batches that are due. Only the last waits for the rate, and only if it is for all
-    /// peers: a peer's transactions must leave before the next of its messages is forwarded.
+    /// Removes the batches that are due. Only the last batch waits for the rate limit, and only if
+    /// it goes to all peers: transactions from a peer must leave before its next message is
+    /// forwarded.
     pub(crate) fn take_ready(&mut self, now: Duration) -> Vec<Batch> {
-        let waits = |it: &mut Batch| it.excluded.is_empty() && !self.quota.try_acquire(now, 1);
-        let waiting = self.batches.pop_if(waits);
-        std::mem::replace(&mut self.batches, waiting.into_iter().collect())
+        let mut ready = self.take_all();
+        let last_may_wait = ready.last().is_some_and(|batch| batch.excluded.is_empty());
+        if last_may_wait && !self.quota.try_acquire(now, 1) {
+            self.batches.extend(ready.pop());
+        }
+        ready
     }
 
     pub(crate) fn take_all(&mut self) -> Vec<Batch> {

@@ -38,7 +38,7 @@ pub(crate) struct RecentBlocks {
 
 impl RecentBlocks {
     /// Records an announcement. Returns true if this form of the block is new.
-    pub(crate) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
+    pub(crate) fn insert(&mut self, hash: BlockHash, form: Form) -> bool {
         let is_new = self.announced.replace((hash, form)).is_none();
         if self.announced.len() > MAX_RECENT {
             self.announced.pop_front();
@@ -63,15 +63,15 @@ mod tests {
         let mut recent = RecentBlocks::default();
         let hash = BlockHash::from_bytes([1; 32]);
         assert!(!recent.contains(&hash));
-        assert!(recent.note(hash, Form::Header));
+        assert!(recent.insert(hash, Form::Header));
         assert!(recent.contains(&hash));
-        assert!(recent.note(hash, Form::Whole));
-        assert!(!recent.note(hash, Form::Whole));
-        assert!(!recent.note(hash, Form::Header));
+        assert!(recent.insert(hash, Form::Whole));
+        assert!(!recent.insert(hash, Form::Whole));
+        assert!(!recent.insert(hash, Form::Header));
         for i in 0..2_000_u32 {
             let mut bytes = [2; 32];
             bytes[..4].copy_from_slice(&i.to_le_bytes());
-            recent.note(BlockHash::from_bytes(bytes), Form::Whole);
+            recent.insert(BlockHash::from_bytes(bytes), Form::Whole);
         }
         assert_eq!(recent.announced.len(), MAX_RECENT);
     }

@@ -19,13 +19,14 @@ use super::GossipBehaviour;
 use super::settings::ID_BYTES;
 use crate::limits::MAX_QUEUED_BATCH_BYTES;
 
-/// The length of a queue alone bounds the batches up to this size, at 256 KiB for each peer.
+/// Batches up to this size are not tracked. The length of a queue bounds them at 256 KiB per peer.
 const SMALL_BATCH: usize = 1 << 10;
 
 /// Gossipsub's protocol upgrade, whose type is private.
 pub(super) type Upgrade = <THandler<GossipBehaviour> as ConnectionHandler>::OutboundProtocol;
 
-/// The latest larger batches that we have sent, oldest first.
+/// The latest batches larger than [`SMALL_BATCH`] that we have sent, with their sizes, oldest
+/// first.
 #[derive(Debug, Default)]
 pub(super) struct SendWindow {
     batches: VecDeque<(MessageId, usize)>,
@@ -40,10 +41,13 @@ impl SendWindow {
         }
     }
 
-    /// Removes the oldest batch, if the queues of so many `peers` could not afford all of them.
+    /// Removes the oldest batch, if a copy of the window for each of `peers` would exceed the
+    /// limit.
     pub(super) fn pop_excess(&mut self, peers: usize) -> Option<MessageId> {
-        let is_excess = self.bytes * peers.max(1) > MAX_QUEUED_BATCH_BYTES;
-        let (id, bytes) = self.batches.pop_front_if(|_| is_excess)?;
+        if self.bytes * peers.max(1) <= MAX_QUEUED_BATCH_BYTES {
+            return None;
+        }
+        let (id, bytes) = self.batches.pop_front()?;
         self.bytes -= bytes;
         Some(id)
     }
@@ -54,13 +58,22 @@ pub(super) fn idontwant(
     upgrade: &Upgrade,
     id: &MessageId,
 ) -> Option<THandlerOutEvent<GossipBehaviour>> {
-    const ID: u8 = ID_BYTES as u8;
-    // The frame's length, and the tag and length of `control`, `idontwant` and `message_ids`.
-    let frame = [&[ID + 6, 0x1a, ID + 4, 0x2a, ID + 2, 0x0a, ID], &id.0[..]].concat();
+    const ID_LEN: u8 = ID_BYTES as u8;
+    // The protobuf keys of the three nested fields. Each key and each length takes one byte.
+    const CONTROL: u8 = 0x1a;
+    const IDONTWANT: u8 = 0x2a;
+    const MESSAGE_IDS: u8 = 0x0a;
+
+    // The frame's length comes first, and then each field's key and length.
+    let prefix = [ID_LEN + 6, CONTROL, ID_LEN + 4, IDONTWANT, ID_LEN + 2, MESSAGE_IDS, ID_LEN];
+    let frame = [prefix.as_slice(), id.0.as_slice()].concat();
+
+    // The frame is in memory, so the futures are ready at once.
     let version = upgrade.protocol_info().into_iter().next()?;
-    let stream = upgrade.clone().upgrade_inbound(Cursor::new(frame), version);
-    let (mut frames, _) = stream.now_or_never()?.ok()?;
-    frames.next().now_or_never()??.ok()
+    let upgraded = upgrade.clone().upgrade_inbound(Cursor::new(frame), version).now_or_never()?;
+    let (mut events, _) = upgraded.ok()?;
+    let event = events.next().now_or_never().flatten()?;
+    event.ok()
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 //! Gossipsub topics, configuration and peer scoring.
 
 use std::collections::HashSet;
+use std::fmt::Display;
 use std::time::Duration;
 
 use libp2p::gossipsub::{
-    Behaviour, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter,
+    Behaviour, Config, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter,
     MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds, TopicHash,
     TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter, score_parameter_decay_with_base,
 };
@@ -23,8 +24,13 @@ pub(super) const ID_BYTES: usize = 20;
 /// because gossipsub checks its read buffer instead of the frame. We stay far below: at most 448
 /// KiB for a block and about 128 KiB for a transaction batch.
 const MAX_FRAME: usize = 1 << 20;
+/// Maximum size of a received message on the blocks topic.
 const MAX_BLOCKS_MESSAGE: usize = 512 << 10;
+/// Maximum size of a received message on the transactions topic.
 const MAX_TXS_MESSAGE: usize = 128 << 10;
+/// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
+/// single transactions propagate only in blocks.
+pub(super) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
 /// Maximum message IDs in one control message.
 const MAX_CONTROL_IDS: usize = 600;
 /// Maximum size of received control data, in bytes.
@@ -46,22 +52,37 @@ pub(crate) const QUEUE_TIME: Duration = Duration::from_secs(20);
 /// Heartbeats for which a message stays in the cache that serves IWANT. Validation must finish
 /// within this time, or the message is not forwarded.
 const HISTORY: usize = 4;
-/// Only a peer that has left our mesh waits for a heartbeat. A shorter one wakes idle nodes more.
+/// Interval of gossipsub's heartbeat. Only a peer that has left our mesh waits for one, and a
+/// shorter interval would wake idle nodes more often.
 const HEARTBEAT: Duration = Duration::from_millis(2_400);
-/// More than a node has peers, so that it grafts each of them. Any link can be the only path to a
-/// part of the network, and blocks and transactions must take the same paths to stay in order.
+/// The target size of the mesh. It exceeds any number of peers, so that the node grafts each of
+/// them. Any link can be the only path to a part of the network, and blocks and transactions must
+/// take the same paths to stay in order.
 const MESH_SIZE: usize = 1 << 20;
 /// Interval at which scores decay. Each decay wakes two threads, and the scores last for minutes.
 const DECAY_INTERVAL: Duration = Duration::from_secs(6);
+/// The fraction of a score at which it counts as decayed.
+const DECAY_TO_ZERO: f64 = 0.01;
 /// Time for a peer to respond to an IWANT. The penalty grows with the square of the number of late
 /// messages. With the default of 3 s, two dozen messages delayed by a brief wireless outage would
 /// graylist an honest peer for minutes. This value exceeds the message cache lifetime.
 const IWANT_TIMEOUT: Duration = Duration::from_secs(10);
 const _: () = assert!(IWANT_TIMEOUT.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
 
-/// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
-/// single transactions propagate only in blocks.
-pub(crate) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
+/// The score parameters in which the two topics differ.
+struct TopicWeights {
+    /// The reward for being the first to deliver a message (P2).
+    first_delivery: f64,
+    /// The most first deliveries that count.
+    first_delivery_cap: f64,
+    /// The weight of invalid messages (P4).
+    invalid_message: f64,
+}
+
+const BLOCK_WEIGHTS: TopicWeights =
+    TopicWeights { first_delivery: 1.0, first_delivery_cap: 30.0, invalid_message: -100.0 };
+const TRANSACTION_WEIGHTS: TopicWeights =
+    TopicWeights { first_delivery: 0.01, first_delivery_cap: 1_000.0, invalid_message: -10.0 };
 
 /// The gossip topics of one chain.
 #[derive(Debug, Clone)]
@@ -93,8 +114,29 @@ pub(super) fn message_id(topic: &TopicHash, data: &[u8]) -> MessageId {
 
 /// Builds the behaviour, subscribed to both topics.
 pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
-    let fail = |reason: String| NetworkError::Setup { part: "gossip", reason };
-    let config = ConfigBuilder::default()
+    let our_topics = HashSet::from([topics.blocks.hash(), topics.transactions.hash()]);
+    let filter = MaxCountSubscriptionFilter {
+        filter: WhitelistSubscriptionFilter(our_topics),
+        max_subscribed_topics: 4,
+        max_subscriptions_per_request: 16,
+    };
+    let config = config(topics)?;
+    let mut behaviour =
+        Behaviour::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
+            .map_err(setup_error)?;
+    behaviour.with_peer_score(score_params(topics), score_thresholds()).map_err(setup_error)?;
+    for topic in [&topics.blocks, &topics.transactions] {
+        behaviour.subscribe(topic).map_err(setup_error)?;
+    }
+    Ok(behaviour)
+}
+
+fn setup_error(error: impl Display) -> NetworkError {
+    NetworkError::Setup { part: "gossip", reason: error.to_string() }
+}
+
+fn config(topics: &Topics) -> Result<Config, NetworkError> {
+    ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         // Forward a message only after we report its validation result.
         .validate_messages()
@@ -113,7 +155,7 @@ pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
         .history_length(HISTORY)
         // A message that is in validation at one heartbeat is advertised at the next.
         .history_gossip(2)
-        // A request adds at most one copy to a peer's queue (`send_window`).
+        // IWANT requests add at most one copy of a message to a peer's queue (see `send_window`).
         .gossip_retransimission(1)
         // Advertise to all peers outside the mesh, and not to a random few.
         .gossip_factor(1.0)
@@ -124,21 +166,7 @@ pub(crate) fn build(topics: &Topics) -> Result<GossipBehaviour, NetworkError> {
         .forward_queue_duration(QUEUE_TIME)
         .idontwant_on_publish(true)
         .build()
-        .map_err(|error| fail(error.to_string()))?;
-    let known = HashSet::from([topics.blocks.hash(), topics.transactions.hash()]);
-    let filter = MaxCountSubscriptionFilter {
-        filter: WhitelistSubscriptionFilter(known),
-        max_subscribed_topics: 4,
-        max_subscriptions_per_request: 16,
-    };
-    let mut behaviour =
-        Behaviour::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
-            .map_err(|error| fail(error.into()))?;
-    behaviour.with_peer_score(score_params(topics), score_thresholds()).map_err(fail)?;
-    for topic in [&topics.blocks, &topics.transactions] {
-        behaviour.subscribe(topic).map_err(|error| fail(error.to_string()))?;
-    }
-    Ok(behaviour)
+        .map_err(setup_error)
 }
 
 fn score_thresholds() -> PeerScoreThresholds {
@@ -155,8 +183,8 @@ fn score_thresholds() -> PeerScoreThresholds {
 fn score_params(topics: &Topics) -> PeerScoreParams {
     PeerScoreParams {
         topics: [
-            (topics.blocks.hash(), topic_score(1.0, 30.0, -100.0)),
-            (topics.transactions.hash(), topic_score(0.01, 1_000.0, -10.0)),
+            (topics.blocks.hash(), topic_score(&BLOCK_WEIGHTS)),
+            (topics.transactions.hash(), topic_score(&TRANSACTION_WEIGHTS)),
         ]
         .into(),
         topic_score_cap: 0.0,
@@ -170,32 +198,32 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
         // With the default of one hour, an attacker cycling through peer IDs would exhaust memory.
         // Our own misbehavior scores outlive the connection instead.
         retain_score: Duration::from_secs(60),
-        // No other peer could take the place of a slow one, which would only get its blocks later.
+        // Slow peers are not penalized. The mesh already holds all peers, so a slow one would not
+        // be replaced, and would only get its blocks later.
         slow_peer_weight: 0.0,
         ..PeerScoreParams::default()
     }
 }
 
-/// The factor per [`DECAY_INTERVAL`] that reduces a score to 1 % within `time`.
+/// The factor per [`DECAY_INTERVAL`] that reduces a score to [`DECAY_TO_ZERO`] within `time`.
 fn decay_within(time: Duration) -> f64 {
-    score_parameter_decay_with_base(time, DECAY_INTERVAL, 0.01)
+    score_parameter_decay_with_base(time, DECAY_INTERVAL, DECAY_TO_ZERO)
 }
 
-/// `first` and `first_cap` reward first deliveries (P2); `invalid` weights invalid messages (P4).
-fn topic_score(first: f64, first_cap: f64, invalid: f64) -> TopicScoreParams {
+fn topic_score(weights: &TopicWeights) -> TopicScoreParams {
     TopicScoreParams {
         topic_weight: 1.0,
         // P1: up to 10 points for two minutes in the mesh.
         time_in_mesh_weight: 1.0,
         time_in_mesh_quantum: Duration::from_secs(12),
         time_in_mesh_cap: 10.0,
-        first_message_deliveries_weight: first,
+        first_message_deliveries_weight: weights.first_delivery,
         first_message_deliveries_decay: decay_within(Duration::from_secs(3_600)),
-        first_message_deliveries_cap: first_cap,
+        first_message_deliveries_cap: weights.first_delivery_cap,
         // P3 assumes steady traffic. At one block per minute it would score every peer -200.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
-        invalid_message_deliveries_weight: invalid,
+        invalid_message_deliveries_weight: weights.invalid_message,
         invalid_message_deliveries_decay: decay_within(Duration::from_secs(3_600)),
         ..TopicScoreParams::default()
     }

@@ -29,8 +29,9 @@ impl ValidationQuota {
     /// Whether a message from `peer` may be validated now. A peer may use as much capacity as
     /// remains free, so a lone peer gets half, and a flooding peer leaves as much as it uses.
     pub(crate) fn has_capacity(&self, peer: PeerId, size: usize) -> bool {
-        let own = self.per_peer.get(&Some(peer)).copied().unwrap_or_default();
-        own + size.max(self.min_cost) <= self.capacity.saturating_sub(self.in_flight)
+        let used_by_peer = self.per_peer.get(&Some(peer)).copied().unwrap_or_default();
+        let free = self.capacity.saturating_sub(self.in_flight);
+        used_by_peer + size.max(self.min_cost) <= free
     }
 
     /// Records the start of a validation. [`Self::end`] must follow, with the same size.
@@ -44,9 +45,9 @@ impl ValidationQuota {
     pub(crate) fn end(&mut self, peer: Option<PeerId>, size: usize) {
         let size = size.max(self.min_cost);
         self.in_flight = self.in_flight.saturating_sub(size);
-        if let Some(own) = self.per_peer.get_mut(&peer) {
-            *own = own.saturating_sub(size);
-            if *own == 0 {
+        if let Some(used_by_peer) = self.per_peer.get_mut(&peer) {
+            *used_by_peer = used_by_peer.saturating_sub(size);
+            if *used_by_peer == 0 {
                 self.per_peer.remove(&peer);
             }
         }
