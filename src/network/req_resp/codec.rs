@@ -64,6 +64,7 @@ where
     Ok(())
 }
 
+/// Reads a message of at most `limit` bytes.
 pub(super) async fn read_frame<T>(
     io: &mut T,
     limit: usize,
@@ -81,10 +82,12 @@ where
             "incoming message of {length} bytes exceeds the limit of {limit}"
         )));
     }
+
     let mut frame = Vec::new();
     while frame.len() < length {
         let start = frame.len();
-        // A peer that has sent this much gets the whole buffer. Its pages stay untouched for now.
+        // Once the peer has sent one step, reserve the whole buffer. Its pages stay untouched for
+        // now.
         if start == STEP {
             frame.reserve_exact(length - start);
         }
@@ -112,30 +115,39 @@ where
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
     chunks.insert(0, length.to_be_bytes().to_vec());
-    let joined = chunks.into_iter().coalesce(|mut first, next| {
-        if first.len() + next.len() > SMALL_WRITE {
-            return Err((first, next));
-        }
-        first.extend(next);
-        Ok(first)
-    });
-    for chunk in joined {
-        let mut rest = chunk.as_slice();
-        while !rest.is_empty() {
-            match deadline.transfer(io.write(rest)).await? {
-                0 => return Err(io::ErrorKind::WriteZero.into()),
-                count => rest = &rest[count..],
-            }
-        }
+
+    for chunk in chunks.into_iter().coalesce(join_if_small) {
+        write_all(io, &chunk, &mut deadline).await?;
     }
     deadline.transfer(io.flush().map_ok(|()| 0)).await?;
     Ok(())
 }
 
+/// Joins two chunks if they fit into one small write, and otherwise returns both.
+fn join_if_small(mut first: Vec<u8>, second: Vec<u8>) -> Result<Vec<u8>, (Vec<u8>, Vec<u8>)> {
+    if first.len() + second.len() > SMALL_WRITE {
+        return Err((first, second));
+    }
+    first.extend(second);
+    Ok(first)
+}
+
+async fn write_all<T>(io: &mut T, mut bytes: &[u8], deadline: &mut Deadline) -> io::Result<()>
+where
+    T: AsyncWrite + Unpin + Send,
+{
+    while !bytes.is_empty() {
+        let count = deadline.transfer(io.write(bytes)).await?;
+        if count == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        bytes = &bytes[count..];
+    }
+    Ok(())
+}
+
 /// The error for a malformed message. Its kind distinguishes it from a connection failure.
-pub(super) fn invalid(
-    reason: impl Into<Box<dyn std::error::Error + Send + std::marker::Sync>>,
-) -> io::Error {
+pub(super) fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
@@ -154,16 +166,20 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        let (limit, uncounted) = (self.protocol.max_request(), ReceivedBytes::default());
-        match read_frame(io, limit, self.deadline(), &uncounted).await {
-            Ok(frame) => {
-                let request = Request::decode(self.protocol, &frame);
-                let envelope = request.map(|request| Envelope::new(request, version_of(id)));
-                Ok(envelope.map_err(|error| error.to_string()))
+        let limit = self.protocol.max_request();
+        let uncounted = ReceivedBytes::default();
+        // A malformed request is returned as a value, so that its sender can be penalized.
+        let frame = match read_frame(io, limit, self.deadline(), &uncounted).await {
+            Ok(frame) => frame,
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Ok(Err(error.to_string()));
             }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Err(error.to_string())),
-            Err(broken) => Err(broken),
-        }
+            Err(error) => return Err(error),
+        };
+        Ok(match Request::decode(self.protocol, &frame) {
+            Ok(request) => Ok(Envelope::new(request, version_of(id))),
+            Err(error) => Err(error.to_string()),
+        })
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Response>

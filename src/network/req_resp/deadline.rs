@@ -7,19 +7,21 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::limits::MinRate;
 
-/// Two transfers can share the slowest shaped link. A lower rate would let a peer hold memory
-/// longer.
+/// The lowest rate at which a transfer does not time out. It lets two transfers share the slowest
+/// shaped link. A lower rate would let a peer hold memory longer.
 const SLOWEST_TRANSFER: MinRate = MinRate { kbit_per_second: 4 };
 /// How far transferred bytes can extend a deadline.
 const MAX_CREDIT: Duration = Duration::from_secs(30);
 
 /// When a transfer times out, unless more of it is done by then.
 #[derive(Debug)]
-pub(super) struct Deadline(Instant);
+pub(super) struct Deadline {
+    at: Instant,
+}
 
 impl Deadline {
     pub(super) fn after(timeout: Duration) -> Self {
-        Self(Instant::now() + timeout)
+        Self { at: Instant::now() + timeout }
     }
 
     /// Awaits one read or write, which returns its number of bytes, and extends the deadline.
@@ -30,8 +32,9 @@ impl Deadline {
         &mut self,
         step: impl Future<Output = io::Result<usize>>,
     ) -> io::Result<usize> {
-        let bytes = timeout_at(self.0, step).await??;
-        self.0 = (self.0 + SLOWEST_TRANSFER.earned_by(bytes)).min(Instant::now() + MAX_CREDIT);
+        let bytes = timeout_at(self.at, step).await??;
+        let extended = self.at + SLOWEST_TRANSFER.earned_by(bytes);
+        self.at = extended.min(Instant::now() + MAX_CREDIT);
         Ok(bytes)
     }
 }

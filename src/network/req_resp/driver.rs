@@ -9,6 +9,7 @@ use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_chain::ChainReader;
 use quarry_core::primitives::Block;
 use quarry_core::util::log;
+use quarry_mempool::MempoolHandle;
 
 use super::uploads::{Upload, UploadBudget};
 use crate::NetworkError;
@@ -19,7 +20,7 @@ use crate::peers::{Misbehavior, Peer};
 use crate::relay::compact::{CompactBlocks, pick};
 use crate::relay::driver::mempool_responses;
 use crate::req_resp::{
-    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket,
+    BudgetAction, DeferredRequest, Delivery, InboundRequests, Query, QueuedRequest, Ticket,
 };
 use crate::sync::PeerKey;
 use crate::sync::driver::block_responses;
@@ -47,27 +48,33 @@ impl RequestServer {
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
-        id: PeerId,
-        request: InboundRequestId,
+        peer_id: PeerId,
+        request_id: InboundRequestId,
         query: Query,
         channel: ResponseChannel<Response>,
     ) {
-        if let Some(peer) = ctx.peers.get_mut(&id) {
+        if let Some(peer) = ctx.peers.get_mut(&peer_id) {
             peer.serving += 1;
-            self.requests.begin(query.protocol(), request, id, peer.key);
+            self.requests.begin(query.protocol(), request_id, peer_id, peer.key);
         }
         match query {
-            // Bounded by `MAX_SERVING_PER_PEER`, or for allowed peers by the stream limit.
-            Query::BlockTransactions(wanted) if compact.is_reconstructing(&wanted.block()) => {
+            // `MAX_SERVING_PER_PEER` bounds the deferred requests. For allowed peers, the stream
+            // limit does.
+            Query::BlockTransactions(request) if compact.is_reconstructing(&request.block()) => {
                 self.requests.defer(DeferredRequest {
-                    peer: id,
-                    id: request,
-                    request: wanted,
+                    peer: peer_id,
+                    id: request_id,
+                    request,
                     channel,
                     until: ctx.now() + MAX_DEFERRAL,
                 });
             }
-            query => self.enqueue(ctx, compact, id, request, query, channel),
+            query => self.enqueue(
+                ctx,
+                compact,
+                request_id,
+                QueuedRequest { peer: peer_id, query, channel },
+            ),
         }
     }
 
@@ -76,15 +83,23 @@ impl RequestServer {
     /// requesting again and another source.
     pub(crate) fn serve_deferred(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
         let now = ctx.now();
-        let is_ready = |one: &DeferredRequest| !compact.is_reconstructing(&one.request.block());
-        let is_due = |one: &DeferredRequest| is_ready(one) || one.until <= now;
-        for one in self.requests.take_deferred(is_due) {
-            if is_ready(&one) {
-                let query = Query::BlockTransactions(one.request);
-                self.enqueue(ctx, compact, one.peer, one.id, query, one.channel);
+        let is_ready =
+            |request: &BlockTransactionsRequest| !compact.is_reconstructing(&request.block());
+        let is_due =
+            |deferred: &DeferredRequest| is_ready(&deferred.request) || deferred.until <= now;
+        for DeferredRequest { peer, id, request, channel, .. } in
+            self.requests.take_deferred(is_due)
+        {
+            if is_ready(&request) {
+                let query = Query::BlockTransactions(request);
+                self.enqueue(ctx, compact, id, QueuedRequest { peer, query, channel });
             } else {
-                let protocol = Protocol::BlockTransactions;
-                ctx.send_response(one.peer, protocol, one.channel, Response::RateLimited);
+                ctx.send_response(
+                    peer,
+                    Protocol::BlockTransactions,
+                    channel,
+                    Response::RateLimited,
+                );
             }
         }
     }
@@ -94,19 +109,16 @@ impl RequestServer {
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
-        id: PeerId,
-        request: InboundRequestId,
-        query: Query,
-        channel: ResponseChannel<Response>,
+        request_id: InboundRequestId,
+        request: QueuedRequest,
     ) {
-        let in_memory = in_memory_block(ctx, compact, &query);
-        let peer = ctx.peers.get(&id);
+        let in_memory = in_memory_block(ctx, compact, &request.query);
+        let peer = ctx.peers.get(&request.peer);
         let is_proven = peer.is_some_and(|peer| self.requests.budget.is_proven(peer.key));
-        let size = query.size(max_block_size(ctx), in_memory.as_deref(), is_proven);
+        let size = request.query.size(max_block_size(ctx), in_memory.as_deref(), is_proven);
         let address = peer.and_then(Peer::address);
         let group = address.and_then(NetGroup::of_address).unwrap_or(NetGroup::Local);
-        let queued = QueuedRequest { peer: id, query, channel };
-        if self.requests.enqueue(request, group, size, queued) {
+        if self.requests.enqueue(request_id, group, size, request) {
             self.serve_next(ctx, compact);
         }
     }
@@ -114,12 +126,12 @@ impl RequestServer {
     /// Starts building all responses that fit the budget.
     pub(crate) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
         let now = ctx.now();
-        let connected = ctx.peers.iter().count();
-        while let Some(step) = self.requests.budget.next(now, connected) {
-            match step {
+        let peer_count = ctx.peers.iter().count();
+        while let Some(action) = self.requests.budget.next(now, peer_count) {
+            match action {
                 BudgetAction::Build { ticket, bytes } => {
                     if let Some(queued) = self.requests.dequeue(now, ticket) {
-                        self.build_response(ctx, compact, ticket, queued, bytes);
+                        self.spawn_build(ctx, compact, ticket, queued, bytes);
                     }
                 }
                 BudgetAction::Disconnect { peer } => self.disconnect_stalled(ctx, peer),
@@ -127,7 +139,8 @@ impl RequestServer {
         }
     }
 
-    fn build_response(
+    /// Builds a response of at most `budget` bytes in a background task.
+    fn spawn_build(
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
@@ -140,24 +153,15 @@ impl RequestServer {
         let in_memory = in_memory_block(ctx, compact, &query);
         let reader = ctx.chain.reader().clone();
         let mempool = ctx.mempool.clone();
-        let (is_trusted, available) = (ctx.is_trusted(&peer), self.uploads.available(ctx.now()));
+        let is_trusted = ctx.is_trusted(&peer);
+        let available_uploads = self.uploads.available(ctx.now());
         ctx.tasks.spawn_blocking(move || {
-            let upload = (!is_trusted).then(|| Upload::of(&query, &reader));
-            let response = match query {
-                _ if upload.is_some_and(|kind| !available.contains(&kind)) => {
-                    Ok(Response::RateLimited)
-                }
-                Query::Headers(HeadersRequest { locator, stop }) => {
-                    Ok(Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS)))
-                }
-                Query::Blocks(hashes, version) => {
-                    block_responses::build(&reader, &hashes, version, budget)
-                }
-                Query::CompactBlock(hash) => block_responses::build_compact(&reader, hash, budget),
-                Query::BlockTransactions(request) => {
-                    block_transactions(&reader, in_memory.as_deref(), &request)
-                }
-                Query::Mempool(request) => Ok(mempool_responses::build(&mempool, request, budget)),
+            let upload = if is_trusted { None } else { Some(Upload::of(&query, &reader)) };
+            let is_over_quota = upload.is_some_and(|upload| !available_uploads.contains(&upload));
+            let response = if is_over_quota {
+                Ok(Response::RateLimited)
+            } else {
+                build_response(&reader, &mempool, in_memory.as_deref(), query, budget)
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -188,16 +192,16 @@ impl RequestServer {
         ctx.disconnect(id);
     }
 
-    /// Ends an inbound request; `read` is whether the peer read the response.
+    /// Ends an inbound request, and starts the responses that fit in its place.
     pub(crate) fn finish(
         &mut self,
         ctx: &mut Context,
         compact: &CompactBlocks,
         protocol: Protocol,
-        request: InboundRequestId,
-        read: bool,
+        request_id: InboundRequestId,
+        delivery: Delivery,
     ) {
-        let Some((id, key)) = self.requests.end(protocol, request, read) else {
+        let Some((id, key)) = self.requests.end(protocol, request_id, delivery) else {
             return;
         };
         if let Some(peer) = ctx.peers.get_mut(&id)
@@ -254,8 +258,10 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
 /// reading the block, so it counts as a request for block transactions.
 pub(crate) fn grants_compact_block(ctx: &mut Context, id: &PeerId) -> bool {
     let now = ctx.now();
-    let has_quota = |peer: &mut Peer| peer.quotas.block_transactions.try_acquire(now, 1);
-    ctx.peers.get_mut(id).is_some_and(has_quota)
+    let Some(peer) = ctx.peers.get_mut(id) else {
+        return false;
+    };
+    peer.quotas.block_transactions.try_acquire(now, 1)
 }
 
 /// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
@@ -282,16 +288,37 @@ fn in_memory_block(ctx: &Context, compact: &CompactBlocks, query: &Query) -> Opt
     let Query::BlockTransactions(request) = query else {
         return None;
     };
-    let local = ctx.chain.new_block().borrow().clone();
-    let local = local.as_ref().filter(|it| it.hash() == request.block());
-    let reconstructed = compact.validating(&request.block());
-    reconstructed.or(local.map(|it| it.block())).cloned()
+    let hash = request.block();
+    if let Some(reconstructed) = compact.validating(&hash) {
+        return Some(Arc::clone(reconstructed));
+    }
+    let submitted = ctx.chain.new_block().borrow().clone()?;
+    (submitted.hash() == hash).then(|| Arc::clone(submitted.block()))
 }
 
 /// The maximum block size of this chain, in bytes.
 fn max_block_size(ctx: &Context) -> usize {
     let max = ctx.chain.reader().spec().max_block_size;
     usize::try_from(max).map_or(MAX_BLOCK_BYTES, |max| max.min(MAX_BLOCK_BYTES))
+}
+
+/// Builds the response to `query`, of at most `budget` bytes. Blocking.
+fn build_response(
+    reader: &ChainReader,
+    mempool: &MempoolHandle,
+    in_memory: Option<&Block>,
+    query: Query,
+    budget: usize,
+) -> Result<Response, NetworkError> {
+    match query {
+        Query::Headers(HeadersRequest { locator, stop }) => {
+            Ok(Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS)))
+        }
+        Query::Blocks(hashes, version) => block_responses::build(reader, &hashes, version, budget),
+        Query::CompactBlock(hash) => block_responses::build_compact(reader, hash, budget),
+        Query::BlockTransactions(request) => block_transactions(reader, in_memory, &request),
+        Query::Mempool(request) => Ok(mempool_responses::build(mempool, request, budget)),
+    }
 }
 
 /// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested
@@ -301,12 +328,14 @@ fn block_transactions(
     in_memory: Option<&Block>,
     request: &BlockTransactionsRequest,
 ) -> Result<Response, NetworkError> {
-    let transactions = match in_memory {
-        Some(block) => pick(block, request.indexes()),
-        None => reader
-            .block(&request.block())
-            .map_err(|error| NetworkError::Chain(error.to_string()))?
-            .map_or_else(Vec::new, |block| pick(&block, request.indexes())),
+    if let Some(block) = in_memory {
+        return Ok(Response::BlockTransactions(pick(block, request.indexes())));
+    }
+    let stored =
+        reader.block(&request.block()).map_err(|error| NetworkError::Chain(error.to_string()))?;
+    let transactions = match stored {
+        Some(block) => pick(&block, request.indexes()),
+        None => Vec::new(),
     };
     Ok(Response::BlockTransactions(transactions))
 }

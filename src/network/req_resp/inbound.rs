@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, Txid};
 
-use super::budget::{ResponseBudget, SizeRange, Ticket};
+use super::budget::{Delivery, ResponseBudget, SizeRange, Ticket};
 use super::message::Version;
 use crate::discovery::NetGroup;
 use crate::sync::PeerKey;
@@ -45,35 +45,36 @@ impl Query {
         }
     }
 
-    /// Size bounds of the response. `block` is the maximum block size, and `in_memory` is the block
-    /// whose transactions are requested, if it is in memory.
+    /// Size bounds of the response. `in_memory` is the block whose transactions are requested, if
+    /// it is in memory.
     ///
     /// Only a proven peer's minimum includes hints, so that a peer that never reads holds no more
-    /// memory by asking for them.
+    /// memory by requesting them.
     pub(crate) fn size(
         &self,
-        block: usize,
+        max_block_size: usize,
         in_memory: Option<&Block>,
         is_proven: bool,
     ) -> SizeRange {
         match self {
             Self::Headers(_) => SizeRange::exact(MAX_HEADERS * HEADER_BYTES),
             Self::Blocks(hashes, version) => {
-                let each = match version {
-                    Version::V1 => block,
-                    Version::V2 => block + block / BLOCK_BYTES_PER_HINT_BYTE,
+                let size_with_hints = match version {
+                    Version::V1 => max_block_size,
+                    Version::V2 => max_block_size + max_block_size / BLOCK_BYTES_PER_HINT_BYTE,
                 };
+                let requested_bytes = hashes.len().max(1) * size_with_hints;
                 SizeRange {
-                    min: if is_proven { each } else { block },
-                    max: (hashes.len().max(1) * each).min(BLOCKS_SOFT_LIMIT + block),
+                    min: if is_proven { size_with_hints } else { max_block_size },
+                    max: requested_bytes.min(BLOCKS_SOFT_LIMIT + max_block_size),
                 }
             }
             // These responses are usually small and should not wait for a whole block's budget.
-            Self::BlockTransactions(request) => {
-                let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
-                SizeRange::exact(bytes.unwrap_or(block))
-            }
-            Self::CompactBlock(_) => SizeRange::exact(block),
+            Self::BlockTransactions(request) => match in_memory {
+                Some(block) => SizeRange::exact(transactions_size(block, request)),
+                None => SizeRange::exact(max_block_size),
+            },
+            Self::CompactBlock(_) => SizeRange::exact(max_block_size),
             Self::Mempool(MempoolRequest::Ids(..)) => {
                 SizeRange::exact(MAX_MEMPOOL_IDS * size_of::<Txid>())
             }
@@ -84,10 +85,13 @@ impl Query {
 
 /// Total size of the requested transactions of `block`.
 fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize {
-    let indexes = request.indexes().iter();
-    let indexes = indexes.filter_map(|index| usize::try_from(*index).ok());
-    let transactions = indexes.filter_map(|index| block.transactions.get(index));
-    transactions.map(Encode::encoded_len).sum()
+    request
+        .indexes()
+        .iter()
+        .filter_map(|index| usize::try_from(*index).ok())
+        .filter_map(|index| block.transactions.get(index))
+        .map(Encode::encoded_len)
+        .sum()
 }
 
 /// A request waiting for the response budget.
@@ -139,8 +143,7 @@ impl InboundRequests {
         peer: PeerId,
         key: PeerKey,
     ) {
-        let ticket = None;
-        self.open.insert((protocol, id), OpenRequest { peer, key, ticket });
+        self.open.insert((protocol, id), OpenRequest { peer, key, ticket: None });
     }
 
     /// Holds a request until its block is reconstructed.
@@ -148,12 +151,12 @@ impl InboundRequests {
         self.deferred.push(deferred);
     }
 
-    /// Takes the deferred requests that match `which`.
+    /// Takes the deferred requests that match `predicate`.
     pub(crate) fn take_deferred(
         &mut self,
-        which: impl Fn(&DeferredRequest) -> bool,
+        predicate: impl Fn(&DeferredRequest) -> bool,
     ) -> Vec<DeferredRequest> {
-        self.deferred.extract_if(.., |one| which(one)).collect()
+        self.deferred.extract_if(.., |deferred| predicate(deferred)).collect()
     }
 
     /// Drops a peer's deferred requests.
@@ -183,25 +186,25 @@ impl InboundRequests {
     pub(crate) fn dequeue(&mut self, now: Duration, ticket: Ticket) -> Option<QueuedRequest> {
         let queued = self.queued.remove(&ticket);
         if queued.is_none() {
-            self.budget.finish(ticket, false);
+            // The budget releases a granted reservation only once it is reported as built.
+            self.budget.finish(ticket, Delivery::Failed);
             self.budget.built(now, ticket, 0);
         }
         queued
     }
 
-    /// Ends a request; `read` is whether the peer read the response. Returns the requesting peer if
-    /// the request was being tracked.
+    /// Ends a request. Returns the requesting peer if the request was being tracked.
     pub(crate) fn end(
         &mut self,
         protocol: Protocol,
         id: InboundRequestId,
-        read: bool,
+        delivery: Delivery,
     ) -> Option<(PeerId, PeerKey)> {
         let open = self.open.remove(&(protocol, id))?;
         match open.ticket {
             Some(ticket) => {
                 self.queued.remove(&ticket);
-                self.budget.finish(ticket, read);
+                self.budget.finish(ticket, delivery);
             }
             None => self.deferred.retain(|deferred| deferred.id != id),
         }

@@ -23,7 +23,10 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE: usize = 4 << 10;
 /// A peer needs one stream in each direction, and one more of each may still be closing.
 const MAX_STREAMS: usize = 4;
+/// The comment with which a paced node begins its chain spec.
 const PACED: &str = "# paced\n";
+/// A request has no content.
+const MAX_REQUEST: usize = 0;
 
 pub(crate) type Behaviour = request_response::Behaviour<Codec>;
 pub(crate) type Event = request_response::Event<(), Info>;
@@ -31,11 +34,12 @@ pub(crate) type Event = request_response::Event<(), Info>;
 /// What a node reports to anyone who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
-    /// The Unix time of its clock.
+    /// The Unix time of the node's clock.
     pub(crate) time: u64,
-    /// Its chain spec, which is valid.
+    /// The node's chain spec, which is valid.
     pub spec: ChainSpec,
-    /// Whether its network mines at a limited rate, which a miner at full speed would overwhelm.
+    /// Whether the node's network mines at a limited rate, which a miner at full speed would
+    /// overwhelm.
     pub is_paced: bool,
 }
 
@@ -58,7 +62,7 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        read_frame(io, 0, Deadline::after(TIMEOUT), &ReceivedBytes::default()).await?;
+        read_frame(io, MAX_REQUEST, Deadline::after(TIMEOUT), &ReceivedBytes::default()).await?;
         Ok(())
     }
 
@@ -70,22 +74,19 @@ impl request_response::Codec for Codec {
         let frame = read_frame(io, MAX_RESPONSE, Deadline::after(TIMEOUT), &uncounted).await?;
         let (time, text) =
             frame.split_first_chunk().ok_or_else(|| invalid("the response is too short"))?;
-        let spec = ChainSpec::from_toml(str::from_utf8(text).map_err(invalid)?);
-        Ok(Info {
-            time: u64::from_be_bytes(*time),
-            is_paced: text.starts_with(PACED.as_bytes()),
-            // The error quotes the peer's text.
-            spec: spec.map_err(|error| {
-                invalid(escape_controls(&error.to_string()).replace(['\n', '\t'], " "))
-            })?,
-        })
+        let text = str::from_utf8(text).map_err(invalid)?;
+        let spec = ChainSpec::from_toml(text).map_err(|error| {
+            // The error quotes the peer's text, so it must be made safe to log.
+            invalid(escape_controls(&error.to_string()).replace(['\n', '\t'], " "))
+        })?;
+        Ok(Info { time: u64::from_be_bytes(*time), spec, is_paced: text.starts_with(PACED) })
     }
 
     async fn write_request<T>(&mut self, _: &StreamProtocol, io: &mut T, (): ()) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        write_frame(io, Vec::new(), 0, Deadline::after(TIMEOUT)).await
+        write_frame(io, Vec::new(), MAX_REQUEST, Deadline::after(TIMEOUT)).await
     }
 
     async fn write_response<T>(
@@ -97,7 +98,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let text = if info.is_paced { PACED } else { "" }.to_owned() + &info.spec.to_toml();
+        let comment = if info.is_paced { PACED } else { "" };
+        let text = format!("{comment}{}", info.spec.to_toml());
         let chunks = vec![info.time.to_be_bytes().into(), text.into()];
         write_frame(io, chunks, MAX_RESPONSE, Deadline::after(TIMEOUT)).await
     }

@@ -15,12 +15,12 @@ use crate::sync::Progress;
 const SLOWEST_LINK: MinRate = MinRate { kbit_per_second: 64 };
 /// How far received bytes can extend a deadline. A download that stops is noticed after this long.
 const MAX_CREDIT: Duration = Duration::from_secs(4);
-/// Longest round trip that is added to a deadline, since a peer can delay its pings at will. This is
-/// also the longest that link shaping allows.
+/// Longest round trip that is added to a deadline, since a peer can delay its pings at will. This
+/// is also the longest that link shaping allows.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(4);
 /// Longest time for which a download keeps other peers from being tried: 1 MB at 133 kbit/s.
 const MAX_EXCLUSIVE: Duration = Duration::from_secs(60);
-/// Bytes from which a response is more than an empty one.
+/// A response counts as carrying a payload once this many bytes have arrived.
 const MIN_PAYLOAD: usize = 4 << 10;
 
 /// The bytes of one response that have been received, shared between the codec and the event loop.
@@ -30,6 +30,10 @@ pub(crate) struct ReceivedBytes(Arc<AtomicUsize>);
 impl ReceivedBytes {
     pub(crate) fn add(&self, bytes: usize) {
         self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    fn total(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
     }
 }
 
@@ -56,14 +60,16 @@ impl ResponseMeter {
     /// Accounts for the bytes that have arrived since the last call. Returns `None` if the response
     /// is behind. Flow control pauses a response for a `round_trip` at a time.
     pub(crate) fn update(&mut self, now: Duration, round_trip: Duration) -> Option<Progress> {
-        let total = self.counter.0.load(Ordering::Relaxed);
-        let new = total - std::mem::replace(&mut self.received, total);
-        if new > 0 {
+        let total = self.counter.total();
+        let new_bytes = total - self.received;
+        if new_bytes > 0 {
             // The length prefix arrives long before the first full frame does on a slow link.
-            let is_first = new == total;
-            let base = if is_first { now + STALL_TIMEOUT } else { now };
-            self.due = (self.due.max(base) + SLOWEST_LINK.earned_by(new)).min(now + MAX_CREDIT);
+            let base = if self.received == 0 { now + STALL_TIMEOUT } else { now };
+            let extended = self.due.max(base) + SLOWEST_LINK.earned_by(new_bytes);
+            self.due = extended.min(now + MAX_CREDIT);
         }
+        self.received = total;
+
         let until = self.due + round_trip.min(MAX_ROUND_TRIP);
         let until = until.min(self.requested_at + MAX_EXCLUSIVE);
         (now < until).then_some(Progress { until, is_receiving: total >= MIN_PAYLOAD })

@@ -1,9 +1,9 @@
-//! Request-response: everything that a peer asks for, as opposed to what it is sent by gossip.
+//! Request-response: everything that a peer requests, as opposed to what it receives by gossip.
 //!
 //! `codec` frames each `message`, and times it out at its `deadline`. A `meter` shows whether the
 //! response to one of our requests is still arriving. The `driver` serves a peer's request within
 //! that peer's quota and the `uploads` of all untrusted peers. The request waits in `inbound` until
-//! the memory `budget` has room for its response. `service` answers requests for the status and for
+//! its response fits the memory `budget`. `service` responds to requests for the status and for
 //! addresses at once. `info` is the one protocol that all chains share.
 
 mod budget;
@@ -16,7 +16,7 @@ mod message;
 mod meter;
 mod uploads;
 
-pub(super) use budget::{BudgetAction, Ticket};
+pub(super) use budget::{BudgetAction, Delivery, Ticket};
 pub(super) use codec::Codec;
 pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};
 pub(super) use message::{Envelope, Received, Version};

@@ -1,5 +1,5 @@
-//! Bounds what all untrusted peers together can request. Their own quotas do not, because each new
-//! connection has full ones.
+//! Bounds what all untrusted peers together can request. The per-peer quotas cannot do that,
+//! because each new connection starts with full ones.
 
 use std::time::Duration;
 
@@ -9,10 +9,11 @@ use quarry_core::util::TokenBucket;
 use crate::limits::{chain_quota, old_blocks_quota};
 use crate::req_resp::Query;
 
-/// The depth from which a block is old.
+/// A block deeper than this counts as old.
 const RECENT_BLOCKS: u32 = 288;
 
-/// What a response carries. Peers can still follow the tip when the budget for old blocks is used up.
+/// What a response carries. Peers can still follow the tip when the budget for old blocks is used
+/// up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Upload {
     Recent,
@@ -20,7 +21,7 @@ pub(crate) enum Upload {
 }
 
 impl Upload {
-    /// Blocking.
+    /// Classifies the response to a query. Blocking.
     pub(crate) fn of(query: &Query, reader: &ChainReader) -> Self {
         let first_recent = reader.tip().height.saturating_sub(RECENT_BLOCKS);
         let is_old =
@@ -34,6 +35,7 @@ impl Upload {
     }
 }
 
+/// The node-wide quota for each kind of [`Upload`], in bytes.
 pub(crate) struct UploadBudget {
     recent: TokenBucket,
     old_blocks: TokenBucket,
@@ -55,8 +57,10 @@ impl UploadBudget {
 
     /// Returns the kinds whose quota is not used up.
     pub(crate) fn available(&mut self, now: Duration) -> Vec<Upload> {
-        let all = [Upload::Recent, Upload::OldBlocks].into_iter();
-        all.filter(|upload| self.quota(*upload).available(now) > 0).collect()
+        [Upload::Recent, Upload::OldBlocks]
+            .into_iter()
+            .filter(|upload| self.quota(*upload).available(now) > 0)
+            .collect()
     }
 
     pub(crate) fn charge(&mut self, upload: Upload, bytes: usize) {

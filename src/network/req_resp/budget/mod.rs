@@ -88,6 +88,15 @@ pub(crate) enum BudgetAction {
     Disconnect { peer: PeerKey },
 }
 
+/// How a request has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    /// The peer has read the response.
+    Read,
+    /// The request failed or was cancelled before the peer read a response.
+    Failed,
+}
+
 #[derive(Debug, Clone, Copy)]
 enum State {
     Queued,
@@ -141,11 +150,11 @@ impl Reservation {
 struct PeerUsage {
     group: NetGroup,
     /// Bytes of large responses.
-    bytes: usize,
+    large_bytes: usize,
     /// When the oldest unread large response was sent.
     unread_since: Option<Duration>,
     /// Bytes of small responses.
-    small: usize,
+    small_bytes: usize,
 }
 
 impl PeerUsage {
@@ -156,11 +165,26 @@ impl PeerUsage {
 
 type UsageByPeer = BTreeMap<PeerKey, PeerUsage>;
 
+/// A queued reservation, with the memory that its peer already holds.
+struct Queued<'a> {
+    ticket: Ticket,
+    reservation: &'a Reservation,
+    peer_usage: PeerUsage,
+}
+
+/// The bytes that are left in each shared pool from which a large response draws. A pool that does
+/// not apply to the response has `usize::MAX`.
+struct Pools {
+    netgroup: usize,
+    unproven: usize,
+    total: usize,
+}
+
 /// Decides which responses may be built, how large, and which non-reading peers to disconnect.
 #[derive(Debug, Default)]
 pub(crate) struct ResponseBudget {
     reservations: BTreeMap<Ticket, Reservation>,
-    tickets: u64,
+    last_ticket: u64,
     /// Peers that have read a large response and have not failed to read any response since.
     proven: BTreeSet<PeerKey>,
 }
@@ -168,8 +192,8 @@ pub(crate) struct ResponseBudget {
 impl ResponseBudget {
     /// Queues a reservation for a response to `peer`.
     pub(crate) fn request(&mut self, peer: PeerKey, group: NetGroup, size: SizeRange) -> Ticket {
-        self.tickets += 1;
-        let ticket = Ticket(self.tickets);
+        self.last_ticket += 1;
+        let ticket = Ticket(self.last_ticket);
         let reservation = Reservation { peer, group, size, state: State::Queued };
         self.reservations.insert(ticket, reservation);
         ticket
@@ -180,10 +204,10 @@ impl ResponseBudget {
         self.proven.contains(&peer)
     }
 
-    /// Returns the next action, if any. `peers` is the number of connected peers.
-    pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
-        let step = self.choose(now, peers)?;
-        match step {
+    /// Returns the next action, if any. `peer_count` is the number of connected peers.
+    pub(crate) fn next(&mut self, now: Duration, peer_count: usize) -> Option<BudgetAction> {
+        let action = self.choose(now, peer_count)?;
+        match action {
             BudgetAction::Build { ticket, bytes } => {
                 if let Some(reservation) = self.reservations.get_mut(&ticket) {
                     reservation.state = State::Building { bytes };
@@ -191,7 +215,7 @@ impl ResponseBudget {
             }
             BudgetAction::Disconnect { peer } => self.remove_peer(peer),
         }
-        Some(step)
+        Some(action)
     }
 
     /// Records that a response of `bytes` was built. Returns false if it was cancelled meanwhile.
@@ -207,17 +231,17 @@ impl ResponseBudget {
         true
     }
 
-    /// Releases a reservation; `read` is whether the peer read the response. Unknown tickets are
-    /// ignored.
-    pub(crate) fn finish(&mut self, ticket: Ticket, read: bool) {
-        if self.reservations.get_mut(&ticket).is_some_and(Reservation::cancel) {
+    /// Releases a reservation. Unknown tickets are ignored.
+    pub(crate) fn finish(&mut self, ticket: Ticket, delivery: Delivery) {
+        let is_still_building = self.reservations.get_mut(&ticket).is_some_and(Reservation::cancel);
+        if is_still_building {
             return;
         }
         let Some(reservation) = self.reservations.remove(&ticket) else {
             return;
         };
         if let State::Unread { bytes, .. } = reservation.state {
-            if !read {
+            if delivery == Delivery::Failed {
                 self.proven.remove(&reservation.peer);
             } else if bytes > SMALL_RESPONSE_BYTES {
                 // A smaller response fits in transport buffers, so it does not prove reading.
@@ -232,65 +256,87 @@ impl ResponseBudget {
         self.proven.remove(&peer);
     }
 
-    fn choose(&self, now: Duration, peers: usize) -> Option<BudgetAction> {
+    fn choose(&self, now: Duration, peer_count: usize) -> Option<BudgetAction> {
         let building = self.reservations.values().filter(|reservation| reservation.is_building());
         if building.count() >= MAX_CONCURRENT_BUILDS {
             return None;
         }
+
         let usage = self.usage();
-        let is_unproven = |peer: &PeerKey| !self.proven.contains(peer);
-        let used = bytes_of(&usage, |_, _| true);
-        let used_by_unproven = bytes_of(&usage, |peer, _| is_unproven(peer));
-        for (ticket, reservation, held) in self.queued(&usage) {
+        let used = large_bytes(&usage, |_, _| true);
+        let used_by_unproven = large_bytes(&usage, |peer, _| !self.is_proven(peer));
+        for Queued { ticket, reservation, peer_usage } in self.queued(&usage) {
             let SizeRange { min, max } = reservation.size;
             if reservation.is_small() {
-                if held.small + max <= SMALL_RESPONSE_BYTES {
+                if peer_usage.small_bytes + max <= SMALL_RESPONSE_BYTES {
                     return Some(BudgetAction::Build { ticket, bytes: max });
                 }
-                // Stays queued until the peer has read earlier responses.
+                // The request stays queued until the peer has read earlier responses.
                 continue;
             }
-            let peer_is_unproven = is_unproven(&reservation.peer);
-            let limit = if peer_is_unproven {
+
+            let is_proven = self.is_proven(reservation.peer);
+            let peer_limit = if !is_proven {
                 UNPROVEN_PER_PEER
-            } else if used > HALF || held.is_stalled(now) {
-                HALF / peers.max(2)
+            } else if used > HALF || peer_usage.is_stalled(now) {
+                HALF / peer_count.max(2)
             } else {
                 QUARTER
             };
-            let own = limit.max(min).saturating_sub(held.bytes);
-            if own < min {
+            let left_for_peer = peer_limit.max(min).saturating_sub(peer_usage.large_bytes);
+            if left_for_peer < min {
                 // The peer is at its own limit and must read earlier responses first.
                 continue;
             }
-            let netgroup_left = match reservation.group {
-                // Local addresses have no netgroup limit.
-                NetGroup::Local => usize::MAX,
-                group @ (NetGroup::V4(_) | NetGroup::V6(_)) => {
-                    QUARTER.saturating_sub(bytes_of(&usage, |_, other| other.group == group))
-                }
+
+            let pools = Pools {
+                netgroup: left_in_netgroup(&usage, reservation.group),
+                unproven: if is_proven {
+                    usize::MAX
+                } else {
+                    HALF.saturating_sub(used_by_unproven)
+                },
+                total: MAX_SERVING_BYTES.saturating_sub(used),
             };
-            let unproven_left =
-                if peer_is_unproven { HALF.saturating_sub(used_by_unproven) } else { usize::MAX };
-            let total_left = MAX_SERVING_BYTES.saturating_sub(used);
-            let left = netgroup_left.min(unproven_left).min(total_left);
-            if left >= min {
-                let bytes = own.min(left).min(max);
+            let left_in_pools = pools.netgroup.min(pools.unproven).min(pools.total);
+            if left_in_pools >= min {
+                let bytes = left_for_peer.min(left_in_pools).min(max);
                 return Some(BudgetAction::Build { ticket, bytes });
             }
-            let is_blocking = |peer: &PeerKey, other: &PeerUsage| {
-                let shares = if netgroup_left < min {
-                    other.group == reservation.group
-                } else {
-                    unproven_left >= min || is_unproven(peer)
-                };
-                shares && *peer != reservation.peer
-            };
-            if let Some(peer) = longest_unread(now, &usage, is_blocking) {
+            if let Some(peer) = self.blocking_peer(now, &usage, reservation, &pools) {
                 return Some(BudgetAction::Disconnect { peer });
             }
         }
         None
+    }
+
+    /// The peer to disconnect for a `blocked` reservation: among the other stalled peers of the
+    /// exhausted pool, the one with the oldest unread response.
+    fn blocking_peer(
+        &self,
+        now: Duration,
+        usage: &UsageByPeer,
+        blocked: &Reservation,
+        pools: &Pools,
+    ) -> Option<PeerKey> {
+        let is_in_exhausted_pool = |peer: PeerKey, peer_usage: &PeerUsage| {
+            if pools.netgroup < blocked.size.min {
+                peer_usage.group == blocked.group
+            } else if pools.unproven < blocked.size.min {
+                !self.is_proven(peer)
+            } else {
+                true
+            }
+        };
+        usage
+            .iter()
+            // Disconnecting a peer whose responses are empty would free nothing.
+            .filter(|&(_, peer_usage)| peer_usage.large_bytes > 0 && peer_usage.is_stalled(now))
+            .filter(|&(&peer, peer_usage)| {
+                peer != blocked.peer && is_in_exhausted_pool(peer, peer_usage)
+            })
+            .min_by_key(|&(peer, peer_usage)| (peer_usage.unread_since, *peer))
+            .map(|(peer, _)| *peer)
     }
 
     /// Current usage of each peer that has a reservation.
@@ -299,61 +345,64 @@ impl ResponseBudget {
         for reservation in self.reservations.values() {
             let peer_usage = usage.entry(reservation.peer).or_insert(PeerUsage {
                 group: reservation.group,
-                bytes: 0,
+                large_bytes: 0,
                 unread_since: None,
-                small: 0,
+                small_bytes: 0,
             });
-            let (bytes, since) = match reservation.state {
-                State::Queued => (0, None),
-                State::Building { bytes } | State::Cancelled { bytes } => (bytes, None),
-                State::Unread { bytes, since } => (bytes, Some(since)),
+            let bytes = match reservation.state {
+                State::Queued => 0,
+                State::Building { bytes }
+                | State::Cancelled { bytes }
+                | State::Unread { bytes, .. } => bytes,
             };
             if reservation.is_small() {
-                peer_usage.small += bytes;
-            } else {
-                peer_usage.bytes += bytes;
-                let both = [peer_usage.unread_since, since];
-                peer_usage.unread_since = both.into_iter().flatten().min();
+                peer_usage.small_bytes += bytes;
+                continue;
+            }
+            peer_usage.large_bytes += bytes;
+            if let State::Unread { since, .. } = reservation.state
+                && peer_usage.unread_since.is_none_or(|oldest| since < oldest)
+            {
+                peer_usage.unread_since = Some(since);
             }
         }
         usage
     }
 
-    /// Queued reservations in service order, each with its peer's usage.
-    fn queued(&self, usage: &UsageByPeer) -> Vec<(Ticket, &Reservation, PeerUsage)> {
-        let mut queued: Vec<_> = self
+    /// The queued reservations, in the order in which they are served.
+    fn queued(&self, usage: &UsageByPeer) -> Vec<Queued<'_>> {
+        let mut queue: Vec<_> = self
             .reservations
             .iter()
             .filter(|(_, reservation)| matches!(reservation.state, State::Queued))
             .filter_map(|(ticket, reservation)| {
-                let held = usage.get(&reservation.peer)?;
-                Some((*ticket, reservation, *held))
+                let peer_usage = *usage.get(&reservation.peer)?;
+                Some(Queued { ticket: *ticket, reservation, peer_usage })
             })
             .collect();
-        queued.sort_by_key(|(ticket, _, held)| (held.bytes, *ticket));
-        queued
+        queue.sort_by_key(|queued| (queued.peer_usage.large_bytes, queued.ticket));
+        queue
     }
 }
 
-/// Total bytes of large responses over the peers that match `counts`.
-fn bytes_of(usage: &UsageByPeer, counts: impl Fn(&PeerKey, &PeerUsage) -> bool) -> usize {
-    let counted = usage.iter().filter(|&(peer, peer_usage)| counts(peer, peer_usage));
-    counted.map(|(_, peer_usage)| peer_usage.bytes).sum()
-}
-
-/// Among the stalled peers that match `counts`, the peer with the oldest unread response.
-fn longest_unread(
-    now: Duration,
-    usage: &UsageByPeer,
-    counts: impl Fn(&PeerKey, &PeerUsage) -> bool,
-) -> Option<PeerKey> {
+/// Total bytes of large responses over the peers that match `predicate`.
+fn large_bytes(usage: &UsageByPeer, predicate: impl Fn(PeerKey, &PeerUsage) -> bool) -> usize {
     usage
         .iter()
-        // Disconnecting a peer whose responses are empty would free nothing.
-        .filter(|&(_, peer_usage)| peer_usage.bytes > 0 && peer_usage.is_stalled(now))
-        .filter(|&(peer, peer_usage)| counts(peer, peer_usage))
-        .min_by_key(|&(peer, peer_usage)| (peer_usage.unread_since, *peer))
-        .map(|(peer, _)| *peer)
+        .filter(|&(&peer, peer_usage)| predicate(peer, peer_usage))
+        .map(|(_, peer_usage)| peer_usage.large_bytes)
+        .sum()
+}
+
+/// The bytes that the peers of a netgroup may still reserve for large responses.
+fn left_in_netgroup(usage: &UsageByPeer, group: NetGroup) -> usize {
+    match group {
+        // Local addresses have no netgroup limit.
+        NetGroup::Local => usize::MAX,
+        NetGroup::V4(_) | NetGroup::V6(_) => {
+            QUARTER.saturating_sub(large_bytes(usage, |_, peer_usage| peer_usage.group == group))
+        }
+    }
 }
 
 #[cfg(test)]

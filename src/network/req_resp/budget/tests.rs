@@ -34,14 +34,14 @@ fn serve(budget: &mut ResponseBudget, now: u64, peers: usize) -> (Vec<(Ticket, u
 
 /// Total bytes of large responses.
 fn held(budget: &ResponseBudget) -> usize {
-    bytes_of(&budget.usage(), |_, _| true)
+    large_bytes(&budget.usage(), |_, _| true)
 }
 
 /// Makes `peer` proven by letting it read a large response.
 fn make_proven(budget: &mut ResponseBudget, peer: u64) {
     let ticket = request(budget, peer, LARGEST);
     assert_eq!(serve(budget, 0, 2).0, [(ticket, LARGEST.max)]);
-    budget.finish(ticket, true);
+    budget.finish(ticket, Delivery::Read);
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn proven_peer_is_limited_to_a_quarter() {
     assert!(held(&budget) <= QUARTER);
     // No disconnect, however long it takes: the peer blocks only its own requests.
     assert_eq!(serve(&mut budget, 100_000, 1), (vec![], vec![]));
-    budget.finish(tickets[0], true);
+    budget.finish(tickets[0], Delivery::Read);
     assert_eq!(serve(&mut budget, 100_000, 1), (vec![full(2)], vec![]));
 }
 
@@ -66,7 +66,7 @@ fn stalled_proven_peer_gets_a_lower_limit() {
     assert_eq!(serve(&mut budget, 0, 40).0, [(first, BLOCKS.max)]);
     let second = request(&mut budget, 1, BLOCKS);
     assert_eq!(serve(&mut budget, millis(UNREAD_TIMEOUT), 40), (vec![], vec![]));
-    budget.finish(first, true);
+    budget.finish(first, Delivery::Read);
     let full = (second, BLOCKS.max);
     assert_eq!(serve(&mut budget, millis(UNREAD_TIMEOUT), 40), (vec![full], vec![]));
 }
@@ -131,7 +131,7 @@ fn sixteen_non_reading_peers_do_not_exhaust_the_budget() {
             let is_first = round == 0 && ticket == tickets[0];
             assert!(bytes >= if is_first { BLOCK } else { BLOCKS.max });
             assert!(held(&budget) <= MAX_SERVING_BYTES);
-            budget.finish(ticket, true);
+            budget.finish(ticket, Delivery::Read);
         }
     }
 }
@@ -168,12 +168,12 @@ fn half_of_the_budget_is_reserved_for_proven_peers() {
         let ticket = request(&mut budget, 9, LARGEST);
         let served = serve(&mut budget, 0, 10);
         assert_eq!(served, (vec![(ticket, LARGEST.max)], vec![]));
-        budget.finish(ticket, true);
+        budget.finish(ticket, Delivery::Read);
     }
     // A peer that fails to read a response becomes unproven again.
     let ticket = request(&mut budget, 9, LARGEST);
     serve(&mut budget, 0, 10);
-    budget.finish(ticket, false);
+    budget.finish(ticket, Delivery::Failed);
     request(&mut budget, 9, LARGEST);
     assert_eq!(serve(&mut budget, 0, 10), (vec![], vec![]));
 }
@@ -231,7 +231,7 @@ fn cancelled_responses_count_until_built() {
     for peer in 0..20 {
         let ticket = request(&mut budget, peer, LARGEST);
         building.extend(std::iter::from_fn(|| budget.next(ms(0), 20)));
-        budget.finish(ticket, false);
+        budget.finish(ticket, Delivery::Failed);
         budget.remove_peer(PeerKey(peer));
     }
     assert_eq!(building.len(), HALF / LARGEST.max);
@@ -321,8 +321,9 @@ fn limits_hold_and_nothing_leaks() {
                 let index = usize::try_from(random(120)).unwrap();
                 let some = budget.reservations.keys().nth(index).copied();
                 if let Some(ticket) = some {
-                    budget.finish(ticket, random(2) == 0);
-                    budget.finish(ticket, true);
+                    let delivery = if random(2) == 0 { Delivery::Read } else { Delivery::Failed };
+                    budget.finish(ticket, delivery);
+                    budget.finish(ticket, Delivery::Read);
                 }
             }
             _ => {
@@ -334,8 +335,10 @@ fn limits_hold_and_nothing_leaks() {
         assert!(held(&budget) <= MAX_SERVING_BYTES);
         let usage = budget.usage();
         for peer_usage in usage.values() {
-            assert!(peer_usage.bytes <= QUARTER && peer_usage.small <= SMALL_RESPONSE_BYTES);
-            let netgroup_usage = bytes_of(&usage, |_, other| other.group == peer_usage.group);
+            assert!(
+                peer_usage.large_bytes <= QUARTER && peer_usage.small_bytes <= SMALL_RESPONSE_BYTES
+            );
+            let netgroup_usage = large_bytes(&usage, |_, other| other.group == peer_usage.group);
             assert!(peer_usage.group == NetGroup::Local || netgroup_usage <= QUARTER);
         }
     }
