@@ -4,55 +4,55 @@
 //! events, and timer ticks, and handles each without blocking. Each driver owns its state and gets
 //! the shared [`Context`] as an argument. It notifies another driver by emitting an [`Effect`].
 
+mod config_checks;
+mod requests;
 mod start;
 mod ticks;
 
-use std::io::ErrorKind;
+pub use config_checks::{
+    canonical_peer_address, check_config, check_external_address, check_free, check_peer_address,
+};
+pub use start::start;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
-use libp2p::swarm::SwarmEvent;
+use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{PeerId, identify};
 use quarry_chain::events::{
     ChainEvent, Event as NodeEvent, EventReader, Lagged, MempoolEvent, Published,
 };
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
-pub use start::{
-    canonical_peer_address, check_config, check_external_address, check_free, check_peer_address,
-    start,
-};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::behaviour::BehaviourEvent;
-use crate::context::{Context, Effect, Outgoing};
+use crate::context::{Context, Effect};
 use crate::diagnosis::Diagnoser;
 use crate::diagnosis::reporter::Reporter;
+use crate::discovery::driver::Discovery;
 use crate::discovery::driver::dialing::DialManager;
-use crate::discovery::driver::{self as discovery, Discovery};
 use crate::handle::Command;
 use crate::peers::driver::allowed::AllowList;
 use crate::peers::driver::bans::{self, BanManager};
 use crate::peers::driver::connections::{self, ConnectionManager};
-use crate::peers::driver::inbound_slots;
 use crate::peers::driver::status_exchange::{self, StatusExchange};
-use crate::peers::{Misbehavior, Peer, Source};
+use crate::peers::{Peer, Source};
 use crate::relay::compact::{Action as CompactAction, CompactBlocks, ReconstructionId};
-use crate::relay::driver::compact::is_other_peer_ahead;
 use crate::relay::driver::mempool_sync::{self, MempoolSyncDriver};
 use crate::relay::driver::{self as relay, BlockRelay, CompactDriver, TransactionRelay};
-use crate::relay::gossip::{Inbox, Kind};
-use crate::req_resp::driver::{RequestServer, check_limits, grants_compact_block};
-use crate::req_resp::{Envelope, Query, Received, Version, info};
+use crate::relay::gossip::{Inbox, Incoming, Kind};
+use crate::req_resp::driver::RequestServer;
+use crate::req_resp::{Version, info};
 use crate::sync::driver::{SyncDriver, chain_up_to, startup};
-use crate::sync::{BlockValidationResult, RequestFailure, SyncEvent};
+use crate::sync::{BlockValidationResult, SyncEvent};
 use crate::task_result::TaskResult;
 use crate::timer::Timer;
-use crate::wire::{Protocol, Request, Response};
+use crate::wire::Protocol;
 use crate::{AllowedPeer, NetworkError};
 
 /// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
@@ -63,8 +63,6 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 const EVENTS_AT_ONCE: usize = 256;
 
 const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
-
-type RequestEvent = request_response::Event<Received, Response>;
 
 /// The event loop and the drivers that it calls.
 struct Service {
@@ -136,7 +134,7 @@ impl Service {
             self.transactions.publish_due(&mut self.ctx);
             self.sync_mempool();
             self.discovery.save_if_due(&mut self.ctx);
-            self.hasten(tick.as_mut());
+            self.advance_tick(tick.as_mut());
         }
         self.shut_down().await;
         Ok(())
@@ -144,10 +142,7 @@ impl Service {
 
     /// Starts validating the gossip that no earlier message of the other kind holds up.
     fn validate_gossip(&mut self) {
-        while let Some(message) = self.inbox.pop(self.ctx.now(), |kind| match kind {
-            Kind::Block => !self.transactions.validations.is_empty(),
-            Kind::Transactions => self.blocks.is_busy() || !self.compact.machine.is_empty(),
-        }) {
+        while let Some(message) = self.next_gossip() {
             match message.kind {
                 Kind::Block => self.blocks.on_message(&mut self.ctx, message),
                 Kind::Transactions => self.transactions.on_message(&mut self.ctx, message),
@@ -156,11 +151,20 @@ impl Service {
         }
     }
 
+    fn next_gossip(&mut self) -> Option<Incoming> {
+        let must_wait = |kind| match kind {
+            Kind::Block => !self.transactions.validations.is_empty(),
+            Kind::Transactions => self.blocks.is_busy() || !self.compact.machine.is_empty(),
+        };
+        self.inbox.pop(self.ctx.now(), must_wait)
+    }
+
     /// Delivers all pending effects, then passes the state of compact block reconstruction to the
     /// components that wait for it.
     fn apply_effects(&mut self) {
         self.deliver_effects();
-        // Only now, so that sync has learned of a reconstructed block before it could request it.
+        // The effects come first, so that sync learns of a reconstructed block before it could
+        // request that block.
         let compact = &self.compact.machine;
         self.sync.set_reconstructions(&mut self.ctx, compact.reconstructions());
         self.server.serve_deferred(&mut self.ctx, compact);
@@ -171,7 +175,8 @@ impl Service {
     fn deliver_effects(&mut self) {
         while let Some(effect) = self.ctx.next_effect() {
             let ctx = &mut self.ctx;
-            let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+            let store = &mut self.discovery.store;
+            let dialer = &mut self.dialing.dialer;
             match effect {
                 Effect::Misbehaved(peer, misbehavior) => {
                     self.bans.penalize(ctx, store, dialer, peer, misbehavior)
@@ -184,7 +189,7 @@ impl Service {
                     if ctx.peers.by_key(peer).is_some_and(|id| ctx.is_allowed(&id)) {
                         self.compact.machine.refill_quota(peer);
                     }
-                    self.sync.try_compact(compact.header.hash(), None);
+                    self.sync.on_compact_block_received(compact.header.hash());
                     self.drive_compact(|machine, now| {
                         machine.announced(now, peer, *compact, relayed)
                     })
@@ -211,16 +216,10 @@ impl Service {
                 endpoint,
                 ..
             } => {
-                let manual =
+                let is_manual =
                     self.dialing.on_connected(ctx, &mut self.discovery, peer, id, &endpoint);
-                self.connections.on_connected(
-                    ctx,
-                    &self.dialing.dialer,
-                    peer,
-                    id,
-                    &endpoint,
-                    manual,
-                );
+                let dialer = &self.dialing.dialer;
+                self.connections.on_connected(ctx, dialer, peer, id, &endpoint, is_manual);
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 self.connections.on_closed(connection_id);
@@ -267,7 +266,8 @@ impl Service {
 
     /// Removes a peer from every component after its last connection has closed.
     fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
-        let (now, key) = (self.ctx.now(), peer.key);
+        let now = self.ctx.now();
+        let key = peer.key;
         self.dialing.dialer.ended(now, &id, peer.end(now));
         self.sync.handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
         self.server.requests.drop_deferred(id);
@@ -287,22 +287,7 @@ impl Service {
                 peer_id,
                 info,
                 connection_id,
-            }) => {
-                connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
-                let dialer = &mut self.dialing.dialer;
-                let ours = ctx.network.chain_id.short();
-                match status_exchange::network_of(&ours, &info) {
-                    Some(net) if net == ours => {
-                        self.diagnoser.clocks.on_identify(ctx.now(), peer_id, &info);
-                        self.discovery.on_identify(ctx, dialer, peer_id, &info);
-                    }
-                    Some(net) => {
-                        let others = &mut self.diagnoser.other_networks;
-                        others.on_identify(ctx, dialer, peer_id, net, &info);
-                    }
-                    None => ctx.emit(Effect::Incompatible(peer_id, NO_STATUS)),
-                }
-            }
+            }) => self.on_identify(peer_id, connection_id, &info),
             BehaviourEvent::Identify(_) => {}
             BehaviourEvent::Ping(event) => connections::on_ping(ctx, event),
             BehaviourEvent::Mdns(event) | BehaviourEvent::MdnsIpv6(event) => {
@@ -341,170 +326,21 @@ impl Service {
         }
     }
 
-    /// `version` is that of the behaviour's outbound requests.
-    fn on_request_event(&mut self, protocol: Protocol, version: Version, event: RequestEvent) {
-        let (ctx, compact) = (&mut self.ctx, &self.compact.machine);
-        match event {
-            RequestEvent::Message { peer, message, .. } => match message {
-                Message::Request { request_id, request: Ok(request), channel } => {
-                    self.on_request(peer, request_id, request, channel)
-                }
-                Message::Request { request: Err(reason), .. } => {
-                    log::debug!(%peer, reason, "malformed request");
-                    ctx.penalize(peer, Misbehavior::BadRequest);
-                }
-                Message::Response { request_id, response } => {
-                    if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
-                        self.on_response(peer, purpose, version, response);
-                    }
-                }
-            },
-            RequestEvent::OutboundFailure { peer, request_id, error, .. } => {
-                if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
-                    self.on_request_failed(peer, purpose, &error);
-                }
-            }
-            RequestEvent::InboundFailure { request_id, .. } => {
-                self.server.finish(ctx, compact, protocol, request_id, false)
-            }
-            RequestEvent::ResponseSent { request_id, .. } => {
-                self.server.finish(ctx, compact, protocol, request_id, true)
-            }
-        }
-    }
-
-    fn on_request(
-        &mut self,
-        id: PeerId,
-        request_id: InboundRequestId,
-        envelope: Envelope,
-        channel: ResponseChannel<Response>,
-    ) {
+    fn on_identify(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
         let ctx = &mut self.ctx;
-        let protocol = envelope.request.protocol();
-        let Some(peer) = ctx.peers.get_mut(&id) else {
-            return;
-        };
-        peer.received += 1;
-        peer.exchanges_addresses |= protocol == Protocol::Addresses;
-        if !check_limits(ctx, id, &envelope.request) {
-            ctx.send_response(id, protocol, channel, Response::RateLimited);
-            return;
-        }
-        let query = match envelope.request {
-            Request::Status(status) => {
-                if inbound_slots::rejects(ctx, id, &status) {
-                    return ctx.send_response(id, protocol, channel, Response::Full);
-                }
-                let ours = ctx.own_status(&id);
-                ctx.send_response(id, protocol, channel, Response::Status(ours));
-                self.mempool_sync.on_status(ctx, &id, &status);
-                status_exchange::on_request(ctx, &self.sync, &self.blocks, id, status);
-                return;
-            }
-            Request::Addresses(max) => {
-                let response = Response::Addresses(self.discovery.addresses_for(ctx, id, max));
-                ctx.send_response(id, protocol, channel, response);
-                return;
-            }
-            Request::Headers(request) => Query::Headers(request),
-            Request::Blocks { hashes, compact } => {
-                if compact && envelope.version == Version::V2 && grants_compact_block(ctx, &id) {
-                    Query::CompactBlock(hashes[0])
-                } else {
-                    Query::Blocks(hashes, envelope.version)
-                }
-            }
-            Request::BlockTransactions(request) => Query::BlockTransactions(request),
-            Request::Mempool(request) => Query::Mempool(request),
-        };
-        self.server.serve(ctx, &self.compact.machine, id, request_id, query, channel);
-    }
+        let dialer = &mut self.dialing.dialer;
+        connections::on_identify(ctx, peer, connection, info.listen_addrs.clone());
 
-    fn on_response(
-        &mut self,
-        peer: PeerId,
-        purpose: Outgoing,
-        version: Version,
-        response: Response,
-    ) {
-        let ctx = &mut self.ctx;
-        if let Some(peer) = ctx.peers.get_mut(&peer) {
-            peer.received += 1;
-        }
-        match (purpose, response) {
-            (Outgoing::Status, Response::Status(status)) => {
-                self.mempool_sync.on_status(ctx, &peer, &status);
-                status_exchange::on_response(ctx, &self.sync, &self.blocks, peer, status)
+        let our_network = ctx.network.chain_id.short();
+        match status_exchange::network_of(&our_network, info) {
+            Some(network) if network == our_network => {
+                self.diagnoser.clocks.on_identify(ctx.now(), peer, info);
+                self.discovery.on_identify(ctx, dialer, peer, info);
             }
-            (Outgoing::Status, Response::Full) => status_exchange::on_full(ctx, peer),
-            (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
-            (Outgoing::Sync(request), response) => {
-                self.sync.on_response(ctx, peer, request, version, response)
+            Some(network) => {
+                self.diagnoser.other_networks.on_identify(ctx, dialer, peer, network, info)
             }
-            (Outgoing::BlockTransactions(fill), Response::BlockTransactions(txs)) => {
-                self.drive_compact(|machine, now| machine.on_response(now, fill, txs))
-            }
-            // Rate-limited: the peer is still waiting for the transactions itself.
-            (Outgoing::BlockTransactions(fill), _) => {
-                let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
-                self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
-            }
-            (Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _), response) => {
-                self.mempool_sync.on_response(ctx, peer, key, purpose, response)
-            }
-            (Outgoing::Addresses, Response::Addresses(list)) => {
-                self.discovery.on_addresses(ctx, &mut self.dialing.dialer, peer, &list)
-            }
-            (Outgoing::Addresses, _) => discovery::on_rate_limited(ctx, &peer),
-        }
-    }
-
-    fn on_request_failed(&mut self, peer: PeerId, purpose: Outgoing, error: &OutboundFailure) {
-        log::debug!(%peer, ?purpose, %error, "request failed");
-        let ctx = &mut self.ctx;
-        // Our codec reports a malformed response with this error kind.
-        let is_malformed =
-            matches!(error, OutboundFailure::Io(e) if e.kind() == ErrorKind::InvalidData);
-        let is_timeout = match error {
-            OutboundFailure::Io(error) => error.kind() == ErrorKind::TimedOut,
-            other => matches!(other, OutboundFailure::Timeout),
-        };
-        match purpose {
-            Outgoing::Status => {
-                status_exchange::on_failed(ctx, &peer);
-                // A peer without a status may want our chain spec. Its handshake will time out.
-                let Some(has_status) = ctx.peers.get(&peer).map(|it| it.status.is_some()) else {
-                    return;
-                };
-                if has_status && matches!(error, OutboundFailure::UnsupportedProtocols) {
-                    ctx.emit(Effect::Incompatible(peer, NO_STATUS));
-                }
-            }
-            Outgoing::Sync(request) => {
-                let failure = if is_timeout {
-                    RequestFailure::Timeout
-                } else if is_malformed {
-                    RequestFailure::Malformed
-                } else {
-                    RequestFailure::Broken
-                };
-                // Sync assigns its own penalties.
-                self.sync.on_request_failed(ctx, request, failure);
-                return;
-            }
-            Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _) => {
-                // After `ConnectionClosed`, the peer may still have another connection.
-                let is_closed = matches!(error, OutboundFailure::ConnectionClosed);
-                self.mempool_sync.on_failed(ctx.now(), key, is_timeout || is_closed);
-            }
-            Outgoing::Addresses => {}
-            Outgoing::BlockTransactions(fill) => {
-                self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
-            }
-        }
-        if is_malformed {
-            self.ctx.penalize(peer, Misbehavior::BadRequest);
+            None => ctx.emit(Effect::Incompatible(peer, NO_STATUS)),
         }
     }
 
@@ -514,9 +350,9 @@ impl Service {
             TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
             TaskResult::Validated(event) => {
                 log_validated(&event);
-                // Our peers do not know that we have caught up, nor that we can now serve the blocks.
+                // Our peers do not know that we have synced, nor that we can now serve the blocks.
                 if matches!(event, SyncEvent::BlocksValidated { .. }) {
-                    status_exchange::report_tip(ctx, None, &[]);
+                    report_tip_to_all(ctx);
                 }
                 self.sync.on_validated(ctx, event);
             }
@@ -530,7 +366,8 @@ impl Service {
                 channel,
                 response,
             } => {
-                if self.server.requests.budget.built(ctx.now(), ticket, bytes) {
+                let is_still_wanted = self.server.requests.budget.built(ctx.now(), ticket, bytes);
+                if is_still_wanted {
                     if let Some(upload) = upload {
                         self.server.uploads.charge(upload, bytes);
                     }
@@ -538,50 +375,49 @@ impl Service {
                 }
                 self.server.serve_next(ctx, &self.compact.machine);
             }
-            TaskResult::GossipBlockValidated { source, hash, result, has, snapshot } => {
+            TaskResult::GossipBlockValidated { source, hash, result, proven_chain, snapshot } => {
                 relay::blocks::on_block_validated(ctx, source, result);
-                self.blocks.on_submitted(ctx, source, has, snapshot);
+                self.blocks.on_submitted(ctx, source, proven_chain, snapshot);
                 if result == BlockValidationResult::Accepted
                     && let Some(peer) = source.and_then(|id| ctx.peers.get(&id))
                 {
-                    let (block, peer) = (hash, peer.key);
-                    self.compact.machine.on_accepted(ReconstructionId { block, peer });
+                    self.compact
+                        .machine
+                        .on_accepted(ReconstructionId { block: hash, peer: peer.key });
                 }
                 self.compact.machine.forget(&hash);
             }
-            TaskResult::GossipHeaderSubmitted { source, has, snapshot } => {
-                self.blocks.on_submitted(ctx, source, has, snapshot)
+            TaskResult::GossipHeaderSubmitted { source, proven_chain, snapshot } => {
+                self.blocks.on_submitted(ctx, source, proven_chain, snapshot)
             }
-            TaskResult::CompactMatched { fill, matches } => {
-                let senders = self.compact.machine.senders_of(fill.block);
-                let has_trusted_sender =
-                    senders.filter_map(|key| ctx.peers.by_key(key)).any(|id| ctx.is_trusted(&id));
-                let is_downloading =
-                    has_trusted_sender || self.sync.is_downloading_in_full(&fill.block);
-                self.drive_compact(|machine, now| {
-                    machine.matched(now, fill, matches, is_downloading)
-                })
+            TaskResult::CompactMatched { id, matches } => {
+                let is_downloading = self.is_block_arriving(id.block);
+                self.drive_compact(|machine, now| machine.matched(now, id, matches, is_downloading))
             }
-            TaskResult::CompactAssembled { fill, block } => {
-                self.drive_compact(|machine, now| machine.assembled(now, fill, block))
+            TaskResult::CompactAssembled { id, block } => {
+                self.drive_compact(|machine, now| machine.assembled(now, id, block))
             }
             TaskResult::MempoolFilterBuilt(peer, after, filter) => {
                 mempool_sync::request_ids(ctx, peer, after, filter)
             }
             TaskResult::MempoolPageValidated(source, key, page) => {
-                let relay = &mut self.transactions;
-                self.mempool_sync.on_page_validated(ctx, relay, source, key, page);
+                self.mempool_sync.on_page_validated(ctx, &mut self.transactions, source, key, page)
             }
-            TaskResult::OwnTransactions(own) => {
-                let others = ctx.peers.iter().filter(|(_, peer)| !peer.is_basic);
-                let others: Vec<_> = others.map(|(_, peer)| peer.key).collect();
-                self.transactions.rebroadcast_own(&own, &others);
+            TaskResult::OwnTransactions(transactions) => {
+                // Only basic peers need a rebroadcast. The others use mempool sync.
+                let excluded: Vec<_> = ctx
+                    .peers
+                    .iter()
+                    .filter(|(_, peer)| !peer.is_basic)
+                    .map(|(_, peer)| peer.key)
+                    .collect();
+                self.transactions.rebroadcast_own(&transactions, &excluded);
             }
             TaskResult::Resolved { target, addresses } => {
                 self.dialing.on_resolved(ctx, &mut self.discovery, target, addresses)
             }
             TaskResult::DiskChecked(disk) => {
-                self.diagnoser.low_disk_space = disk.and_then(|it| it.1)
+                self.diagnoser.low_disk_space = disk.and_then(|(_, condition)| condition)
             }
             TaskResult::PeersFileSaved(result) => {
                 self.discovery.is_saving = false;
@@ -594,19 +430,27 @@ impl Service {
         Ok(())
     }
 
-    /// One block can cause thousands of mempool removal events.
+    /// Whether a trusted peer is sending the block's transactions, or sync is downloading it in
+    /// full.
+    fn is_block_arriving(&self, hash: BlockHash) -> bool {
+        let has_trusted_sender = self
+            .compact
+            .machine
+            .senders_of(hash)
+            .filter_map(|key| self.ctx.peers.by_key(key))
+            .any(|peer| self.ctx.is_trusted(&peer));
+        has_trusted_sender || self.sync.is_downloading_in_full(&hash)
+    }
+
+    /// Handles a batch of chain and mempool events. One block can cause thousands of mempool
+    /// removals.
     fn on_queued_events(&mut self, events: &mut EventReader) {
         let mut is_snapshot_stale = false;
-        for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
-            is_snapshot_stale |= matches!(
-                event.as_ref().map(|it| &*it.event),
-                Err(Lagged { .. })
-                    | Ok(NodeEvent::Chain(
-                        ChainEvent::TipChanged { .. }
-                            | ChainEvent::HeadersAdvanced { .. }
-                            | ChainEvent::Rejected { .. }
-                    ))
-            );
+        for _ in 0..EVENTS_AT_ONCE {
+            let Some(event) = events.try_next() else {
+                break;
+            };
+            is_snapshot_stale |= outdates_snapshot(&event);
             self.on_node_event(event);
         }
         if is_snapshot_stale {
@@ -631,7 +475,7 @@ impl Service {
             // Events are only hints: our status has the tip and the digest of the mempool.
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
-                status_exchange::report_tip(&mut self.ctx, None, &[]);
+                report_tip_to_all(&mut self.ctx);
             }
         }
     }
@@ -641,8 +485,7 @@ impl Service {
             ChainEvent::Connected { block, .. } => {
                 self.compact.machine.on_connected(&block.hash());
                 self.transactions.flush(&mut self.ctx);
-                let block = Arc::clone(block);
-                self.blocks.announce_tip(&mut self.ctx, &self.sync, block);
+                self.blocks.announce_tip(&mut self.ctx, &self.sync, Arc::clone(block));
             }
             ChainEvent::TipChanged { hash, .. } => {
                 let tip = chain_up_to(self.ctx.chain.reader(), hash);
@@ -664,7 +507,8 @@ impl Service {
         self.discovery.is_save_due |=
             matches!(command, Command::Ban(..) | Command::Unban(..) | Command::ClearBans(_));
         let ctx = &mut self.ctx;
-        let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+        let store = &mut self.discovery.store;
+        let dialer = &mut self.dialing.dialer;
         match command {
             Command::Peers(reply) => {
                 let _ = reply.send(self.reporter.peers(ctx, &self.bans, &self.sync));
@@ -745,7 +589,8 @@ impl Service {
         }
     }
 
-    /// Transactions that spend the coins of missing blocks could not be accepted.
+    /// Whether mempool sync waits for missing blocks. Transactions that spend their coins could not
+    /// be accepted yet.
     fn awaits_blocks(&self) -> bool {
         let can_wait = self.mempool_sync.schedule.can_await_blocks(self.ctx.now());
         self.sync.progress(&self.ctx).is_syncing() || (can_wait && self.sync.is_busy())
@@ -764,8 +609,8 @@ impl Service {
     async fn shut_down(mut self) {
         self.transactions.flush(&mut self.ctx);
         self.ctx.tasks.abort_all();
-        // A write of the peers file that has begun goes on, and must end before the next. One that
-        // was still queued is lost, and is repeated.
+        // A write of the peers file that has begun cannot be aborted, and must end before the next
+        // one. A write that was still queued is lost, so it is repeated.
         self.join_tasks().await;
         if self.discovery.is_saving {
             self.discovery.store.mark_changed();
@@ -784,10 +629,32 @@ impl Service {
     }
 }
 
+/// Makes our status due to every peer, as for a tip that we have gossiped to none of them.
+fn report_tip_to_all(ctx: &mut Context) {
+    let gossiped_tip = None;
+    let recipients = [];
+    status_exchange::report_tip(ctx, gossiped_tip, &recipients);
+}
+
+/// Whether sync needs a new chain snapshot after this event.
+fn outdates_snapshot(event: &Result<Published, Lagged>) -> bool {
+    let Ok(published) = event else {
+        // Any of the missed events may have changed the chain.
+        return true;
+    };
+    matches!(
+        &*published.event,
+        NodeEvent::Chain(
+            ChainEvent::TipChanged { .. }
+                | ChainEvent::HeadersAdvanced { .. }
+                | ChainEvent::Rejected { .. }
+        )
+    )
+}
+
 fn log_validated(event: &SyncEvent) {
     if let SyncEvent::BlocksValidated { results, snapshot } = event {
-        let (blocks, tip) = (results.len(), snapshot.tip_height);
-        log::debug!(blocks, tip, "blocks validated");
+        log::debug!(blocks = results.len(), tip = snapshot.tip_height, "blocks validated");
     } else if let SyncEvent::HeadersValidated { peer, result, snapshot, .. } = event {
         let best = snapshot.best_header_height;
         log::debug!(?peer, verdict = ?result, best, "headers validated");

@@ -26,38 +26,42 @@ pub(super) const SYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Service {
     /// Moves `tick` forward if work is waiting for it.
-    pub(super) fn hasten(&self, tick: Pin<&mut Sleep>) {
+    pub(super) fn advance_tick(&self, tick: Pin<&mut Sleep>) {
         let now = self.ctx.now();
-        // The clocks are read one after the other, so the same deadline can differ a little.
-        let left = tick.deadline().saturating_duration_since(Instant::now() + TICK / 2);
-        let to_multiple = TICK - Duration::from_millis(millis(now) % millis(TICK));
-        if left <= to_multiple {
+        // Allow half a tick of slack. The two clocks are read one after the other, so the same
+        // deadline can differ a little between them.
+        let until_scheduled = tick.deadline().saturating_duration_since(Instant::now() + TICK / 2);
+        // Fast ticks fall on multiples of `TICK`.
+        let until_fast_tick = TICK - Duration::from_millis(millis(now) % millis(TICK));
+        if until_scheduled <= until_fast_tick {
             return;
         }
+
         let pause = if self.has_short_deadline() {
-            to_multiple
+            until_fast_tick
         } else if self.needs_maintenance() {
             self.maintenance_timer.remaining(now)
         } else {
             return;
         };
-        if pause < left {
+        if pause < until_scheduled {
             tick.reset(Instant::now() + pause);
         }
     }
 
-    /// A node with a list of allowed peers discovers none, so it usually has nothing to maintain.
+    /// Whether peer maintenance must run on time. A node with a list of allowed peers discovers no
+    /// others, so it usually has nothing to maintain.
     fn needs_maintenance(&self) -> bool {
         let ctx = &self.ctx;
         let has_work_for_peers = !self.sync.machine.is_idle()
             || self.mempool_sync.has_work(ctx)
             || self.status.has_work()
             || !self.compact.machine.is_empty();
-        !ctx.is_restricted()
-            || ctx.startup.is_some()
-            || has_work_for_peers && ctx.peers.iter().next().is_some()
+        let has_peers = ctx.peers.iter().next().is_some();
+        !ctx.is_restricted() || ctx.startup.is_some() || (has_work_for_peers && has_peers)
     }
 
+    /// Whether a component waits for a deadline that needs the fast ticks.
     fn has_short_deadline(&self) -> bool {
         let ctx = &self.ctx;
         self.transactions.has_batch()
@@ -67,7 +71,7 @@ impl Service {
             || !self.server.requests.is_empty()
             || self.sync.machine.is_syncing()
             || ctx.peers.iter().any(|(_, peer)| peer.status_due.is_some())
-            || ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id))
+            || (ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id)))
     }
 
     pub(super) fn on_tick(&mut self) {
@@ -78,8 +82,11 @@ impl Service {
         self.drive_compact(CompactBlocks::tick);
         self.apply_effects();
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
-        self.status.search(&mut self.ctx, !self.compact.machine.is_empty());
+
+        let is_reconstructing = !self.compact.machine.is_empty();
+        self.status.search(&mut self.ctx, is_reconstructing);
         self.status.send_due(&mut self.ctx, &self.sync);
+
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
         } else if self.ctx.is_restricted() {
@@ -96,9 +103,7 @@ impl Service {
         for (purpose, progress) in arriving {
             match purpose {
                 Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
-                Outgoing::BlockTransactions(fill) => {
-                    self.compact.machine.on_progress(fill, progress)
-                }
+                Outgoing::BlockTransactions(id) => self.compact.machine.on_progress(id, progress),
                 Outgoing::Mempool(key) | Outgoing::MempoolTransactions(key, _) => {
                     self.mempool_sync.schedule.on_progress(key, progress.until)
                 }
@@ -114,6 +119,7 @@ impl Service {
         dialing::check_mdns_flood(ctx);
         bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
         self.dialing.dial_due(ctx, &mut self.discovery);
+
         inbound_slots::check_waiting(ctx, now);
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
@@ -124,6 +130,7 @@ impl Service {
             discovery::request_addresses(ctx, now);
             self.discovery.kademlia_tick(ctx, now);
         }
+
         self.diagnoser.update(ctx, &self.dialing.dialer, &self.sync, &self.discovery);
         self.publish_status();
         if self.sync_log_timer.fire(now) {
