@@ -59,9 +59,11 @@ impl Balances {
         coins: impl IntoIterator<Item = (OutPoint, Coin)>,
         mempool: impl IntoIterator<Item = (Txid, &'a Transaction)>,
     ) -> Result<Self, BalanceOverflowError> {
-        let coins = coins.into_iter().filter(|(_, it)| it.pubkey_hash == owner);
-        let confirmed: CoinMap<Coin> = coins.collect();
-        let (mut spent, mut received) = (OutPoints::default(), CoinMap::default());
+        let confirmed: CoinMap<Coin> =
+            coins.into_iter().filter(|(_, coin)| coin.pubkey_hash == owner).collect();
+
+        let mut spent = OutPoints::default();
+        let mut received = CoinMap::default();
         for (txid, tx) in mempool {
             spent.extend(tx.inputs.iter().map(|input| input.previous_output));
             for (vout, output) in (0_u32..).zip(&tx.outputs) {
@@ -72,7 +74,10 @@ impl Balances {
                 }
             }
         }
-        let [mut spendable, mut immature, mut being_spent] = [Amount::ZERO; 3];
+
+        let mut spendable = Amount::ZERO;
+        let mut immature = Amount::ZERO;
+        let mut being_spent = Amount::ZERO;
         for (point, coin) in &confirmed {
             let sum = if spent.contains(point) {
                 &mut being_spent
@@ -83,29 +88,26 @@ impl Balances {
             };
             *sum = sum.checked_add(coin.value).ok_or(BalanceOverflowError)?;
         }
+
         // The chain and the mempool are not read atomically. Count an output seen in both only
         // once.
         received.retain(|point, _| !spent.contains(point) && !confirmed.contains_key(point));
         let pending = Amount::checked_sum(received.into_values()).ok_or(BalanceOverflowError)?;
-        let total = Amount::checked_sum([spendable, immature, pending]);
-        Ok(Self {
-            spendable,
-            immature,
-            pending,
-            being_spent,
-            total: total.ok_or(BalanceOverflowError)?,
-        })
+        let total =
+            Amount::checked_sum([spendable, immature, pending]).ok_or(BalanceOverflowError)?;
+        Ok(Self { spendable, immature, pending, being_spent, total })
     }
 }
 
-/// The confirmed coins of one address, in a size that does not depend on their number.
+/// A summary of one address's confirmed coins, whose size does not depend on their number.
 pub struct AddressCoins {
     pub(super) context: BalanceContext,
     pub(super) owner: PubkeyHash,
-    /// The value of all of them, in satoshis.
+    /// The total value of the coins, in satoshis.
     pub(super) units: u64,
-    /// At least those that are immature, or [involved](Self::involved) in the mempool.
-    pub(super) special: Vec<(OutPoint, Coin)>,
+    /// The coins that are immature or [involved](Self::involved) in the mempool. Listing other coins
+    /// too does no harm.
+    pub(super) immature_or_involved: Vec<(OutPoint, Coin)>,
 }
 
 impl AddressCoins {
@@ -126,15 +128,16 @@ impl AddressCoins {
         coins: impl Iterator<Item = Result<(OutPoint, Coin), E>>,
         involved: &OutPoints,
     ) -> Result<Self, E> {
-        let (mut units, mut special) = (0_u64, Vec::new());
+        let mut units = 0_u64;
+        let mut immature_or_involved = Vec::new();
         for coin in coins {
             let (point, coin) = coin?;
             units = units.saturating_add(coin.value.units());
             if is_immature(&coin, context) || involved.contains(&point) {
-                special.push((point, coin));
+                immature_or_involved.push((point, coin));
             }
         }
-        Ok(Self { context, owner, units, special })
+        Ok(Self { context, owner, units, immature_or_involved })
     }
 
     /// Returns the confirmed balance and its parts, given the address's mempool transactions.
@@ -143,21 +146,22 @@ impl AddressCoins {
         pending: &[(Txid, Arc<Transaction>)],
     ) -> Result<(Amount, Balances), BalanceOverflowError> {
         let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
-        let parts = Balances::of(self.context, self.owner, self.special, pending)?;
-        let complete = || {
-            let confirmed = Amount::from_units(self.units).ok()?;
-            let left = confirmed.checked_sub(parts.being_spent)?;
-            let (spendable, total) =
-                (left.checked_sub(parts.immature)?, left.checked_add(parts.pending)?);
-            Some((confirmed, Balances { spendable, total, ..parts }))
-        };
-        complete().ok_or(BalanceOverflowError)
+        // `spendable` and `total` are incomplete here, because most coins are not listed.
+        let partial = Balances::of(self.context, self.owner, self.immature_or_involved, pending)?;
+
+        let confirmed = Amount::from_units(self.units).map_err(|_| BalanceOverflowError)?;
+        let unspent = confirmed.checked_sub(partial.being_spent).ok_or(BalanceOverflowError)?;
+        let spendable = unspent.checked_sub(partial.immature).ok_or(BalanceOverflowError)?;
+        let total = unspent.checked_add(partial.pending).ok_or(BalanceOverflowError)?;
+        Ok((confirmed, Balances { spendable, total, ..partial }))
     }
 }
 
-/// A coin above the tip, which has moved between two reads, has no confirmation.
 fn is_immature(coin: &Coin, context: BalanceContext) -> bool {
-    let depth = context.tip_height.checked_sub(coin.height);
-    let confirmations = depth.map_or(0, |above| above.saturating_add(1));
+    let confirmations = match context.tip_height.checked_sub(coin.height) {
+        Some(blocks_above) => blocks_above.saturating_add(1),
+        // A coin can be above the tip if the tip moved between two reads.
+        None => 0,
+    };
     coin.is_coinbase && confirmations < context.coinbase_maturity
 }

@@ -10,93 +10,120 @@ use quarry_core::primitives::PubkeyHash;
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use super::files::{has_id, names_of};
+use super::files::{has_id, paths_of_wallet};
 use super::persist::format::WalletFile;
 use super::persist::io::WriteLock;
 
 /// How every wallet file begins.
 const HEADER: &[u8] = b"{\n  \"format\": \"quarry-wallet\"";
-/// The depth of `NETWORK/snapshots/NAME/wallets/FILE`, with one level to spare. It also ends a loop of links.
+/// The JSON key of a recovery phrase in clear text.
+const PHRASE_KEY: &[u8] = b"\"phrase\": ";
+/// How deep the search goes: the depth of `NETWORK/snapshots/NAME/wallets/FILE`, with one level to
+/// spare. The limit also ends a cycle of symbolic links.
 const MAX_DEPTH: usize = 6;
 
-/// Removes the keys of the wallet `id` from the snapshots in `data_dir`, if the wallet `live` has them all.
+/// Removes the keys of the wallet `live` from the snapshots in `data_dir`. A snapshot's copy loses its
+/// keys only if `live` has them all.
 ///
 /// # Errors
 /// [`WalletError::ClearCopy`] if any other file has the recovery phrase in clear text. Nothing is changed
 /// then.
-pub(super) fn remove(
+pub(super) fn remove_keys_from_snapshots(
     data_dir: &Path,
-    id: PubkeyHash,
-    live: Option<(&Path, &WalletFile)>,
+    live_path: &Path,
+    live: &WalletFile,
 ) -> Result<(), WalletError> {
-    let resolve = |path: &Path| path.canonicalize().ok();
-    // The next write replaces the wallet's own temporary file.
-    let own_files = live.map(|(path, _)| [resolve(path), resolve(&temp_path(path))]);
-    let is_own = |path: &Path| own_files.iter().any(|own| own.contains(&resolve(path)));
-    let mut saved = Vec::new();
-    for (path, bytes) in copies_of(data_dir, id).filter(|(path, _)| !is_own(path)) {
-        let inside = path.strip_prefix(data_dir).unwrap_or(&path);
-        let is_in_snapshot = inside.iter().nth(1).is_some_and(|it| it == "snapshots");
-        let is_spare = |copy: &WalletFile| live.is_some_and(|(_, it)| it.has_imports_of(copy));
-        match WalletFile::parse(&bytes, &path) {
-            Ok(copy) if is_in_snapshot && is_spare(&copy) => {
-                saved.push((path, copy.without_keys()))
-            }
-            _ if has_phrase(&bytes) => return Err(WalletError::ClearCopy { path }),
-            _ => {}
+    // The live wallet's temporary file is no copy, because the next write replaces it.
+    let live_files = [live_path.canonicalize().ok(), temp_path(live_path).canonicalize().ok()];
+    let mut keyless_copies = Vec::new();
+    for (path, bytes) in copies_of(data_dir, live.id) {
+        if live_files.contains(&path.canonicalize().ok()) {
+            continue;
+        }
+        if is_in_snapshot(data_dir, &path)
+            && let Ok(copy) = WalletFile::parse(&bytes, &path)
+            && live.has_imports_of(&copy)
+        {
+            keyless_copies.push((path, copy.without_keys()));
+        } else if has_phrase(&bytes) {
+            return Err(WalletError::ClearCopy { path });
         }
     }
-    for (path, mut file) in saved {
+
+    for (path, mut file) in keyless_copies {
         WriteLock::for_backup(&path, |lock| file.save(lock).map(drop))?;
     }
     Ok(())
 }
 
+/// Fails if a file in `data_dir` has the recovery phrase of the wallet `id` in clear text, which would
+/// defeat the passphrase of a new copy.
+pub(super) fn check_no_clear_copy(data_dir: &Path, id: PubkeyHash) -> Result<(), WalletError> {
+    match copies_of(data_dir, id).find(|(_, bytes)| has_phrase(bytes)) {
+        Some((path, _)) => Err(WalletError::ClearCopy { path }),
+        None => Ok(()),
+    }
+}
+
 /// Fails if the wallet `id` has a passphrase under any name, which a new copy without one would defeat.
-pub(super) fn check_clear_copy(data_dir: &Path, id: PubkeyHash) -> Result<(), WalletError> {
-    let is_encrypted = |path: &PathBuf| {
-        WalletFile::parse(&read(path), path).is_ok_and(|file| file.encryption.is_some())
-    };
-    let encrypted = names_of(data_dir, id).into_iter().find(is_encrypted);
-    encrypted.map_or(Ok(()), |path| Err(WalletError::EncryptedCopy { path }))
+pub(super) fn check_no_encrypted_copy(data_dir: &Path, id: PubkeyHash) -> Result<(), WalletError> {
+    for path in paths_of_wallet(data_dir, id) {
+        let file = WalletFile::parse(&read_or_empty(&path), &path);
+        if file.is_ok_and(|file| file.encryption.is_some()) {
+            return Err(WalletError::EncryptedCopy { path });
+        }
+    }
+    Ok(())
 }
 
 /// Returns the files in `data_dir` that have the recovery phrase of the wallet `id` in clear text.
 pub(super) fn clear_copies(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
-    let clear = copies_of(data_dir, id).filter(|(_, bytes)| has_phrase(bytes));
-    clear.map(|(path, _)| path).collect()
+    copies_of(data_dir, id).filter(|(_, bytes)| has_phrase(bytes)).map(|(path, _)| path).collect()
 }
 
+/// Returns the path and the content of each file of the wallet `id` in `data_dir`.
 fn copies_of(
     data_dir: &Path,
     id: PubkeyHash,
 ) -> impl Iterator<Item = (PathBuf, Zeroizing<Vec<u8>>)> {
-    let files = wallet_files(data_dir, MAX_DEPTH).into_iter();
-    let files = files.map(|path| (path.clone(), read(&path)));
-    files.filter(move |(_, bytes)| has_id(bytes, id))
+    wallet_files(data_dir, MAX_DEPTH).into_iter().filter_map(move |path| {
+        let bytes = read_or_empty(&path);
+        has_id(&bytes, id).then_some((path, bytes))
+    })
 }
 
-fn read(path: &Path) -> Zeroizing<Vec<u8>> {
+/// Returns whether `path` is below `NETWORK/snapshots` in `data_dir`.
+fn is_in_snapshot(data_dir: &Path, path: &Path) -> bool {
+    let relative = path.strip_prefix(data_dir).unwrap_or(path);
+    relative.iter().nth(1).is_some_and(|component| component == "snapshots")
+}
+
+fn read_or_empty(path: &Path) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(fs::read(path).unwrap_or_default())
 }
 
-/// A damaged file need not parse to give the phrase away.
+/// Searches the bytes instead of parsing them, because a corrupt file can still disclose the phrase.
 fn has_phrase(bytes: &[u8]) -> bool {
-    const KEY: &[u8] = b"\"phrase\": ";
-    bytes.windows(KEY.len()).any(|it| it == KEY)
+    bytes.windows(PHRASE_KEY.len()).any(|window| window == PHRASE_KEY)
 }
 
 /// Finds the files that begin like a wallet file, whatever their names.
 fn wallet_files(path: &Path, depth: usize) -> Vec<PathBuf> {
     if path.is_file() {
-        let mut start = [0; HEADER.len()];
-        let read = File::open(path).and_then(|mut file| file.read_exact(&mut start));
-        return Vec::from_iter((read.is_ok() && start == HEADER).then(|| path.to_owned()));
+        return if has_header(path) { vec![path.to_owned()] } else { Vec::new() };
     }
-    // Closing any descriptor of a database's LOCK would release this process's lock on it.
+    // Skip databases: closing any descriptor of their LOCK file would release this process's lock.
     if depth == 0 || path.join("LOCK").exists() {
         return Vec::new();
     }
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.flat_map(|entry| wallet_files(&entry.path(), depth - 1)).collect()
+    let Ok(entries) = fs::read_dir(path) else {
+        return Vec::new();
+    };
+    entries.flatten().flat_map(|entry| wallet_files(&entry.path(), depth - 1)).collect()
+}
+
+fn has_header(path: &Path) -> bool {
+    let mut start = [0; HEADER.len()];
+    let result = File::open(path).and_then(|mut file| file.read_exact(&mut start));
+    result.is_ok() && start == HEADER
 }

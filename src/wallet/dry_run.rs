@@ -1,6 +1,6 @@
 //! Predicts, without writing anything, whether a wallet can be created or can reveal an address.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::error::WalletError;
 use super::files::check_mounts;
@@ -19,10 +19,9 @@ impl Wallet {
         }
         let [path, companions @ ..] = three_files(path);
         // A new wallet has a random ID, so every record belongs to another wallet.
-        let has_records = |file: &Path| file.metadata().is_ok_and(|found| found.len() > 0);
-        let companions = companions.into_iter();
-        let files: Vec<_> = companions.filter(|file| has_records(file)).collect();
-        // The files are no leftovers if another process has just created the wallet.
+        let has_records = |file: &PathBuf| file.metadata().is_ok_and(|metadata| metadata.len() > 0);
+        let files: Vec<_> = companions.into_iter().filter(has_records).collect();
+        // The files are not leftovers if another process has just created the wallet.
         if files.is_empty() || path.exists() {
             return Ok(());
         }

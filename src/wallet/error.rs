@@ -28,7 +28,7 @@ pub enum WalletError {
         path: PathBuf,
     },
     /// The target path is vacant, but another wallet's journal or history lies beside it.
-    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name; if that wallet is of no more use, delete them", .path.display(), .files.iter().map(|it| it.display()).join(" and "))]
+    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name; if that wallet is of no more use, delete them", .path.display(), .files.iter().map(|file| file.display()).join(" and "))]
     Leftovers {
         /// The path of the wallet file.
         path: PathBuf,
@@ -226,8 +226,7 @@ pub enum WalletError {
 
 impl WalletError {
     pub(super) fn corrupt(path: &Path, what: impl Into<String>) -> Self {
-        let (path, what) = (path.to_owned(), what.into());
-        Self::Corrupt { path, what }
+        Self::Corrupt { path: path.to_owned(), what: what.into() }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keeps a wallet's file, journal and history together: where they are created, copied and used.
+//! Keeps a wallet's file, journal and history together when it is created, restored or used.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,21 +10,26 @@ use quarry_core::primitives::{ChainId, PubkeyHash};
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use super::paths::{three_files, wallet_file, wallet_name, wallets_dir};
+use super::paths::{DEFAULT_NAME, three_files, wallet_file, wallet_name, wallets_dir};
 use super::persist::history::History;
 use super::persist::io::WriteLock;
-use super::persist::journal::{Journal, has_line_of};
+use super::persist::journal::Journal;
+use super::persist::lines::has_line_of;
 use super::persist::outgoing::Outgoing;
 use super::tx_store::TxRecord;
 
+/// How much of a wallet file is read to find its ID, which is the fourth key. The phrase follows the ID.
+const ID_SEARCH_BYTES: usize = 160;
+
 /// Fails unless the wallet `id` can be written to the path of `lock`. A journal or a history may remain
-/// there only from the same wallet, whose IDs it then keeps.
+/// there only if it belongs to the same wallet, which then keeps its payment IDs.
 pub(super) fn check_vacant(lock: &WriteLock, id: &PubkeyHash) -> Result<(), WalletError> {
     lock.check_vacant()?;
     let [path, companions @ ..] = three_files(lock.path());
     let mut files = Vec::new();
     for file in companions {
-        if file.metadata().is_ok_and(|it| it.len() > 0) && !has_line_of(&file, id)? {
+        let has_records = file.metadata().is_ok_and(|metadata| metadata.len() > 0);
+        if has_records && !has_line_of(&file, id)? {
             files.push(file);
         }
     }
@@ -36,41 +41,45 @@ pub(super) fn check_vacant(lock: &WriteLock, id: &PubkeyHash) -> Result<(), Wall
 
 /// Gives the wallet `id`, which is about to be restored at the path of `lock`, the payment IDs that it has
 /// under other names in the data directory.
-pub(super) fn collect_ids(
+pub(super) fn adopt_ids(
     lock: &WriteLock,
     id: PubkeyHash,
     data_dir: &Path,
 ) -> Result<(), WalletError> {
-    let entries = [data_dir, &wallets_dir(data_dir)].map(fs::read_dir);
+    let listings = [data_dir, &wallets_dir(data_dir)].map(fs::read_dir);
     let mut journal = Journal::open(lock.path(), id)?;
-    for entry in entries.into_iter().flatten().flatten().flatten() {
-        let (found, other) = (entry.path(), entry.path().with_extension(""));
-        let [_, its_journal, _] = three_files(&other);
-        // A journal that cannot be read most likely belongs to another wallet.
-        if found == its_journal && has_line_of(&found, &id).unwrap_or(false) {
-            journal.merge_ids(&Journal::open(&other, id)?);
+    for listing in listings.into_iter().filter_map(Result::ok) {
+        for entry in listing.flatten() {
+            let path = entry.path();
+            let wallet_path = path.with_extension("");
+            let [_, journal_path, _] = three_files(&wallet_path);
+            // A journal that cannot be read most likely belongs to another wallet.
+            if path == journal_path && has_line_of(&path, &id).unwrap_or(false) {
+                journal.merge_ids(&Journal::open(&wallet_path, id)?);
+            }
         }
     }
     journal.save(lock)
 }
 
-/// Abandons in the wallet `id`, which is about to be restored at the path of `lock`, what it has abandoned
-/// under other names in the data directory. `backup` is the journal of the backup.
-pub(super) fn collect_abandoned(
+/// Gives the wallet `id`, which is about to be restored at the path of `lock`, the transactions that it has
+/// abandoned under other names in the data directory. `backup` is the journal of the backup.
+pub(super) fn adopt_abandoned(
     lock: &WriteLock,
     id: PubkeyHash,
     data_dir: &Path,
     backup: &Journal,
 ) -> Result<(), WalletError> {
     // Unlike a journal, a history never drops an abandoned transaction.
-    let mut records: BTreeMap<ChainId, Vec<TxRecord>> = BTreeMap::new();
-    for other in names_of(data_dir, id) {
-        for ((chain, _), record) in History::new(&other, id).abandoned()? {
-            records.entry(chain).or_default().push(record);
+    let mut abandoned: BTreeMap<ChainId, Vec<TxRecord>> = BTreeMap::new();
+    for path in paths_of_wallet(data_dir, id) {
+        for ((chain, _), record) in History::new(&path, id).abandoned()? {
+            abandoned.entry(chain).or_default().push(record);
         }
     }
+
     let mut journal = Journal::open(lock.path(), id)?;
-    for (chain, mut records) in records {
+    for (chain, mut records) in abandoned {
         records.sort_by_key(|record| record.seen);
         History::new(lock.path(), id).append(lock, chain, &records)?;
         // A load applies the journal after the history, so the journal must agree.
@@ -84,28 +93,36 @@ pub(super) fn collect_abandoned(
 }
 
 /// Returns the paths of the wallet `id` in the data directory: one for each name that it has there.
-pub(super) fn names_of(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
-    let named = fs::read_dir(wallets_dir(data_dir)).into_iter().flatten();
-    let named = named.flatten().map(|entry| entry.path());
-    let named = named.filter(|path| wallet_name(path).is_some());
-    let is_it = |path: &PathBuf| {
-        // The ID is the fourth key. The phrase follows it.
-        let mut start = Zeroizing::new([0; 160]);
-        let read = |start| File::open(path).and_then(|mut file| file.read_exact(start));
-        path.is_file() && read(&mut *start).is_ok() && has_id(&*start, id)
-    };
-    named.chain(wallet_file(data_dir, "")).filter(is_it).collect()
+pub(super) fn paths_of_wallet(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    if let Ok(entries) = fs::read_dir(wallets_dir(data_dir)) {
+        let files = entries.flatten().map(|entry| entry.path());
+        paths.extend(files.filter(|path| wallet_name(path).is_some()));
+    }
+    paths.extend(wallet_file(data_dir, DEFAULT_NAME));
+    paths.retain(|path| is_file_of_wallet(path, id));
+    paths
 }
 
-/// Returns whether the bytes of a wallet file, which may be damaged or cut off, have the wallet ID `id`.
+fn is_file_of_wallet(path: &Path, id: PubkeyHash) -> bool {
+    if !path.is_file() {
+        return false;
+    }
+    let mut start = Zeroizing::new([0; ID_SEARCH_BYTES]);
+    let result = File::open(path).and_then(|mut file| file.read_exact(&mut *start));
+    result.is_ok() && has_id(&*start, id)
+}
+
+/// Returns whether the bytes of a wallet file, which may be corrupt or truncated, have the wallet ID `id`.
 pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
     let text = format!("\"id\": \"{id}\"");
-    bytes.windows(text.len()).any(|it| it == text.as_bytes())
+    bytes.windows(text.len()).any(|window| window == text.as_bytes())
 }
 
 /// Fails if one of the three files is mounted by itself, and so lies apart from the others.
 pub fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
-    let mut files = three_files(wallet).into_iter();
-    let mounted = files.find(|file| is_mount_point(file));
-    mounted.map_or(Ok(()), |path| Err(WalletError::Mounted { path }))
+    match three_files(wallet).into_iter().find(|file| is_mount_point(file)) {
+        Some(path) => Err(WalletError::Mounted { path }),
+        None => Ok(()),
+    }
 }

@@ -7,13 +7,14 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `wallet` | creating, opening, backing up and modifying a wallet |
+//! | `dry_run` | predicting the errors of creating a wallet or revealing an address |
 //! | `files` | keeping a wallet's three files together |
 //! | `copies` | other copies of a wallet's secrets in the data directory |
 //! | `keychain` | recovery phrase, key derivation, encryption, addresses, imports |
 //! | `descriptor` | output descriptors |
 //! | `persist` | the wallet file, its journal and its history |
 //! | `metadata` | labels, transaction records, locked coins |
-//! | `payment_tag` | the mark that the payment of an ID carries |
+//! | `payment_tag` | the tag that links a transaction to its payment ID |
 //! | `tx_store` | the state of each transaction, UTXOs and balances |
 //! | `balance` | balances computed from a list of UTXOs, without history |
 //! | `spend` | coin selection, transaction building and signing |
@@ -60,8 +61,7 @@ pub use files::check_mounts;
 pub(crate) use keychain::addresses::AddressRanges;
 pub use keychain::addresses::{OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
-pub use keychain::hd::LOOKAHEAD;
-pub use keychain::hd::{Branch, GAP_LIMIT};
+pub use keychain::hd::{Branch, GAP_LIMIT, LOOKAHEAD};
 pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
 pub use keychain::test_accounts::{MAX_TEST_ACCOUNTS, TEST_PHRASE, test_keys};
 pub use metadata::check_label;
@@ -77,8 +77,7 @@ pub use spend::tx_builder::{
     Payment, PreparedTransaction, default_max_fee, prepare, sign_prepared,
 };
 pub(crate) use spend::tx_builder::{SignedTransaction, worth_spending};
-pub(crate) use tx_store::WalletBalances;
-pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord};
+pub(crate) use tx_store::{BlockConflict, MissingAncestor, TxRecord, WalletBalances};
 pub use tx_store::{Detail, ListedCoin, Payee, Received, Total, TxStatus, TxStore, WalletTx};
 pub use wallet::Wallet;
 

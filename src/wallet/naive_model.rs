@@ -1,36 +1,49 @@
 //! A naive wallet for property tests. It has no indexes: each answer comes from a search of the
 //! whole chain and mempool.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quarry_core::primitives::{
     Amount, Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-use super::{Detail, Received, TxStatus, TxStore, WalletBalances};
+use super::{Detail, Received, TxStatus, TxStore, WalletBalances, WalletTx};
 
+/// A transaction that is in the chain or the mempool.
+struct LiveTx {
+    txid: Txid,
+    inputs: Vec<OutPoint>,
+    status: TxStatus,
+}
+
+/// The model that a [`TxStore`] is compared with.
 #[derive(Default)]
 pub struct NaiveWallet {
     /// Every transaction that ever concerned the wallet.
     pub known: BTreeMap<Txid, Transaction>,
-    /// Includes the rewards whose blocks the wallet saw being disconnected.
+    /// The abandoned transactions, including the rewards whose blocks the wallet saw being
+    /// disconnected.
     pub abandoned: BTreeSet<Txid>,
     /// Every other transaction that was ever in the chain or the mempool.
     foreign: BTreeMap<Txid, Transaction>,
-    /// Those of `foreign` that the node's blocks have.
+    /// The foreign transactions that are in the node's stored blocks.
     stored: BTreeSet<Txid>,
-    /// Those of `foreign` that the wallet need not know, because the node no longer has them.
+    /// The foreign transactions that the wallet need not know, because the node no longer has them.
     forgotten: BTreeSet<Txid>,
     /// The wallet's outputs in `known`, with their values in satoshis.
     outputs: BTreeMap<OutPoint, u64>,
     /// The transactions of the chain and the mempool.
-    live: Vec<(Txid, Vec<OutPoint>, TxStatus)>,
+    live: Vec<LiveTx>,
     height: u32,
 }
 
 fn inputs(tx: &Transaction) -> Vec<OutPoint> {
-    let points = tx.inputs.iter().map(|input| input.previous_output);
-    points.filter(|point| *point != OutPoint::NULL).collect()
+    tx.inputs
+        .iter()
+        .map(|input| input.previous_output)
+        .filter(|point| *point != OutPoint::NULL)
+        .collect()
 }
 
 impl NaiveWallet {
@@ -58,21 +71,26 @@ impl NaiveWallet {
         pool: &[Transaction],
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        // `see` takes those out again that are still in the chain.
-        let is_reward = |txid: &Txid| self.known.get(txid).is_some_and(Transaction::is_coinbase);
-        let before = self.live.drain(..).map(|it| it.0);
-        self.abandoned.extend(before.filter(is_reward));
+        // Abandon every reward. `see` undoes this for the rewards that are still in the chain.
+        for LiveTx { txid, .. } in self.live.drain(..) {
+            if self.known.get(&txid).is_some_and(Transaction::is_coinbase) {
+                self.abandoned.insert(txid);
+            }
+        }
+
         self.height = 0;
         for block in blocks {
             self.height += 1;
-            let (hash, height, time) = (block.hash(), self.height, block.header.time);
+            let hash = block.hash();
+            let time = block.header.time;
             for (index, tx) in (0..).zip(&block.transactions) {
-                self.see(tx, TxStatus::Block { hash, height, index, time }, owns);
+                self.see(tx, TxStatus::Block { hash, height: self.height, index, time }, owns);
             }
         }
         for tx in pool {
             self.see(tx, TxStatus::Mempool, owns);
         }
+
         while let Some(txid) = self.known.keys().find(|txid| self.inherits_abandonment(txid)) {
             self.abandoned.insert(*txid);
         }
@@ -80,77 +98,87 @@ impl NaiveWallet {
 
     fn see(&mut self, tx: &Transaction, status: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = tx.txid();
-        let mut concerns_wallet = inputs(tx).iter().any(|it| self.outputs.contains_key(it));
-        for (point, coin) in coins_of(tx, txid, 0, false).filter(|it| owns(&it.1.pubkey_hash)) {
-            self.outputs.insert(point, coin.value.units());
-            concerns_wallet = true;
+        let mut concerns_wallet = inputs(tx).iter().any(|point| self.outputs.contains_key(point));
+        for (point, coin) in coins_of(tx, txid, self.height, tx.is_coinbase()) {
+            if owns(&coin.pubkey_hash) {
+                self.outputs.insert(point, coin.value.units());
+                concerns_wallet = true;
+            }
         }
+
         if concerns_wallet {
             self.known.insert(txid, tx.clone());
         } else {
             self.foreign.insert(txid, tx.clone());
-            self.stored.extend(status.is_confirmed().then_some(txid));
+            if status.is_confirmed() {
+                self.stored.insert(txid);
+            }
             self.forgotten.remove(&txid);
         }
         self.abandoned.remove(&txid);
-        self.live.push((txid, inputs(tx), status));
+        self.live.push(LiveTx { txid, inputs: inputs(tx), status });
     }
 
     fn live_status(&self, txid: &Txid) -> Option<TxStatus> {
-        self.live.iter().find(|it| it.0 == *txid).map(|it| it.2)
+        self.live.iter().find(|live| live.txid == *txid).map(|live| live.status)
     }
 
     /// Returns a transaction and its ancestors in the wallet, as far as they are not live.
     fn dead_lineage(&self, txid: Txid) -> BTreeSet<Txid> {
-        let (mut found, mut open) = (BTreeSet::new(), vec![txid]);
-        while let Some(txid) = open.pop() {
+        let mut lineage = BTreeSet::new();
+        let mut stack = vec![txid];
+        while let Some(txid) = stack.pop() {
             if self.known.contains_key(&txid)
                 && self.live_status(&txid).is_none()
-                && found.insert(txid)
+                && lineage.insert(txid)
             {
-                open.extend(inputs(&self.known[&txid]).iter().map(|point| point.txid));
+                stack.extend(inputs(&self.known[&txid]).iter().map(|point| point.txid));
             }
         }
-        found
+        lineage
     }
 
     /// Returns the blocks that double-spend a transaction or any ancestor, lowest first. The search
     /// does not pass the ancestors in `unknown`.
     fn conflicting_blocks(&self, txid: Txid, unknown: &BTreeSet<Txid>) -> Vec<(BlockHash, u32)> {
-        let (mut needed, mut open) = (BTreeSet::new(), vec![txid]);
+        let mut needed = BTreeSet::new();
+        let mut stack = vec![txid];
         let mut visited = BTreeSet::new();
-        while let Some(txid) = open.pop() {
+        while let Some(txid) = stack.pop() {
             if let Some(tx) = self.known.get(&txid).or_else(|| self.foreign.get(&txid))
                 && self.live_status(&txid).is_none()
                 && !unknown.contains(&txid)
                 && visited.insert(txid)
             {
                 needed.extend(inputs(tx));
-                open.extend(inputs(tx).iter().map(|point| point.txid));
+                stack.extend(inputs(tx).iter().map(|point| point.txid));
             }
         }
         self.live
             .iter()
-            .filter(|(_, spent, _)| spent.iter().any(|point| needed.contains(point)))
-            .filter_map(|(.., status)| status.block())
+            .filter(|live| live.inputs.iter().any(|point| needed.contains(point)))
+            .filter_map(|live| live.status.block())
             .collect()
     }
 
-    /// Returns the status that the store must have. It may have saved a true conflict of an ancestor
-    /// before it forgot that ancestor.
+    /// Returns the status that the store must have. The store may have saved a real conflict of an
+    /// ancestor before it forgot that ancestor.
     fn expected_status(&self, txid: &Txid, store: &TxStore) -> TxStatus {
         let status = self.status(txid);
-        let Some(found) = store.status(txid).and_then(|place| place.conflicting_block()) else {
+        let Some(conflict) = store.status(txid).and_then(|stored| stored.conflicting_block())
+        else {
             return status;
         };
-        let is_true = self.conflicting_blocks(*txid, &BTreeSet::new()).contains(&found);
-        let is_lowest = status.conflicting_block().is_none_or(|(_, height)| found.1 < height);
-        if is_true && is_lowest { TxStatus::Conflicted { with: Some(found) } } else { status }
+        let (_, conflict_height) = conflict;
+        let is_real = self.conflicting_blocks(*txid, &BTreeSet::new()).contains(&conflict);
+        let is_lowest =
+            status.conflicting_block().is_none_or(|(_, height)| conflict_height < height);
+        if is_real && is_lowest { TxStatus::Conflicted { with: Some(conflict) } } else { status }
     }
 
     fn inherits_abandonment(&self, txid: &Txid) -> bool {
-        let is_dead = |it: &Txid| self.abandoned.contains(it);
-        !is_dead(txid) && self.dead_lineage(*txid).iter().any(is_dead)
+        let is_abandoned = |txid: &Txid| self.abandoned.contains(txid);
+        !is_abandoned(txid) && self.dead_lineage(*txid).iter().any(is_abandoned)
     }
 
     pub fn status(&self, txid: &Txid) -> TxStatus {
@@ -161,112 +189,177 @@ impl NaiveWallet {
         if with.is_some() {
             return TxStatus::Conflicted { with };
         }
+
         let lineage = self.dead_lineage(*txid);
-        let needed: Vec<OutPoint> = lineage.iter().flat_map(|it| inputs(&self.known[it])).collect();
-        let rival = self.live.iter().find(|it| it.1.iter().any(|point| needed.contains(point)));
-        let lacks_reward = lineage.iter().any(|it| self.known[it].is_coinbase());
-        match rival {
-            _ if self.abandoned.contains(txid) || lacks_reward => TxStatus::Abandoned,
-            Some(_) => TxStatus::Conflicted { with: None },
-            None => TxStatus::Sent,
+        let lacks_reward = lineage.iter().any(|txid| self.known[txid].is_coinbase());
+        if self.abandoned.contains(txid) || lacks_reward {
+            return TxStatus::Abandoned;
         }
+
+        let needed: Vec<OutPoint> =
+            lineage.iter().flat_map(|txid| inputs(&self.known[txid])).collect();
+        let is_double_spent =
+            self.live.iter().flat_map(|live| &live.inputs).any(|point| needed.contains(point));
+        if is_double_spent { TxStatus::Conflicted { with: None } } else { TxStatus::Sent }
     }
 
     fn is_trusted(&self, txid: &Txid) -> bool {
-        let is_own =
+        let is_trusted_output =
             |point: &OutPoint| self.outputs.contains_key(point) && self.is_trusted(&point.txid);
-        self.status(txid).is_confirmed() || inputs(&self.known[txid]).iter().all(is_own)
+        self.status(txid).is_confirmed() || inputs(&self.known[txid]).iter().all(is_trusted_output)
     }
 
     /// Asserts that the store has the same transactions, conflicts, coins and balances.
     pub fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
         let statuses: BTreeMap<Txid, TxStatus> =
             self.known.keys().map(|txid| (*txid, self.expected_status(txid, store))).collect();
-        let found: BTreeMap<Txid, TxStatus> =
+        let actual: BTreeMap<Txid, TxStatus> =
             store.history().map(|tx| (tx.txid, tx.place)).collect();
-        assert_eq!(found, statuses, "{context}");
+        assert_eq!(actual, statuses, "{context}");
         assert_eq!(store.newest_first().count(), statuses.len(), "{context}");
         assert_totals_match_history(store, maturity, context);
+
         let mut spent = BTreeSet::new();
         for tx in store.history() {
-            let points = inputs(&self.known[&tx.txid]);
-            let own = points.iter().filter_map(|it| Some((*it, *self.outputs.get(it)?)));
-            let debits = tx.debits.iter().map(|(point, coin)| (*point, coin.value.units()));
-            assert_eq!(Vec::from_iter(debits), Vec::from_iter(own), "{context}");
-            let shares_input =
-                |other: &Transaction| inputs(other).iter().any(|it| points.contains(it));
-            let rivals = self.known.iter().filter(|it| *it.0 != tx.txid && shares_input(it.1));
-            let rivals: BTreeSet<Txid> = rivals.map(|it| *it.0).collect();
-            assert_eq!(store.wallet_conflicts(&tx), rivals, "{context}");
+            self.assert_inputs_match(store, &tx, context);
             if !matches!(tx.place, TxStatus::Abandoned | TxStatus::Conflicted { .. }) {
-                spent.extend(points);
+                spent.extend(inputs(&self.known[&tx.txid]));
             }
         }
-        let (mut coins, mut sums) = (BTreeSet::new(), [0; 3]);
-        for (point, units) in self.outputs.iter().filter(|it| !spent.contains(it.0)) {
+
+        let (coins, balances) = self.expected_funds(&statuses, &spent, maturity);
+        let actual: BTreeSet<OutPoint> = store.unspent().map(|coin| coin.outpoint).collect();
+        assert_eq!(actual, coins, "{context}");
+        assert_eq!(store.balances(), balances, "{context}");
+    }
+
+    /// Asserts that the store has the right debits and conflicts for one transaction.
+    fn assert_inputs_match(&self, store: &TxStore, tx: &WalletTx, context: &str) {
+        let points = inputs(&self.known[&tx.txid]);
+        let expected_debits: Vec<_> =
+            points.iter().filter_map(|point| Some((*point, *self.outputs.get(point)?))).collect();
+        let debits: Vec<_> =
+            tx.debits.iter().map(|(point, coin)| (*point, coin.value.units())).collect();
+        assert_eq!(debits, expected_debits, "{context}");
+
+        let shares_input =
+            |other: &Transaction| inputs(other).iter().any(|point| points.contains(point));
+        let conflicts: BTreeSet<Txid> = self
+            .known
+            .iter()
+            .filter(|(txid, other)| **txid != tx.txid && shares_input(other))
+            .map(|(txid, _)| *txid)
+            .collect();
+        assert_eq!(store.wallet_conflicts(tx), conflicts, "{context}");
+    }
+
+    /// Returns the unspent outputs and the balances that the store must have.
+    fn expected_funds(
+        &self,
+        statuses: &BTreeMap<Txid, TxStatus>,
+        spent: &BTreeSet<OutPoint>,
+        maturity: u32,
+    ) -> (BTreeSet<OutPoint>, WalletBalances) {
+        let mut coins = BTreeSet::new();
+        let mut trusted = 0;
+        let mut pending = 0;
+        let mut immature = 0;
+        for (point, units) in self.outputs.iter().filter(|(point, _)| !spent.contains(*point)) {
             let is_coinbase = self.known[&point.txid].is_coinbase();
-            let category = match statuses[&point.txid] {
-                TxStatus::Block { height, .. }
-                    if is_coinbase && self.height + 1 - height < maturity =>
-                {
-                    2
+            let is_immature = match statuses[&point.txid] {
+                TxStatus::Block { height, .. } => {
+                    is_coinbase && self.height + 1 - height < maturity
                 }
-                TxStatus::Block { .. } | TxStatus::Mempool => {
-                    usize::from(!self.is_trusted(&point.txid))
-                }
+                TxStatus::Mempool => false,
                 _ => continue,
             };
             coins.insert(*point);
-            sums[category] += units;
+            if is_immature {
+                immature += units;
+            } else if self.is_trusted(&point.txid) {
+                trusted += units;
+            } else {
+                pending += units;
+            }
         }
-        let found: BTreeSet<OutPoint> = store.unspent().map(|coin| coin.outpoint).collect();
-        assert_eq!(found, coins, "{context}");
-        let [trusted, pending, immature] = sums.map(|sum| Amount::from_units(sum).expect("small"));
-        assert_eq!(store.balances(), WalletBalances { trusted, pending, immature }, "{context}");
+
+        let amount = |units: u64| Amount::from_units(units).expect("small");
+        let balances = WalletBalances {
+            trusted: amount(trusted),
+            pending: amount(pending),
+            immature: amount(immature),
+        };
+        (coins, balances)
     }
 }
 
 /// Asserts that the stored totals equal sums over every transaction and coin.
 fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
     let history: Vec<_> = store.history().collect();
-    for (total, is_confirmed) in store.reward_totals().iter().zip([true, false]) {
+    let [in_chain, missing] = store.reward_totals();
+    for (total, is_confirmed) in [(in_chain, true), (missing, false)] {
         let rewards =
             history.iter().filter(|tx| tx.is_coinbase && tx.place.is_confirmed() == is_confirmed);
-        let units = rewards.clone().flat_map(|tx| &tx.credits).map(|it| it.value.units());
+        let units = rewards.clone().flat_map(|tx| &tx.credits).map(|credit| credit.value.units());
         assert_eq!(
             (total.count, total.amount().units()),
             (rewards.count(), units.sum()),
             "{context}"
         );
     }
+
     let payments: BTreeSet<_> =
         history.iter().filter(|tx| !tx.is_coinbase).map(|tx| tx.txid).collect();
     assert_eq!(payments, store.newest_payments().map(|tx| tx.txid).collect(), "{context}");
-    let credits = || history.iter().flat_map(|tx| tx.credits.iter().map(move |it| (tx, it)));
-    let mut trusted: BTreeMap<_, _> = credits().map(|(_, it)| (it.hash, 0)).collect();
-    for it in store.unspent().filter(|it| it.is_trusted && !it.is_immature) {
-        *trusted.entry(it.coin.pubkey_hash).or_default() += it.coin.value.units();
+
+    let mut trusted: BTreeMap<_, _> =
+        history.iter().flat_map(|tx| &tx.credits).map(|credit| (credit.hash, 0)).collect();
+    for listed in store.unspent().filter(|listed| listed.is_trusted && !listed.is_immature) {
+        *trusted.entry(listed.coin.pubkey_hash).or_default() += listed.coin.value.units();
     }
     assert_eq!(store.trusted_by_address(), trusted, "{context}");
+
     let addresses = trusted.into_keys().collect();
-    for (least, include_immature) in [(0, false), (1, true), (4, false)] {
-        let mut expected = BTreeMap::<_, Received>::new();
-        for (tx, credit) in
-            credits().filter(|it| it.0.place.is_confirmed() || it.0.place == TxStatus::Mempool)
-        {
-            let depth = store.confirmations(tx.place);
-            if depth >= least && (include_immature || !tx.is_coinbase || depth >= maturity.into()) {
-                let sum = expected.entry(credit.hash).or_default();
-                sum.units += u128::from(credit.value.units());
-                sum.confirmations = depth;
-                sum.txids.insert(tx.txid);
-            }
+    for (min_confirmations, include_immature) in [(0, false), (1, true), (4, false)] {
+        let mut expected =
+            expected_received(store, &history, maturity, min_confirmations, include_immature);
+        let actual =
+            |detail| store.received(&addresses, min_confirmations, include_immature, detail);
+        assert_eq!(actual(Detail::Txids), expected, "{context}");
+
+        for received in expected.values_mut() {
+            received.txids.clear();
         }
-        let found = |detail| store.received(&addresses, least, include_immature, detail);
-        assert_eq!(found(Detail::Txids), expected, "{context}");
-        expected.values_mut().for_each(|it| it.txids.clear());
-        assert_eq!(found(Detail::Confirmations), expected, "{context}");
-        let units = |all: BTreeMap<_, Received>| all.into_iter().map(|(hash, it)| (hash, it.units));
-        itertools::assert_equal(units(found(Detail::Units)), units(expected));
+        assert_eq!(actual(Detail::Confirmations), expected, "{context}");
+
+        let units = |by_address: BTreeMap<_, Received>| {
+            by_address.into_iter().map(|(hash, received)| (hash, received.units))
+        };
+        itertools::assert_equal(units(actual(Detail::Units)), units(expected));
     }
+}
+
+/// Sums the credits in `history` that [`TxStore::received`] must count.
+fn expected_received(
+    store: &TxStore,
+    history: &[Cow<'_, WalletTx>],
+    maturity: u32,
+    min_confirmations: i64,
+    include_immature: bool,
+) -> BTreeMap<PubkeyHash, Received> {
+    let mut by_address = BTreeMap::<_, Received>::new();
+    for tx in history.iter().filter(|tx| tx.place.is_confirmed() || tx.place == TxStatus::Mempool) {
+        let confirmations = store.confirmations(tx.place);
+        let is_immature = tx.is_coinbase && confirmations < i64::from(maturity);
+        if confirmations < min_confirmations || (is_immature && !include_immature) {
+            continue;
+        }
+        for credit in &tx.credits {
+            let received = by_address.entry(credit.hash).or_default();
+            received.units += u128::from(credit.value.units());
+            received.confirmations = confirmations;
+            received.txids.insert(tx.txid);
+        }
+    }
+    by_address
 }

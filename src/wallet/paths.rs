@@ -11,18 +11,23 @@ use quarry_core::util::input;
 use super::persist::format::has_wallet_format;
 use super::persist::io::FileStamp;
 
+/// Name of the default wallet.
+pub(crate) const DEFAULT_NAME: &str = "";
 /// File name of the default wallet.
-const DEFAULT: &str = "wallet.json";
+const DEFAULT_FILE: &str = "wallet.json";
 /// Directory of the named wallets.
 const WALLETS_DIR: &str = "wallets";
 /// File extension of named wallets.
 const EXTENSION: &str = "json";
 /// The extensions that a wallet's journal, history and lock file add to its name.
-const COMPANIONS: [&str; 3] = ["sent", "history", "lock"];
+const COMPANION_EXTENSIONS: [&str; 3] = ["sent", "history", "lock"];
 /// Stands for `/` in a file name. No wallet name contains `%`, so no two names share a file.
 const ESCAPED_SLASH: &str = "%2F";
 /// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
+
+/// The stamps of a wallet's file, journal and history.
+pub(crate) type WalletStamp = [Option<FileStamp>; 3];
 
 /// A wallet name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +42,7 @@ pub struct WalletNameError;
 /// [`WalletNameError`] for a name that could escape the directory or be ambiguous.
 pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameError> {
     match name {
-        "" => Ok(data_dir.join(DEFAULT)),
+        DEFAULT_NAME => Ok(data_dir.join(DEFAULT_FILE)),
         name if is_valid_name(name) => {
             let stem = name.replace('/', ESCAPED_SLASH);
             Ok(wallets_dir(data_dir).join(format!("{stem}.{EXTENSION}")))
@@ -47,14 +52,19 @@ pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameErr
 }
 
 /// Returns the name that a user means by `typed`. Older releases kept the blanks at the end of a name,
-/// so those count if such a wallet exists.
+/// so the blanks are kept if a wallet with that name exists.
 pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
-    let exists = |name: &&str| wallet_file(data_dir, name).is_ok_and(|path| path.exists());
     let trimmed = input::trim(typed);
-    let with_blanks = Some(input::secret(typed)).filter(|name| *name != trimmed);
+    let with_blanks = input::secret(typed);
+    if with_blanks == trimmed {
+        return trimmed;
+    }
     // Blanks alone must not select the default wallet.
-    let is_meant = |name: &&str| trimmed.is_empty() || exists(name);
-    with_blanks.filter(is_meant).unwrap_or(trimmed)
+    if trimmed == DEFAULT_NAME {
+        return with_blanks;
+    }
+    let exists = wallet_file(data_dir, with_blanks).is_ok_and(|path| path.exists());
+    if exists { with_blanks } else { trimmed }
 }
 
 /// Returns the directory of the named wallets.
@@ -74,19 +84,16 @@ fn is_valid_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-/".contains(&byte);
     // HTTP clients remove such segments from the path `/wallet/NAME`.
     let is_ambiguous = |part: &str| matches!(part, "" | "." | "..");
-    let first = name.bytes().next();
-    first.is_some_and(|byte| byte.is_ascii_alphanumeric())
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.len() <= MAX_NAME
         && name.bytes().all(is_allowed)
         && !name.split('/').any(is_ambiguous)
 }
 
-/// The stamps of a wallet's file, journal and history.
-pub(crate) type WalletStamp = [Option<FileStamp>; 3];
-
 /// Returns the paths of the wallet file at `path`, of its journal and of its history.
 pub fn three_files(path: &Path) -> [PathBuf; 3] {
-    let [journal, history, _] = COMPANIONS.map(|extension| path.with_added_extension(extension));
+    let [journal, history, _] =
+        COMPANION_EXTENSIONS.map(|extension| path.with_added_extension(extension));
     [path.to_owned(), journal, history]
 }
 
@@ -98,11 +105,11 @@ pub(crate) fn stamp_of(path: &Path) -> WalletStamp {
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.
 /// Returns nothing if `path` is a link, or is not a wallet file.
 pub fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
-    let is_file = path.symlink_metadata().is_ok_and(|found| found.is_file());
+    let is_file = path.symlink_metadata().is_ok_and(|metadata| metadata.is_file());
     if !is_file || !has_wallet_format(path) {
         return Vec::new();
     }
-    let companions = COMPANIONS.map(|extension| path.with_added_extension(extension));
+    let companions = COMPANION_EXTENSIONS.map(|extension| path.with_added_extension(extension));
     // The wallet comes last, so that an interrupted deletion can be repeated.
     companions.into_iter().chain([path.to_owned()]).collect()
 }

@@ -1,5 +1,5 @@
-//! The tag by which any copy of a wallet recognises the payment of an ID (decision 44 in
-//! `docs/dev/decisions`).
+//! The tag by which any copy of a wallet recognizes the transaction that was sent for a payment ID
+//! (decision 44 in `docs/dev/decisions`).
 //!
 //! A tag is a keyed hash of the ID, in the fields of a transaction that no rule constrains: a lock
 //! time in the past, and sequence numbers that disable relative lock times. The derivation must
@@ -14,14 +14,16 @@ use sha2::Sha256;
 
 use super::spend::tx_builder::SEQUENCE_REPLACEABLE;
 
-/// 29 bits: the timestamps from 1985 to 2002. Lower lock times are heights.
+/// The lock times of tags, which carry 29 bits: the timestamps from 1985 to 2002. Lower lock times
+/// are heights.
 const LOCK_TIMES: Range<u32> = 500_000_000..500_000_000 + (1 << 29);
-/// 30 bits. The highest bit disables BIP68, and all these values signal replaceability (BIP125).
+/// The sequence numbers of tags, which carry 30 bits. The highest bit disables BIP68, and all these
+/// values signal replaceability (BIP125).
 const SEQUENCES: Range<u32> = 0x8000_0000..0xc000_0000;
 /// Separates this hash from other uses of the xpub.
 const DOMAIN: &[u8] = b"quarry payment id";
 
-/// The values that a transaction has if it is the payment of an ID.
+/// The lock time and the sequence number that link a transaction to a payment ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PaymentTag {
     lock_time: u32,
@@ -32,10 +34,10 @@ pub struct PaymentTag {
 /// How much of a tag a transaction has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TagMatch {
-    /// All 59 bits, which no other ID has in practice.
+    /// All 59 bits match. In practice, no other ID has the same tag.
     Full,
-    /// The lock time, in a transaction without the rest of any tag. In a large wallet, the payment
-    /// of another ID can have the same lock time.
+    /// The lock time matches, and the transaction's sequence number carries no tag. In a large
+    /// wallet, the payment of another ID can have the same lock time.
     LockTime,
     None,
 }
@@ -48,21 +50,27 @@ impl PaymentTag {
         mac.update(chain.as_bytes());
         mac.update(trim(id).as_bytes());
         let hash = mac.finalize().into_bytes();
-        let first = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
-        let second = u32::from_be_bytes([hash[4], hash[5], hash[6], hash[7]]);
-        Self { lock_time: reduce(first, LOCK_TIMES), sequence: Some(reduce(second, SEQUENCES)) }
+        let lock_time_bits = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
+        let sequence_bits = u32::from_be_bytes([hash[4], hash[5], hash[6], hash[7]]);
+        Self {
+            lock_time: map_into(lock_time_bits, LOCK_TIMES),
+            sequence: Some(map_into(sequence_bits, SEQUENCES)),
+        }
     }
 
     /// Returns the tag that a transaction carries, if any.
     pub(crate) fn of(tx: &Transaction) -> Option<Self> {
+        if !Self::is_lock_time(tx.lock_time) {
+            return None;
+        }
         let sequence = tx.inputs.first().map(|input| input.sequence);
-        Self::is_lock_time(tx.lock_time).then_some(Self {
+        Some(Self {
             lock_time: tx.lock_time,
             sequence: sequence.filter(|sequence| SEQUENCES.contains(sequence)),
         })
     }
 
-    /// Whether a tag can have this lock time.
+    /// Returns whether a tag can have this lock time.
     pub(crate) fn is_lock_time(lock_time: u32) -> bool {
         LOCK_TIMES.contains(&lock_time)
     }
@@ -87,15 +95,15 @@ impl PaymentTag {
 
     pub(crate) fn compare(self, tx: &Transaction) -> TagMatch {
         match Self::of(tx) {
-            Some(found) if found.lock_time != self.lock_time => TagMatch::None,
-            Some(found) if found.sequence.is_none() => TagMatch::LockTime,
-            Some(found) if found.sequence == self.sequence => TagMatch::Full,
+            Some(carried) if carried.lock_time != self.lock_time => TagMatch::None,
+            Some(carried) if carried.sequence.is_none() => TagMatch::LockTime,
+            Some(carried) if carried.sequence == self.sequence => TagMatch::Full,
             Some(_) | None => TagMatch::None,
         }
     }
 }
 
-fn reduce(value: u32, range: Range<u32>) -> u32 {
+fn map_into(value: u32, range: Range<u32>) -> u32 {
     range.start + value % (range.end - range.start)
 }
 

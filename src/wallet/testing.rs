@@ -5,6 +5,11 @@ use quarry_core::primitives::{
     UncheckedAmount,
 };
 
+use crate::{Branch, Wallet, WalletError};
+
+/// Bitcoin Core's P2PKH dust limit in satoshis, which leaves room for a remainder below it.
+pub const DUST_LIMIT: u64 = 546;
+
 /// Builds an unsigned transaction that spends `from` and pays each (hash, satoshis) pair in `to`.
 pub fn transaction(
     from: &[OutPoint],
@@ -28,16 +33,13 @@ pub fn transaction(
     }
 }
 
-/// Bitcoin Core's P2PKH dust limit in satoshis, which leaves room for a remainder below it.
-pub const DUST_LIMIT: u64 = 546;
-
 /// Shorthands for tests with one network.
-impl super::Wallet {
-    pub fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
-        self.new_address(ChainId::ZERO, coin_type, super::Branch::External)
+impl Wallet {
+    pub fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
+        self.new_address(ChainId::ZERO, coin_type, Branch::External)
     }
 
-    pub fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, super::WalletError> {
-        self.new_address(ChainId::ZERO, coin_type, super::Branch::Change)
+    pub fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
+        self.new_address(ChainId::ZERO, coin_type, Branch::Change)
     }
 }

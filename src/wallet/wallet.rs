@@ -16,11 +16,11 @@ use quarry_core::primitives::{PubkeyHash, sha256, unix_now};
 
 use super::copies;
 use super::error::WalletError;
-use super::files::{check_vacant, collect_abandoned, collect_ids};
+use super::files::{adopt_abandoned, adopt_ids, check_vacant};
 use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
 use super::keychain::mnemonic::{self, Entropy};
-use super::keychain::secrets::{Unlocked, checked_plain_secret, put_secret};
+use super::keychain::secrets::{Unlocked, load_plain_secret, store_secret};
 use super::paths::three_files;
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
@@ -45,7 +45,7 @@ pub struct Wallet {
     key_changes: u64,
     pub(super) unlocked: Option<Unlocked>,
     /// Addresses already verified against the seed, which later unlocks skip.
-    pub(super) checked: HashSet<PubkeyHash>,
+    pub(super) verified_addresses: HashSet<PubkeyHash>,
     /// Metadata of the wallet file when it was last read or written.
     stamp: Option<FileStamp>,
     /// Hash of the wallet file when it was last read or written, to avoid parsing it again.
@@ -102,16 +102,18 @@ impl Wallet {
     ) -> Result<Self, WalletError> {
         let entropy = Entropy::from_phrase(phrase)?;
         let prepare = |lock: &WriteLock, id| {
+            // A data directory must not hold the same phrase both encrypted and in clear text.
             match passphrase {
-                Some(_) => copies::remove(data_dir, id, None)?,
-                None => copies::check_clear_copy(data_dir, id)?,
+                Some(_) => copies::check_no_clear_copy(data_dir, id)?,
+                None => copies::check_no_encrypted_copy(data_dir, id)?,
             }
-            collect_ids(lock, id, data_dir)
+            adopt_ids(lock, id, data_dir)
         };
         Self::write_new(path.as_ref(), entropy, passphrase, kdf, unix_now(), prepare)
     }
 
-    /// Calls `prepare` once the path is known to be vacant.
+    /// Writes a new wallet with this entropy. Before it writes, and once the path is known to be
+    /// vacant, it calls `prepare` with the wallet ID.
     fn write_new(
         path: &Path,
         entropy: Entropy,
@@ -125,54 +127,59 @@ impl Wallet {
         }
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
+
         let unlocked = Unlocked::new(entropy);
         let mut file = WalletFile::new(unlocked.id()?, now);
         check_vacant(&lock, &file.id)?;
         prepare(&lock, file.id)?;
-        put_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
+        store_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
         let hash = file.save(&lock)?;
-        Self::of_file(path, file, hash, Some(unlocked))
+        Self::from_file(path, file, hash, Some(unlocked))
     }
 
     /// Creates a wallet without private keys, with `now` as its creation time.
     pub fn create_watch_only(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
-        let mut id = [0; 20];
+        // There is no seed to derive the wallet ID from.
+        let mut id = PubkeyHash::ZERO.to_bytes();
         mnemonic::fill_random(&mut id)?;
         let mut file = WalletFile::new(PubkeyHash::from_bytes(id), now);
         check_vacant(&lock, &file.id)?;
         file.watch_only = true;
         let hash = file.save(&lock)?;
-        Self::of_file(path, file, hash, None)
+        let secrets = None;
+        Self::from_file(path, file, hash, secrets)
     }
 
-    /// Restores the backup `copy` to `path` in `data_dir`, validating it as [`open`](Self::open) does. The
-    /// backup's journal and history, if any, are restored too.
+    /// Restores the backup at `backup_path` to `path` in `data_dir`, validating it as
+    /// [`open`](Self::open) does. The backup's journal and history, if any, are restored too.
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
     pub fn restore_file(
         path: impl AsRef<Path>,
         data_dir: &Path,
-        copy: impl AsRef<Path>,
+        backup_path: impl AsRef<Path>,
     ) -> Result<Self, WalletError> {
         let path = path.as_ref();
         // Opening the backup also applies the addresses recorded only in its journal.
-        let copied = Self::open(copy)?;
+        let backup = Self::open(backup_path)?;
         io::create_parent_dir(path)?;
-        let (lock, mut file) = (WriteLock::acquire(path)?, copied.file.clone());
+        let lock = WriteLock::acquire(path)?;
+        let mut file = backup.file.clone();
         check_vacant(&lock, &file.id)?;
-        if !copied.is_encrypted() {
-            copies::check_clear_copy(data_dir, file.id)?;
+        if !backup.is_encrypted() {
+            copies::check_no_encrypted_copy(data_dir, file.id)?;
         }
-        collect_ids(&lock, file.id, data_dir)?;
-        collect_abandoned(&lock, file.id, data_dir, &copied.journal)?;
-        let hash = copied.copy_to(&lock, &mut file)?;
-        Self::of_file(path, file, hash, copied.unlocked)
+
+        adopt_ids(&lock, file.id, data_dir)?;
+        adopt_abandoned(&lock, file.id, data_dir, &backup.journal)?;
+        let hash = backup.copy_to(&lock, &mut file)?;
+        Self::from_file(path, file, hash, backup.unlocked)
     }
 
-    fn of_file(
+    fn from_file(
         path: &Path,
         file: WalletFile,
         hash: FileHash,
@@ -187,9 +194,10 @@ impl Wallet {
             key_changes: 0,
             file,
             unlocked,
-            checked: HashSet::new(),
+            verified_addresses: HashSet::new(),
         };
-        // Only a node reads the history, but every command reports that it is unsafe or unreadable.
+        // Only a node reads the history. Open it anyway, so that every command fails if it is
+        // unreadable or accessible to other users.
         drop(wallet.history_file().lines()?);
         wallet.apply_journal();
         Ok(wallet)
@@ -205,9 +213,9 @@ impl Wallet {
         let path = path.as_ref();
         // Take the stamp before reading, so that a concurrent replacement triggers a later reload.
         let stamp = FileStamp::of(path);
-        let (file, hash) = read(path)?;
-        let unlocked = checked_plain_secret(&file, path)?;
-        Ok(Self { stamp, ..Self::of_file(path, file, hash, unlocked)? })
+        let (file, hash) = read_wallet_file(path)?;
+        let unlocked = load_plain_secret(&file, path)?;
+        Ok(Self { stamp, ..Self::from_file(path, file, hash, unlocked)? })
     }
 
     /// Writes a backup to the new path `copy`, with a journal and a history unless they are empty.
@@ -220,14 +228,17 @@ impl Wallet {
     pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_journal()?;
         self.reload()?;
-        // Only a wallet in use leaves a lock file. Its journal can have IDs that exist nowhere else.
+        // A wallet that was in use at the path has left a lock file, whereas a backup leaves none.
         let was_in_use = copy.as_ref().with_added_extension("lock").exists();
         WriteLock::for_backup(copy.as_ref(), |lock| {
             check_vacant(lock, &self.file.id)?;
-            // The records that an earlier backup has left are outdated, and would win in a merge.
-            let files = three_files(lock.path());
-            for old in files.iter().filter(|it| !was_in_use && it.exists()) {
-                std::fs::remove_file(old).map_err(|source| io::io_error("remove", old, source))?;
+            // Remove the records of an earlier backup: they are outdated, and would win in a merge.
+            // Keep those of a wallet that was in use, whose payment IDs may exist nowhere else.
+            if !was_in_use {
+                for leftover in three_files(lock.path()).iter().filter(|file| file.exists()) {
+                    std::fs::remove_file(leftover)
+                        .map_err(|source| io::io_error("remove", leftover, source))?;
+                }
             }
             self.copy_to(lock, &mut self.file.clone()).map(drop)
         })
@@ -240,8 +251,8 @@ impl Wallet {
         WriteLock::for_backup(copy, |lock| self.copy_to(lock, &mut file).map(drop))
     }
 
-    /// Writes `file` to the path of `lock`, and adds this wallet's journal and history to those that remain
-    /// there. The wallet file comes last, so an interrupted copy is no wallet.
+    /// Writes `file` to the path of `lock`, and merges this wallet's journal and history into any that
+    /// remain there. The wallet file is written last, so an interrupted copy leaves no wallet.
     fn copy_to(&self, lock: &WriteLock, file: &mut WalletFile) -> Result<FileHash, WalletError> {
         let mut journal = Journal::open(lock.path(), self.file.id)?;
         journal.merge(&self.journal);
@@ -269,10 +280,8 @@ impl Wallet {
     /// different wallet.
     pub fn refresh(&mut self) -> Result<(), WalletError> {
         self.refresh_journal()?;
-        match self.stamp {
-            Some(seen) if FileStamp::of(&self.path) == Some(seen) => Ok(()),
-            _ => self.reload(),
-        }
+        let is_unchanged = self.stamp.is_some() && FileStamp::of(&self.path) == self.stamp;
+        if is_unchanged { Ok(()) } else { self.reload() }
     }
 
     /// Applies new journal entries.
@@ -286,28 +295,27 @@ impl Wallet {
     pub(super) fn reload(&mut self) -> Result<(), WalletError> {
         let stamp = FileStamp::of(&self.path);
         if self.hash != io::hash(&self.path)? {
-            let (file, hash) = read(&self.path)?;
-            self.adopt(file)?;
+            let (file, hash) = read_wallet_file(&self.path)?;
+            self.accept_reloaded(file)?;
             self.hash = hash;
         }
         self.stamp = stamp;
         Ok(())
     }
 
-    fn adopt(&mut self, file: WalletFile) -> Result<(), WalletError> {
+    /// Verifies a revision of the wallet file that another process wrote, and makes it the current one.
+    fn accept_reloaded(&mut self, file: WalletFile) -> Result<(), WalletError> {
         if file.id != self.file.id {
             return Err(WalletError::Replaced { path: self.path.clone() });
         }
-        let same_secret =
+        let has_same_secret =
             file.phrase == self.file.phrase && file.encryption == self.file.encryption;
-        if same_secret {
-            if let Some(unlocked) = &mut self.unlocked {
-                unlocked.check(&file, &self.path, |hash| self.address_index.get(hash).is_none())?;
-            }
-        } else {
-            self.unlocked = checked_plain_secret(&file, &self.path)?;
+        if !has_same_secret {
+            self.unlocked = load_plain_secret(&file, &self.path)?;
+        } else if let Some(unlocked) = &mut self.unlocked {
+            unlocked.check(&file, &self.path, |hash| self.address_index.get(hash).is_none())?;
         }
-        self.put(file);
+        self.set_file(file);
         Ok(())
     }
 
@@ -323,11 +331,22 @@ impl Wallet {
         let result = change(&mut file, self.unlocked.as_mut())?;
         self.hash = file.save(&lock)?;
         self.stamp = FileStamp::of(&self.path);
-        self.put(file);
+        self.set_file(file);
         Ok(result)
     }
 
-    fn put(&mut self, file: WalletFile) {
+    /// Applies `change` to the up-to-date journal under the write lock.
+    pub(super) fn modify_journal(
+        &mut self,
+        change: impl FnOnce(&mut Journal, &WriteLock) -> Result<(), WalletError>,
+    ) -> Result<(), WalletError> {
+        let lock = WriteLock::acquire(&self.path)?;
+        self.refresh_journal()?;
+        change(&mut self.journal, &lock)
+    }
+
+    /// Replaces the in-memory wallet file, and updates the state that derives from it.
+    fn set_file(&mut self, file: WalletFile) {
         self.address_index = AddressIndex::of(&file, std::mem::take(&mut self.address_index));
         if !file.has_keys_of(&self.file) {
             self.key_changes = self.key_changes.wrapping_add(1);
@@ -403,7 +422,7 @@ impl Wallet {
     }
 }
 
-fn read(path: &Path) -> Result<(WalletFile, FileHash), WalletError> {
+fn read_wallet_file(path: &Path) -> Result<(WalletFile, FileHash), WalletError> {
     let bytes = io::read(path)?;
     Ok((WalletFile::parse(&bytes, path)?, sha256(&bytes)))
 }

@@ -40,8 +40,8 @@ impl KeyCache {
     }
 
     pub(super) fn get(&self, index: u32) -> Option<PublicKey> {
-        let at = usize::try_from(index.checked_sub(self.first)?).ok()?;
-        self.keys.get(at).copied()
+        let offset = usize::try_from(index.checked_sub(self.first)?).ok()?;
+        self.keys.get(offset).copied()
     }
 
     /// Returns a cache of the indexes `first..end`, deriving from the private descriptor `private`
@@ -51,15 +51,14 @@ impl KeyCache {
             Key::Extended(extended) => extended.children(first, end),
             Key::Hash(_) | Key::Single(_) => Vec::new(),
         };
-        let keys = Arc::new(keys);
-        Self { first, keys }
+        Self { first, keys: Arc::new(keys) }
     }
 }
 
 impl From<KeyCache> for StoredKeys {
     fn from(cache: KeyCache) -> Self {
-        let keys = cache.keys.iter().map(|key| hex::encode(key.to_bytes()));
-        Self { first: cache.first, keys: keys.collect() }
+        let keys = cache.keys.iter().map(|key| hex::encode(key.to_bytes())).collect();
+        Self { first: cache.first, keys }
     }
 }
 
@@ -69,9 +68,7 @@ impl TryFrom<StoredKeys> for KeyCache {
     fn try_from(stored: StoredKeys) -> Result<Self, Self::Error> {
         let parse = |text: &String| PublicKey::from_bytes(&hex::decode(text).ok()?).ok();
         let keys: Option<Vec<PublicKey>> = stored.keys.iter().map(parse).collect();
-        Ok(Self {
-            first: stored.first,
-            keys: Arc::new(keys.ok_or("a cached public key is invalid")?),
-        })
+        let keys = keys.ok_or("a cached public key is invalid")?;
+        Ok(Self { first: stored.first, keys: Arc::new(keys) })
     }
 }

@@ -21,7 +21,12 @@ use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::PubkeyHash;
 use zeroize::Zeroizing;
 
-use super::keychain::hd::fingerprint;
+use super::keychain::hd::{fingerprint, hardened_child, unhardened_child};
+
+/// Networks with this WIF version byte use `xpub` and `xprv`; all others use `tpub` and `tprv`.
+const MAIN_WIF: u8 = 0x80;
+/// The address version byte used in wallet files, regardless of network.
+const NEUTRAL_ADDRESS_VERSION: u8 = 0;
 
 /// A key origin (BIP380): the master key's fingerprint and the derivation path.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,10 +38,20 @@ pub struct KeyOrigin {
 }
 
 impl KeyOrigin {
+    /// Creates the origin of a key that counts as the master key.
+    const fn master(fingerprint: [u8; 4]) -> Self {
+        Self { fingerprint, path: Vec::new() }
+    }
+
     /// Formats the path, for example as `44h/1h/0h`.
     #[must_use]
     pub fn path_text(&self) -> String {
-        path_text(&self.path)
+        let step_text = |step: &u32| {
+            let number = ChildNumber(*step);
+            let mark = if number.is_hardened() { "h" } else { "" };
+            format!("{}{mark}", number.index())
+        };
+        self.path.iter().map(step_text).collect::<Vec<_>>().join("/")
     }
 }
 
@@ -55,8 +70,38 @@ enum Key {
 }
 
 impl Key {
-    fn single(origin: Option<KeyOrigin>, public: PublicKey, secret: Option<SecretKey>) -> Self {
-        Self::Single(Box::new(Single { origin, public, secret }))
+    fn single_public(origin: Option<KeyOrigin>, public: PublicKey) -> Self {
+        Self::Single(Box::new(Single { origin, public, secret: None }))
+    }
+
+    fn single_private(origin: Option<KeyOrigin>, secret: SecretKey) -> Self {
+        Self::Single(Box::new(Single { origin, public: secret.public_key(), secret: Some(secret) }))
+    }
+
+    fn extended_public(
+        origin: Option<KeyOrigin>,
+        public: XPub,
+        path: Vec<u32>,
+        wildcard: Wildcard,
+    ) -> Self {
+        let parent = OnceLock::new();
+        Self::Extended(Box::new(Extended { origin, public, secret: None, path, wildcard, parent }))
+    }
+
+    fn extended_private(
+        origin: Option<KeyOrigin>,
+        secret: XPrv,
+        path: Vec<u32>,
+        wildcard: Wildcard,
+    ) -> Self {
+        Self::Extended(Box::new(Extended {
+            origin,
+            public: secret.public_key(),
+            secret: Some(secret),
+            path,
+            wildcard,
+            parent: OnceLock::new(),
+        }))
     }
 }
 
@@ -102,13 +147,13 @@ pub struct DerivedKey {
 
 /// A network's version prefixes for encoded keys.
 #[derive(Clone, Copy)]
-struct Versions {
+struct KeyPrefixes {
     public: Prefix,
     private: Prefix,
     wif: u8,
 }
 
-impl Versions {
+impl KeyPrefixes {
     /// The prefixes used in wallet files, regardless of network.
     const NEUTRAL: Self = Self { public: Prefix::XPUB, private: Prefix::XPRV, wif: MAIN_WIF };
 
@@ -120,29 +165,23 @@ impl Versions {
     }
 }
 
-/// Networks with this WIF version byte use `xpub` and `xprv`; all others use `tpub` and `tprv`.
-const MAIN_WIF: u8 = 0x80;
-
 impl fmt::Debug for Descriptor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.public_body(Versions::NEUTRAL, ADDRESS_IN_FILES))
+        f.write_str(&self.to_file())
     }
 }
-
-/// The address version byte used in wallet files, regardless of network.
-const ADDRESS_IN_FILES: u8 = 0;
 
 impl Descriptor {
     /// Creates a `pkh` descriptor for a private key.
     pub fn of_secret(secret: SecretKey) -> Self {
-        let key = Key::single(None, secret.public_key(), Some(secret));
-        Self { key }
+        let origin = None;
+        Self { key: Key::single_private(origin, secret) }
     }
 
     /// Creates a `pkh` descriptor for a public key.
     pub fn of_public(public: PublicKey) -> Self {
-        let key = Key::single(None, public, None);
-        Self { key }
+        let origin = None;
+        Self { key: Key::single_public(origin, public) }
     }
 
     /// Creates an `addr` descriptor for a public key hash.
@@ -151,22 +190,13 @@ impl Descriptor {
     }
 
     /// Creates a ranged `pkh` descriptor for the children of `public` at `path`.
-    pub(super) fn ranged(
-        origin: KeyOrigin,
-        public: XPub,
-        secret: Option<XPrv>,
-        path: Vec<u32>,
-    ) -> Self {
-        Self {
-            key: Key::Extended(Box::new(Extended {
-                origin: Some(origin),
-                public,
-                secret,
-                path,
-                wildcard: Wildcard::Unhardened,
-                parent: OnceLock::new(),
-            })),
-        }
+    pub(super) fn ranged_public(origin: KeyOrigin, public: XPub, path: Vec<u32>) -> Self {
+        Self { key: Key::extended_public(Some(origin), public, path, Wildcard::Unhardened) }
+    }
+
+    /// Creates a ranged `pkh` descriptor for the children of `secret` at `path`.
+    pub(super) fn ranged_private(origin: KeyOrigin, secret: XPrv, path: Vec<u32>) -> Self {
+        Self { key: Key::extended_private(Some(origin), secret, path, Wildcard::Unhardened) }
     }
 
     /// Returns whether the descriptor's path ends in `/*` or `/*h`.
@@ -177,15 +207,18 @@ impl Descriptor {
 
     /// Returns whether the descriptor's path ends in `/*h`.
     pub(crate) fn has_hardened_range(&self) -> bool {
-        matches!(&self.key, Key::Extended(extended) if matches!(extended.wildcard, Wildcard::Hardened(_)))
+        match &self.key {
+            Key::Extended(extended) => matches!(extended.wildcard, Wildcard::Hardened(_)),
+            Key::Hash(_) | Key::Single(_) => false,
+        }
     }
 
     /// Makes the keys of a hardened range available without the private key.
     pub(super) fn with_cache(mut self, cache: &KeyCache) -> Self {
         if let Key::Extended(extended) = &mut self.key
-            && let Wildcard::Hardened(known) = &mut extended.wildcard
+            && let Wildcard::Hardened(cached) = &mut extended.wildcard
         {
-            known.clone_from(cache);
+            cached.clone_from(cache);
         }
         self
     }
@@ -215,13 +248,12 @@ impl Descriptor {
             Key::Hash(hash) => vec![*hash],
             Key::Single(single) => vec![single.public.pubkey_hash()],
             Key::Extended(extended) if extended.is_ranged() => {
-                let keys = extended.children(first, end).into_iter();
-                keys.map(|key| key.pubkey_hash()).collect()
+                extended.children(first, end).into_iter().map(|key| key.pubkey_hash()).collect()
             }
-            Key::Extended(extended) => {
-                let key = extended.parent().and_then(public_key);
-                key.map(|key| key.pubkey_hash()).into_iter().collect()
-            }
+            Key::Extended(extended) => match extended.parent().and_then(public_key) {
+                Some(key) => vec![key.pubkey_hash()],
+                None => Vec::new(),
+            },
         }
     }
 
@@ -230,23 +262,23 @@ impl Descriptor {
     pub fn public_key(&self, index: u32) -> Option<DerivedKey> {
         match &self.key {
             Key::Hash(_) => None,
-            Key::Single(single) => Some(DerivedKey {
-                public: single.public,
-                origin: single.origin.clone().unwrap_or_else(|| KeyOrigin {
-                    fingerprint: fingerprint(&single.public.pubkey_hash()),
-                    path: Vec::new(),
-                }),
-            }),
+            Key::Single(single) => {
+                let origin = match &single.origin {
+                    Some(origin) => origin.clone(),
+                    None => KeyOrigin::master(fingerprint(&single.public.pubkey_hash())),
+                };
+                Some(DerivedKey { public: single.public, origin })
+            }
             Key::Extended(extended) => {
                 let public = if extended.is_ranged() {
                     extended.children(index, index.checked_add(1)?).pop()?
                 } else {
                     public_key(extended.parent()?)?
                 };
-                let mut origin = extended.origin.clone().unwrap_or_else(|| KeyOrigin {
-                    fingerprint: extended.public.fingerprint(),
-                    path: Vec::new(),
-                });
+                let mut origin = match &extended.origin {
+                    Some(origin) => origin.clone(),
+                    None => KeyOrigin::master(extended.public.fingerprint()),
+                };
                 origin.path.extend(&extended.path);
                 origin.path.extend(extended.last_step(index));
                 Some(DerivedKey { public, origin })
@@ -270,10 +302,37 @@ impl Descriptor {
         }
     }
 
+    /// Returns the descriptor's extended public key in the network's encoding, or `None` for a
+    /// single key or an address.
+    #[must_use]
+    pub fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
+        match &self.key {
+            Key::Extended(extended) => {
+                Some(extended.public.to_string(KeyPrefixes::of(spec).public))
+            }
+            Key::Single(_) | Key::Hash(_) => None,
+        }
+    }
+
+    /// Returns the descriptor's extended private key, if it has one.
+    ///
+    /// # Security
+    /// The result can spend the coins of every key derived from it.
+    #[must_use]
+    pub fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
+        match &self.key {
+            Key::Extended(extended) => {
+                let secret = extended.secret.as_ref()?;
+                Some(secret.to_string(KeyPrefixes::of(spec).private))
+            }
+            Key::Single(_) | Key::Hash(_) => None,
+        }
+    }
+
     /// Formats the public descriptor for a network, with its checksum.
     #[must_use]
     pub fn to_text(&self, spec: &ChainSpec) -> String {
-        with_checksum(self.public_body(Versions::of(spec), spec.address_version))
+        with_checksum(self.public_body(KeyPrefixes::of(spec), spec.address_version))
     }
 
     /// Formats the single-key public descriptor at `index`, with its checksum.
@@ -281,8 +340,8 @@ impl Descriptor {
     pub fn text_at(&self, index: u32, spec: &ChainSpec) -> String {
         match self.public_key(index) {
             None => self.to_text(spec),
-            Some(key) => {
-                let key = Key::single(Some(key.origin), key.public, None);
+            Some(derived) => {
+                let key = Key::single_public(Some(derived.origin), derived.public);
                 Self { key }.to_text(spec)
             }
         }
@@ -295,31 +354,30 @@ impl Descriptor {
     /// The result can spend the descriptor's coins.
     #[must_use]
     pub fn to_private_text(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
-        self.private_body(Versions::of(spec)).map(|mut body| {
-            let sum = checksum::of(&body).unwrap_or_default();
-            // `private_body` reserved capacity for the checksum, so this does not reallocate.
-            body.push('#');
-            body.push_str(&sum);
-            body
-        })
+        let mut text = self.private_body(KeyPrefixes::of(spec))?;
+        let checksum = checksum::of(&text).unwrap_or_default();
+        // `private_body` reserved capacity for the checksum, so this does not reallocate.
+        text.push('#');
+        text.push_str(&checksum);
+        Some(text)
     }
 
     /// Formats the public descriptor for the wallet file, independently of the network.
     pub(super) fn to_file(&self) -> String {
-        self.public_body(Versions::NEUTRAL, ADDRESS_IN_FILES)
+        self.public_body(KeyPrefixes::NEUTRAL, NEUTRAL_ADDRESS_VERSION)
     }
 
     /// Formats the private descriptor for the wallet file. The caller must encrypt it.
     pub(super) fn secret_to_file(&self) -> Option<Zeroizing<String>> {
-        self.private_body(Versions::NEUTRAL)
+        self.private_body(KeyPrefixes::NEUTRAL)
     }
 
     /// Parses the output of [`to_file`](Self::to_file) or [`secret_to_file`](Self::secret_to_file).
     pub(super) fn from_file(text: &str) -> Option<Self> {
-        parse::body(text, Versions::NEUTRAL, ADDRESS_IN_FILES).ok()
+        parse::parse_body(text, KeyPrefixes::NEUTRAL, NEUTRAL_ADDRESS_VERSION).ok()
     }
 
-    fn public_body(&self, versions: Versions, address_version: u8) -> String {
+    fn public_body(&self, prefixes: KeyPrefixes, address_version: u8) -> String {
         match &self.key {
             Key::Hash(hash) => format!("addr({})", Address::new(*hash, address_version)),
             Key::Single(single) => {
@@ -327,7 +385,7 @@ impl Descriptor {
                 format!("pkh({}{key})", origin_text(single.origin.as_ref()))
             }
             Key::Extended(extended) => {
-                let key = extended.public.to_string(versions.public);
+                let key = extended.public.to_string(prefixes.public);
                 format!(
                     "pkh({}{key}{})",
                     origin_text(extended.origin.as_ref()),
@@ -337,26 +395,18 @@ impl Descriptor {
         }
     }
 
-    fn private_body(&self, versions: Versions) -> Option<Zeroizing<String>> {
-        let (origin, key, steps) = match &self.key {
-            Key::Hash(_) => return None,
+    fn private_body(&self, prefixes: KeyPrefixes) -> Option<Zeroizing<String>> {
+        match &self.key {
+            Key::Hash(_) => None,
             Key::Single(single) => {
-                let key = single.secret.as_ref()?.to_wif(versions.wif);
-                (single.origin.as_ref(), key, String::new())
+                let key = single.secret.as_ref()?.to_wif(prefixes.wif);
+                Some(private_pkh_text(single.origin.as_ref(), &key, ""))
             }
             Key::Extended(extended) => {
-                let key = extended.secret.as_ref()?.to_string(versions.private);
-                (extended.origin.as_ref(), key, extended.steps_text())
+                let key = extended.secret.as_ref()?.to_string(prefixes.private);
+                Some(private_pkh_text(extended.origin.as_ref(), &key, &extended.steps_text()))
             }
-        };
-        let origin = origin_text(origin);
-        // Allocate once: a reallocation would leave an unwiped copy of the key.
-        let length = origin.len() + key.len() + steps.len() + 16;
-        let mut text = Zeroizing::new(String::with_capacity(length));
-        for part in ["pkh(", &origin, &key, &steps, ")"] {
-            text.push_str(part);
         }
-        Some(text)
     }
 }
 
@@ -382,8 +432,9 @@ impl Extended {
         };
         let parent = self.secret_parent();
         let derive = |index| {
-            let number = ChildNumber::new(index, true).ok()?;
-            public_key(&parent.as_ref()?.derive_child(number).ok()?.public_key())
+            let number = hardened_child(index).ok()?;
+            let secret = parent.as_ref()?.derive_child(number).ok()?;
+            public_key(&secret.public_key())
         };
         let child = |index| cache.get(index).or_else(|| derive(index));
         (first..end).map_while(child).collect()
@@ -421,57 +472,35 @@ fn public_key(key: &XPub) -> Option<PublicKey> {
 }
 
 fn child_key(parent: &XPub, index: u32) -> Option<PublicKey> {
-    let number = ChildNumber::new(index, false).ok()?;
+    let number = unhardened_child(index).ok()?;
     public_key(&parent.derive_child(number).ok()?)
 }
 
 fn origin_text(origin: Option<&KeyOrigin>) -> String {
-    origin.map_or_else(String::new, |origin| {
-        let slash = if origin.path.is_empty() { "" } else { "/" };
-        let fingerprint = hex::encode(origin.fingerprint);
-        format!("[{fingerprint}{slash}{}]", origin.path_text())
-    })
+    let Some(origin) = origin else {
+        return String::new();
+    };
+    let slash = if origin.path.is_empty() { "" } else { "/" };
+    let fingerprint = hex::encode(origin.fingerprint);
+    format!("[{fingerprint}{slash}{}]", origin.path_text())
 }
 
-fn path_text(path: &[u32]) -> String {
-    let step = |step: &u32| {
-        let number = ChildNumber(*step);
-        let mark = if number.is_hardened() { "h" } else { "" };
-        format!("{}{mark}", number.index())
-    };
-    path.iter().map(step).collect::<Vec<_>>().join("/")
+/// Formats `pkh(…)` around a private key, with spare capacity for `#` and the checksum.
+fn private_pkh_text(origin: Option<&KeyOrigin>, key: &str, steps: &str) -> Zeroizing<String> {
+    let origin = origin_text(origin);
+    let parts = ["pkh(", &origin, key, steps, ")"];
+    // Allocate once: a reallocation would leave an unwiped copy of the key.
+    let body_len: usize = parts.iter().map(|part| part.len()).sum();
+    let mut text = Zeroizing::new(String::with_capacity(body_len + "#".len() + checksum::LEN));
+    for part in parts {
+        text.push_str(part);
+    }
+    text
 }
 
 /// Appends `#` and the checksum to a descriptor.
 #[must_use]
 pub fn with_checksum(body: String) -> String {
-    let sum = checksum::of(&body).unwrap_or_default();
-    format!("{body}#{sum}")
-}
-
-impl Descriptor {
-    /// Returns the descriptor's extended public key in the network's encoding, or `None` for a
-    /// single key or an address.
-    #[must_use]
-    pub fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
-        match &self.key {
-            Key::Extended(extended) => Some(extended.public.to_string(Versions::of(spec).public)),
-            Key::Single(_) | Key::Hash(_) => None,
-        }
-    }
-
-    /// Returns the descriptor's extended private key, if it has one.
-    ///
-    /// # Security
-    /// The result can spend the coins of every key derived from it.
-    #[must_use]
-    pub fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
-        match &self.key {
-            Key::Extended(extended) => {
-                let secret = extended.secret.as_ref()?;
-                Some(secret.to_string(Versions::of(spec).private))
-            }
-            Key::Single(_) | Key::Hash(_) => None,
-        }
-    }
+    let checksum = checksum::of(&body).unwrap_or_default();
+    format!("{body}#{checksum}")
 }

@@ -1,6 +1,6 @@
 //! Descriptor parsing.
 
-use std::sync::OnceLock;
+use std::collections::HashSet;
 
 use bip32::{ChildNumber, ExtendedKey, XPrv, XPub};
 use quarry_core::consensus::ChainSpec;
@@ -8,7 +8,7 @@ use quarry_core::keys::{Address, PublicKey, SecretKey};
 use quarry_core::primitives::Script;
 use quarry_core::util::input::trim;
 
-use super::{Descriptor, Extended, Key, KeyCache, KeyOrigin, Versions, Wildcard, checksum};
+use super::{Descriptor, Key, KeyCache, KeyOrigin, KeyPrefixes, Wildcard, checksum};
 
 /// Maximum length of an encoded key, because Base58 decoding takes quadratic time. An extended key
 /// has 111 characters.
@@ -63,7 +63,7 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse(text: &str, spec: &ChainSpec) -> Result<Self, DescriptorError> {
-        derivable(strip_checksum(text)?, spec)
+        parse_derivable(strip_checksum(text)?, spec)
     }
 
     /// Like [`parse`](Self::parse), but expands a BIP389 multipath step such as `<0;1>`. Returns at
@@ -72,8 +72,8 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse_all(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
-        let single = |text: &String| derivable(text, spec);
-        expand(strip_checksum(text)?)?.iter().map(single).collect()
+        let bodies = expand_multipath(strip_checksum(text)?)?;
+        bodies.iter().map(|body| parse_derivable(body, spec)).collect()
     }
 
     /// Like [`parse_all`](Self::parse_all), but requires a checksum.
@@ -100,33 +100,33 @@ impl Descriptor {
 /// Verifies and removes the checksum, if there is one.
 fn strip_checksum(text: &str) -> Result<&str, DescriptorError> {
     let text = trim(text);
-    match text.split_once('#') {
-        None => Ok(text),
-        Some((body, sum)) => match checksum::of(body) {
-            Some(right) if right == sum => Ok(body),
-            Some(_) | None => Err(DescriptorError::Checksum),
-        },
+    let Some((body, given)) = text.split_once('#') else {
+        return Ok(text);
+    };
+    if checksum::of(body).as_deref() != Some(given) {
+        return Err(DescriptorError::Checksum);
     }
+    Ok(body)
 }
 
 /// Expands a multipath step `<…>` into one descriptor string per alternative.
-fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
+fn expand_multipath(text: &str) -> Result<Vec<String>, DescriptorError> {
     let Some((before, rest)) = text.split_once('<') else {
         return Ok(vec![text.to_owned()]);
     };
     let (list, after) = rest.split_once('>').ok_or(DescriptorError::Multipath)?;
     let steps: Vec<&str> = list.split(';').take(MAX_ALTERNATIVES + 1).collect();
-    let distinct: std::collections::HashSet<&str> = steps.iter().copied().collect();
-    let is_count_right = (2..=MAX_ALTERNATIVES).contains(&steps.len());
-    if after.contains('<') || !is_count_right || distinct.len() != steps.len() {
+    let distinct: HashSet<&str> = steps.iter().copied().collect();
+    let is_count_valid = (2..=MAX_ALTERNATIVES).contains(&steps.len());
+    if after.contains('<') || !is_count_valid || distinct.len() != steps.len() {
         return Err(DescriptorError::Multipath);
     }
     Ok(steps.iter().map(|step| format!("{before}{step}{after}")).collect())
 }
 
-/// Like [`body`], but rejects the public form of a hardened range, from which no key follows.
-fn derivable(text: &str, spec: &ChainSpec) -> Result<Descriptor, DescriptorError> {
-    let descriptor = body(text, Versions::of(spec), spec.address_version)?;
+/// Like [`parse_body`], but rejects the public form of a hardened range, which can derive no key.
+fn parse_derivable(text: &str, spec: &ChainSpec) -> Result<Descriptor, DescriptorError> {
+    let descriptor = parse_body(text, KeyPrefixes::of(spec), spec.address_version)?;
     if descriptor.has_hardened_range() && !descriptor.has_secret() {
         return Err(DescriptorError::Hardened);
     }
@@ -134,29 +134,30 @@ fn derivable(text: &str, spec: &ChainSpec) -> Result<Descriptor, DescriptorError
 }
 
 /// Parses a descriptor that has no checksum.
-pub(super) fn body(
+pub(super) fn parse_body(
     text: &str,
-    versions: Versions,
+    prefixes: KeyPrefixes,
     address_version: u8,
 ) -> Result<Descriptor, DescriptorError> {
-    let inside = |name: &str| text.strip_prefix(name)?.strip_suffix(')');
+    let argument_of = |name: &str| text.strip_prefix(name)?.strip_suffix(')');
     // `combo` (BIP384) covers every script type for a key, which here is only P2PKH.
-    let key = if let Some(key) = inside("pkh(").or_else(|| inside("combo(")) {
-        key_expression(key, versions)?
-    } else if let Some(address) = inside("addr(") {
-        let address = Address::parse(address, address_version);
-        Key::Hash(address.map_err(|_| DescriptorError::Address)?.pubkey_hash())
-    } else if let Some(script) = inside("raw(") {
+    let key = if let Some(key) = argument_of("pkh(").or_else(|| argument_of("combo(")) {
+        parse_key_expression(key, prefixes)?
+    } else if let Some(address) = argument_of("addr(") {
+        let address =
+            Address::parse(address, address_version).map_err(|_| DescriptorError::Address)?;
+        Key::Hash(address.pubkey_hash())
+    } else if let Some(script) = argument_of("raw(") {
         let bytes = hex::decode(script).map_err(|_| DescriptorError::Address)?;
-        let hash = Script::from(bytes).as_p2pkh();
-        Key::Hash(hash.ok_or(DescriptorError::Address)?)
+        let hash = Script::from(bytes).as_p2pkh().ok_or(DescriptorError::Address)?;
+        Key::Hash(hash)
     } else {
         return Err(DescriptorError::Function);
     };
     Ok(Descriptor { key })
 }
 
-fn key_expression(text: &str, versions: Versions) -> Result<Key, DescriptorError> {
+fn parse_key_expression(text: &str, prefixes: KeyPrefixes) -> Result<Key, DescriptorError> {
     let (origin, text) = match text.strip_prefix('[') {
         None => (None, text),
         Some(rest) => {
@@ -171,18 +172,19 @@ fn key_expression(text: &str, versions: Versions) -> Result<Key, DescriptorError
     }
     // Two more than the limit: one for a range, and one to show that the path is too long.
     let steps: Vec<&str> = parts.take(MAX_STEPS + 2).collect();
+
     if let Ok(extended) = key.parse::<ExtendedKey>() {
-        return extended_key(&extended, origin, &steps, versions);
+        return parse_extended_key(&extended, origin, &steps, prefixes);
     }
     if !steps.is_empty() {
         return Err(DescriptorError::Key);
     }
     if let Ok(bytes) = hex::decode(key) {
         let public = PublicKey::from_bytes(&bytes).map_err(|_| DescriptorError::Key)?;
-        return Ok(Key::single(origin, public, None));
+        return Ok(Key::single_public(origin, public));
     }
-    let secret = SecretKey::from_wif(key, versions.wif).map_err(|_| DescriptorError::Key)?;
-    Ok(Key::single(origin, secret.public_key(), Some(secret)))
+    let secret = SecretKey::from_wif(key, prefixes.wif).map_err(|_| DescriptorError::Key)?;
+    Ok(Key::single_private(origin, secret))
 }
 
 fn parse_origin(text: &str) -> Result<KeyOrigin, DescriptorError> {
@@ -190,82 +192,80 @@ fn parse_origin(text: &str) -> Result<KeyOrigin, DescriptorError> {
     let mut fingerprint = [0; 4];
     hex::decode_to_slice(parts.next().unwrap_or_default(), &mut fingerprint)
         .map_err(|_| DescriptorError::Origin)?;
-    let steps = parts.take(MAX_STEPS + 1).map(parse_step);
-    let path = steps.collect::<Result<Vec<_>, _>>()?;
-    if path.len() > MAX_STEPS {
-        return Err(DescriptorError::Path);
-    }
+    let path = parse_path(parts.take(MAX_STEPS + 1))?;
     Ok(KeyOrigin { fingerprint, path })
 }
 
-fn parse_step(text: &str) -> Result<u32, DescriptorError> {
-    let (digits, hardened) = match text.strip_suffix(|mark| matches!(mark, 'h' | 'H' | '\'')) {
-        Some(digits) => (digits, true),
-        None => (text, false),
-    };
-    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    let index = digits.parse().ok().filter(|_| is_number);
-    let number = index.and_then(|index| ChildNumber::new(index, hardened).ok());
-    number.map(|number| number.0).ok_or(DescriptorError::Path)
+fn parse_path<'a>(steps: impl Iterator<Item = &'a str>) -> Result<Vec<u32>, DescriptorError> {
+    let path = steps.map(parse_step).collect::<Result<Vec<_>, _>>()?;
+    if path.len() > MAX_STEPS {
+        return Err(DescriptorError::Path);
+    }
+    Ok(path)
 }
 
-fn extended_key(
+fn parse_step(text: &str) -> Result<u32, DescriptorError> {
+    let without_mark = text.strip_suffix(['h', 'H', '\'']);
+    let is_hardened = without_mark.is_some();
+    let digits = without_mark.unwrap_or(text);
+    // `parse` alone would accept a leading `+`.
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(DescriptorError::Path);
+    }
+    let index = digits.parse().map_err(|_| DescriptorError::Path)?;
+    let ChildNumber(step) =
+        ChildNumber::new(index, is_hardened).map_err(|_| DescriptorError::Path)?;
+    Ok(step)
+}
+
+fn parse_extended_key(
     key: &ExtendedKey,
     origin: Option<KeyOrigin>,
     steps: &[&str],
-    versions: Versions,
+    prefixes: KeyPrefixes,
 ) -> Result<Key, DescriptorError> {
     let (wildcard, steps) = match steps.split_last() {
         Some((&"*", rest)) => (Wildcard::Unhardened, rest),
         Some((&("*h" | "*'" | "*H"), rest)) => (Wildcard::Hardened(KeyCache::default()), rest),
         _ => (Wildcard::None, steps),
     };
-    let path = steps.iter().map(|step| parse_step(step)).collect::<Result<Vec<_>, _>>()?;
-    if path.len() > MAX_STEPS {
-        return Err(DescriptorError::Path);
-    }
-    let is_hardened = |step: &u32| ChildNumber(*step).is_hardened();
-    let wrong = |_| DescriptorError::Key;
-    if key.prefix == versions.public {
-        if path.iter().any(is_hardened) {
+    let path = parse_path(steps.iter().copied())?;
+
+    if key.prefix == prefixes.public {
+        if path.iter().any(|step| ChildNumber(*step).is_hardened()) {
             return Err(DescriptorError::Hardened);
         }
-        return Ok(Key::Extended(Box::new(Extended {
-            origin,
-            public: XPub::try_from(key.clone()).map_err(wrong)?,
-            secret: None,
-            path,
-            wildcard,
-            parent: OnceLock::new(),
-        })));
+        let public = XPub::try_from(key.clone()).map_err(|_| DescriptorError::Key)?;
+        Ok(Key::extended_public(origin, public, path, wildcard))
+    } else if key.prefix == prefixes.private {
+        let secret = XPrv::try_from(key.clone()).map_err(|_| DescriptorError::Key)?;
+        derive_hardened_steps(origin, secret, &path, wildcard)
+    } else {
+        Err(DescriptorError::Key)
     }
-    if key.prefix != versions.private {
-        return Err(DescriptorError::Key);
-    }
-    let mut secret = XPrv::try_from(key.clone()).map_err(wrong)?;
-    let after_hardened = path.iter().rposition(is_hardened).map_or(0, |at| at + 1);
-    let (hardened, path) = path.split_at(after_hardened);
-    let mut origin = origin;
-    if !hardened.is_empty() {
-        let own = KeyOrigin { fingerprint: secret.public_key().fingerprint(), path: Vec::new() };
-        let whole = &mut origin.get_or_insert(own).path;
-        whole.extend(hardened);
+}
+
+/// Derives `secret` along `path` up to the last hardened step, and moves those steps to the origin.
+fn derive_hardened_steps(
+    mut origin: Option<KeyOrigin>,
+    mut secret: XPrv,
+    path: &[u32],
+    wildcard: Wildcard,
+) -> Result<Key, DescriptorError> {
+    let last_hardened = path.iter().rposition(|step| ChildNumber(*step).is_hardened());
+    let (private_steps, public_steps) = path.split_at(last_hardened.map_or(0, |last| last + 1));
+    if !private_steps.is_empty() {
+        let origin = origin.get_or_insert(KeyOrigin::master(secret.public_key().fingerprint()));
+        origin.path.extend(private_steps);
         // A longer origin would be written to the wallet file but fail to parse on reload.
-        if whole.len() > MAX_STEPS {
+        if origin.path.len() > MAX_STEPS {
             return Err(DescriptorError::Path);
         }
     }
-    for step in hardened {
-        secret = secret.derive_child(ChildNumber(*step)).map_err(wrong)?;
+    for step in private_steps {
+        secret = secret.derive_child(ChildNumber(*step)).map_err(|_| DescriptorError::Key)?;
     }
-    Ok(Key::Extended(Box::new(Extended {
-        origin,
-        public: secret.public_key(),
-        secret: Some(secret),
-        path: path.to_vec(),
-        wildcard,
-        parent: OnceLock::new(),
-    })))
+    Ok(Key::extended_private(origin, secret, public_steps.to_vec(), wildcard))
 }
 
 #[cfg(test)]

@@ -12,15 +12,15 @@ use crate::error::WalletError;
 /// The change branch's gap limit is its address count divided by this, but at least [`GAP_LIMIT`].
 const CHANGE_GAP_DIVISOR: u32 = 64;
 
-/// Returns the gap limit of a branch that has `known` addresses.
+/// Returns the gap limit of a branch that has `address_count` addresses.
 ///
 /// This is also the number of addresses that may be recorded only in the journal before the wallet
 /// file is rewritten. Every payment uses a change address, so with a fixed limit the cost of those
 /// rewrites per payment would grow with the size of the wallet.
-pub(crate) fn gap_limit(branch: Branch, known: u32) -> u32 {
+pub(super) fn gap_limit(branch: Branch, address_count: u32) -> u32 {
     match branch {
         Branch::External => GAP_LIMIT,
-        Branch::Change => GAP_LIMIT.max(known / CHANGE_GAP_DIVISOR),
+        Branch::Change => GAP_LIMIT.max(address_count / CHANGE_GAP_DIVISOR),
     }
 }
 
@@ -59,10 +59,9 @@ impl AddressRecord {
 
 impl Account {
     pub(crate) fn new(coin_type: u32, public: &AccountPublic) -> Self {
-        let xpub = public.to_text();
         Self {
             coin_type,
-            xpub,
+            xpub: public.to_text(),
             next_external: 0,
             next_change: 0,
             addresses: Vec::new(),
@@ -82,22 +81,18 @@ impl Account {
         }
     }
 
-    /// Returns a function that derives the public key hash at any index of a branch.
-    pub(crate) fn hashes(
-        &self,
-        branch: Branch,
-    ) -> Option<impl Fn(u32) -> Option<PubkeyHash> + use<>> {
-        let parent = self.branch(branch)?.clone();
-        Some(move |index| parent.pubkey_hash(index))
+    /// Derives the public key hash at an index of a branch.
+    pub(super) fn hash_at(&self, branch: Branch, index: u32) -> Option<PubkeyHash> {
+        self.branch_xpub(branch)?.pubkey_hash(index)
     }
 
-    /// Derives the public key hashes at those of `indexes` that are not hardened.
+    /// Derives the public key hashes at `indexes`, up to the first hardened index.
     pub(crate) fn hashes_in(&self, branch: Branch, indexes: Range<u32>) -> Option<Vec<PubkeyHash>> {
         let indexes = indexes.start..indexes.end.min(INDEX_END);
-        self.branch(branch)?.pubkey_hashes(indexes)
+        self.branch_xpub(branch)?.pubkey_hashes(indexes)
     }
 
-    fn branch(&self, branch: Branch) -> Option<&BranchPublic> {
+    fn branch_xpub(&self, branch: Branch) -> Option<&BranchPublic> {
         let branches = self.branches.get_or_init(|| {
             let public = self.public()?;
             Some([public.branch(Branch::External)?, public.branch(Branch::Change)?])
@@ -106,14 +101,17 @@ impl Account {
     }
 
     /// Reveals the next address of a branch.
-    pub(crate) fn add(&mut self, branch: Branch, now: u64) -> Result<PubkeyHash, WalletError> {
+    pub(crate) fn reveal_next(
+        &mut self,
+        branch: Branch,
+        now: u64,
+    ) -> Result<PubkeyHash, WalletError> {
         let index = self.next(branch);
         if index >= INDEX_END {
             return Err(WalletError::IndexOutOfRange { what: "address index", found: index });
         }
         let hash = self
-            .hashes(branch)
-            .and_then(|hash| hash(index))
+            .hash_at(branch, index)
             .ok_or(WalletError::Derivation { coin_type: self.coin_type })?;
         let change = branch == Branch::Change;
         self.addresses.push(AddressRecord { hash, change, index, created: now });
@@ -126,17 +124,13 @@ impl Account {
 
     /// Returns whether every address selected by `is_new` derives from the account's xpub.
     pub(crate) fn derives(&self, is_new: impl Fn(&PubkeyHash) -> bool) -> bool {
-        Branch::ALL.into_iter().all(|branch| {
-            let of_branch = self.addresses.iter().filter(|record| record.branch() == branch);
-            let mut new = of_branch.filter(|record| is_new(&record.hash)).peekable();
-            if new.peek().is_none() {
-                return true;
-            }
-            self.hashes(branch)
-                .is_some_and(|hash| new.all(|record| hash(record.index) == Some(record.hash)))
-        })
+        self.addresses
+            .iter()
+            .filter(|record| is_new(&record.hash))
+            .all(|record| self.hash_at(record.branch(), record.index) == Some(record.hash))
     }
 
+    /// Validates the stored fields. The error describes what is wrong.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.coin_type >= INDEX_END {
             return Err(format!("coin type {} is too large", self.coin_type));
@@ -144,15 +138,17 @@ impl Account {
         if self.public().is_none() {
             return Err(format!("invalid xpub for coin type {}", self.coin_type));
         }
-        let mut next = [0_u32; 2];
+
+        let mut next_external = 0;
+        let mut next_change = 0;
         for address in &self.addresses {
-            let slot = &mut next[usize::from(address.change)];
-            if address.index != *slot || address.index >= INDEX_END {
+            let next = if address.change { &mut next_change } else { &mut next_external };
+            if address.index != *next || address.index >= INDEX_END {
                 return Err(format!("address index {} is out of order", address.index));
             }
-            *slot += 1;
+            *next += 1;
         }
-        if next != [self.next_external, self.next_change] {
+        if next_external != self.next_external || next_change != self.next_change {
             return Err("the next address index does not follow the last one".to_owned());
         }
         Ok(())

@@ -60,17 +60,21 @@ impl KdfParams {
     /// # Errors
     /// [`WalletError::KdfOutOfBounds`] if a value is out of range.
     pub fn new(memory_kib: u64, passes: u64, lanes: u64) -> Result<Self, WalletError> {
-        let bounded = |what: &'static str, found: u64, min: u64, max: u64| {
-            let small = u32::try_from(found).ok().filter(|_| (min..=max).contains(&found));
-            small.ok_or(WalletError::KdfOutOfBounds { what, found, min, max })
-        };
-        let lanes = bounded("lanes", lanes, 1, MAX_LANES)?;
-        let least = MIN_MEMORY_KIB * u64::from(lanes);
-        let memory_kib = bounded("memory_kib", memory_kib, least, MAX_MEMORY_KIB)?;
-        let passes = bounded("passes", passes, 1, MAX_PASSES)?;
+        let lanes = check_bounds("lanes", lanes, 1, MAX_LANES)?;
+        let min_memory_kib = MIN_MEMORY_KIB * u64::from(lanes);
+        let memory_kib = check_bounds("memory_kib", memory_kib, min_memory_kib, MAX_MEMORY_KIB)?;
+        let passes = check_bounds("passes", passes, 1, MAX_PASSES)?;
         let work = u64::from(memory_kib) * u64::from(passes);
-        bounded("memory_kib * passes", work, 1, MAX_WORK)?;
+        check_bounds("memory_kib * passes", work, 1, MAX_WORK)?;
         Ok(Self { memory_kib, passes, lanes })
+    }
+}
+
+/// Returns the value of the KDF parameter `what`, if it is in `min..=max`.
+fn check_bounds(what: &'static str, value: u64, min: u64, max: u64) -> Result<u32, WalletError> {
+    match u32::try_from(value) {
+        Ok(narrowed) if (min..=max).contains(&value) => Ok(narrowed),
+        Ok(_) | Err(_) => Err(WalletError::KdfOutOfBounds { what, found: value, min, max }),
     }
 }
 
@@ -149,17 +153,25 @@ impl EncryptedSecret {
         passphrase: &str,
         header: &H,
     ) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-        // Older releases took a byte order mark or a line end for part of the passphrase. The owner
-        // of such a wallet does not know that, and cannot type it.
-        let (visible, mark) = (input::secret(passphrase), BOM.to_string());
-        let others = [["", ""], ["", "\r"], ["", "\n"], ["", "\r\n"], [&mark, ""]];
-        let others = others.map(|[start, end]| Zeroizing::new([start, visible, end].concat()));
-        let others = others.iter().map(|it| it.as_str());
-        iter::once(passphrase)
-            .chain(others.filter(|it| *it != passphrase))
-            .map(|it| self.decrypt_exactly(it, header))
-            .find(|result| !matches!(result, Err(WalletError::WrongPassphrase)))
-            .unwrap_or(Err(WalletError::WrongPassphrase))
+        // Older releases treated a byte order mark or a line ending as part of the passphrase. The
+        // owner of such a wallet does not know that and cannot type them, so try each variant.
+        let visible = input::secret(passphrase);
+        let bom = BOM.to_string();
+        let affixes = [("", ""), ("", "\r"), ("", "\n"), ("", "\r\n"), (bom.as_str(), "")];
+        let variants =
+            affixes.map(|(prefix, suffix)| Zeroizing::new([prefix, visible, suffix].concat()));
+        let fallbacks = variants
+            .iter()
+            .map(|variant| variant.as_str())
+            .filter(|variant| *variant != passphrase);
+
+        for candidate in iter::once(passphrase).chain(fallbacks) {
+            match self.decrypt_exactly(candidate, header) {
+                Err(WalletError::WrongPassphrase) => {}
+                result => return result,
+            }
+        }
+        Err(WalletError::WrongPassphrase)
     }
 
     fn decrypt_exactly<H: Serialize>(
@@ -168,14 +180,10 @@ impl EncryptedSecret {
         header: &H,
     ) -> Result<Zeroizing<Vec<u8>>, WalletError> {
         let params = self.params()?;
-        let parts = (
-            <[u8; SALT_BYTES]>::from_hex(&self.kdf.salt),
-            <[u8; NONCE_BYTES]>::from_hex(&self.nonce),
-            hex::decode(&self.ciphertext),
-        );
-        let (Ok(salt), Ok(nonce), Ok(ciphertext)) = parts else {
-            return Err(WalletError::WrongPassphrase);
-        };
+        let tampered = |_| WalletError::WrongPassphrase;
+        let salt = <[u8; SALT_BYTES]>::from_hex(&self.kdf.salt).map_err(tampered)?;
+        let nonce = <[u8; NONCE_BYTES]>::from_hex(&self.nonce).map_err(tampered)?;
+        let ciphertext = hex::decode(&self.ciphertext).map_err(tampered)?;
         let key = derive_key(passphrase, params, &salt)?;
         let aad = associated_data(header, &self.kdf, &self.cipher);
         cipher(&key)
@@ -211,16 +219,16 @@ impl EncryptedSecret {
     }
 }
 
-/// Encrypts `secret` under `key`, with `bound_to` as associated data. Returns the nonce followed by
+/// Encrypts `secret` under `key`, authenticating `associated_data`. Returns the nonce followed by
 /// the ciphertext, in hex.
 pub(crate) fn encrypt_with_key(
     key: &Zeroizing<[u8; KEY_BYTES]>,
     secret: &str,
-    bound_to: &str,
+    associated_data: &str,
 ) -> Result<String, WalletError> {
     let mut nonce = [0; NONCE_BYTES];
     fill_random(&mut nonce)?;
-    let payload = Payload { msg: secret.as_bytes(), aad: bound_to.as_bytes() };
+    let payload = Payload { msg: secret.as_bytes(), aad: associated_data.as_bytes() };
     let encrypted = cipher(key)
         .encrypt(&XNonce::from(nonce), payload)
         .expect("XChaCha20-Poly1305 encrypts any message below 256 GiB");
@@ -231,13 +239,13 @@ pub(crate) fn encrypt_with_key(
 pub(crate) fn decrypt_with_key(
     key: &Zeroizing<[u8; KEY_BYTES]>,
     encrypted: &str,
-    bound_to: &str,
+    associated_data: &str,
 ) -> Option<Zeroizing<String>> {
     let bytes = hex::decode(encrypted).ok()?;
     let (nonce, encrypted) = bytes.split_first_chunk::<NONCE_BYTES>()?;
-    let payload = Payload { msg: encrypted, aad: bound_to.as_bytes() };
-    let opened = cipher(key).decrypt(&XNonce::from(*nonce), payload).ok()?;
-    match String::from_utf8(opened) {
+    let payload = Payload { msg: encrypted, aad: associated_data.as_bytes() };
+    let plaintext = cipher(key).decrypt(&XNonce::from(*nonce), payload).ok()?;
+    match String::from_utf8(plaintext) {
         Ok(text) => Some(Zeroizing::new(text)),
         Err(error) => {
             error.into_bytes().zeroize();
@@ -261,29 +269,34 @@ fn derive_key(
     params: KdfParams,
     salt: &[u8; SALT_BYTES],
 ) -> Result<Zeroizing<[u8; KEY_BYTES]>, WalletError> {
-    let kib = u64::from(params.memory_kib);
-    let out_of_memory = || WalletError::KdfMemory { kib };
+    let out_of_memory = || WalletError::KdfMemory { kib: u64::from(params.memory_kib) };
     let costs = Params::new(params.memory_kib, params.passes, params.lanes, Some(KEY_BYTES))
         .expect("KdfParams holds only costs that Argon2 allows");
-    let count = costs.block_count();
+    let block_count = costs.block_count();
     let mut memory: Vec<Block> = Vec::new();
-    memory.try_reserve_exact(count).map_err(|_| out_of_memory())?;
-    memory.resize(count, Block::new());
+    memory.try_reserve_exact(block_count).map_err(|_| out_of_memory())?;
+    memory.resize(block_count, Block::new());
 
     // Normalize to NFKD, as BIP39 does: systems can encode the same characters differently.
-    let mut normal = Cow::Borrowed(passphrase);
-    Mnemonic::normalize_utf8_cow(&mut normal);
+    let mut normalized = Cow::Borrowed(passphrase);
+    Mnemonic::normalize_utf8_cow(&mut normalized);
     let mut key = Zeroizing::new([0; KEY_BYTES]);
-    let done = Argon2::new(Algorithm::Argon2id, Version::V0x13, costs)
-        .hash_password_into_with_memory(normal.as_bytes(), salt, &mut *key, memory.as_mut_slice());
-    if let Cow::Owned(text) = &mut normal {
+    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, costs);
+    let result = argon2.hash_password_into_with_memory(
+        normalized.as_bytes(),
+        salt,
+        &mut *key,
+        memory.as_mut_slice(),
+    );
+
+    if let Cow::Owned(text) = &mut normalized {
         text.zeroize();
     }
     for block in &mut memory {
         AsMut::<[u64]>::as_mut(block).zeroize();
     }
     // Lengths are fixed above and no passphrase reaches 4 GiB, so only memory can be at fault.
-    done.map_err(|_| out_of_memory())?;
+    result.map_err(|_| out_of_memory())?;
     Ok(key)
 }
 

@@ -54,6 +54,21 @@ impl Branch {
             Self::Change => 1,
         }
     }
+
+    /// Returns the branch with this BIP32 child number, if there is one.
+    pub(super) fn from_number(number: u32) -> Option<Self> {
+        Self::ALL.into_iter().find(|branch| branch.number() == number)
+    }
+}
+
+/// Returns the number of the hardened child at `index`, which must be below [`INDEX_END`].
+pub(crate) fn hardened_child(index: u32) -> Result<ChildNumber, bip32::Error> {
+    ChildNumber::new(index, true)
+}
+
+/// Returns the number of the unhardened child at `index`, which must be below [`INDEX_END`].
+pub(crate) fn unhardened_child(index: u32) -> Result<ChildNumber, bip32::Error> {
+    ChildNumber::new(index, false)
 }
 
 /// Formats an address's derivation path in BIP32 notation.
@@ -96,9 +111,9 @@ impl AccountKey {
         }
         let derive = || -> Result<XPrv, bip32::Error> {
             XPrv::new(seed.as_slice())?
-                .derive_child(ChildNumber::new(PURPOSE, true)?)?
-                .derive_child(ChildNumber::new(coin_type, true)?)?
-                .derive_child(ChildNumber::new(ACCOUNT, true)?)
+                .derive_child(hardened_child(PURPOSE)?)?
+                .derive_child(hardened_child(coin_type)?)?
+                .derive_child(hardened_child(ACCOUNT)?)
         };
         let key = derive().map_err(|_| WalletError::Derivation { coin_type })?;
         Ok(Self { key, coin_type })
@@ -117,8 +132,8 @@ impl AccountKey {
         let failed = || WalletError::Derivation { coin_type: self.coin_type };
         let derive = || -> Result<XPrv, bip32::Error> {
             self.key
-                .derive_child(ChildNumber::new(branch.number(), false)?)?
-                .derive_child(ChildNumber::new(index, false)?)
+                .derive_child(unhardened_child(branch.number())?)?
+                .derive_child(unhardened_child(index)?)
         };
         let key = derive().map_err(|_| failed())?;
         let bytes = Zeroizing::new(key.to_bytes());
@@ -135,9 +150,9 @@ impl AccountPublic {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let key: XPub = text.parse().ok()?;
         let attrs = key.attrs();
-        let right = attrs.depth == ACCOUNT_DEPTH
+        let is_account_key = attrs.depth == ACCOUNT_DEPTH
             && attrs.child_number == ChildNumber(ACCOUNT | ChildNumber::HARDENED_FLAG);
-        right.then_some(Self(key))
+        is_account_key.then_some(Self(key))
     }
 
     pub(crate) const fn extended(&self) -> &XPub {
@@ -162,26 +177,26 @@ pub(crate) struct BranchPublic(XPub);
 impl BranchPublic {
     /// Derives the public key hash at `index`. Returns `None` for a hardened index.
     pub(crate) fn pubkey_hash(&self, index: u32) -> Option<PubkeyHash> {
-        let number = ChildNumber::new(index, false).ok()?;
-        // `XPub::derive_child` does the same without a table of multiples of the generator.
-        let (parent, chain_code) = (self.0.public_key(), &self.0.attrs().chain_code);
-        let (tweak, _) = parent.derive_tweak(chain_code, number).ok()?;
+        let number = unhardened_child(index).ok()?;
+        // `XPub::derive_child` gives the same key, but has no table of multiples of the generator.
+        let parent = self.0.public_key();
+        let (tweak, _) = parent.derive_tweak(&self.0.attrs().chain_code, number).ok()?;
         let child = PublicKey::from_point(*parent).add_tweak(tweak)?;
         Some(child.pubkey_hash())
     }
 
     /// Like [`Self::pubkey_hash`] for each of `indexes`, in a fraction of the time.
     pub(crate) fn pubkey_hashes(&self, indexes: Range<u32>) -> Option<Vec<PubkeyHash>> {
-        let (parent, chain_code) = (self.0.public_key(), &self.0.attrs().chain_code);
-        // `derive_tweak` would hash the chain code again for each index.
-        let keyed = Hmac::<Sha512>::new_from_slice(chain_code).ok()?;
-        let keyed = keyed.chain_update(self.0.to_bytes());
-        let tweak = |index| {
-            let number = ChildNumber::new(index, false).ok()?;
-            let hash = keyed.clone().chain_update(number.to_bytes()).finalize();
+        // Key the HMAC once. `derive_tweak` would hash the chain code again for each index.
+        let mut parent_hmac = Hmac::<Sha512>::new_from_slice(&self.0.attrs().chain_code).ok()?;
+        parent_hmac.update(&self.0.to_bytes());
+        let tweak_at = |index| {
+            let number = unhardened_child(index).ok()?;
+            let hash = parent_hmac.clone().chain_update(number.to_bytes()).finalize();
             hash.into_bytes().first_chunk().copied()
         };
-        tweaked_key_hashes(parent, &indexes.map(tweak).collect::<Option<Vec<_>>>()?)
+        let tweaks = indexes.map(tweak_at).collect::<Option<Vec<_>>>()?;
+        tweaked_key_hashes(self.0.public_key(), &tweaks)
     }
 }
 

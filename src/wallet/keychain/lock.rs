@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 
 use super::encryption::KdfParams;
 use super::mnemonic::Entropy;
-use super::secrets::{Unlocked, put_secret};
+use super::secrets::{Unlocked, store_secret};
 use crate::copies;
 use crate::error::WalletError;
 use crate::wallet::Wallet;
@@ -26,9 +26,9 @@ impl Wallet {
             WalletError::corrupt(&self.path, what)
         })?;
         let mut unlocked = Unlocked::new(entropy);
-        unlocked.check(&self.file, &self.path, |hash| !self.checked.contains(hash))?;
-        let addresses = self.file.accounts.iter().flat_map(|it| &it.addresses);
-        self.checked.extend(addresses.map(|record| record.hash));
+        unlocked.check(&self.file, &self.path, |hash| !self.verified_addresses.contains(hash))?;
+        let addresses = self.file.accounts.iter().flat_map(|account| &account.addresses);
+        self.verified_addresses.extend(addresses.map(|record| record.hash));
         self.unlocked = Some(unlocked);
         Ok(())
     }
@@ -61,14 +61,14 @@ impl Wallet {
         data_dir: &Path,
     ) -> Result<(), WalletError> {
         if passphrase.is_some() && self.unlocked.is_some() {
-            copies::remove(data_dir, self.file.id, Some((&self.path, &self.file)))?;
+            copies::remove_keys_from_snapshots(data_dir, &self.path, &self.file)?;
         }
         self.modify(|file, unlocked| {
             if file.watch_only {
                 return Err(WalletError::WatchOnly);
             }
             let unlocked = unlocked.ok_or(WalletError::Locked)?;
-            put_secret(file, &unlocked.entropy, passphrase, kdf)
+            store_secret(file, &unlocked.entropy, passphrase, kdf)
         })
     }
 
@@ -80,9 +80,13 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`].
     pub fn recovery_phrase(&self) -> Result<Zeroizing<String>, WalletError> {
+        Ok(self.secrets()?.entropy.phrase())
+    }
+
+    /// Returns the wallet's secrets. Fails if the wallet is watch-only or locked.
+    pub(super) fn secrets(&self) -> Result<&Unlocked, WalletError> {
         self.check_private_keys()?;
-        let unlocked = self.unlocked.as_ref().ok_or(WalletError::Locked)?;
-        Ok(unlocked.entropy.phrase())
+        self.unlocked.as_ref().ok_or(WalletError::Locked)
     }
 
     /// Fails if the wallet is watch-only.

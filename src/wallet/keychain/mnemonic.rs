@@ -14,6 +14,10 @@ use crate::error::{PhraseError, WalletError};
 
 /// Entropy of a new wallet in bytes: 12 words, 128 bits, the strength of a secp256k1 key.
 const NEW_ENTROPY_BYTES: usize = 16;
+/// Length of a BIP39 seed in bytes.
+pub(super) const SEED_BYTES: usize = 64;
+/// Upper bound on the length of a phrase: 24 words of up to 8 letters, each with a space.
+const MAX_PHRASE_BYTES: usize = 24 * 9;
 
 /// The entropy that a recovery phrase encodes. It is zeroized on drop and never printed.
 #[derive(Clone)]
@@ -35,18 +39,9 @@ impl Entropy {
 
     /// Parses a phrase, ignoring case, numbering, punctuation and white space.
     pub(crate) fn from_phrase(phrase: &str) -> Result<Self, PhraseError> {
-        let plain = plain_words(phrase);
-        let mnemonic = Mnemonic::parse_in_normalized(Language::English, &plain).map_err(
-            |error| match error {
-                bip39::Error::BadWordCount(found) => PhraseError::WordCount { found },
-                bip39::Error::UnknownWord(at) => PhraseError::UnknownWord { position: at + 1 },
-                bip39::Error::InvalidChecksum => PhraseError::Checksum,
-                // Unreachable when parsing with a fixed language.
-                bip39::Error::BadEntropyBitCount(_) | bip39::Error::AmbiguousLanguages(_) => {
-                    PhraseError::Checksum
-                }
-            },
-        )?;
+        let words = plain_words(phrase);
+        let mnemonic =
+            Mnemonic::parse_in_normalized(Language::English, &words).map_err(phrase_error)?;
         Ok(Self(Zeroizing::new(mnemonic.to_entropy())))
     }
 
@@ -56,8 +51,8 @@ impl Entropy {
 
     /// Returns the phrase in lower case, with single spaces.
     pub(crate) fn phrase(&self) -> Zeroizing<String> {
-        // Reserve 24 words of up to 8 letters: a reallocation would leave an unwiped copy.
-        let mut text = Zeroizing::new(String::with_capacity(24 * 9));
+        // Allocate once: a reallocation would leave an unwiped copy.
+        let mut text = Zeroizing::new(String::with_capacity(MAX_PHRASE_BYTES));
         for word in self.mnemonic().words() {
             if !text.is_empty() {
                 text.push(' ');
@@ -67,16 +62,17 @@ impl Entropy {
         text
     }
 
-    /// Returns the 64-byte BIP32 seed, with an empty BIP39 passphrase.
-    pub(crate) fn seed(&self) -> Zeroizing<[u8; 64]> {
+    /// Returns the BIP32 seed, with an empty BIP39 passphrase.
+    pub(crate) fn seed(&self) -> Zeroizing<[u8; SEED_BYTES]> {
         self.seed_with("")
     }
 
-    fn seed_with(&self, bip39_passphrase: &str) -> Zeroizing<[u8; 64]> {
-        let mut seed = self.mnemonic().to_seed_normalized(bip39_passphrase);
-        let kept = Zeroizing::new(seed);
-        seed.zeroize();
-        kept
+    fn seed_with(&self, bip39_passphrase: &str) -> Zeroizing<[u8; SEED_BYTES]> {
+        let mut bytes = self.mnemonic().to_seed_normalized(bip39_passphrase);
+        let seed = Zeroizing::new(bytes);
+        // The array was copied, not moved.
+        bytes.zeroize();
+        seed
     }
 
     fn mnemonic(&self) -> Mnemonic {
@@ -85,16 +81,29 @@ impl Entropy {
     }
 }
 
-/// Reduces a phrase as people write it down to lower-case words in NFKD, separated by spaces.
+fn phrase_error(error: bip39::Error) -> PhraseError {
+    match error {
+        bip39::Error::BadWordCount(count) => PhraseError::WordCount { found: count },
+        bip39::Error::UnknownWord(index) => PhraseError::UnknownWord { position: index + 1 },
+        bip39::Error::InvalidChecksum => PhraseError::Checksum,
+        // These cannot occur when parsing with a fixed language.
+        bip39::Error::BadEntropyBitCount(_) | bip39::Error::AmbiguousLanguages(_) => {
+            PhraseError::Checksum
+        }
+    }
+}
+
+/// Converts a phrase, as people write it down, into lower-case NFKD words separated by spaces.
 fn plain_words(phrase: &str) -> Zeroizing<String> {
-    let mut normal = Cow::Borrowed(phrase);
-    Mnemonic::normalize_utf8_cow(&mut normal);
-    let normal = Zeroizing::new(normal.into_owned());
-    let mut text = Zeroizing::new(normal.to_lowercase());
+    let mut normalized = Cow::Borrowed(phrase);
+    Mnemonic::normalize_utf8_cow(&mut normalized);
+    let normalized = Zeroizing::new(normalized.into_owned());
+    let mut text = Zeroizing::new(normalized.to_lowercase());
     text.retain(|c| !is_invisible(c));
     // This label is copied along with the output of `create-wallet`.
     let text = text.split_once("recovery phrase:").map_or(text.as_str(), |(_, rest)| rest);
 
+    // Pair each word with the number that precedes it, if any.
     let mut words = Vec::new();
     let mut number = None;
     for token in text.split(|c: char| !c.is_alphanumeric()) {
@@ -105,9 +114,12 @@ fn plain_words(phrase: &str) -> Zeroizing<String> {
             words.push((number.take(), word));
         }
     }
+
     // A numbered list in several columns is copied row by row. In that order, one phrase in 16
     // would pass the checksum and restore another wallet.
-    if (1..=words.len()).all(|wanted| words.iter().any(|(number, _)| *number == Some(wanted))) {
+    let has_number = |wanted| words.iter().any(|(number, _)| *number == Some(wanted));
+    let is_numbered_list = (1..=words.len()).all(has_number);
+    if is_numbered_list {
         words.sort_by_key(|(number, _)| *number);
     }
     let words: Vec<&str> = words.into_iter().map(|(_, word)| word).collect();

@@ -12,14 +12,26 @@ use zeroize::Zeroizing;
 use super::account::AddressRecord;
 use super::encryption::{self, EncryptedSecret, KdfParams};
 use super::hd::{self, AccountKey};
-use super::mnemonic::Entropy;
+use super::mnemonic::{Entropy, SEED_BYTES};
 use crate::descriptor::Descriptor;
 use crate::error::WalletError;
-use crate::persist::format::{ImportRecord, SecretText, WalletFile};
+use crate::persist::format::{SecretText, WalletFile};
+use crate::persist::import_record::ImportRecord;
+
+/// Domain separator for the key that encrypts imported descriptors. It is part of the file format.
+const IMPORT_KEY_DOMAIN: &[u8] = b"quarry wallet, imported keys";
+
+/// The secrets of an unlocked wallet. Each field is zeroized on drop.
+pub(crate) struct Unlocked {
+    pub(crate) entropy: Entropy,
+    seed: Zeroizing<[u8; SEED_BYTES]>,
+    /// The account keys derived so far, by coin type.
+    accounts: BTreeMap<u32, AccountKey>,
+}
 
 /// Stores the entropy in `file`: encrypted if there is a passphrase, otherwise as a plaintext
 /// phrase.
-pub(crate) fn put_secret(
+pub(crate) fn store_secret(
     file: &mut WalletFile,
     entropy: &Entropy,
     passphrase: Option<&str>,
@@ -44,28 +56,18 @@ pub(crate) fn put_secret(
 ///
 /// Individual addresses are not verified until they sign, since an attacker who can write the file
 /// could replace the secret as well. Until then only the checksum protects them.
-pub(crate) fn checked_plain_secret(
+pub(crate) fn load_plain_secret(
     file: &WalletFile,
     path: &Path,
 ) -> Result<Option<Unlocked>, WalletError> {
-    let Some(phrase) = &file.phrase else {
+    let Some(SecretText(phrase)) = &file.phrase else {
         return Ok(None);
     };
-    let entropy = Entropy::from_phrase(&phrase.0)
+    let entropy = Entropy::from_phrase(phrase)
         .map_err(|error| WalletError::corrupt(path, format!("invalid recovery phrase: {error}")))?;
     let mut unlocked = Unlocked::new(entropy);
     unlocked.check(file, path, |_| false)?;
     Ok(Some(unlocked))
-}
-
-/// Domain separator for the key that encrypts imported descriptors. It is part of the file format.
-const IMPORT_KEY_DOMAIN: &[u8] = b"quarry wallet, imported keys";
-
-/// The secrets of an unlocked wallet. Each field is zeroized on drop.
-pub(crate) struct Unlocked {
-    pub(crate) entropy: Entropy,
-    seed: Zeroizing<[u8; 64]>,
-    accounts: BTreeMap<u32, AccountKey>,
 }
 
 impl Unlocked {
@@ -78,7 +80,7 @@ impl Unlocked {
     /// Returns a coin type's account key, deriving and caching it on first use.
     pub(crate) fn account(&mut self, coin_type: u32) -> Result<&AccountKey, WalletError> {
         Ok(match self.accounts.entry(coin_type) {
-            Entry::Occupied(known) => known.into_mut(),
+            Entry::Occupied(cached) => cached.into_mut(),
             Entry::Vacant(slot) => slot.insert(AccountKey::derive(&self.seed, coin_type)?),
         })
     }
@@ -113,30 +115,27 @@ impl Unlocked {
         coin_type: u32,
         record: &AddressRecord,
     ) -> Result<SecretKey, WalletError> {
-        let account = self.accounts.get(&coin_type);
-        account
-            .ok_or(WalletError::Derivation { coin_type })?
-            .secret_key(record.branch(), record.index)
+        let account =
+            self.cached_account(coin_type).ok_or(WalletError::Derivation { coin_type })?;
+        account.secret_key(record.branch(), record.index)
     }
 
     /// Returns a coin type's account key, if [`check`](Self::check) or [`account`](Self::account)
     /// has cached it.
-    pub(crate) fn known_account(&self, coin_type: u32) -> Option<&AccountKey> {
+    pub(crate) fn cached_account(&self, coin_type: u32) -> Option<&AccountKey> {
         self.accounts.get(&coin_type)
     }
 
     /// Encrypts a private descriptor for the wallet file, with the public descriptor as associated
-    /// data.
+    /// data. Returns `None` if the descriptor has no private key.
     pub(crate) fn encrypt_import(
         &self,
         descriptor: &Descriptor,
     ) -> Result<Option<String>, WalletError> {
-        let secret = descriptor.secret_to_file();
-        secret
-            .map(|secret| {
-                encryption::encrypt_with_key(&self.import_key(), &secret, &descriptor.to_file())
-            })
-            .transpose()
+        let Some(secret) = descriptor.secret_to_file() else {
+            return Ok(None);
+        };
+        encryption::encrypt_with_key(&self.import_key(), &secret, &descriptor.to_file()).map(Some)
     }
 
     /// Decrypts an imported private descriptor. Returns `None` unless this wallet encrypted it.
@@ -149,7 +148,7 @@ impl Unlocked {
     /// Derives the encryption key for imported descriptors from the seed, so that changing the
     /// passphrase does not require re-encrypting them.
     fn import_key(&self) -> Zeroizing<[u8; 32]> {
-        let mut bytes = Zeroizing::new([0; IMPORT_KEY_DOMAIN.len() + 64]);
+        let mut bytes = Zeroizing::new([0; IMPORT_KEY_DOMAIN.len() + SEED_BYTES]);
         bytes[..IMPORT_KEY_DOMAIN.len()].copy_from_slice(IMPORT_KEY_DOMAIN);
         bytes[IMPORT_KEY_DOMAIN.len()..].copy_from_slice(self.seed.as_slice());
         Zeroizing::new(sha256(bytes.as_slice()))

@@ -15,9 +15,9 @@ pub const MAX_TEST_ACCOUNTS: u32 = 100;
 /// Returns the first `count` keys on a branch of the test phrase's regtest account.
 pub fn test_keys(branch: Branch, count: u32) -> Vec<SecretKey> {
     let seed = Entropy::from_phrase(TEST_PHRASE).expect("the phrase is valid").seed();
-    let account = AccountKey::derive(&seed, ChainSpec::regtest().coin_type);
-    let account = account.expect("the test account has a key");
-    let key =
-        |index| account.secret_key(branch, index).expect("only one index in 2^127 has no key");
-    (0..count).map(key).collect()
+    let coin_type = ChainSpec::regtest().coin_type;
+    let account = AccountKey::derive(&seed, coin_type).expect("the test account has a key");
+    (0..count)
+        .map(|index| account.secret_key(branch, index).expect("only one index in 2^127 has no key"))
+        .collect()
 }

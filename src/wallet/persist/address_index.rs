@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use quarry_core::primitives::PubkeyHash;
 
 use super::format::WalletFile;
+use super::import_record::ImportRecord;
 
 /// The location of an address's record in the wallet file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +16,41 @@ pub(crate) enum AddressLocation {
     Import { import: usize, index: u32 },
 }
 
+/// The hashes that an imported descriptor yields at consecutive indexes, starting at `first`.
+#[derive(Debug)]
+struct DerivedHashes {
+    descriptor: String,
+    first: u32,
+    hashes: Vec<PubkeyHash>,
+}
+
+impl DerivedHashes {
+    /// Returns the hashes of an import's whole range. Takes over a matching entry of `reusable`, if
+    /// there is one, and derives only the hashes that it lacks.
+    fn of(record: &ImportRecord, reusable: &mut Vec<Self>) -> Self {
+        let position = reusable
+            .iter()
+            .position(|old| old.descriptor == record.descriptor && old.first == record.first);
+        let mut derived = match position {
+            Some(position) => reusable.swap_remove(position),
+            None => Self {
+                descriptor: record.descriptor.clone(),
+                first: record.first,
+                hashes: Vec::new(),
+            },
+        };
+
+        let count = u32::try_from(derived.hashes.len()).unwrap_or(u32::MAX);
+        let first_missing = record.first.saturating_add(count);
+        if first_missing < record.end
+            && let Some(descriptor) = record.parsed()
+        {
+            derived.hashes.extend(descriptor.hashes(first_missing, record.end));
+        }
+        derived
+    }
+}
+
 /// The locations of all addresses in a wallet file.
 #[derive(Debug, Default)]
 pub(crate) struct AddressIndex {
@@ -23,50 +59,29 @@ pub(crate) struct AddressIndex {
     /// imported once per coin type.
     others: HashMap<PubkeyHash, Vec<AddressLocation>>,
     /// The derived hashes of each import, cached because each takes about 50 µs to derive.
-    derived: Vec<Derived>,
-}
-
-#[derive(Debug)]
-struct Derived {
-    descriptor: String,
-    first: u32,
-    hashes: Vec<PubkeyHash>,
+    derived: Vec<DerivedHashes>,
 }
 
 impl AddressIndex {
     /// Indexes `file`, reusing the hashes already derived for an earlier revision.
-    pub(crate) fn of(file: &WalletFile, before: Self) -> Self {
-        let mut known = before.derived;
+    pub(crate) fn of(file: &WalletFile, previous: Self) -> Self {
+        let mut reusable = previous.derived;
         // Reuse the old map's allocation, which is megabytes in a large wallet.
-        let mut locations = Self { by_hash: before.by_hash, ..Self::default() };
+        let mut locations = Self { by_hash: previous.by_hash, ..Self::default() };
         locations.by_hash.clear();
+
         for (import, record) in file.imports.iter().enumerate() {
-            let at = known
-                .iter()
-                .position(|old| old.descriptor == record.descriptor && old.first == record.first);
-            let mut all = match at {
-                Some(at) => known.swap_remove(at),
-                None => Derived {
-                    descriptor: record.descriptor.clone(),
-                    first: record.first,
-                    hashes: Vec::new(),
-                },
-            };
-            let count = u32::try_from(all.hashes.len()).unwrap_or(u32::MAX);
-            let missing = record.first.saturating_add(count);
-            if let Some(descriptor) = record.parsed().filter(|_| missing < record.end) {
-                all.hashes.extend(descriptor.hashes(missing, record.end));
-            }
-            let end = usize::try_from(record.end - record.first).unwrap_or(usize::MAX);
-            for (index, hash) in (record.first..).zip(all.hashes.iter().take(end)) {
+            let derived = DerivedHashes::of(record, &mut reusable);
+            for (index, hash) in (record.first..record.end).zip(&derived.hashes) {
                 locations.insert(*hash, AddressLocation::Import { import, index });
             }
-            locations.derived.push(all);
+            locations.derived.push(derived);
         }
         // Insert HD addresses last, so that they take precedence over imports of the same address.
-        for (account, known) in file.accounts.iter().enumerate() {
-            for (address, record) in known.addresses.iter().enumerate() {
-                locations.insert(record.hash, AddressLocation::Phrase { account, address });
+        for (position, account) in file.accounts.iter().enumerate() {
+            for (address, record) in account.addresses.iter().enumerate() {
+                let location = AddressLocation::Phrase { account: position, address };
+                locations.insert(record.hash, location);
             }
         }
         locations
@@ -84,8 +99,8 @@ impl AddressIndex {
 
     /// Adds a location, which takes precedence over the address's existing ones.
     pub(crate) fn insert(&mut self, hash: PubkeyHash, location: AddressLocation) {
-        if let Some(before) = self.by_hash.insert(hash, location) {
-            self.others.entry(hash).or_default().push(before);
+        if let Some(older) = self.by_hash.insert(hash, location) {
+            self.others.entry(hash).or_default().push(older);
         }
     }
 
@@ -95,8 +110,9 @@ impl AddressIndex {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &AddressLocation)> {
-        let others = self.others.iter();
-        let others = others
+        let others = self
+            .others
+            .iter()
             .flat_map(|(hash, locations)| locations.iter().map(move |location| (hash, location)));
         self.by_hash.iter().chain(others)
     }
@@ -104,7 +120,7 @@ impl AddressIndex {
     /// Returns the cached hash at a derivation index of an import.
     pub(crate) fn of_import(&self, import: usize, index: u32) -> Option<PubkeyHash> {
         let derived = self.derived.get(import)?;
-        let at = index.checked_sub(derived.first)?;
-        derived.hashes.get(usize::try_from(at).ok()?).copied()
+        let offset = index.checked_sub(derived.first)?;
+        derived.hashes.get(usize::try_from(offset).ok()?).copied()
     }
 }

@@ -1,8 +1,9 @@
 //! Which network has drawn which address, as replayed from the journal.
 //!
-//! All networks of a coin type share one sequence of addresses. To a search of one chain, those of the
-//! other networks are a gap, at which it stops. A network therefore skips only a few of them, and then
-//! draws the addresses that so far only others have drawn.
+//! All networks of a coin type share one sequence of addresses. On one chain, the addresses of the
+//! other networks look unused, and a long run of them would stop gap-limit discovery. A network
+//! therefore skips only a limited number of them. After that, it draws addresses that so far only
+//! other networks have drawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,14 +23,38 @@ pub(crate) struct Draw {
     pub(crate) last: u32,
 }
 
-/// The drawn indexes of each branch, by network. An address that discovery or an earlier release has
-/// revealed may be in use anywhere, so it is not here, and is never drawn again.
+impl Draw {
+    /// Creates the draw of one address.
+    pub(crate) const fn single(chain: ChainId, coin_type: u32, branch: Branch, index: u32) -> Self {
+        Self { chain, coin_type, branch, first: index, last: index }
+    }
+
+    /// Extends this draw by `next` if that follows it directly. Otherwise returns both draws.
+    fn join(self, next: Self) -> Result<Self, (Self, Self)> {
+        if self.last + 1 == next.first {
+            Ok(Self { last: next.last, ..self })
+        } else {
+            Err((self, next))
+        }
+    }
+}
+
+/// The indexes that each network has drawn from one branch.
+type IndexesByNetwork = BTreeMap<ChainId, BTreeSet<u32>>;
+
+/// All draws of a wallet.
+///
+/// An address that discovery or an earlier release has revealed may be in use on any network. Such
+/// an address is not listed here, so it is never drawn again.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Draws(BTreeMap<(u32, Branch), BTreeMap<ChainId, BTreeSet<u32>>>);
+pub(crate) struct Draws {
+    /// The key is the coin type and the branch.
+    by_branch: BTreeMap<(u32, Branch), IndexesByNetwork>,
+}
 
 impl Draws {
     pub(super) fn insert(&mut self, draw: Draw) {
-        let networks = self.0.entry((draw.coin_type, draw.branch)).or_default();
+        let networks = self.by_branch.entry((draw.coin_type, draw.branch)).or_default();
         let indexes = networks.entry(draw.chain).or_default();
         indexes.extend(draw.first..=draw.last);
     }
@@ -41,21 +66,22 @@ impl Draws {
         coin_type: u32,
         branch: Branch,
     ) -> impl Iterator<Item = u32> {
-        let networks = self.0.get(&(coin_type, branch));
-        let drawn_here = networks.and_then(|it| it.get(&chain));
-        let others = networks.into_iter().flatten().filter(|(other, _)| **other != chain);
-        let indexes = others.map(|(_, indexes)| indexes.iter().copied()).kmerge().dedup();
-        indexes.filter(move |index| !drawn_here.is_some_and(|it| it.contains(index)))
+        let networks = self.by_branch.get(&(coin_type, branch));
+        let drawn_here = networks.and_then(|networks| networks.get(&chain));
+        let other_networks = networks.into_iter().flatten().filter(|(other, _)| **other != chain);
+        let drawn_elsewhere =
+            other_networks.map(|(_, indexes)| indexes.iter().copied()).kmerge().dedup();
+        drawn_elsewhere.filter(move |index| drawn_here.is_none_or(|drawn| !drawn.contains(index)))
     }
 
-    /// Returns the fewest draws that have all indexes.
+    /// Returns one draw for each run of consecutive indexes that a network has drawn.
     pub(super) fn iter(&self) -> impl Iterator<Item = Draw> {
-        self.0.iter().flat_map(|(&(coin_type, branch), networks)| {
+        self.by_branch.iter().flat_map(|(&(coin_type, branch), networks)| {
             networks.iter().flat_map(move |(&chain, indexes)| {
-                let runs = indexes.iter().map(|&it| (it, it)).coalesce(|run, next| {
-                    if run.1 + 1 == next.0 { Ok((run.0, next.1)) } else { Err((run, next)) }
-                });
-                runs.map(move |(first, last)| Draw { chain, coin_type, branch, first, last })
+                indexes
+                    .iter()
+                    .map(move |&index| Draw::single(chain, coin_type, branch, index))
+                    .coalesce(Draw::join)
             })
         })
     }

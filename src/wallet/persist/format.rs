@@ -24,29 +24,31 @@
 //! [`WalletFile::check_accounts`] detect tampering.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 use std::io::{self, Write};
 use std::path::Path;
+use std::{fmt, fs};
 
 use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid, sha256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
+use super::import_record::ImportRecord;
 use super::io::{FileHash, WriteLock};
-use crate::descriptor::{Descriptor, KeyCache};
 use crate::error::WalletError;
 use crate::keychain::account::Account;
 use crate::keychain::encryption::EncryptedSecret;
-use crate::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
+use crate::keychain::hd::{AccountKey, Branch};
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
 /// The newest format version.
-pub(crate) const VERSION: u32 = 4;
+const VERSION: u32 = 4;
 /// The version in the encryption's associated data. It is fixed, because all file versions encrypt
 /// the same data.
 const ENCRYPTION_VERSION: u32 = 1;
+/// Why serializing a wallet file into memory cannot fail.
+const ALWAYS_JSON: &str = "strings and numbers always serialize to JSON";
 
 /// A string that is zeroized on drop and redacted in `Debug` output.
 #[derive(Clone, PartialEq)]
@@ -67,6 +69,21 @@ impl Serialize for SecretText {
 impl<'de> Deserialize<'de> for SecretText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer).map(|text| Self(Zeroizing::new(text)))
+    }
+}
+
+/// A locked coin, which automatic coin selection skips.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LockedCoinRecord {
+    pub(crate) chain: ChainId,
+    pub(crate) txid: Txid,
+    pub(crate) vout: u32,
+}
+
+impl LockedCoinRecord {
+    pub(crate) const fn outpoint(&self) -> OutPoint {
+        OutPoint { txid: self.txid, vout: self.vout }
     }
 }
 
@@ -113,16 +130,6 @@ pub(crate) struct Header {
     id: PubkeyHash,
 }
 
-/// Returns true if the file says that it is a wallet, of any version. The secrets are not kept.
-pub(crate) fn has_wallet_format(path: &std::path::Path) -> bool {
-    #[derive(Deserialize)]
-    struct Named {
-        format: String,
-    }
-    let bytes = zeroize::Zeroizing::new(std::fs::read(path).unwrap_or_default());
-    serde_json::from_slice(&bytes).is_ok_and(|named: Named| named.format == FORMAT)
-}
-
 impl WalletFile {
     /// Creates a file with no secret or addresses. The caller sets `phrase`, `encryption` or
     /// `watch_only`.
@@ -150,19 +157,19 @@ impl WalletFile {
     /// Returns whether another revision of this file has the same accounts and imported
     /// descriptors, ignoring their index ranges.
     pub(crate) fn has_keys_of(&self, other: &Self) -> bool {
-        fn key(import: &ImportRecord) -> (u32, &str) {
+        fn identity(import: &ImportRecord) -> (u32, &str) {
             (import.coin_type, &import.descriptor)
         }
-        let (ours, theirs) = (self.imports.iter(), other.imports.iter());
-        self.accounts.len() == other.accounts.len() && ours.map(key).eq(theirs.map(key))
+        self.accounts.len() == other.accounts.len()
+            && self.imports.iter().map(identity).eq(other.imports.iter().map(identity))
     }
 
     /// Returns whether this file has every descriptor that `other` has imported.
     pub(crate) fn has_imports_of(&self, other: &Self) -> bool {
-        let has = |theirs: &ImportRecord| {
-            self.imports.iter().any(|it| it.descriptor == theirs.descriptor)
-        };
-        other.imports.iter().all(has)
+        other
+            .imports
+            .iter()
+            .all(|theirs| self.imports.iter().any(|ours| ours.descriptor == theirs.descriptor))
     }
 
     /// Returns what a snapshot needs of this file: its ID, and the locked coins.
@@ -176,7 +183,7 @@ impl WalletFile {
 
     /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
-        self.complete();
+        self.update_version_and_checksum();
         lock.replace_with(|writer| self.write_to(writer))
     }
 
@@ -188,9 +195,15 @@ impl WalletFile {
         bytes
     }
 
-    /// Sets the version and the checksum from the content.
-    fn complete(&mut self) {
-        self.version = if self.imports.iter().any(|it| !it.cache.is_empty()) {
+    fn update_version_and_checksum(&mut self) {
+        self.version = self.lowest_version();
+        self.update_checksum();
+    }
+
+    /// Returns the lowest version that can hold the content; see the table in the module's
+    /// documentation.
+    fn lowest_version(&self) -> u32 {
+        if self.imports.iter().any(|import| !import.cache.is_empty()) {
             VERSION
         } else if !self.locked_coins.is_empty() {
             3
@@ -198,11 +211,10 @@ impl WalletFile {
             2
         } else {
             1
-        };
-        self.put_checksum();
+        }
     }
 
-    fn put_checksum(&mut self) {
+    fn update_checksum(&mut self) {
         self.checksum.clear();
         let mut hasher = Sha256::new();
         serde_json::to_writer(CallbackWriter(|chunk: &[u8]| hasher.update(chunk)), self)
@@ -217,14 +229,15 @@ impl WalletFile {
     }
 
     /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
-    fn for_each_chunk(&self, take: impl FnMut(&[u8])) {
-        let mut whole = self.clone();
-        whole.complete();
-        whole.write_to(CallbackWriter(take)).expect(ALWAYS_JSON);
+    fn for_each_chunk(&self, on_chunk: impl FnMut(&[u8])) {
+        let mut updated = self.clone();
+        updated.update_version_and_checksum();
+        updated.write_to(CallbackWriter(on_chunk)).expect(ALWAYS_JSON);
     }
 
     /// Returns whether [`save`](Self::save) would write exactly `bytes`.
     fn renders_as(&self, bytes: &[u8]) -> bool {
+        // The bytes that remain to be matched, or `None` after a mismatch.
         let mut rest = Some(bytes);
         self.for_each_chunk(|chunk| rest = rest.and_then(|rest| rest.strip_prefix(chunk)));
         rest.is_some_and(<[u8]>::is_empty)
@@ -241,28 +254,43 @@ impl WalletFile {
 
     /// Parses and validates a wallet file. `path` is used only in errors.
     pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Self, WalletError> {
-        let corrupt = |what: &str| WalletError::corrupt(path, what);
         check_version(bytes, path)?;
         // serde's message may quote the input, which contains the phrase, so report only the
         // position.
         let file: Self = serde_json::from_slice(bytes).map_err(|error| {
-            corrupt(&format!("invalid content at line {}, column {}", error.line(), error.column()))
+            let what =
+                format!("invalid content at line {}, column {}", error.line(), error.column());
+            WalletError::corrupt(path, what)
         })?;
-        // Matching bytes imply a correct checksum. Recompute it only to explain a mismatch.
-        if !file.renders_as(bytes) {
-            let mut summed = file.clone();
-            summed.put_checksum();
-            let what = if file.checksum == summed.checksum {
-                "it was modified by another program"
-            } else {
-                "checksum mismatch"
-            };
-            return Err(corrupt(what));
+        file.check_bytes(bytes, path)?;
+        file.check_secret(path)?;
+        file.check_records(path)?;
+        Ok(file)
+    }
+
+    /// Checks that `bytes`, from which this file was parsed, are what [`save`](Self::save) writes.
+    fn check_bytes(&self, bytes: &[u8], path: &Path) -> Result<(), WalletError> {
+        if self.renders_as(bytes) {
+            return Ok(());
         }
-        match (&file.phrase, &file.encryption) {
-            (None, None) if file.watch_only && file.accounts.is_empty() => {}
-            (Some(_), None) if !file.watch_only => {}
-            (None, Some(encrypted)) if !file.watch_only => {
+        // Matching bytes imply a correct checksum. Recompute it only to explain a mismatch.
+        let mut recomputed = self.clone();
+        recomputed.update_checksum();
+        let what = if self.checksum == recomputed.checksum {
+            "it was modified by another program"
+        } else {
+            "checksum mismatch"
+        };
+        Err(WalletError::corrupt(path, what))
+    }
+
+    /// Checks that the file has its recovery phrase in exactly one form, or is watch-only.
+    fn check_secret(&self, path: &Path) -> Result<(), WalletError> {
+        let corrupt = |what: &str| WalletError::corrupt(path, what);
+        match (&self.phrase, &self.encryption) {
+            (None, None) if self.watch_only && self.accounts.is_empty() => {}
+            (Some(_), None) if !self.watch_only => {}
+            (None, Some(encrypted)) if !self.watch_only => {
                 encrypted.check_encoding().map_err(corrupt)?;
                 encrypted.params()?;
             }
@@ -272,15 +300,22 @@ impl WalletFile {
                 ));
             }
         }
-        for import in &file.imports {
+        Ok(())
+    }
+
+    /// Checks that the imports and the accounts are well-formed.
+    fn check_records(&self, path: &Path) -> Result<(), WalletError> {
+        let corrupt = |what: &str| WalletError::corrupt(path, what);
+        for import in &self.imports {
             import.check().map_err(|what| corrupt(&what))?;
-            if import.secret.is_some() == file.watch_only {
+            if import.secret.is_some() == self.watch_only {
                 return Err(corrupt("it mixes descriptors with and without private keys"));
             }
         }
+
         let mut coin_types = HashSet::new();
         let mut hashes = HashSet::new();
-        for account in &file.accounts {
+        for account in &self.accounts {
             account.check().map_err(|what| corrupt(&what))?;
             if !coin_types.insert(account.coin_type) {
                 return Err(corrupt(&format!("coin type {} is listed twice", account.coin_type)));
@@ -289,7 +324,7 @@ impl WalletFile {
                 return Err(corrupt("an address is listed twice"));
             }
         }
-        Ok(file)
+        Ok(())
     }
 
     /// Returns the account of a coin type, if it exists.
@@ -297,14 +332,31 @@ impl WalletFile {
         self.accounts.iter().find(|account| account.coin_type == coin_type)
     }
 
+    /// Returns the position of a coin type's account in `accounts`.
+    pub(crate) fn account_position(&self, coin_type: u32) -> Option<usize> {
+        self.accounts.iter().position(|account| account.coin_type == coin_type)
+    }
+
+    /// Returns the imported descriptors of a coin type, each with its position in `imports`.
+    pub(crate) fn imports_of(
+        &self,
+        coin_type: u32,
+    ) -> impl Iterator<Item = (usize, &ImportRecord)> {
+        self.imports.iter().enumerate().filter(move |(_, record)| record.coin_type == coin_type)
+    }
+
+    pub(crate) fn locked_coins_of(
+        &self,
+        chain: ChainId,
+    ) -> impl Iterator<Item = &LockedCoinRecord> {
+        self.locked_coins.iter().filter(move |record| record.chain == chain)
+    }
+
     /// Returns the position and next index of the active imported descriptor for a branch, if any.
     pub(crate) fn next_import(&self, coin_type: u32, branch: Branch) -> Option<(usize, u32)> {
-        let mut imports = self.imports.iter().enumerate();
-        imports
-            .find(|(_, record)| {
-                record.active && record.coin_type == coin_type && record.branch() == branch
-            })
-            .map(|(at, record)| (at, record.next))
+        self.imports_of(coin_type)
+            .find(|(_, record)| record.active && record.branch() == branch)
+            .map(|(position, record)| (position, record.next))
     }
 
     /// Checks that the unencrypted keys derive from the seed, to detect addresses injected by an
@@ -317,8 +369,9 @@ impl WalletFile {
         key_of: impl Fn(u32) -> Option<&'a AccountKey>,
     ) -> Result<(), WalletError> {
         for account in &self.accounts {
-            let right = key_of(account.coin_type).map(AccountKey::public);
-            if right.is_none() || right != account.public() || !account.derives(&is_new) {
+            let is_xpub_correct =
+                key_of(account.coin_type).is_some_and(|key| Some(key.public()) == account.public());
+            if !is_xpub_correct || !account.derives(&is_new) {
                 let what = format!(
                     "keys of coin type {} do not derive from the wallet's seed",
                     account.coin_type
@@ -329,8 +382,6 @@ impl WalletFile {
         Ok(())
     }
 }
-
-const ALWAYS_JSON: &str = "strings and numbers always serialize to JSON";
 
 /// A writer that passes each chunk to a callback, without buffering.
 struct CallbackWriter<F>(F);
@@ -344,6 +395,17 @@ impl<F: FnMut(&[u8])> Write for CallbackWriter<F> {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Returns whether the file at `path` declares the wallet format, in any version. The bytes read
+/// are zeroized, because they may contain secrets.
+pub(crate) fn has_wallet_format(path: &Path) -> bool {
+    #[derive(Deserialize)]
+    struct Probe {
+        format: String,
+    }
+    let bytes = Zeroizing::new(fs::read(path).unwrap_or_default());
+    serde_json::from_slice::<Probe>(&bytes).is_ok_and(|probe| probe.format == FORMAT)
 }
 
 /// Checks only `format` and `version`, so that a newer file is reported as unsupported rather than
@@ -368,106 +430,4 @@ fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
         });
     }
     Ok(())
-}
-
-/// An imported descriptor, as stored in the wallet file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ImportRecord {
-    /// The BIP44 coin type that the descriptor was imported for.
-    pub(crate) coin_type: u32,
-    /// The public descriptor, in the network-independent encoding.
-    pub(crate) descriptor: String,
-    /// The private descriptor, encrypted under a key derived from the seed, in hex.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) secret: Option<String>,
-    /// The wallet owns the indexes `first..end`; `0..1` for an unranged descriptor.
-    pub(crate) first: u32,
-    pub(crate) end: u32,
-    /// The next index to reveal.
-    pub(crate) next: u32,
-    /// Whether new addresses are derived from this descriptor.
-    pub(crate) active: bool,
-    /// Whether the descriptor's addresses are change addresses.
-    pub(crate) change: bool,
-    /// The descriptor's birth time (earliest possible use), in Unix seconds.
-    pub(crate) created: u64,
-    /// The public keys at `first..end` of a hardened range; empty for other descriptors.
-    #[serde(default, skip_serializing_if = "KeyCache::is_empty")]
-    pub(crate) cache: KeyCache,
-}
-
-impl ImportRecord {
-    pub(crate) const fn branch(&self) -> Branch {
-        if self.change { Branch::Change } else { Branch::External }
-    }
-
-    /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
-    /// A hardened range is extended only if `decrypt` returns the private descriptor.
-    pub(crate) fn mark_used(
-        &mut self,
-        next: u32,
-        decrypt: impl FnOnce(&Self) -> Option<Descriptor>,
-    ) {
-        let next = self.next.max(next);
-        let end = self.end.max(next.saturating_add(GAP_LIMIT).min(INDEX_END));
-        if self.cache.is_empty() {
-            self.end = end;
-        } else if end > self.end
-            && let Some(private) = decrypt(self)
-        {
-            self.cache = self.cache.covering(&private, self.first, end);
-            self.end = self.cache.indexes().end;
-        }
-        self.next = next.min(self.end);
-    }
-
-    /// Parses the descriptor, which was validated when the file was loaded.
-    pub(crate) fn parsed(&self) -> Option<Descriptor> {
-        Some(Descriptor::from_file(&self.descriptor)?.with_cache(&self.cache))
-    }
-
-    pub(crate) fn check(&self) -> Result<(), String> {
-        let Some(descriptor) = self.parsed() else {
-            return Err("an imported descriptor cannot be read".to_owned());
-        };
-        let range = self.first..=self.end;
-        let range_is_right = if descriptor.is_ranged() {
-            self.first < self.end && self.end <= INDEX_END
-        } else {
-            (self.first, self.end) == (0, 1) && !self.active
-        };
-        if !range_is_right || !range.contains(&self.next) || self.coin_type >= INDEX_END {
-            return Err("an imported descriptor has an invalid range".to_owned());
-        }
-        let is_cache_right = if descriptor.has_hardened_range() {
-            self.cache.indexes() == (self.first..self.end)
-        } else {
-            self.cache.is_empty()
-        };
-        if !is_cache_right {
-            return Err("an imported descriptor's cached keys do not match its range".to_owned());
-        }
-        match &self.secret {
-            Some(encrypted) if hex::decode(encrypted).is_err() => {
-                Err("an encrypted private key is not valid hex".to_owned())
-            }
-            Some(_) | None => Ok(()),
-        }
-    }
-}
-
-/// A locked coin, which automatic coin selection skips.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct LockedCoinRecord {
-    pub(crate) chain: ChainId,
-    pub(crate) txid: Txid,
-    pub(crate) vout: u32,
-}
-
-impl LockedCoinRecord {
-    pub(crate) const fn outpoint(&self) -> OutPoint {
-        OutPoint { txid: self.txid, vout: self.vout }
-    }
 }

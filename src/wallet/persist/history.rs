@@ -7,10 +7,10 @@
 //! checkpoint of the wallet's index on.
 //!
 //! # Invariants
-//! - Lines have the journal's format, and are appended under the wallet's write lock.
-//! - Only an abandonment, a checkpoint, a client's cursor and pruning the journal cause an fsync.
-//!   Whatever else a power loss removes is recorded again from the
-//!   chain, the mempool or the journal, if it is still there.
+//! - [Lines](super::lines) have the journal's format, and are appended under the wallet's write lock.
+//! - The file is fsynced only for an abandoned transaction, a checkpoint or a client's cursor, and
+//!   before the journal is pruned. Any other record that a power loss removes is written again, if
+//!   the chain, the mempool or the journal still has its transaction.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{File, OpenOptions};
@@ -19,13 +19,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use itertools::Itertools;
-use quarry_core::os::files::{AtomicFile, Readers, needs_sync, sync_data};
+use quarry_core::os::files::{AtomicFile, Readers, needs_sync, sync_data, write_atomic};
 use quarry_core::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::log;
 use serde::{Deserialize, Serialize};
 
 use super::io::{self, WriteLock};
-use super::journal::{parse_line, write_line};
+use super::lines::{parse_line, write_line};
 use crate::error::WalletError;
 use crate::tx_store::{BlockConflict, HistoryMark, TxRecord};
 
@@ -48,24 +48,32 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    /// Returns the line as abandoned if its transaction is one of `txids`.
+    /// Returns the line marked as abandoned if its transaction is one of `txids`, and otherwise
+    /// `None`.
     pub(crate) fn abandon_among(mut self, txids: &HashSet<Txid>) -> Option<Self> {
         if txids.is_empty() {
             return None;
         }
-        let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
+        if !txids.contains(&self.transaction()?.txid()) {
+            return None;
+        }
         self.abandoned = true;
-        txids.contains(&tx.txid()).then_some(self)
+        Some(self)
     }
 
     /// Decodes the line. Returns `None` if the transaction is malformed.
     pub(crate) fn record(self) -> Option<TxRecord> {
         Some(TxRecord {
-            tx: Arc::new(Transaction::from_bytes(&hex::decode(self.tx).ok()?).ok()?),
+            tx: Arc::new(self.transaction()?),
             seen: self.seen,
             abandoned: self.abandoned,
             conflicts: self.conflicts,
         })
+    }
+
+    fn transaction(&self) -> Option<Transaction> {
+        let bytes = hex::decode(&self.tx).ok()?;
+        Transaction::from_bytes(&bytes).ok()
     }
 }
 
@@ -94,23 +102,28 @@ impl History {
         self,
         mut offset: u64,
     ) -> Result<impl Iterator<Item = Result<(u64, Line), WalletError>>, WalletError> {
-        let lines = self.open_at(offset)?.into_iter();
-        let lines = lines.flat_map(|file| BufReader::new(file).split(b'\n'));
+        let file = self.open_at(offset)?;
+        let raw_lines = file.into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
         let mut has_warned = false;
-        Ok(lines.filter_map(move |line| {
-            let line = line.map(|line| {
-                let start = offset;
-                offset += line.len() as u64 + 1;
-                Some((start, parse_line(&self.wallet, &line)?))
-            });
-            if matches!(line, Ok(None)) && !std::mem::replace(&mut has_warned, true) {
+        Ok(raw_lines.filter_map(move |raw_line| {
+            let bytes = match raw_line {
+                Ok(bytes) => bytes,
+                Err(source) => return Some(Err(io::io_error("read", &self.path, source))),
+            };
+            let start = offset;
+            offset += bytes.len() as u64 + 1;
+            if let Some(line) = parse_line::<Line>(&self.wallet, &bytes) {
+                return Some(Ok((start, line)));
+            }
+            if !has_warned {
+                has_warned = true;
                 log::warn!(
                     file = %self.path.display(),
                     "skipping wallet history lines that are corrupt or belong to another \
                      wallet; transactions outside the chain may be missing"
                 );
             }
-            line.map_err(|source| io::io_error("read", &self.path, source)).transpose()
+            None
         }))
     }
 
@@ -135,33 +148,40 @@ impl History {
 
     /// Returns the size of the file in bytes.
     pub(crate) fn size(&self) -> u64 {
-        self.path.metadata().map_or(0, |found| found.len())
+        self.path.metadata().map_or(0, |metadata| metadata.len())
     }
 
     /// Fsyncs the file, and returns a size that will survive a power loss.
     pub(crate) fn sync(&self) -> Result<u64, WalletError> {
-        let synced = self.open_at(0)?.map_or(Ok(0), |file| {
-            let size = file.metadata()?.len();
-            sync_data(&file, &self.path).map(|()| size)
-        });
-        synced.map_err(|source| io::io_error("write", &self.path, source))
+        let Some(file) = self.open_at(0)? else {
+            return Ok(0);
+        };
+        let failed = |source| io::io_error("write", &self.path, source);
+        let size = file.metadata().map_err(failed)?.len();
+        sync_data(&file, &self.path).map_err(failed)?;
+        Ok(size)
     }
 
-    /// Returns the mark of the first `length` bytes. It also depends on the wallet's ID.
+    /// Returns the mark of the file's first `length` bytes, which hashes the wallet ID and the last
+    /// [`MARKED_BYTES`] of them.
     pub(crate) fn mark(&self, length: u64) -> Result<HistoryMark, WalletError> {
         let start = length.saturating_sub(MARKED_BYTES);
         let mut bytes = self.wallet.as_bytes().to_vec();
         if let Some(file) = self.open_at(start)? {
-            let read = file.take(length - start).read_to_end(&mut bytes);
-            read.map_err(|source| io::io_error("read", &self.path, source))?;
+            file.take(length - start)
+                .read_to_end(&mut bytes)
+                .map_err(|source| io::io_error("read", &self.path, source))?;
         }
         Ok(HistoryMark { length, digest: sha256(&bytes) })
     }
 
     fn open_at(&self, offset: u64) -> Result<Option<File>, WalletError> {
-        let file = self.open(OpenOptions::new().read(true))?;
-        let moved = file.map(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| file));
-        moved.transpose().map_err(|source| io::io_error("read", &self.path, source))
+        let Some(mut file) = self.open(OpenOptions::new().read(true))? else {
+            return Ok(None);
+        };
+        file.seek(SeekFrom::Start(offset))
+            .map_err(|source| io::io_error("read", &self.path, source))?;
+        Ok(Some(file))
     }
 
     pub(crate) fn append(
@@ -181,14 +201,17 @@ impl History {
             };
             write_line(&mut bytes, &self.wallet, &line);
         }
-        let written = match self.open(OpenOptions::new().read(true).append(true))? {
-            Some(file) => {
-                let fsync = records.iter().any(|it| it.abandoned) && needs_sync(&self.path);
-                append_to(file, &bytes, fsync)
-            }
-            None => quarry_core::os::files::write_atomic(&self.path, &bytes, Readers::Owner),
+
+        let failed = |source| io::io_error("write", &self.path, source);
+        let Some(mut file) = self.open(OpenOptions::new().read(true).append(true))? else {
+            return write_atomic(&self.path, &bytes, Readers::Owner).map_err(failed);
         };
-        written.map_err(|source| io::io_error("write", &self.path, source))
+        let must_sync = records.iter().any(|record| record.abandoned) && needs_sync(&self.path);
+        append_lines(&mut file, &bytes).map_err(failed)?;
+        if must_sync {
+            file.sync_data().map_err(failed)?;
+        }
+        Ok(())
     }
 
     /// Atomically replaces the content. Creates no empty file.
@@ -197,7 +220,8 @@ impl History {
         _: &WriteLock,
         lines: impl Iterator<Item = Result<Line, WalletError>>,
     ) -> Result<(), WalletError> {
-        self.write(lines, None)
+        let old_content = None;
+        self.write(lines, old_content)
     }
 
     /// Atomically inserts lines before the content.
@@ -206,13 +230,15 @@ impl History {
         _: &WriteLock,
         lines: impl Iterator<Item = Result<Line, WalletError>>,
     ) -> Result<(), WalletError> {
-        self.write(lines, self.open(OpenOptions::new().read(true))?)
+        let old_content = self.open(OpenOptions::new().read(true))?;
+        self.write(lines, old_content)
     }
 
+    /// Atomically replaces the file with `lines`, followed by `old_content`.
     fn write(
         &self,
         lines: impl Iterator<Item = Result<Line, WalletError>>,
-        rest: Option<File>,
+        old_content: Option<File>,
     ) -> Result<(), WalletError> {
         let mut lines = lines.peekable();
         if lines.peek().is_none() && !self.path.exists() {
@@ -220,16 +246,17 @@ impl History {
         }
         let failed = |source| io::io_error("write", &self.path, source);
         let file = AtomicFile::create(&self.path, Readers::Owner).map_err(failed)?;
-        let (mut file, mut bytes) = (BufWriter::new(file), Vec::new());
+        let mut writer = BufWriter::new(file);
+        let mut bytes = Vec::new();
         for line in lines {
             bytes.clear();
             write_line(&mut bytes, &self.wallet, &line?);
-            file.write_all(&bytes).map_err(failed)?;
+            writer.write_all(&bytes).map_err(failed)?;
         }
-        if let Some(mut rest) = rest {
-            std::io::copy(&mut rest, &mut file).map_err(failed)?;
+        if let Some(mut old_content) = old_content {
+            std::io::copy(&mut old_content, &mut writer).map_err(failed)?;
         }
-        let file = file.into_inner().map_err(|it| failed(it.into_error()))?;
+        let file = writer.into_inner().map_err(|error| failed(error.into_error()))?;
         file.finish().map_err(failed)
     }
 
@@ -243,16 +270,20 @@ impl History {
 }
 
 /// Appends lines, after terminating a line that a crash or a full disk has torn.
-fn append_to(mut file: File, lines: &[u8], fsync: bool) -> std::io::Result<()> {
-    let (mut last, size) = ([b'\n'], file.metadata()?.len());
-    if let Some(position) = size.checked_sub(1) {
-        file.seek(SeekFrom::Start(position))?;
-        file.read_exact(&mut last)?;
+fn append_lines(file: &mut File, lines: &[u8]) -> std::io::Result<()> {
+    let old_len = file.metadata()?.len();
+    if old_len > 0 {
+        let mut last_byte = [0];
+        file.seek(SeekFrom::Start(old_len - 1))?;
+        file.read_exact(&mut last_byte)?;
+        if last_byte != [b'\n'] {
+            file.write_all(b"\n")?;
+        }
     }
-    if last != [b'\n'] {
-        file.write_all(b"\n")?;
+    let result = file.write_all(lines);
+    if result.is_err() {
+        // Truncate: the caller writes all lines again, so any that did fit would be duplicates.
+        let _ = file.set_len(old_len);
     }
-    // The caller writes all lines again, so those that did fit would be duplicates.
-    file.write_all(lines).inspect_err(|_| drop(file.set_len(size)))?;
-    if fsync { file.sync_data() } else { Ok(()) }
+    result
 }

@@ -4,7 +4,7 @@
 //! - Readers see either the old or the new file, never a partial one (see [`files`]). A temporary
 //!   file left by a crash is ignored and later replaced.
 //! - Writers hold an exclusive lock on `<file>.lock` from reading until renaming. The lock file is
-//!   empty. Only that of a new backup is ever deleted.
+//!   empty, and is deleted only if it was created to write a backup.
 //! - A wallet file too large to be read back is never written.
 //! - The wallet file, the lock file and the journal are created with mode 0600. The same lock
 //!   protects the journal.
@@ -24,8 +24,11 @@ use zeroize::Zeroizing;
 
 use crate::error::WalletError;
 
-/// Maximum size of a wallet file: 64 MiB, about 300,000 addresses. This bounds memory use on load.
-const MAX_FILE_BYTES: u64 = 64 << 20;
+/// Maximum size of a wallet file in MiB: about 300,000 addresses. This bounds memory use on load.
+const MAX_FILE_MIB: u64 = 64;
+const MAX_FILE_BYTES: u64 = MAX_FILE_MIB << 20;
+/// Suffix appended to the wallet file's path to name its lock file.
+const LOCK_SUFFIX: &str = ".lock";
 /// Buffer size for writing and hashing files.
 const BUFFER_BYTES: usize = 32 << 10;
 /// Timeout for acquiring the write lock. A write takes under a second even on a busy disk, so only
@@ -35,18 +38,25 @@ const LOCK_WAIT: Duration = Duration::from_secs(30);
 const LOCK_PAUSE: Duration = Duration::from_millis(1);
 /// Number of attempts to open a file that writers keep replacing.
 const READ_TRIES: u32 = 16;
+/// The bits of a file's mode that hold its permissions, as opposed to its type.
+const PERMISSION_BITS: u32 = 0o7777;
 /// Permission bits of the group, which must be clear unless it is a pod's `fsGroup`.
 const GROUP_BITS: u32 = 0o070;
 /// Permission bits of all other users, which must always be clear.
 const OTHER_BITS: u32 = 0o007;
 
+/// The SHA-256 hash of a file's content.
+pub(crate) type FileHash = [u8; 32];
+
 /// File metadata that cheaply detects whether a file was replaced or modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FileStamp {
-    identity: (u64, u64),
+    device: u64,
+    inode: u64,
     len: u64,
     mode: u32,
-    changed: (i64, i64),
+    ctime: i64,
+    ctime_nsec: i64,
 }
 
 impl FileStamp {
@@ -57,10 +67,12 @@ impl FileStamp {
     pub(crate) fn of(path: &Path) -> Option<Self> {
         let metadata = fs::symlink_metadata(path).ok()?;
         Some(Self {
-            identity: (metadata.dev(), metadata.ino()),
+            device: metadata.dev(),
+            inode: metadata.ino(),
             len: metadata.len(),
             mode: metadata.mode(),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
+            ctime: metadata.ctime(),
+            ctime_nsec: metadata.ctime_nsec(),
         })
     }
 }
@@ -71,14 +83,12 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
     read_bounded(&file, metadata.len(), path)
 }
 
-/// The SHA-256 hash of a file's content.
-pub(crate) type FileHash = [u8; 32];
-
 /// Hashes the content that [`read`] would return, without loading it into memory.
 pub(crate) fn hash(path: &Path) -> Result<FileHash, WalletError> {
     let (file, _) = open_checked(path, OpenOptions::new().read(true))?;
     let mut file = file.take(MAX_FILE_BYTES + 1);
-    let (mut hasher, mut buffer) = (Sha256::new(), Zeroizing::new([0; BUFFER_BYTES]));
+    let mut hasher = Sha256::new();
+    let mut buffer = Zeroizing::new([0; BUFFER_BYTES]);
     loop {
         match file.read(&mut *buffer) {
             Ok(0) => return Ok(hasher.finalize().into()),
@@ -107,27 +117,31 @@ pub(crate) fn open_checked(
         if !same_file(&metadata, &opened) {
             continue;
         }
-        let mode = opened.mode() & 0o7777;
-        if mode & OTHER_BITS != 0
-            || mode & GROUP_BITS != 0 && !pod::has_fs_group(&opened, parent_dir(path))
-        {
-            return Err(WalletError::WrongMode { path: path.to_owned(), mode });
-        }
+        check_private(&opened, path)?;
         return Ok((file, opened));
     }
     Err(WalletError::Symlink { path: path.to_owned() })
 }
 
+/// Fails if other users can access the file.
+fn check_private(metadata: &Metadata, path: &Path) -> Result<(), WalletError> {
+    let mode = metadata.mode() & PERMISSION_BITS;
+    let others_have_access = mode & OTHER_BITS != 0;
+    let group_has_access = mode & GROUP_BITS != 0;
+    if others_have_access || (group_has_access && !pod::has_fs_group(metadata, parent_dir(path))) {
+        return Err(WalletError::WrongMode { path: path.to_owned(), mode });
+    }
+    Ok(())
+}
+
 fn read_bounded(file: &File, len: u64, path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-    let too_large =
-        || WalletError::corrupt(path, format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20));
-    let capacity =
-        usize::try_from(len.min(MAX_FILE_BYTES)).map_err(|_| too_large())?.saturating_add(1);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
+    let too_large = || WalletError::corrupt(path, format!("it is larger than {MAX_FILE_MIB} MiB"));
+    let expected_len = usize::try_from(len.min(MAX_FILE_BYTES)).map_err(|_| too_large())?;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(expected_len.saturating_add(1)));
     file.take(MAX_FILE_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|source| io_error("read", path, source))?;
-    if u64::try_from(bytes.len()).map_or(true, |read| read > MAX_FILE_BYTES) {
+    if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(too_large());
     }
     Ok(bytes)
@@ -143,7 +157,7 @@ pub(crate) struct WriteLock {
 impl WriteLock {
     /// Blocks until it has locked the wallet at `path`, whose directory must exist.
     pub(crate) fn acquire(path: &Path) -> Result<Self, WalletError> {
-        let lock_path = with_suffix(path, ".lock");
+        let lock_path = with_suffix(path, LOCK_SUFFIX);
         let file = open_lock_file(&lock_path)?;
         let start = Instant::now();
         loop {
@@ -165,21 +179,21 @@ impl WriteLock {
         }
     }
 
-    /// Calls `write` with the lock of `path`, and leaves no new lock file behind. A second
-    /// backup that waits for the same lock then finds the path taken.
+    /// Calls `write` with the lock of `path`, and then deletes the lock file if this call created
+    /// it. That is safe, because a second backup that waits for the same lock finds the path taken.
     pub(crate) fn for_backup(
         path: &Path,
         write: impl FnOnce(&Self) -> Result<(), WalletError>,
     ) -> Result<(), WalletError> {
-        let lock_path = with_suffix(path, ".lock");
-        let is_new = !lock_path.exists();
+        let lock_path = with_suffix(path, LOCK_SUFFIX);
+        let is_lock_file_new = !lock_path.exists();
         let lock = Self::acquire(path)?;
-        let written = write(&lock);
-        if is_new {
-            // A file that remains is empty, and does no harm.
+        let result = write(&lock);
+        if is_lock_file_new {
+            // A lock file that cannot be deleted is empty, and does no harm.
             let _ = fs::remove_file(lock_path);
         }
-        written
+        result
     }
 
     /// The path of the wallet file.
@@ -215,10 +229,7 @@ impl WriteLock {
         write(&mut writer).map_err(failed)?;
         writer.flush().map_err(failed)?;
         if writer.len > MAX_FILE_BYTES {
-            return Err(WalletError::TooLarge {
-                path: self.path.clone(),
-                max_mib: MAX_FILE_BYTES >> 20,
-            });
+            return Err(WalletError::TooLarge { path: self.path.clone(), max_mib: MAX_FILE_MIB });
         }
         writer.file.finish().map_err(failed)?;
         Ok(writer.hasher.finalize().into())
@@ -285,11 +296,13 @@ fn open_lock_file(path: &Path) -> Result<File, WalletError> {
 
 /// Fails unless the metadata is that of a regular file.
 fn check_regular(metadata: &Metadata, path: &Path) -> Result<(), WalletError> {
-    let path = || path.to_owned();
     if metadata.file_type().is_symlink() {
-        return Err(WalletError::Symlink { path: path() });
+        return Err(WalletError::Symlink { path: path.to_owned() });
     }
-    if metadata.is_file() { Ok(()) } else { Err(WalletError::NotAFile { path: path() }) }
+    if !metadata.is_file() {
+        return Err(WalletError::NotAFile { path: path.to_owned() });
+    }
+    Ok(())
 }
 
 fn parent_dir(path: &Path) -> &Path {
@@ -317,8 +330,8 @@ fn io_or_missing(action: &'static str, path: &Path, source: io::Error) -> Wallet
 }
 
 /// Returns whether both refer to the same device and inode.
-pub(crate) fn same_file(one: &Metadata, other: &Metadata) -> bool {
-    (one.dev(), one.ino()) == (other.dev(), other.ino())
+pub(crate) fn same_file(left: &Metadata, right: &Metadata) -> bool {
+    left.dev() == right.dev() && left.ino() == right.ino()
 }
 
 #[cfg(all(test, unix))]

@@ -9,8 +9,11 @@ pub(super) mod address_index;
 pub(super) mod draws;
 pub(super) mod format;
 pub(super) mod history;
+pub(super) mod import_record;
 pub(super) mod io;
 pub(super) mod journal;
+pub(super) mod journal_state;
+pub(super) mod lines;
 pub(super) mod outgoing;
 pub(super) mod payment_ids;
 #[cfg(test)]

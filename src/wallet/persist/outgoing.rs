@@ -88,6 +88,11 @@ impl OutgoingRecord {
         }
     }
 
+    /// Like [`of`](Self::of), but marks the transaction as abandoned.
+    pub(super) fn abandoned(chain: ChainId, sent: &Outgoing) -> Self {
+        Self { abandoned: true, ..Self::of(chain, sent) }
+    }
+
     /// Decodes the record. Returns `None` if the transaction is malformed.
     pub(crate) fn outgoing(&self) -> Option<Outgoing> {
         let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
@@ -110,13 +115,18 @@ pub(crate) struct OutgoingSet {
     /// Keyed by sequence number, so in the order sent.
     transactions: BTreeMap<u64, (ChainId, Outgoing)>,
     sequences: HashMap<(ChainId, Txid), u64>,
-    next: u64,
+    next_sequence: u64,
 }
 
 impl OutgoingSet {
     /// Iterates oldest first.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &(ChainId, Outgoing)> {
         self.transactions.values()
+    }
+
+    /// Iterates over the transactions of one chain, oldest first.
+    pub(crate) fn of_chain(&self, chain: ChainId) -> impl DoubleEndedIterator<Item = &Outgoing> {
+        self.iter().filter(move |(sent_on, _)| *sent_on == chain).map(|(_, sent)| sent)
     }
 
     pub(crate) fn get(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
@@ -132,33 +142,37 @@ impl OutgoingSet {
     /// Adds a transaction, or updates an existing one without changing the order.
     pub(crate) fn insert(&mut self, chain: ChainId, sent: Outgoing) {
         let txid = sent.txid;
-        let replaced = sent.replaces.and_then(|old| self.get_mut(&chain, &old));
-        if let Some(replaced) = replaced {
+        if let Some(replaced_txid) = sent.replaces
+            && let Some(replaced) = self.get_mut(&chain, &replaced_txid)
+        {
             replaced.replaced_by = Some(txid);
         }
-        if let Some(known) = self.get_mut(&chain, &txid) {
-            *known = sent;
+        if let Some(existing) = self.get_mut(&chain, &txid) {
+            *existing = sent;
             return;
         }
-        self.sequences.insert((chain, txid), self.next);
-        self.transactions.insert(self.next, (chain, sent));
-        self.next += 1;
+        self.sequences.insert((chain, txid), self.next_sequence);
+        self.transactions.insert(self.next_sequence, (chain, sent));
+        self.next_sequence += 1;
     }
 
     pub(crate) fn abandon(&mut self, chain: &ChainId, txid: &Txid) {
-        if let Some(known) = self.get_mut(chain, txid) {
-            known.abandoned = true;
+        if let Some(existing) = self.get_mut(chain, txid) {
+            existing.abandoned = true;
         }
     }
 
     pub(crate) fn remove(&mut self, chain: &ChainId, txid: &Txid) {
-        let sequence = self.sequences.remove(&(*chain, *txid));
-        let Some((_, sent)) = sequence.and_then(|sequence| self.transactions.remove(&sequence))
-        else {
+        let Some(sequence) = self.sequences.remove(&(*chain, *txid)) else {
             return;
         };
-        let replaced = sent.replaces.and_then(|old| self.get_mut(chain, &old));
-        if let Some(replaced) = replaced.filter(|old| old.replaced_by == Some(*txid)) {
+        let Some((_, sent)) = self.transactions.remove(&sequence) else {
+            return;
+        };
+        if let Some(replaced_txid) = sent.replaces
+            && let Some(replaced) = self.get_mut(chain, &replaced_txid)
+            && replaced.replaced_by == Some(*txid)
+        {
             replaced.replaced_by = None;
         }
     }

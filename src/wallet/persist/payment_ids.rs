@@ -21,10 +21,12 @@ pub struct PaymentId {
 /// The keys of all chains.
 #[derive(Debug, Default)]
 pub(crate) struct PaymentIds {
-    /// In the order of their use. A rejected payment leaves a gap.
+    /// The keys in the order of their use. A rejected payment leaves `None`.
     records: Vec<Option<PaymentId>>,
-    /// By the trimmed key. Release 0.5.0 let blanks count, so several of its keys may share one.
+    /// Positions in `records` by the trimmed key. Release 0.5.0 did not trim keys, so several of its
+    /// keys may have the same trimmed form.
     by_id: HashMap<(ChainId, String), Vec<usize>>,
+    /// Positions in `records` by the payment's txid.
     by_txid: HashMap<(ChainId, Txid), usize>,
 }
 
@@ -33,11 +35,11 @@ impl PaymentIds {
         self.records.iter().flatten()
     }
 
-    /// Finds a key, whatever blanks surround it or the stored one. An exact match comes first.
+    /// Finds a key, ignoring blanks around `id` and around the stored keys. Prefers an exact match.
     pub(crate) fn get(&self, chain: ChainId, id: &str) -> Option<&PaymentId> {
         let positions = self.by_id.get(&(chain, trim(id).to_owned()))?;
-        let found = positions.iter().filter_map(|at| self.records[*at].as_ref());
-        found.min_by_key(|record| record.id != id)
+        let candidates = positions.iter().filter_map(|position| self.records[*position].as_ref());
+        candidates.min_by_key(|record| record.id != id)
     }
 
     /// Returns the latest key with which one of `txids` was sent.
@@ -46,14 +48,16 @@ impl PaymentIds {
         chain: ChainId,
         txids: impl IntoIterator<Item = Txid>,
     ) -> Option<&PaymentId> {
-        let positions = txids.into_iter().filter_map(|it| self.by_txid.get(&(chain, it)));
-        self.records[*positions.max()?].as_ref()
+        let latest = txids.into_iter().filter_map(|txid| self.by_txid.get(&(chain, txid))).max()?;
+        self.records[*latest].as_ref()
     }
 
-    /// Adds a key, in place of one with exactly its text. Only a journal of version 3 can have two.
+    /// Adds a key, replacing an earlier key with exactly the same text. Only a journal of version 3
+    /// can repeat a key.
     pub(super) fn insert(&mut self, record: PaymentId) {
-        let earlier = self.get(record.chain, &record.id);
-        if let Some(earlier) = earlier.filter(|it| it.id == record.id) {
+        if let Some(earlier) = self.get(record.chain, &record.id)
+            && earlier.id == record.id
+        {
             self.remove(record.chain, earlier.txid);
         }
         let position = self.records.len();

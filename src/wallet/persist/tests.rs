@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::format::WalletFile;
-use super::{history, journal};
+use super::{history, journal_state};
 
 /// Asserts that `json` is read, and written again unchanged. Its white space does not count, `#` stands for
 /// 32 bytes in hex, and `%` for 20.
@@ -56,7 +56,7 @@ fn journal_keeps_its_entries_and_keys() {
         r##"{"issued": {"branch": "external", "coin_type": 1, "index": 2, "created": 3}}"##,
         r##"{"issued": {"branch": "change", "coin_type": 1, "index": 2, "created": 3}}"##,
     ] {
-        assert_stable::<journal::Entry>(&line.replace("KEY", key));
+        assert_stable::<journal_state::Entry>(&line.replace("KEY", key));
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use quarry_core::primitives::{Amount, ChainId, OutPoint, PubkeyHash, Txid};
 
-use super::super::persist::journal::write_line;
+use super::super::persist::lines::write_line;
 use super::super::testing::transaction;
 use super::super::{Branch, LOOKAHEAD, Outgoing, PaymentId, Wallet, WalletError, wallet_file};
 use super::{COIN_TYPE, cheap, encrypted, no_data_dir, plain};
@@ -257,7 +257,7 @@ fn change_gap_grows_and_covers_lost_journal() {
     let (_dir, mut wallet) = plain();
     wallet.ensure_account(COIN_TYPE).expect("unlocked");
     let grown = wallet.modify(|file, _| {
-        (0..3_200).try_for_each(|_| file.accounts[0].add(Branch::Change, 1).map(drop))
+        (0..3_200).try_for_each(|_| file.accounts[0].reveal_next(Branch::Change, 1).map(drop))
     });
     grown.expect("writable");
     let path = wallet.path().to_owned();

@@ -192,7 +192,7 @@ impl TxStore {
             },
             owner,
             units: totals.units,
-            special: immature.chain(involved).collect(),
+            immature_or_involved: immature.chain(involved).collect(),
         };
         Some((totals.transactions, coins))
     }
