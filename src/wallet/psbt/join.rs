@@ -5,12 +5,14 @@ use std::collections::HashSet;
 use quarry_core::primitives::{Transaction, sha256};
 
 use super::version2::PsbtVersion;
-use super::{Psbt, PsbtError, to_rust_bitcoin};
+use super::{Psbt, PsbtError, empty_container};
 
+/// The lowest version that a joined transaction gets.
+const MIN_TX_VERSION: i32 = 1;
 /// Domain separator for shuffling the inputs.
-const INPUTS: u8 = 0;
+const INPUTS_DOMAIN: u8 = 0;
 /// Domain separator for shuffling the outputs, which makes the two orders independent.
-const OUTPUTS: u8 = 1;
+const OUTPUTS_DOMAIN: u8 = 1;
 
 impl Psbt {
     /// Joins the inputs and outputs of `parts`, shuffled by the random `salt` to hide which
@@ -24,8 +26,10 @@ impl Psbt {
         if parts.iter().any(|part| part.version() != PsbtVersion::V0) {
             return Err(PsbtError::Different);
         }
+
         let mut points = HashSet::new();
-        let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
+        let mut inputs = Vec::new();
+        let mut outputs = Vec::new();
         for part in parts {
             for (input, fields) in part.tx.inputs.iter().zip(&part.inner.inputs) {
                 if !points.insert(input.previous_output) {
@@ -37,39 +41,36 @@ impl Psbt {
                 fields.final_script_witness = None;
                 inputs.push((input.clone(), fields));
             }
-            let made = part.tx.outputs.iter().zip(&part.inner.outputs);
-            outputs.extend(made.map(|(output, fields)| (output.clone(), fields.clone())));
+            for (output, fields) in part.tx.outputs.iter().zip(&part.inner.outputs) {
+                outputs.push((output.clone(), fields.clone()));
+            }
         }
-        let (tx_inputs, inputs) = shuffled(inputs, salt, INPUTS).into_iter().unzip();
-        let (tx_outputs, outputs) = shuffled(outputs, salt, OUTPUTS).into_iter().unzip();
-        let versions = parts.iter().map(|part| part.tx.version);
-        let lock_times = parts.iter().map(|part| part.tx.lock_time);
+
+        let (inputs, input_fields) = shuffled(inputs, salt, INPUTS_DOMAIN).into_iter().unzip();
+        let (outputs, output_fields) = shuffled(outputs, salt, OUTPUTS_DOMAIN).into_iter().unzip();
         let tx = Transaction {
-            version: versions.fold(1, i32::max),
-            inputs: tx_inputs,
-            outputs: tx_outputs,
-            lock_time: lock_times.min().unwrap_or(0),
+            version: parts.iter().map(|part| part.tx.version).fold(MIN_TX_VERSION, i32::max),
+            inputs,
+            outputs,
+            lock_time: parts.iter().map(|part| part.tx.lock_time).min().unwrap_or(0),
         };
-        let inner = bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(&tx)?);
-        let mut inner = inner.map_err(|_| PsbtError::Signed)?;
-        inner.inputs = inputs;
-        inner.outputs = outputs;
+
+        let mut inner = empty_container(&tx)?;
+        inner.inputs = input_fields;
+        inner.outputs = output_fields;
         for part in parts {
             inner.xpub.extend(part.inner.xpub.clone());
             inner.proprietary.extend(part.inner.proprietary.clone());
             inner.unknown.extend(part.inner.unknown.clone());
         }
-        Ok(Self::with(inner, tx))
+        Ok(Self::from_parts(inner, tx))
     }
 }
 
 /// Shuffles `items` into an order that is unpredictable without the salt.
-fn shuffled<T>(items: Vec<T>, salt: &[u8; 32], kind: u8) -> Vec<T> {
-    let keyed = (0_u64..).zip(items).map(|(at, item)| {
-        let drawn = [&salt[..], &[kind], &at.to_le_bytes()].concat();
-        (sha256(&drawn), item)
-    });
-    let mut keyed: Vec<([u8; 32], T)> = keyed.collect();
+fn shuffled<T>(items: Vec<T>, salt: &[u8; 32], domain: u8) -> Vec<T> {
+    let sort_key = |index: u64| sha256(&[&salt[..], &[domain], &index.to_le_bytes()].concat());
+    let mut keyed: Vec<_> = (0..).zip(items).map(|(index, item)| (sort_key(index), item)).collect();
     keyed.sort_by_key(|(key, _)| *key);
     keyed.into_iter().map(|(_, item)| item).collect()
 }

@@ -8,12 +8,13 @@
 mod join;
 pub mod version2;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bitcoin::absolute::LockTime;
-use bitcoin::bip32::{ChildNumber, DerivationPath, Fingerprint};
+use bitcoin::bip32::{ChildNumber, Fingerprint, KeySource};
 use bitcoin::consensus::{Decodable, Encodable};
 use bitcoin::secp256k1;
 use bitcoin::transaction::Version;
@@ -29,6 +30,11 @@ use super::descriptor::{DerivedKey, KeyOrigin};
 /// Maximum length of a Base64 PSBT. Inputs embed their previous transactions, so this allows for
 /// two maximum-size blocks.
 const MAX_TEXT: usize = 4 << 20;
+/// The opcode that pushes a compressed public key, which has 33 bytes.
+const PUSH_PUBLIC_KEY: u8 = 33;
+
+/// The BIP32 derivations of an input or output, in rust-bitcoin's types.
+type Derivations = BTreeMap<secp256k1::PublicKey, KeySource>;
 
 /// An error in parsing, creating, combining or joining PSBTs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -118,9 +124,7 @@ impl Psbt {
         if tx.inputs.iter().any(|input| !input.script_sig.is_empty()) {
             return Err(PsbtError::Signed);
         }
-        let inner = bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(tx)?);
-        let inner = inner.map_err(|_| PsbtError::Signed)?;
-        Ok(Self::with(inner, tx.clone()))
+        Ok(Self::from_parts(empty_container(tx)?, tx.clone()))
     }
 
     /// Parses a Base64-encoded PSBT of version 0 or 2.
@@ -131,17 +135,17 @@ impl Psbt {
         if text.len() > MAX_TEXT {
             return Err(PsbtError::Malformed("the PSBT is too long".to_owned()));
         }
-        let bytes = STANDARD.decode(text.trim());
-        let bytes = bytes.map_err(|_| PsbtError::Malformed("invalid base64".to_owned()))?;
+        let bytes = STANDARD
+            .decode(text.trim())
+            .map_err(|_| PsbtError::Malformed("invalid base64".to_owned()))?;
         let inner = version2::parse(&bytes)?;
         let tx = from_rust_bitcoin(&inner.unsigned_tx).ok_or(PsbtError::Transaction)?;
         check_inputs(&tx)?;
-        Ok(Self::with(inner, tx))
+        Ok(Self::from_parts(inner, tx))
     }
 
-    const fn with(inner: bitcoin::Psbt, tx: Transaction) -> Self {
-        let digests = OnceLock::new();
-        Self { inner, tx, digests }
+    const fn from_parts(inner: bitcoin::Psbt, tx: Transaction) -> Self {
+        Self { inner, tx, digests: OnceLock::new() }
     }
 
     /// Encodes the PSBT in Base64.
@@ -165,9 +169,10 @@ impl Psbt {
             return Err(PsbtError::Different);
         }
         let modifiable = self.combined_modifiable(other);
-        let combined = self.inner.combine(other.inner.clone());
-        combined.map_err(|_| PsbtError::Different)?;
-        self.set_modifiable(modifiable);
+        self.inner.combine(other.inner.clone()).map_err(|_| PsbtError::Different)?;
+        if let Some(flags) = modifiable {
+            self.set_modifiable(flags);
+        }
         Ok(())
     }
 
@@ -177,28 +182,26 @@ impl Psbt {
         let Some(point) = self.point(input) else {
             return;
         };
-        let is_right = previous.txid() == point.txid && output_at(previous, point).is_some();
-        let fields = self.inner.inputs.get_mut(input).filter(|_| is_right);
-        if let (Some(fields), Ok(previous)) = (fields, to_rust_bitcoin(previous)) {
+        let has_outpoint = previous.txid() == point.txid && output_at(previous, point).is_some();
+        if has_outpoint
+            && let Some(fields) = self.inner.inputs.get_mut(input)
+            && let Ok(previous) = to_rust_bitcoin(previous)
+        {
             fields.non_witness_utxo = Some(previous);
         }
     }
 
     /// Adds the BIP32 derivation of the key that signs an input.
     pub fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
-        if let (Some(input), Some((public, source))) =
-            (self.inner.inputs.get_mut(input), source(key))
-        {
-            input.bip32_derivation.insert(public, source);
+        if let Some(fields) = self.inner.inputs.get_mut(input) {
+            insert_derivation(&mut fields.bip32_derivation, key);
         }
     }
 
     /// Adds the BIP32 derivation of an output's key, so that a signer can recognize change.
     pub fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
-        if let (Some(output), Some((public, source))) =
-            (self.inner.outputs.get_mut(output), source(key))
-        {
-            output.bip32_derivation.insert(public, source);
+        if let Some(fields) = self.inner.outputs.get_mut(output) {
+            insert_derivation(&mut fields.bip32_derivation, key);
         }
     }
 
@@ -225,8 +228,7 @@ impl Psbt {
     /// Returns whether an input is finalized. Unlike [`Psbt::state`], this verifies no signatures.
     #[must_use]
     pub fn is_final(&self, input: usize) -> bool {
-        let fields = self.inner.inputs.get(input);
-        fields.is_some_and(|fields| fields.final_script_sig.is_some())
+        self.inner.inputs.get(input).is_some_and(|fields| fields.final_script_sig.is_some())
     }
 
     /// Returns an input's signing progress.
@@ -252,28 +254,28 @@ impl Psbt {
         if !is_ours || self.is_final(input) || !self.allows_sighash_all(input) {
             return false;
         }
+
         let digest = self.digest(input, &hash);
         let mut signature = key.sign(&digest).to_der();
         signature.push(SIGHASH_ALL);
-        let public = bitcoin::PublicKey::from_slice(&key.public_key().to_bytes());
-        let signature = bitcoin::ecdsa::Signature::from_slice(&signature);
-        match (self.inner.inputs.get_mut(input), public, signature) {
-            (Some(fields), Ok(public), Ok(signature)) => {
-                fields.partial_sigs.insert(public, signature);
-                // The signature covers every input and output (BIP370, "Signer").
-                let signed = INPUTS_MODIFIABLE | OUTPUTS_MODIFIABLE;
-                self.set_modifiable(self.modifiable().map(|flags| flags & !signed));
-                true
+        if let Some(fields) = self.inner.inputs.get_mut(input)
+            && let Ok(public) = bitcoin::PublicKey::from_slice(&key.public_key().to_bytes())
+            && let Ok(signature) = bitcoin::ecdsa::Signature::from_slice(&signature)
+        {
+            fields.partial_sigs.insert(public, signature);
+            // The signature covers every input and output (BIP370, "Signer").
+            if let Some(flags) = self.modifiable() {
+                self.set_modifiable(flags & !(INPUTS_MODIFIABLE | OUTPUTS_MODIFIABLE));
             }
-            _ => false,
+            return true;
         }
+        false
     }
 
     /// Returns whether an input allows `SIGHASH_ALL`, the only sighash type on this chain.
     fn allows_sighash_all(&self, input: usize) -> bool {
-        let fields = self.inner.inputs.get(input);
-        let asked = fields.and_then(|fields| fields.sighash_type);
-        asked.is_none_or(|asked| asked.to_u32() == u32::from(SIGHASH_ALL))
+        let required = self.inner.inputs.get(input).and_then(|fields| fields.sighash_type);
+        required.is_none_or(|required| required.to_u32() == u32::from(SIGHASH_ALL))
     }
 
     /// Returns the signature hash of an input that spends a P2PKH output to `hash`.
@@ -287,11 +289,7 @@ impl Psbt {
         let fields = self.inner.inputs.get(input)?;
         fields.partial_sigs.iter().find_map(|(public, signature)| {
             let public = PublicKey::from_bytes(&public.to_bytes()).ok()?;
-            let mut script = vec![u8::try_from(signature.to_vec().len()).ok()?];
-            script.extend(signature.to_vec());
-            script.push(33);
-            script.extend(public.to_bytes());
-            let script = Script::from(script);
+            let script = p2pkh_script_sig(&signature.to_vec(), &public)?;
             let (signature, public) = keys::parse_script_sig(&script).ok()?;
             if public.pubkey_hash() != *hash {
                 return None;
@@ -306,10 +304,10 @@ impl Psbt {
     /// Finalizes an input that has a valid signature, and clears its signing fields (BIP174, "Input
     /// Finalizer"). Verification hashes the whole transaction, so finalizing many inputs is slow.
     pub fn finalize(&mut self, input: usize) {
-        let owner = self.coin(input).map(|(_, hash)| hash);
-        let script = owner.and_then(|hash| self.valid_script_sig(input, &hash));
-        if let Some(script) = script {
-            self.complete(input, &script);
+        if let Some((_, owner)) = self.coin(input)
+            && let Some(script) = self.valid_script_sig(input, &owner)
+        {
+            self.set_final_script(input, &script);
         }
     }
 
@@ -322,12 +320,13 @@ impl Psbt {
             return Err(PsbtError::Different);
         }
         for (input, txin) in signed.inputs.iter().enumerate() {
-            self.complete(input, &txin.script_sig);
+            self.set_final_script(input, &txin.script_sig);
         }
         Ok(())
     }
 
-    fn complete(&mut self, input: usize, script: &Script) {
+    /// Sets an input's final scriptSig, and clears the fields that only signers need.
+    fn set_final_script(&mut self, input: usize, script: &Script) {
         if let Some(fields) = self.inner.inputs.get_mut(input) {
             let bytes = script.as_bytes().to_vec();
             fields.final_script_sig = Some(bitcoin::ScriptBuf::from_bytes(bytes));
@@ -340,8 +339,7 @@ impl Psbt {
     /// Returns whether every input is finalized.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        let inputs = &self.inner.inputs;
-        inputs.iter().all(|input| input.final_script_sig.is_some())
+        self.inner.inputs.iter().all(|input| input.final_script_sig.is_some())
     }
 
     /// Returns the signed transaction, or `None` unless every input is finalized.
@@ -361,16 +359,19 @@ impl Psbt {
         let Some(fields) = self.inner.inputs.get(input) else {
             return PsbtInput::default();
         };
-        let signatures = fields.partial_sigs.iter();
-        let script = fields.final_script_sig.as_ref();
         PsbtInput {
             previous: fields.non_witness_utxo.as_ref().and_then(from_rust_bitcoin),
-            signatures: signatures
+            signatures: fields
+                .partial_sigs
+                .iter()
                 .map(|(public, signature)| (public.to_bytes(), signature.to_vec()))
                 .collect(),
             sighash: fields.sighash_type.map(|kind| kind.to_string()),
-            keys: shown_keys(&fields.bip32_derivation),
-            final_script: script.map(|script| Script::from(script.to_bytes())),
+            keys: to_psbt_keys(&fields.bip32_derivation),
+            final_script: fields
+                .final_script_sig
+                .as_ref()
+                .map(|script| Script::from(script.to_bytes())),
         }
     }
 
@@ -378,52 +379,71 @@ impl Psbt {
     #[must_use]
     pub(crate) fn input_keys(&self, input: usize) -> Vec<PsbtKey> {
         let fields = self.inner.inputs.get(input);
-        fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
+        fields.map_or_else(Vec::new, |fields| to_psbt_keys(&fields.bip32_derivation))
     }
 
     /// Returns the BIP32 derivations of an output.
     #[must_use]
     pub fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
         let fields = self.inner.outputs.get(output);
-        fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
+        fields.map_or_else(Vec::new, |fields| to_psbt_keys(&fields.bip32_derivation))
     }
 
     /// Returns the fee, if the values of all inputs are known.
     #[must_use]
     pub fn fee(&self) -> Option<Amount> {
-        let coins = (0..self.tx.inputs.len()).map(|input| self.coin(input).map(|(value, _)| value));
-        let spent = Amount::checked_sum(coins.collect::<Option<Vec<_>>>()?)?;
-        let made = self.tx.outputs.iter().map(|output| output.value.check().ok());
-        spent.checked_sub(Amount::checked_sum(made.collect::<Option<Vec<_>>>()?)?)
+        let input_values = (0..self.tx.inputs.len())
+            .map(|input| self.coin(input).map(|(value, _)| value))
+            .collect::<Option<Vec<_>>>()?;
+        let output_values = self
+            .tx
+            .outputs
+            .iter()
+            .map(|output| output.value.check().ok())
+            .collect::<Option<Vec<_>>>()?;
+        Amount::checked_sum(input_values)?.checked_sub(Amount::checked_sum(output_values)?)
     }
 }
 
-type Keys = std::collections::BTreeMap<secp256k1::PublicKey, (Fingerprint, DerivationPath)>;
-
-fn shown_keys(keys: &Keys) -> Vec<PsbtKey> {
-    let show =
-        |(public, (fingerprint, path)): (&secp256k1::PublicKey, &(Fingerprint, DerivationPath))| {
-            PsbtKey {
-                public: public.serialize().to_vec(),
-                origin: KeyOrigin { fingerprint: fingerprint.to_bytes(), path: path.to_u32_vec() },
-            }
-        };
-    keys.iter().map(show).collect()
+/// Creates rust-bitcoin's PSBT for an unsigned transaction, without any other fields.
+fn empty_container(tx: &Transaction) -> Result<bitcoin::Psbt, PsbtError> {
+    bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(tx)?).map_err(|_| PsbtError::Signed)
 }
 
-fn source(key: &DerivedKey) -> Option<(secp256k1::PublicKey, (Fingerprint, DerivationPath))> {
-    let public = secp256k1::PublicKey::from_slice(&key.public.to_bytes()).ok()?;
-    let steps = key.origin.path.iter().map(|step| ChildNumber::from(*step));
-    let fingerprint = Fingerprint::from(key.origin.fingerprint);
-    Some((public, (fingerprint, steps.collect())))
+/// Builds the scriptSig that pushes a signature, with its sighash type, and a public key.
+fn p2pkh_script_sig(signature: &[u8], public: &PublicKey) -> Option<Script> {
+    let mut script = vec![u8::try_from(signature.len()).ok()?];
+    script.extend(signature);
+    script.push(PUSH_PUBLIC_KEY);
+    script.extend(public.to_bytes());
+    Some(Script::from(script))
+}
+
+fn to_psbt_keys(derivations: &Derivations) -> Vec<PsbtKey> {
+    derivations
+        .iter()
+        .map(|(public, (fingerprint, path))| PsbtKey {
+            public: public.serialize().to_vec(),
+            origin: KeyOrigin { fingerprint: fingerprint.to_bytes(), path: path.to_u32_vec() },
+        })
+        .collect()
+}
+
+fn insert_derivation(derivations: &mut Derivations, key: &DerivedKey) {
+    if let Ok(public) = secp256k1::PublicKey::from_slice(&key.public.to_bytes()) {
+        let fingerprint = Fingerprint::from(key.origin.fingerprint);
+        let path = key.origin.path.iter().map(|step| ChildNumber::from(*step)).collect();
+        derivations.insert(public, (fingerprint, path));
+    }
 }
 
 /// Rejects duplicate inputs. They are invalid by consensus, and each would embed another copy of
 /// the previous transaction.
 fn check_inputs(tx: &Transaction) -> Result<(), PsbtError> {
-    let points = tx.inputs.iter().map(|input| input.previous_output);
-    let repeated = points.duplicates().next();
-    repeated.map_or(Ok(()), |point| Err(PsbtError::Repeated(point)))
+    match tx.inputs.iter().map(|input| input.previous_output).duplicates().next() {
+        Some(point) => Err(PsbtError::Repeated(point)),
+        None => Ok(()),
+    }
 }
 
 fn output_at(tx: &Transaction, point: OutPoint) -> Option<&TxOut> {

@@ -5,6 +5,7 @@
 //! when it is parsed or serialized.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use bitcoin::VarInt;
 use bitcoin::consensus::{Decodable, deserialize, serialize};
@@ -16,7 +17,10 @@ use quarry_core::primitives::{
 use super::{Psbt, PsbtError};
 
 const MAGIC: &[u8] = b"psbt\xff";
+/// Ends a map: a key of length zero.
+const MAP_SEPARATOR: u8 = 0x00;
 
+// The key types of BIP174 and BIP370, without their prefix `PSBT_`.
 const GLOBAL_UNSIGNED_TX: u8 = 0x00;
 const GLOBAL_TX_VERSION: u8 = 0x02;
 const GLOBAL_FALLBACK_LOCKTIME: u8 = 0x03;
@@ -75,11 +79,14 @@ fn malformed(reason: impl ToString) -> PsbtError {
 
 /// Reads one map from the front of `bytes`.
 fn read_map(bytes: &mut &[u8]) -> Result<Map, PsbtError> {
-    let mut next = || Vec::<u8>::consensus_decode(bytes).map_err(|_| malformed("truncated map"));
+    let mut read_item =
+        || Vec::<u8>::consensus_decode(bytes).map_err(|_| malformed("truncated map"));
     let mut map = Map::new();
-    while let [type_value, data @ ..] = next()?.as_slice() {
+    // An empty key ends the map.
+    while let [type_value, data @ ..] = read_item()?.as_slice() {
         let key = Key { type_value: *type_value, key: data.to_vec() };
-        if map.insert(key, next()?).is_some() {
+        let value = read_item()?;
+        if map.insert(key, value).is_some() {
             return Err(malformed("duplicate key"));
         }
     }
@@ -87,25 +94,30 @@ fn read_map(bytes: &mut &[u8]) -> Result<Map, PsbtError> {
 }
 
 /// Serializes a PSBT from its global map and the serialized maps that follow.
-fn write(global: &Map, rest: &[u8]) -> Vec<u8> {
+fn write_psbt(global: &Map, rest: &[u8]) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     for (key, value) in global {
-        bytes.extend(serialize(&[&[key.type_value], &key.key[..]].concat()));
+        let key_bytes = [&[key.type_value], &key.key[..]].concat();
+        bytes.extend(serialize(&key_bytes));
         bytes.extend(serialize(value));
     }
-    bytes.push(0);
+    bytes.push(MAP_SEPARATOR);
     bytes.extend(rest);
     bytes
 }
 
-fn optional<T: Decodable>(map: &Map, field: u8) -> Result<Option<T>, PsbtError> {
-    let value = map.get(&key(field)).map(|value| deserialize(value));
-    let invalid = |_| malformed(format_args!("field {field:#04x} has an invalid value"));
-    value.transpose().map_err(invalid)
+fn optional_field<T: Decodable>(map: &Map, field: u8) -> Result<Option<T>, PsbtError> {
+    let Some(bytes) = map.get(&key(field)) else {
+        return Ok(None);
+    };
+    match deserialize(bytes) {
+        Ok(value) => Ok(Some(value)),
+        Err(_) => Err(malformed(format_args!("field {field:#04x} has an invalid value"))),
+    }
 }
 
-fn required<T: Decodable>(map: &Map, field: u8, name: &str) -> Result<T, PsbtError> {
-    optional(map, field)?.ok_or_else(|| missing(name))
+fn required_field<T: Decodable>(map: &Map, field: u8, name: &str) -> Result<T, PsbtError> {
+    optional_field(map, field)?.ok_or_else(|| missing(name))
 }
 
 fn missing(name: &str) -> PsbtError {
@@ -115,9 +127,9 @@ fn missing(name: &str) -> PsbtError {
 impl InputLocks {
     fn read(map: &Map) -> Result<Self, PsbtError> {
         let locks = Self {
-            sequence: optional(map, IN_SEQUENCE)?,
-            time: optional(map, IN_REQUIRED_TIME_LOCKTIME)?,
-            height: optional(map, IN_REQUIRED_HEIGHT_LOCKTIME)?,
+            sequence: optional_field(map, IN_SEQUENCE)?,
+            time: optional_field(map, IN_REQUIRED_TIME_LOCKTIME)?,
+            height: optional_field(map, IN_REQUIRED_HEIGHT_LOCKTIME)?,
         };
         if locks.time.is_some_and(|time| time < LOCKTIME_THRESHOLD) {
             return Err(malformed("Required time based locktime is invalid"));
@@ -132,86 +144,96 @@ impl InputLocks {
 
 /// The lock time that the inputs require, if any (BIP370, "Determining Lock Time").
 fn required_lock_time(inputs: &[InputLocks]) -> Result<Option<u32>, PsbtError> {
-    let locked = inputs.iter().filter(|it| it.time.or(it.height).is_some());
-    let heights: Option<Vec<u32>> = locked.clone().map(|it| it.height).collect();
-    let values = heights.or_else(|| locked.map(|it| it.time).collect());
-    let values = values.ok_or_else(|| malformed("the inputs require incompatible lock times"))?;
-    Ok(values.into_iter().max())
+    let locked = inputs.iter().filter(|locks| locks.time.is_some() || locks.height.is_some());
+    // Heights take precedence if all these inputs accept both kinds of lock time.
+    if locked.clone().all(|locks| locks.height.is_some()) {
+        Ok(locked.filter_map(|locks| locks.height).max())
+    } else if locked.clone().all(|locks| locks.time.is_some()) {
+        Ok(locked.filter_map(|locks| locks.time).max())
+    } else {
+        Err(malformed("the inputs require incompatible lock times"))
+    }
 }
 
 /// Assembles the unsigned transaction from the global map and the serialized maps that follow.
 fn unsigned_tx(global: &Map, mut rest: &[u8]) -> Result<Transaction, PsbtError> {
-    let version = required(global, GLOBAL_TX_VERSION, "PSBT_GLOBAL_TX_VERSION")?;
-    let VarInt(input_count) = required(global, GLOBAL_INPUT_COUNT, "PSBT_GLOBAL_INPUT_COUNT")?;
-    let VarInt(output_count) = required(global, GLOBAL_OUTPUT_COUNT, "PSBT_GLOBAL_OUTPUT_COUNT")?;
-    let fallback = optional(global, GLOBAL_FALLBACK_LOCKTIME)?;
-    optional::<u8>(global, GLOBAL_TX_MODIFIABLE)?;
+    let version = required_field(global, GLOBAL_TX_VERSION, "PSBT_GLOBAL_TX_VERSION")?;
+    let VarInt(input_count) =
+        required_field(global, GLOBAL_INPUT_COUNT, "PSBT_GLOBAL_INPUT_COUNT")?;
+    let VarInt(output_count) =
+        required_field(global, GLOBAL_OUTPUT_COUNT, "PSBT_GLOBAL_OUTPUT_COUNT")?;
+    let fallback = optional_field(global, GLOBAL_FALLBACK_LOCKTIME)?;
+    // The transaction does not need these flags, but they must be valid.
+    optional_field::<u8>(global, GLOBAL_TX_MODIFIABLE)?;
+
     // The counts are untrusted, so nothing is allocated before a map has been read.
-    let (mut inputs, mut outputs, mut all_locks) = (Vec::new(), Vec::new(), Vec::new());
+    let mut inputs = Vec::new();
+    let mut all_locks = Vec::new();
     for _ in 0..input_count {
         let map = read_map(&mut rest)?;
-        let txid: [u8; 32] = required(&map, IN_PREVIOUS_TXID, "Previous TXID")?;
+        let txid: [u8; 32] = required_field(&map, IN_PREVIOUS_TXID, "Previous TXID")?;
         let locks = InputLocks::read(&map)?;
         inputs.push(TxIn {
             previous_output: OutPoint {
                 txid: Decode::from_bytes(&txid).map_err(malformed)?,
-                vout: required(&map, IN_OUTPUT_INDEX, "Previous output's index")?,
+                vout: required_field(&map, IN_OUTPUT_INDEX, "Previous output's index")?,
             },
             script_sig: Script::default(),
             sequence: locks.sequence.unwrap_or(SEQUENCE_FINAL),
         });
         all_locks.push(locks);
     }
+
+    let mut outputs = Vec::new();
     for _ in 0..output_count {
         let mut map = read_map(&mut rest)?;
-        let value = UncheckedAmount(required(&map, OUT_AMOUNT, "Output amount")?);
-        let script = map.remove(&key(OUT_SCRIPT));
-        outputs.push(TxOut {
-            value,
-            script_pubkey: Script::from(script.ok_or_else(|| missing("Output script"))?),
-        });
+        let value = UncheckedAmount(required_field(&map, OUT_AMOUNT, "Output amount")?);
+        let script = map.remove(&key(OUT_SCRIPT)).ok_or_else(|| missing("Output script"))?;
+        outputs.push(TxOut { value, script_pubkey: Script::from(script) });
     }
-    Ok(Transaction {
-        version,
-        inputs,
-        outputs,
-        lock_time: required_lock_time(&all_locks)?.or(fallback).unwrap_or(0),
-    })
+
+    let lock_time = required_lock_time(&all_locks)?.or(fallback).unwrap_or(0);
+    Ok(Transaction { version, inputs, outputs, lock_time })
 }
 
 /// Parses a PSBT of either version.
 pub(super) fn parse(bytes: &[u8]) -> Result<bitcoin::Psbt, PsbtError> {
-    let rest = bytes.strip_prefix(MAGIC);
-    let mut rest = rest.ok_or_else(|| malformed("invalid magic"))?;
+    let mut rest = bytes.strip_prefix(MAGIC).ok_or_else(|| malformed("invalid magic"))?;
     let mut global = read_map(&mut rest)?;
-    if optional(&global, GLOBAL_VERSION)? != Some(PsbtVersion::V2 as u32) {
+    if optional_field(&global, GLOBAL_VERSION)? != Some(PsbtVersion::V2 as u32) {
         let psbt = bitcoin::Psbt::deserialize(bytes).map_err(malformed)?;
         check_version_0(&psbt)?;
         return Ok(psbt);
     }
+
     if global.contains_key(&key(GLOBAL_UNSIGNED_TX)) {
-        let reason = "PSBT_GLOBAL_UNSIGNED_TX is not allowed in PSBTv2";
-        return Err(malformed(reason));
+        return Err(malformed("PSBT_GLOBAL_UNSIGNED_TX is not allowed in PSBTv2"));
     }
     let tx = unsigned_tx(&global, rest)?;
     global.insert(key(GLOBAL_UNSIGNED_TX), tx.to_bytes());
     global.remove(&key(GLOBAL_VERSION));
-    let mut psbt = bitcoin::Psbt::deserialize(&write(&global, rest)).map_err(malformed)?;
+    let mut psbt = bitcoin::Psbt::deserialize(&write_psbt(&global, rest)).map_err(malformed)?;
     psbt.version = PsbtVersion::V2 as u32;
     Ok(psbt)
 }
 
 /// Rejects version 2 fields in a version 0 PSBT, where they could contradict its transaction.
 fn check_version_0(psbt: &bitcoin::Psbt) -> Result<(), PsbtError> {
-    let has = |map: &Map, first, last| (first..=last).any(|field| map.contains_key(&key(field)));
-    let (mut inputs, mut outputs) = (psbt.inputs.iter(), psbt.outputs.iter());
-    if has(&psbt.unknown, GLOBAL_TX_VERSION, GLOBAL_TX_MODIFIABLE)
-        || inputs.any(|it| has(&it.unknown, IN_PREVIOUS_TXID, IN_REQUIRED_HEIGHT_LOCKTIME))
-        || outputs.any(|it| has(&it.unknown, OUT_AMOUNT, OUT_SCRIPT))
-    {
+    let in_global = has_any_field(&psbt.unknown, GLOBAL_TX_VERSION..=GLOBAL_TX_MODIFIABLE);
+    let in_input = psbt
+        .inputs
+        .iter()
+        .any(|input| has_any_field(&input.unknown, IN_PREVIOUS_TXID..=IN_REQUIRED_HEIGHT_LOCKTIME));
+    let in_output =
+        psbt.outputs.iter().any(|output| has_any_field(&output.unknown, OUT_AMOUNT..=OUT_SCRIPT));
+    if in_global || in_input || in_output {
         return Err(malformed("a version 2 field is not allowed in PSBTv0"));
     }
     Ok(())
+}
+
+fn has_any_field(map: &Map, mut fields: RangeInclusive<u8>) -> bool {
+    fields.any(|field| map.contains_key(&key(field)))
 }
 
 impl Psbt {
@@ -223,12 +245,11 @@ impl Psbt {
         }
         let inner = &mut psbt.inner;
         inner.version = version as u32;
-        let count = |count: usize| serialize(&VarInt::from(count));
         inner.unknown.extend([
             (key(GLOBAL_TX_VERSION), serialize(&tx.version)),
             (key(GLOBAL_FALLBACK_LOCKTIME), serialize(&tx.lock_time)),
-            (key(GLOBAL_INPUT_COUNT), count(tx.inputs.len())),
-            (key(GLOBAL_OUTPUT_COUNT), count(tx.outputs.len())),
+            (key(GLOBAL_INPUT_COUNT), serialize(&VarInt::from(tx.inputs.len()))),
+            (key(GLOBAL_OUTPUT_COUNT), serialize(&VarInt::from(tx.outputs.len()))),
         ]);
         for (fields, input) in inner.inputs.iter_mut().zip(&tx.inputs) {
             let point = input.previous_output;
@@ -239,8 +260,9 @@ impl Psbt {
             ]);
         }
         for (fields, output) in inner.outputs.iter_mut().zip(&tx.outputs) {
+            let UncheckedAmount(satoshis) = output.value;
             fields.unknown.extend([
-                (key(OUT_AMOUNT), serialize(&output.value.0)),
+                (key(OUT_AMOUNT), serialize(&satoshis)),
                 (key(OUT_SCRIPT), output.script_pubkey.as_bytes().to_vec()),
             ]);
         }
@@ -261,30 +283,33 @@ impl Psbt {
         let mut rest = &bytes[MAGIC.len()..];
         let mut global = read_map(&mut rest).expect("rust-bitcoin writes well-formed maps");
         global.remove(&key(GLOBAL_UNSIGNED_TX));
-        write(&global, rest)
+        write_psbt(&global, rest)
     }
 
     /// The lock time that applies if no input requires one.
     pub fn fallback_lock_time(&self) -> Option<u32> {
-        optional(&self.inner.unknown, GLOBAL_FALLBACK_LOCKTIME).ok()?
+        optional_field(&self.inner.unknown, GLOBAL_FALLBACK_LOCKTIME).ok()?
     }
 
     /// The flags of `PSBT_GLOBAL_TX_MODIFIABLE`.
     pub fn modifiable(&self) -> Option<u8> {
-        optional(&self.inner.unknown, GLOBAL_TX_MODIFIABLE).ok()?
+        optional_field(&self.inner.unknown, GLOBAL_TX_MODIFIABLE).ok()?
     }
 
-    pub(super) fn set_modifiable(&mut self, flags: Option<u8>) {
-        let field = flags.map(|flags| (key(GLOBAL_TX_MODIFIABLE), vec![flags]));
-        self.inner.unknown.extend(field);
+    pub(super) fn set_modifiable(&mut self, flags: u8) {
+        self.inner.unknown.insert(key(GLOBAL_TX_MODIFIABLE), vec![flags]);
     }
 
-    /// The flags after combining with `other`: only what both allow stays modifiable.
+    /// Returns the flags after combining with `other`, or `None` if neither PSBT has the field.
     pub(super) fn combined_modifiable(&self, other: &Self) -> Option<u8> {
-        let (ours, theirs) = (self.modifiable(), other.modifiable());
-        ours.or(theirs)?;
-        let (ours, theirs) = (ours.unwrap_or(0), theirs.unwrap_or(0));
-        Some((ours & theirs) | ((ours | theirs) & HAS_SIGHASH_SINGLE))
+        if self.modifiable().is_none() && other.modifiable().is_none() {
+            return None;
+        }
+        let ours = self.modifiable().unwrap_or(0);
+        let theirs = other.modifiable().unwrap_or(0);
+        let allowed_by_both = ours & theirs;
+        let sighash_single_in_either = (ours | theirs) & HAS_SIGHASH_SINGLE;
+        Some(allowed_by_both | sighash_single_in_either)
     }
 
     /// The optional version 2 fields of the input with this index.
