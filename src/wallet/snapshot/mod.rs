@@ -11,7 +11,7 @@
 //!
 //! # Invariants
 //! - A snapshot appears and disappears by one rename. It never changes, except that a new passphrase
-//!   removes the keys from an old one.
+//!   removes the wallet's keys from a snapshot of an old release.
 //! - Writing `.restoring` commits a restore; nothing else has changed before. While that file
 //!   exists, opening the chain first repeats the whole restore. So an interrupted restore
 //!   leaves the old state or the new one.
@@ -48,6 +48,8 @@ const SCRATCH: &str = ".scratch";
 const VERSION: u32 = 1;
 /// Maximum length of a snapshot's name.
 const MAX_NAME: usize = 64;
+/// The mock time that stands for the system clock.
+const SYSTEM_CLOCK: u64 = 0;
 
 /// A snapshot operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +83,8 @@ pub enum SnapshotError {
 
 type Result<T> = std::result::Result<T, SnapshotError>;
 
-fn at(path: &Path) -> impl Fn(io::Error) -> SnapshotError {
+/// Returns a function that attaches `path` to an I/O error.
+fn io_error_at(path: &Path) -> impl Fn(io::Error) -> SnapshotError {
     move |source| SnapshotError::Io { path: path.to_owned(), source }
 }
 
@@ -94,7 +97,7 @@ pub struct Snapshot {
     pub hash: BlockHash,
     /// When it was saved, in Unix seconds.
     pub time: u64,
-    /// The node's mock time then, or 0 for the system clock. Older snapshots lack it.
+    /// The node's mock time at the save, or 0 for the system clock. Older snapshots lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mocktime: Option<u64>,
     /// What a save has left out, or how the state after a restore differs from the saved one.
@@ -106,13 +109,13 @@ impl Snapshot {
     /// Adds a warning if `mock_time`, which applies after the restore, is not the saved one.
     pub fn compare_clock(&mut self, mock_time: u64) {
         let describe = |time: u64| match time {
-            0 => "the system clock".to_owned(),
+            SYSTEM_CLOCK => "the system clock".to_owned(),
             time => format!("the mock time {time}"),
         };
         // A snapshot without a clock was most likely saved under the system clock.
         let (saved, remedy) = match self.mocktime {
             Some(saved) => (saved, "restore it with --clock (clock=true over RPC)"),
-            None => (0, "call setmocktime before the restore"),
+            None => (SYSTEM_CLOCK, "call setmocktime before the restore"),
         };
         if saved != mock_time {
             let saved = self.mocktime.map_or("an unknown clock".to_owned(), describe);
@@ -132,9 +135,9 @@ struct Manifest {
     height: u32,
     hash: BlockHash,
     time: u64,
-    /// As in [`Snapshot`]. Versions that do not know the field ignore it.
+    /// See [`Snapshot::mocktime`]. Releases that do not know this field ignore it.
     mocktime: Option<u64>,
-    /// The size of each database file, to detect a damaged snapshot before it replaces the chain.
+    /// The size of each database file, to detect a corrupt snapshot before it replaces the chain.
     database: BTreeMap<String, u64>,
 }
 
@@ -151,17 +154,25 @@ impl Manifest {
     }
 }
 
+/// A restore that has been committed and not finished, as [`RESTORING`] records it.
+struct PendingRestore {
+    name: String,
+    /// Whether the restore deletes the payment IDs that the snapshot lacks.
+    forgets_ids: bool,
+}
+
 /// The snapshots of one network. All methods block.
 #[derive(Debug)]
 pub struct Snapshots {
     /// The network's directory.
     network: PathBuf,
-    /// Its `snapshots` subdirectory, which need not exist.
+    /// The network's `snapshots` subdirectory, which need not exist.
     dir: PathBuf,
 }
 
-/// Proof that the caller holds the lock of the snapshots. Without any, there is nothing to lock.
+/// Proof that the caller holds the lock on the `snapshots` directory.
 pub struct Lock {
+    /// `None` if the directory does not exist, so that there is nothing to lock.
     _dir: Option<File>,
 }
 
@@ -180,8 +191,8 @@ impl Snapshots {
         if !self.dir.is_dir() {
             return Ok(Lock { _dir: None });
         }
-        let dir = File::open(&self.dir).map_err(at(&self.dir))?;
-        dir.lock().map_err(at(&self.dir))?;
+        let dir = File::open(&self.dir).map_err(io_error_at(&self.dir))?;
+        dir.lock().map_err(io_error_at(&self.dir))?;
         Ok(Lock { _dir: Some(dir) })
     }
 
@@ -190,16 +201,22 @@ impl Snapshots {
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
             && name.len() <= MAX_NAME
             && name.chars().all(is_allowed);
-        is_valid.then(|| self.dir.join(name)).ok_or(SnapshotError::Name)
+        if !is_valid {
+            return Err(SnapshotError::Name);
+        }
+        Ok(self.dir.join(name))
     }
 
-    fn existing(&self, name: &str) -> Result<PathBuf> {
-        let path = Some(self.path(name)?).filter(|path| path.is_dir());
-        path.ok_or_else(|| SnapshotError::NotFound(name.to_owned()))
+    fn existing_path(&self, name: &str) -> Result<PathBuf> {
+        let path = self.path(name)?;
+        if !path.is_dir() {
+            return Err(SnapshotError::NotFound(name.to_owned()));
+        }
+        Ok(path)
     }
 
     fn manifest(&self, name: &str) -> Result<Manifest> {
-        let bytes = fs::read(self.existing(name)?.join(MANIFEST));
+        let bytes = fs::read(self.existing_path(name)?.join(MANIFEST));
         let manifest = bytes.and_then(|bytes| Ok(serde_json::from_slice::<Manifest>(&bytes)?));
         match manifest {
             Ok(manifest) if manifest.version == VERSION => Ok(manifest),
@@ -210,77 +227,85 @@ impl Snapshots {
 
     /// Returns the mock time under which a snapshot was saved, or 0 for the system clock.
     pub fn mock_time(&self, name: &str) -> Result<u64> {
-        let saved = self.manifest(name)?.mocktime;
-        saved.ok_or_else(|| SnapshotError::NoClock(name.to_owned()))
+        self.manifest(name)?.mocktime.ok_or_else(|| SnapshotError::NoClock(name.to_owned()))
     }
 
     /// Lists the snapshots, oldest first. Unreadable ones are logged and left out.
     pub fn list(&self) -> Result<Vec<Snapshot>> {
-        let mut found = Vec::new();
+        let mut snapshots = Vec::new();
         for name in files::names(&self.dir)? {
             match self.manifest(&name) {
-                Ok(manifest) => found.push(manifest.describe(&name)),
+                Ok(manifest) => snapshots.push(manifest.describe(&name)),
                 Err(SnapshotError::Name | SnapshotError::NotFound(_)) => {}
                 Err(error) => log::warn!("{error}"),
             }
         }
-        found.sort_by_key(|snapshot| (snapshot.time, snapshot.height));
-        Ok(found)
+        snapshots.sort_by_key(|snapshot| (snapshot.time, snapshot.height));
+        Ok(snapshots)
     }
 
     /// Saves the open chain, the mempool's files, the wallets' transactions and the mock time. A running node
     /// must have saved its mempool just before.
     pub fn save(&self, name: &str, chain: &ChainReader, mock_time: u64) -> Result<Snapshot> {
         let path = self.path(name)?;
-        create_private_dir_all(&self.dir).map_err(at(&self.dir))?;
+        create_private_dir_all(&self.dir).map_err(io_error_at(&self.dir))?;
         let _lock = self.lock()?;
         if path.exists() {
             return Err(SnapshotError::Exists(name.to_owned()));
         }
+
         let scratch = self.dir.join(SCRATCH);
         files::remove(&scratch)?;
-        // The next save removes the partial copy if this attempt to do so fails too.
-        let manifest = self
-            .write(&scratch, chain, mock_time)
-            .inspect_err(|_| drop(files::remove(&scratch)))?;
-        fs::rename(&scratch, &path).map_err(at(&path))?;
+        let manifest = match self.write(&scratch, chain, mock_time) {
+            Ok(manifest) => manifest,
+            Err(error) => {
+                // If the partial copy cannot be removed now, the next save removes it.
+                let _ = files::remove(&scratch);
+                return Err(error);
+            }
+        };
+        fs::rename(&scratch, &path).map_err(io_error_at(&path))?;
         files::sync(&self.dir)?;
         Ok(manifest.describe(name))
     }
 
     fn write(&self, to: &Path, chain: &ChainReader, mock_time: u64) -> Result<Manifest> {
-        create_private_dir(to).map_err(at(to))?;
+        create_private_dir(to).map_err(io_error_at(to))?;
         // The chain comes last: wallets and the mempool catch up with it after a restore.
         wallets::save(self.data_dir(), to)?;
         for file in MEMPOOL_FILES {
             files::mirror(&self.network.join(file), &to.join(file))?;
         }
         let database = to.join(DATABASE);
-        let copied = chain.checkpoint(&database)?;
+        let checkpoint = chain.checkpoint(&database)?;
+
         let manifest = Manifest {
             version: VERSION,
             chain_id: chain.spec().chain_id().to_string(),
-            height: copied.height,
-            hash: copied.tip,
+            height: checkpoint.height,
+            hash: checkpoint.tip,
             time: unix_now(),
             mocktime: Some(mock_time),
             database: files::sizes(&database)?,
         };
         let path = to.join(MANIFEST);
-        let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from);
-        text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual)).map_err(at(&path))?;
+        let json = serde_json::to_vec_pretty(&manifest)
+            .map_err(io::Error::from)
+            .map_err(io_error_at(&path))?;
+        write_atomic(&path, &json, Readers::AsUsual).map_err(io_error_at(&path))?;
         Ok(manifest)
     }
 
     /// Deletes a snapshot.
     pub fn delete(&self, name: &str) -> Result<()> {
         let _lock = self.lock()?;
-        let (path, scratch) = (self.existing(name)?, self.dir.join(SCRATCH));
-        if self.pending()?.is_some_and(|(pending, _)| pending == name) {
+        let path = self.existing_path(name)?;
+        if self.pending()?.is_some_and(|pending| pending.name == name) {
             return Err(SnapshotError::Restoring(name.to_owned()));
         }
+        let scratch = self.dir.join(SCRATCH);
         files::remove(&scratch)?;
-        fs::rename(&path, &scratch).map_err(at(&path))?;
+        fs::rename(&path, &scratch).map_err(io_error_at(&path))?;
         files::remove(&scratch)
     }
 
@@ -289,29 +314,32 @@ impl Snapshots {
         self.dir.join(RESTORING).exists()
     }
 
-    /// Returns the name of the snapshot that is being restored, and whether that forgets IDs.
-    fn pending(&self) -> Result<Option<(String, bool)>> {
+    fn pending(&self) -> Result<Option<PendingRestore>> {
+        if !self.is_restoring() {
+            return Ok(None);
+        }
         let path = self.dir.join(RESTORING);
-        let read = || fs::read_to_string(&path).map_err(at(&path));
-        let text = self.is_restoring().then(read).transpose()?;
-        Ok(text.map(|text| (text.replace(FORGET_IDS, ""), text.ends_with(FORGET_IDS))))
+        let text = fs::read_to_string(&path).map_err(io_error_at(&path))?;
+        Ok(Some(PendingRestore {
+            name: text.replace(FORGET_IDS, ""),
+            forgets_ids: text.ends_with(FORGET_IDS),
+        }))
     }
 
-    /// Reads a snapshot's manifest, and checks that its database is whole and belongs to `spec`.
+    /// Reads a snapshot's manifest, and checks that its database is complete and belongs to `spec`.
     fn verify(&self, name: &str, spec: &ChainSpec) -> Result<Manifest> {
         let manifest = self.manifest(name)?;
         if manifest.chain_id != spec.chain_id().to_string() {
             return Err(unusable(name, "it belongs to another network"));
         }
-        let found = files::sizes(&self.path(name)?.join(DATABASE))?;
-        let mut expected = manifest.database.iter();
-        match expected.find(|(file, size)| found.get(*file) != Some(size)) {
-            Some((file, _)) => Err(unusable(
-                name,
-                &format!("its file {DATABASE}/{file} is missing or has changed"),
-            )),
-            None => Ok(manifest),
+        let actual_sizes = files::sizes(&self.path(name)?.join(DATABASE))?;
+        for (file, size) in &manifest.database {
+            if actual_sizes.get(file) != Some(size) {
+                let reason = format!("its file {DATABASE}/{file} is missing or has changed");
+                return Err(unusable(name, &reason));
+            }
         }
+        Ok(manifest)
     }
 
     /// Checks that a snapshot can be restored, and commits to that. The chain may still be open.
@@ -326,14 +354,14 @@ impl Snapshots {
         let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, forgets_ids)?;
         let marker = self.dir.join(RESTORING);
         let text = [name, if forgets_ids { FORGET_IDS } else { "" }].concat();
-        write_atomic(&marker, text.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
+        write_atomic(&marker, text.as_bytes(), Readers::AsUsual).map_err(io_error_at(&marker))?;
         Ok(Snapshot { warnings, ..manifest.describe(name) })
     }
 
     /// Fails if a committed restore lacks its snapshot, or a part of it. Changes nothing.
     pub fn check_pending(&self, spec: &ChainSpec) -> Result<()> {
-        if let Some((name, _)) = self.pending()? {
-            self.verify(&name, spec)?;
+        if let Some(pending) = self.pending()? {
+            self.verify(&pending.name, spec)?;
         }
         Ok(())
     }
@@ -344,20 +372,23 @@ impl Snapshots {
     /// [`StorageError::InUse`] while the chain is open, even in this process. After any error, the
     /// restore is still pending.
     pub fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
-        let Some((name, forgets_ids)) = self.pending()? else {
+        let Some(PendingRestore { name, forgets_ids }) = self.pending()? else {
             return Ok(());
         };
         self.verify(&name, spec)?;
-        let (from, database) = (self.path(&name)?, self.network.join(DATABASE));
-        create_private_dir_all(&database).map_err(at(&database))?;
+        let snapshot = self.path(&name)?;
+
+        let database = self.network.join(DATABASE);
+        create_private_dir_all(&database).map_err(io_error_at(&database))?;
         // Only RocksDB can tell whether a thread of this process still has the database open.
         storage::destroy(&database)?;
-        files::clone_database(&from.join(DATABASE), &database)?;
+        files::clone_database(&snapshot.join(DATABASE), &database)?;
         for file in MEMPOOL_FILES {
-            files::mirror(&from.join(file), &self.network.join(file))?;
+            files::mirror(&snapshot.join(file), &self.network.join(file))?;
         }
         files::sync(&self.network)?;
-        wallets::roll_back(self.data_dir(), &from, spec, forgets_ids)?;
+        wallets::roll_back(self.data_dir(), &snapshot, spec, forgets_ids)?;
+
         files::remove(&self.dir.join(RESTORING))?;
         files::sync(&self.dir)?;
         log::info!(name, "snapshot restored");

@@ -1,5 +1,7 @@
-//! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout. They have no
-//! keys, unless a release up to 0.7.0 has saved them.
+//! The wallets' part of a snapshot.
+//!
+//! A snapshot lays out its copies of the wallets as a data directory does. The copies have no keys,
+//! unless a release up to 0.7.0 saved the snapshot.
 
 use std::path::{Path, PathBuf};
 
@@ -8,21 +10,22 @@ use quarry_core::os::files::create_private_dir_all;
 use quarry_core::util::format::count;
 use quarry_core::util::log;
 
-use super::{Result, at, files};
+use super::{Result, files, io_error_at};
+use crate::paths::DEFAULT_NAME;
 use crate::{Wallet, WalletError, wallet_file, wallet_name, wallets_dir};
 
 /// Lists the wallet files in a data directory or a snapshot, relative to it.
 fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
-    let listed = files::names(&wallets_dir(dir))?;
-    let named = listed.iter().filter_map(|file| wallet_name(Path::new(file)));
-    let names = [String::new()].into_iter().chain(named);
-    let paths = names.filter_map(|name| wallet_file(Path::new(""), &name).ok());
-    Ok(paths.filter(|path| dir.join(path).exists()).collect())
+    let file_names = files::names(&wallets_dir(dir))?;
+    let mut names = vec![DEFAULT_NAME.to_owned()];
+    names.extend(file_names.iter().filter_map(|file| wallet_name(Path::new(file))));
+    let relative_paths = names.iter().filter_map(|name| wallet_file(Path::new(""), name).ok());
+    Ok(relative_paths.filter(|path| dir.join(path).exists()).collect())
 }
 
 fn create_parent(path: &Path) -> Result<()> {
     let dir = path.parent().unwrap_or(path);
-    create_private_dir_all(dir).map_err(at(dir))
+    create_private_dir_all(dir).map_err(io_error_at(dir))
 }
 
 /// Copies the transactions and locked coins of every wallet of the data directory into the snapshot.
@@ -43,7 +46,7 @@ pub(super) fn check(
     spec: &ChainSpec,
     forgets_ids: bool,
 ) -> Result<Vec<String>> {
-    // An open wallet holds a file descriptor, so they are opened in turn.
+    // An open wallet holds a file descriptor, so the wallets are opened one at a time.
     let saved_files = wallet_files(snapshot)?;
     let mut warnings = Vec::new();
     for file in &saved_files {
@@ -52,17 +55,20 @@ pub(super) fn check(
             warnings.push(format!("{file} has been deleted, and a snapshot holds no keys"));
         }
     }
+
+    let (verb, consequence) = if forgets_ids {
+        ("drops", "so a repeated order pays again")
+    } else {
+        ("keeps", "so a repeated order pays nothing; --forget-ids drops them")
+    };
     for file in wallet_files(data_dir)? {
         let wallet = Wallet::open(data_dir.join(&file))?;
-        let saved = saved_files.contains(&file).then(|| snapshot.join(&file));
-        let saved = saved.map(Wallet::open).transpose()?;
-        let (verb, consequence) = if forgets_ids {
-            ("drops", "so a repeated order pays again")
-        } else {
-            ("keeps", "so a repeated order pays nothing; --forget-ids drops them")
-        };
-        if let ids @ 1.. = wallet.count_ids_since(spec.chain_id(), saved.as_ref()) {
-            let (file, ids) = (file.display(), count(ids, "payment ID"));
+        let is_saved = saved_files.contains(&file);
+        let saved = if is_saved { Some(Wallet::open(snapshot.join(&file))?) } else { None };
+        let id_count = wallet.count_ids_since(spec.chain_id(), saved.as_ref());
+        if id_count > 0 {
+            let file = file.display();
+            let ids = count(id_count, "payment ID");
             warnings.push(format!("{file} {verb} {ids} that the snapshot lacks, {consequence}"));
         }
     }
@@ -79,24 +85,17 @@ pub(super) fn roll_back(
 ) -> Result<()> {
     let saved_files = wallet_files(snapshot)?;
     for file in saved_files.iter().filter(|file| !data_dir.join(file).exists()) {
-        let copy = snapshot.join(file);
-        if Wallet::open(&copy)?.has_keys() {
-            match Wallet::restore_file(data_dir.join(file), data_dir, &copy) {
-                // The restore is committed, so it must end.
-                Err(
-                    error @ (WalletError::Leftovers { .. } | WalletError::EncryptedCopy { .. }),
-                ) => log::warn!("{error}"),
-                restored => drop(restored?),
-            }
-        }
+        restore_deleted(data_dir, &data_dir.join(file), &snapshot.join(file))?;
     }
+
     for file in wallet_files(data_dir)? {
         let copy = snapshot.join(&file);
         let saved = saved_files.contains(&file).then(|| Wallet::open(&copy));
-        let (mut wallet, saved) = (Wallet::open(data_dir.join(file))?, saved.transpose()?);
-        if saved
-            .as_ref()
-            .is_some_and(|saved| saved.has_keys() && saved.fingerprint() != wallet.fingerprint())
+        let mut wallet = Wallet::open(data_dir.join(file))?;
+        let saved = saved.transpose()?;
+        if let Some(saved) = &saved
+            && saved.has_keys()
+            && saved.fingerprint() != wallet.fingerprint()
         {
             log::warn!(
                 "{} is not the wallet that the snapshot saved, and is kept; the saved one is {}",
@@ -105,6 +104,22 @@ pub(super) fn roll_back(
             );
         }
         wallet.roll_back(&spec.chain_id(), saved.as_ref(), forgets_ids)?;
+    }
+    Ok(())
+}
+
+/// Restores a deleted wallet to `path` from a snapshot's `copy`, if that has the keys.
+fn restore_deleted(data_dir: &Path, path: &Path, copy: &Path) -> Result<()> {
+    if !Wallet::open(copy)?.has_keys() {
+        return Ok(());
+    }
+    match Wallet::restore_file(path, data_dir, copy) {
+        Ok(_) => {}
+        // The snapshot's restore is already committed, so it must finish without this wallet.
+        Err(error @ (WalletError::Leftovers { .. } | WalletError::EncryptedCopy { .. })) => {
+            log::warn!("{error}");
+        }
+        Err(error) => return Err(error.into()),
     }
     Ok(())
 }
