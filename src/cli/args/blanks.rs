@@ -9,47 +9,53 @@ use quarry_core::util::input::{expand_home, trim};
 use super::network::NetworkCommand;
 use super::{Args, Command, normalise};
 
-/// The flags in whose values blanks may count. The code that reads such a value knows what is stored,
-/// and trims it if that is right. The same holds for the parameters of `rpc`.
+/// The flags whose values are not trimmed here, because white space in them may be significant. The code
+/// that reads such a value knows what is stored, and trims it if that is right. The parameters of `rpc`
+/// are not trimmed either.
 const EXACT_FLAGS: [&str; 4] = ["--id", "--message", "--rpc-password", "--wallet"];
 
 /// Trims an argument, unless it is the path of an existing file, or a value that would become a flag.
-fn trim_one(argument: &str) -> String {
+fn trim_argument(argument: &str) -> String {
     let exists = |value: &str| expand_home(Path::new(value), Path::new("")).exists();
     match argument.split_once('=') {
         Some((flag, value)) if flag.starts_with("--") => {
             let is_exact = trim(value) == value || EXACT_FLAGS.contains(&flag) || exists(value);
-            format!("{flag}={}", if is_exact { value } else { trim(value) })
+            let value = if is_exact { value } else { trim(value) };
+            format!("{flag}={value}")
         }
         _ => {
-            let plain = trim(argument);
-            let becomes_flag = !argument.starts_with('-') && plain.starts_with('-');
-            let is_exact = plain == argument || becomes_flag || exists(argument);
-            if is_exact { argument } else { plain }.to_owned()
+            let trimmed = trim(argument);
+            let becomes_flag = !argument.starts_with('-') && trimmed.starts_with('-');
+            let is_exact = trimmed == argument || becomes_flag || exists(argument);
+            if is_exact { argument.to_owned() } else { trimmed.to_owned() }
         }
     }
 }
 
-/// Trims the arguments of `command`, apart from the values in which blanks may count.
+/// Trims the arguments of `command`, apart from the values in which white space may be significant.
 pub(super) fn trimmed(typed: &[OsString], command: &clap::Command) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = Vec::new();
     for word in typed {
-        let follows = |flag: &&str| arguments.last().is_some_and(|last| last == flag);
-        let text = word.to_str().filter(|_| !EXACT_FLAGS.iter().any(follows));
-        arguments.push(text.map_or_else(|| word.clone(), |text| trim_one(text).into()));
+        let follows_exact_flag =
+            arguments.last().is_some_and(|last| EXACT_FLAGS.iter().any(|flag| last == flag));
+        arguments.push(match word.to_str() {
+            Some(text) if !follows_exact_flag => trim_argument(text).into(),
+            _ => word.clone(),
+        });
     }
+
     if let [name, _method, params @ ..] = &normalise::operands(&arguments, command)[..]
         && arguments[*name] == "rpc"
     {
-        for at in params {
-            arguments[*at].clone_from(&typed[*at]);
+        for &index in params {
+            arguments[index].clone_from(&typed[index]);
         }
     }
     arguments
 }
 
-/// Restores the words of `network exec`, which end the command line. The command that gets them trims
-/// them.
+/// Restores the untrimmed words of `network exec`, which end the command line. The process that `exec`
+/// starts trims them itself.
 pub(super) fn restore_exec_words(args: &mut Args, typed: &[OsString]) {
     if let Command::Network(network) = &mut args.command
         && let Some(NetworkCommand::Exec { words, .. }) = &mut network.command

@@ -4,6 +4,7 @@
 //! each description is still written only once, on its command.
 
 use clap::Command;
+use itertools::Itertools;
 
 /// Help headings and their commands. Every command must be in exactly one group.
 const GROUPS: [(&str, &[&str]); 6] = [
@@ -54,15 +55,12 @@ const TEMPLATE: &str = "{about-with-newline}
 
 /// Replaces the flat command list in the help of `command` with the grouped list.
 pub(super) fn grouped(command: Command) -> Command {
-    let mut list = command.clone().help_template("{subcommands}");
-    let list = list.render_help().ansi().to_string();
+    let list = command.clone().help_template("{subcommands}").render_help().ansi().to_string();
     let entries = entries(&list);
     let names: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();
+    let entry_of = |member: &&str| entries.get(names.iter().position(|name| name == member)?);
     let groups = GROUPS.map(|(heading, members)| {
-        let indexes =
-            members.iter().filter_map(|member| names.iter().position(|name| name == member));
-        let lines = indexes.filter_map(|index| entries.get(index).cloned());
-        format!("{heading}:\n{}", lines.collect::<Vec<_>>().join("\n"))
+        format!("{heading}:\n{}", members.iter().filter_map(entry_of).join("\n"))
     });
     command.before_help(groups.join("\n\n")).help_template(TEMPLATE)
 }
@@ -97,11 +95,12 @@ pub(super) fn with_fixed_usage(command: Command) -> Command {
 
 fn copy_usage(command: Command, built: &mut Command) -> Command {
     let line = built.render_usage().ansi().to_string();
-    let command =
-        command.mut_subcommands(|below| match built.find_subcommand_mut(below.get_name()) {
-            Some(built) => copy_usage(below, built),
-            None => below,
-        });
+    let command = command.mut_subcommands(|subcommand| {
+        match built.find_subcommand_mut(subcommand.get_name()) {
+            Some(built) => copy_usage(subcommand, built),
+            None => subcommand,
+        }
+    });
     // Drop the "Usage:" heading, which clap adds again.
     match line.split_once(' ') {
         Some((_, usage)) => command.override_usage(usage.to_owned()),

@@ -1,11 +1,11 @@
-//! Rejects the flags that a command line gives to a command, although one of its subcommands runs.
+//! Rejects flags that would be ignored, because they belong to a command whose subcommand runs instead.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 /// Describes the first flag that would have no effect, because a subcommand follows it.
 pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<String> {
-    while let Some((name, inner)) = matches.subcommand()
+    while let Some((name, sub_matches)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
     {
         let parent = command.get_name();
@@ -26,17 +26,18 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
             return Some(format!("--{flag} has no effect before '{name}'; {remedy}"));
         }
         if name == "run"
-            && inner.value_source("chain") == Some(ValueSource::CommandLine)
-            && !inner.contains_id("attach")
+            && sub_matches.value_source("chain") == Some(ValueSource::CommandLine)
+            && !sub_matches.contains_id("attach")
         {
             return Some("--chain has no effect, because a scenario has its own chain; change that with --set KEY=VALUE".to_owned());
         }
-        (command, matches) = (subcommand, inner);
+        command = subcommand;
+        matches = sub_matches;
     }
     None
 }
 
-/// Whether a subcommand uses this flag of its parent, or rejects it.
+/// Whether a subcommand handles this flag of its parent itself, by using it or by rejecting it.
 fn is_read_by(subcommand: &str, flag: &str) -> bool {
     match flag {
         "seed" => subcommand == "run",

@@ -26,8 +26,10 @@ impl LabNodeArgs {
         if arguments.get(1..3)? != ["network", "node"] {
             return None;
         }
-        let matches = normalise::values(Self::command()).try_get_matches_from(&arguments[2..]);
-        Self::from_arg_matches_mut(&mut matches.ok()?).ok()
+        // clap treats `node` as the program name.
+        let mut matches =
+            normalise::values(Self::command()).try_get_matches_from(&arguments[2..]).ok()?;
+        Self::from_arg_matches_mut(&mut matches).ok()
     }
 }
 

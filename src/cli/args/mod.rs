@@ -17,29 +17,31 @@ mod send;
 mod short_help;
 mod strategy;
 mod suggestions;
+mod value_parsers;
 
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
-use std::path::{Path, PathBuf};
-use std::str::FromStr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-pub(crate) use lab_node::LabNodeArgs;
-pub(crate) use network::{NetworkArgs, NetworkCommand};
-pub(crate) use normalise::{check_utf8, print_error};
 use quarry_core::primitives::{Amount, Txid};
-use quarry_core::util::input::{clean, seconds};
+use quarry_core::util::input::seconds;
 use quarry_miner::ThreadCount;
 use quarry_network::Invitation;
-use quarry_node::{LogFormat, NodeSettings, chain_choice};
-pub(crate) use replica::ReplicaArgs;
-pub(crate) use send::{ConsolidateArgs, SendArgs};
+use quarry_node::{LogFormat, NodeSettings};
+
+pub(crate) use self::lab_node::LabNodeArgs;
+pub(crate) use self::network::{NetworkArgs, NetworkCommand};
+pub(crate) use self::normalise::{check_utf8, print_error};
+pub(crate) use self::replica::ReplicaArgs;
+pub(crate) use self::send::{ConsolidateArgs, SendArgs};
+use self::value_parsers::{amount, chain, one_or_more, txid, whole_seconds, yes_or_no};
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
@@ -79,8 +81,8 @@ impl Args {
         if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
             command = short_help::apply(command);
         }
-        let matches = command.try_get_matches_from_mut(&arguments);
-        let mut matches = matches.map_err(|error| {
+
+        let mut matches = command.try_get_matches_from_mut(&arguments).map_err(|error| {
             let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
             help.unwrap_or_else(|| suggestions::improve(error, &command))
         })?;
@@ -88,9 +90,9 @@ impl Args {
             return Err(error);
         }
         if let Some(text) = ignored::find(&command, &matches) {
-            let kind = clap::error::ErrorKind::ArgumentConflict;
-            return Err(clap::Error::raw(kind, text + "\n"));
+            return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text + "\n"));
         }
+
         let has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
         let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
@@ -142,10 +144,6 @@ pub(crate) struct GlobalArgs {
     /// Read the wallet passphrase from the first line of this file (or set QUARRY_PASSPHRASE)
     #[arg(long, global = true, env = "QUARRY_PASSPHRASE_FILE", value_name = "FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
-}
-
-fn chain(text: &str) -> Result<String, Infallible> {
-    Ok(chain_choice(text, Path::new("")))
 }
 
 /// The top-level commands.
@@ -363,31 +361,12 @@ pub(crate) struct InitArgs {
     pub(crate) message: Option<String>,
 }
 
-fn amount(text: &str) -> Result<Amount, String> {
-    let parsed = clean(text).parse::<Amount>();
-    parsed.map_err(|error| error.to_string())
-}
-
-fn whole_seconds(text: &str) -> Result<u32, String> {
-    let time = seconds(text)?;
-    let whole = u32::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
-    whole.ok_or_else(|| "expected whole seconds, as in block timestamps, up to a day".to_owned())
-}
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct PrintArgs {
     /// Print whole blocks as JSON instead of their hashes; `--full y` uses pychain's field names,
     /// and `--full n` prints hashes
     #[arg(long, value_name = "y|n", value_parser = yes_or_no)]
     pub(crate) full: Option<Option<bool>>,
-}
-
-fn yes_or_no(text: &str) -> Result<bool, &'static str> {
-    match text.to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(true),
-        "n" | "no" => Ok(false),
-        _ => Err("expected y or n"),
-    }
 }
 
 #[derive(Debug, clap::Args)]
@@ -439,23 +418,6 @@ pub(crate) struct ReorgArgs {
     /// Confirm a conflicting transaction in place of this one; may be repeated
     #[arg(long, value_name = "TXID", value_delimiter = ',', value_parser = txid)]
     pub(crate) double_spend: Vec<Txid>,
-}
-
-fn txid(text: &str) -> Result<Txid, &'static str> {
-    let parsed = clean(text).parse();
-    parsed.map_err(|_| "expected a transaction ID of 64 hexadecimal digits")
-}
-
-/// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.
-fn one_or_more<N: FromStr>(text: &str) -> Result<N, String> {
-    let text = clean(text);
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    let wrong = if is_number && text.bytes().any(|byte| byte != b'0') {
-        "the number is too large"
-    } else {
-        "expected a positive whole number"
-    };
-    text.parse().map_err(|_| wrong.to_owned())
 }
 
 #[derive(Debug, clap::Args)]
@@ -580,7 +542,7 @@ pub(crate) struct HistoryArgs {
     pub(crate) follow: bool,
     /// Report each confirmation of a payment up to this number
     #[arg(long, value_name = "N", default_value = "1", requires = "follow")]
-    pub(crate) confirmations: std::num::NonZeroU32,
+    pub(crate) confirmations: NonZeroU32,
     /// Continue after the JSON line that had this cursor, or from `now`
     #[arg(long, requires = "follow")]
     pub(crate) cursor: Option<String>,

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,10 +17,11 @@ use quarry_sim::model::limits::MAX_SIMULATED_NODES;
 use quarry_sim::model::topology::Topology;
 use quarry_sim::model::values::{Bandwidth, Coins, Delay, Factor, NodeRef, Percent, TrafficRate};
 
+use super::UpArgs;
 use super::class::{ClassArgs, ClassCommand};
 use super::network_run::{Credentials, RunArgs};
 use super::strategy::StrategyArgs;
-use super::{UpArgs, one_or_more};
+use super::value_parsers::one_or_more;
 
 const NETWORK: &str = "The network";
 
@@ -330,7 +332,9 @@ fn speed_change(text: &str) -> Result<SpeedChange, String> {
     match text {
         "pause" => Ok(SpeedChange::Pause),
         "resume" => Ok(SpeedChange::Resume),
-        _ => (text.parse().map(SpeedChange::Factor))
+        _ => text
+            .parse()
+            .map(SpeedChange::Factor)
             .map_err(|error| format!("{error}; `pause` and `resume` work too")),
     }
 }
@@ -342,14 +346,18 @@ pub(crate) struct Group(pub(crate) Vec<NodeRef>);
 fn group(text: &str) -> Result<Group, String> {
     let mut nodes = Vec::new();
     for part in text.split(',') {
-        let number = |text: &str| {
-            let number = text.trim().parse::<usize>().ok();
-            number.filter(|number| *number <= MAX_SIMULATED_NODES)
-        };
-        match part.split_once('-').and_then(|(first, last)| number(first).zip(number(last))) {
-            Some((first, last)) if first <= last => nodes.extend((first..=last).map(NodeRef::from)),
-            _ => nodes.push(part.parse()?),
+        match node_range(part) {
+            Some(range) => nodes.extend(range.map(NodeRef::from)),
+            None => nodes.push(part.parse()?),
         }
     }
     Ok(Group(nodes))
+}
+
+/// Parses a range of node numbers, such as `3-5`.
+fn node_range(text: &str) -> Option<RangeInclusive<usize>> {
+    let (first, last) = text.split_once('-')?;
+    let first: usize = first.trim().parse().ok()?;
+    let last: usize = last.trim().parse().ok()?;
+    (first <= last && last <= MAX_SIMULATED_NODES).then_some(first..=last)
 }

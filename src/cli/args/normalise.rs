@@ -13,8 +13,7 @@ use quarry_wallet::wallet_file;
 
 /// Makes `command` and its subcommands clean their variables and check their paths.
 pub(super) fn values(command: Command) -> Command {
-    let command = command.mut_args(|arg| with_checked_path(with_clean_variable(arg)));
-    command.mut_subcommands(values)
+    command.mut_args(|arg| with_checked_path(with_clean_variable(arg))).mut_subcommands(values)
 }
 
 /// Ignores an empty variable, which Docker Compose files often set, and removes the quotation marks
@@ -66,26 +65,29 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
 /// Returns the positions of the arguments that are neither flags nor their values. The first is the
 /// name of a subcommand. The flags of the commands below that one are not known here.
 pub(super) fn operands(arguments: &[OsString], command: &Command) -> Vec<usize> {
-    let mut found: Vec<usize> = Vec::new();
+    let mut positions: Vec<usize> = Vec::new();
     let mut words = arguments.iter().enumerate().skip(1);
-    while let Some((at, word)) = words.next() {
+    while let Some((index, word)) = words.next() {
         let word = word.to_string_lossy();
         if word == "--" {
-            found.extend(at + 1..arguments.len());
+            positions.extend(index + 1..arguments.len());
             break;
         } else if let Some(flag) = word.strip_prefix("--") {
-            let name = found.first().map(|at| &arguments[*at]);
-            let below = name.and_then(|name| command.find_subcommand(name));
-            let commands = below.into_iter().chain([command]);
-            let mut flags = commands.flat_map(Command::get_arguments);
-            if flags.any(|arg| takes_next_word(arg, flag)) {
+            let subcommand =
+                positions.first().and_then(|&first| command.find_subcommand(&arguments[first]));
+            let has_value = subcommand
+                .into_iter()
+                .chain([command])
+                .flat_map(Command::get_arguments)
+                .any(|arg| takes_next_word(arg, flag));
+            if has_value {
                 words.next();
             }
         } else if !word.starts_with('-') {
-            found.push(at);
+            positions.push(index);
         }
     }
-    found
+    positions
 }
 
 /// Whether `--flag` names `arg`, and the next argument is its value.
@@ -105,13 +107,16 @@ pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command
     arguments
 }
 
-/// Names the first input that is not UTF-8, which clap's error does not. Its value may be a secret.
+/// Names the first input that is not UTF-8, which clap's error does not. The value is left out, because it
+/// may be a secret.
 fn name_of_non_utf8(arguments: &[OsString], variables: &[(OsString, OsString)]) -> Option<String> {
-    let mut numbered = arguments.iter().enumerate().skip(1);
-    let argument = numbered.find(|(_, word)| word.to_str().is_none());
-    let variable = variables.iter().find(|(_, value)| value.to_str().is_none());
-    let argument = argument.map(|(number, _)| format!("argument {number}"));
-    argument.or(variable.map(|(name, _)| name.display().to_string()))
+    for (number, word) in arguments.iter().enumerate().skip(1) {
+        if word.to_str().is_none() {
+            return Some(format!("argument {number}"));
+        }
+    }
+    let (name, _) = variables.iter().find(|(_, value)| value.to_str().is_none())?;
+    Some(name.display().to_string())
 }
 
 /// Prints help to standard output, or a usage error to standard error.
@@ -126,9 +131,9 @@ pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
             format!("{name} is not valid UTF-8; convert it, or rename the file it names\n");
         error = Error::raw(ErrorKind::InvalidUtf8, escape_controls(&message));
     }
+
     let values = variables.iter().map(|(_, value)| value);
-    let mut inputs = arguments.iter().chain(values);
-    let has_controls = inputs.any(|input| {
+    let has_controls = arguments.iter().chain(values).any(|input| {
         let text = input.to_string_lossy();
         escape_controls(&text) != text
     });
@@ -137,11 +142,15 @@ pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
         let _ = error.print();
         return;
     }
-    let quoted = error.context().filter_map(|(kind, value)| match value {
-        ContextValue::String(text) => Some((kind, escape_controls(text))),
-        _ => None,
-    });
-    for (kind, text) in quoted.collect::<Vec<_>>() {
+
+    let escaped_inputs: Vec<_> = error
+        .context()
+        .filter_map(|(kind, value)| match value {
+            ContextValue::String(text) => Some((kind, escape_controls(text))),
+            _ => None,
+        })
+        .collect();
+    for (kind, text) in escaped_inputs {
         error.insert(kind, ContextValue::String(text));
     }
     // The user's escape codes cannot be told from clap's colours, so the text is printed plain.

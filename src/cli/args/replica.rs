@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::whole_seconds;
+use super::value_parsers::whole_seconds;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ReplicaArgs {

@@ -6,7 +6,10 @@ use quarry_core::primitives::Amount;
 use quarry_core::util::input;
 use quarry_wallet::FeeRate;
 
-/// Parsed as an amount, a rate of 1 sat/kvB reads as this many satoshis.
+use super::value_parsers::one_or_more;
+
+/// A fractional fee rate is parsed like an amount of coins. The rate 0.001, which is 1 sat/kvB, then has
+/// this many satoshis.
 const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 #[derive(Debug, clap::Args)]
@@ -25,7 +28,7 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "SAT/B", default_value = "0", value_parser = fee_rate)]
     pub(crate) fee_rate: FeeRate,
     /// Return only when the payment has N confirmations, and fail if it is lost [default N: 1]
-    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "1", value_parser = super::one_or_more::<NonZeroU32>)]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "1", value_parser = one_or_more::<NonZeroU32>)]
     pub(crate) wait: Option<NonZeroU32>,
     /// Pay only once for this ID, such as an order number; a repeat prints the first receipt
     #[arg(long, value_name = "ID", value_parser = quarry_node::check_payment_id)]
@@ -42,7 +45,7 @@ pub(crate) struct ConsolidateArgs {
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
     pub(crate) up_to: Option<Amount>,
     /// Stop after this many transactions, of which each merges up to 600 outputs
-    #[arg(long, value_name = "N", default_value = "100", value_parser = super::one_or_more::<NonZeroU64>)]
+    #[arg(long, value_name = "N", default_value = "100", value_parser = one_or_more::<NonZeroU64>)]
     pub(crate) max_transactions: NonZeroU64,
     /// Fee rate in satoshis per byte, with at most 3 decimals (1 satoshi = 0.00000001 coins)
     #[arg(long, value_name = "SAT/B", default_value = "0", value_parser = fee_rate)]
@@ -55,10 +58,15 @@ fn fee_rate(text: &str) -> Result<FeeRate, String> {
     if let Ok(whole) = text.parse::<u64>() {
         return Ok(FeeRate::per_byte(whole));
     }
-    let units = text.parse().ok().map(Amount::units);
-    let units = units.filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB));
-    let expected = "expected satoshis per byte with at most 3 decimals, such as 0, 2 or 1.5";
-    Ok(FeeRate::per_kilobyte(units.ok_or(expected)? / PARSED_PER_SAT_KVB))
+    match text.parse().map(Amount::units) {
+        Ok(units) if units.is_multiple_of(PARSED_PER_SAT_KVB) => {
+            Ok(FeeRate::per_kilobyte(units / PARSED_PER_SAT_KVB))
+        }
+        _ => {
+            Err("expected satoshis per byte with at most 3 decimals, such as 0, 2 or 1.5"
+                .to_owned())
+        }
+    }
 }
 
 fn positive_amount(text: &str) -> Result<Amount, String> {

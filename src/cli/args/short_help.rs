@@ -2,6 +2,8 @@
 
 use clap::{Arg, ArgAction, Command};
 
+const MAX_WIDTH: usize = 100;
+
 /// The subcommands and the flags that a page shows, in its order.
 struct Page {
     commands: &'static str,
@@ -26,51 +28,64 @@ const NETWORK: Page = Page {
 pub(super) fn apply(command: Command) -> Command {
     let mut built = command.clone();
     built.build();
-    let command = command.mut_subcommands(|below| {
-        let (page, usage) = match below.get_name() {
+    let command = command.mut_subcommands(|subcommand| {
+        let (page, usage) = match subcommand.get_name() {
             "up" => (UP, "quarry up [OPTIONS]"),
             "network" => {
                 (NETWORK, "quarry network [up] [OPTIONS]\n       quarry network <COMMAND>")
             }
-            _ => return below,
+            _ => return subcommand,
         };
-        let whole = built.find_subcommand(below.get_name()).expect("it is a clone");
-        below.override_help(page.of(whole, usage).render_help())
+        let full = built.find_subcommand(subcommand.get_name()).expect("it is a clone");
+        subcommand.override_help(page.extract(full, usage).render_help())
     });
-    command.override_help(TOP.of(&built, "quarry [OPTIONS] <COMMAND>").render_help())
+    command.override_help(TOP.extract(&built, "quarry [OPTIONS] <COMMAND>").render_help())
 }
 
 impl Page {
-    /// Returns a command with only this page's part of `whole`, which has each description.
-    fn of(&self, whole: &Command, usage: &'static str) -> Command {
-        let about = |command: &Command| command.get_about().cloned().unwrap_or_default();
-        let commands = self.commands.split_whitespace().map(|name| {
-            let found = whole.find_subcommand(name).expect("a test renders each page");
-            Command::new(name).about(about(found))
-        });
-        let flags = self.flags.split_whitespace().map(|name| {
-            let found = whole.get_arguments().find(|it| it.get_long() == Some(name));
-            let found = found.expect("a test renders each page");
-            let flag = Arg::new(name).long(name).short(found.get_short());
-            let flag = flag.help(found.get_help().cloned().unwrap_or_default());
-            match found.get_value_names() {
-                Some(names) if found.get_num_args().is_some_and(|it| it.min_values() > 0) => {
-                    flag.value_names(names)
-                }
-                _ => flag.action(ArgAction::SetTrue),
-            }
-        });
-        let more = Arg::new("help").long("help").action(ArgAction::SetTrue);
-        let after = whole.get_after_help().map(ToString::to_string).unwrap_or_default();
+    /// Returns a command with only this page's subcommands and flags, described as in `full`.
+    fn extract(&self, full: &Command, usage: &'static str) -> Command {
+        let commands = self.commands.split_whitespace().map(|name| copy_subcommand(full, name));
+        let flags = self.flags.split_whitespace().map(|name| copy_flag(full, name));
+        let help_flag = Arg::new("help")
+            .long("help")
+            .action(ArgAction::SetTrue)
+            .help("Show all commands and options");
+        let after_help = full.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let first_paragraph = after_help.split("\n\n").next().unwrap_or_default();
+
         Command::new("quarry")
-            .about(about(whole))
+            .about(full.get_about().cloned().unwrap_or_default())
             .override_usage(usage)
             .subcommands(commands)
             .args(flags)
-            .arg(more.help("Show all commands and options"))
-            .after_help(after.split("\n\n").next().unwrap_or_default().to_owned())
+            .arg(help_flag)
+            .after_help(first_paragraph.to_owned())
             .disable_help_flag(true)
             .disable_help_subcommand(true)
-            .max_term_width(100)
+            .max_term_width(MAX_WIDTH)
+    }
+}
+
+/// Copies what the help shows of a subcommand of `full`.
+fn copy_subcommand(full: &Command, name: &'static str) -> Command {
+    let original = full.find_subcommand(name).expect("a test renders each page");
+    Command::new(name).about(original.get_about().cloned().unwrap_or_default())
+}
+
+/// Copies what the help shows of a flag of `full`.
+fn copy_flag(full: &Command, name: &'static str) -> Arg {
+    let original = full
+        .get_arguments()
+        .find(|arg| arg.get_long() == Some(name))
+        .expect("a test renders each page");
+    let flag = Arg::new(name)
+        .long(name)
+        .short(original.get_short())
+        .help(original.get_help().cloned().unwrap_or_default());
+    let needs_value = original.get_num_args().is_some_and(|range| range.min_values() > 0);
+    match original.get_value_names() {
+        Some(names) if needs_value => flag.value_names(names),
+        _ => flag.action(ArgAction::SetTrue),
     }
 }

@@ -23,14 +23,14 @@ pub(crate) struct StrategyArgs {
 
 impl StrategyArgs {
     pub(crate) fn programs(&self) -> Vec<GivenProgram> {
-        let given = |(node, command): &(NodeRef, String)| {
+        let to_program = |(node, command): &(NodeRef, String)| {
             let program: Arc<dyn Program> = Arc::new(ShellCommand {
                 command: command.clone(),
                 timeout: self.strategy_timeout.unwrap_or(DEFAULT_TIMEOUT),
             });
             (node.clone(), program)
         };
-        self.strategy.iter().map(given).collect()
+        self.strategy.iter().map(to_program).collect()
     }
 }
 

@@ -21,10 +21,8 @@ pub(super) fn add_hidden_heal(command: Command) -> Command {
 pub(super) fn reject_hidden_heal(matches: &ArgMatches, command: &mut Command) -> Option<Error> {
     let word = matches.subcommand_name().filter(|name| *name == HEAL)?;
     let mut error = Error::new(ErrorKind::InvalidSubcommand).with_cmd(command);
-    let word = ContextValue::String(word.to_owned());
-    error.insert(ContextKind::InvalidSubcommand, word);
-    let usage = ContextValue::StyledStr(command.render_usage());
-    error.insert(ContextKind::Usage, usage);
+    error.insert(ContextKind::InvalidSubcommand, ContextValue::String(word.to_owned()));
+    error.insert(ContextKind::Usage, ContextValue::StyledStr(command.render_usage()));
     Some(improve(error, command))
 }
 
@@ -40,13 +38,15 @@ pub(super) fn help_if_no_command(
     if error.kind() != ErrorKind::MissingSubcommand || arguments.iter().any(is_flag) {
         return None;
     }
-    let asked = [arguments, &["-h".into()]].concat();
-    let help = command.try_get_matches_from_mut(asked).err()?.render();
+    let help_request = [arguments, &["-h".into()]].concat();
+    let help = command.try_get_matches_from_mut(help_request).err()?.render();
     // Unrequested help is a usage error (standard error, status 2). Only clap's parser can
     // construct that kind of error.
-    let silent = Command::new("quarry").arg_required_else_help(true);
-    let answer = silent.override_help(help).try_get_matches_from(["quarry"]);
-    answer.err()
+    Command::new("quarry")
+        .arg_required_else_help(true)
+        .override_help(help)
+        .try_get_matches_from(["quarry"])
+        .err()
 }
 
 /// Improves the suggestions in `error`: removes aliases (single letters and prefixes), and points
@@ -58,7 +58,7 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
         return error;
     }
     if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
-        names.retain(|name| is_name(command, name));
+        names.retain(|name| is_visible_subcommand(command, name));
         if !names.is_empty() {
             error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
         }
@@ -66,14 +66,14 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
         return error;
     };
-    let elsewhere = match word.as_str() {
+    let intended = match word.as_str() {
         "cut" | HEAL => Some(format!("network {word}")),
         "start" => Some("up".to_owned()),
         "restart" => Some("down', and then 'up".to_owned()),
-        word if is_method(word) => Some(format!("rpc {word}")),
+        word if is_rpc_method(word) => Some(format!("rpc {word}")),
         _ => None,
     };
-    if let Some(line) = elsewhere {
+    if let Some(line) = intended {
         error.remove(ContextKind::SuggestedSubcommand);
         let tip = format!("did you mean '{line}'?").into();
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
@@ -82,13 +82,14 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
 }
 
 /// Returns true if `name` is the full name of a visible subcommand at any depth.
-fn is_name(command: &Command, name: &str) -> bool {
-    let mut shown = command.get_subcommands().filter(|below| !below.is_hide_set());
-    shown.any(|below| below.get_name() == name || is_name(below, name))
+fn is_visible_subcommand(command: &Command, name: &str) -> bool {
+    command
+        .get_subcommands()
+        .filter(|subcommand| !subcommand.is_hide_set())
+        .any(|subcommand| subcommand.get_name() == name || is_visible_subcommand(subcommand, name))
 }
 
-fn is_method(word: &str) -> bool {
+fn is_rpc_method(word: &str) -> bool {
     let document = openrpc();
-    let mut methods = document["methods"].as_array().into_iter().flatten();
-    methods.any(|method| method["name"] == word)
+    document["methods"].as_array().into_iter().flatten().any(|method| method["name"] == word)
 }
