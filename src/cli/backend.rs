@@ -14,17 +14,22 @@ use serde_json::json;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::occupant::{name_and_flag, other_node_hint};
+use super::ownership;
 use super::term::progress;
 
-/// With more, a response with the largest blocks could exceed the limit of the RPC server.
+/// Blocks per RPC request. With more, a response with the largest blocks could exceed the limit of the
+/// RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
-/// With fewer, the round trips would dominate. With more, the responses take more memory.
+/// Block hashes per RPC request. With fewer, the round trips would dominate. With more, the responses
+/// take more memory.
 pub(crate) const HASHES_PER_REQUEST: usize = 1_000;
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between attempts to find the node or open the database.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The verbosity with which `getblock` returns the serialized block.
+const RAW_VERBOSITY: u8 = 0;
 
 /// The source from which a command reads the chain.
 pub(crate) enum Backend {
@@ -46,16 +51,17 @@ pub(crate) enum IfMissing {
 
 impl Backend {
     /// Connects to the running node or, if there is none, opens the database.
-    pub(crate) fn find(context: &Context, missing: IfMissing) -> CliResult<Self> {
-        let datadir = context.network();
+    pub(crate) fn find(context: &Context, if_missing: IfMissing) -> CliResult<Self> {
+        let network = context.network();
         let start = Instant::now();
         loop {
-            match Client::find(datadir.path()) {
+            match Client::find(network.path()) {
                 Ok(client) => return Ok(Self::Online(client)),
                 Err(error) if error.is_offline() => {}
                 Err(error) => return Err(CliError::failure(error)),
             }
-            // Only an ephemeral node opens its database, so wait for one that is starting.
+
+            // A command never opens the database of an ephemeral node, so wait while that node starts.
             if context.is_ephemeral() {
                 if start.elapsed() >= LOCK_TIMEOUT
                     || !context.selected.runs_ephemeral(&context.spec)
@@ -65,9 +71,11 @@ impl Backend {
                 sleep(POLL_INTERVAL);
                 continue;
             }
-            datadir.check_links().or_fail()?;
-            let other = other_node_hint(context);
-            if !datadir.has_chain() && (missing == IfMissing::Fail || other.is_some()) {
+
+            network.check_links().or_fail()?;
+            let other_node = other_node_hint(context);
+            let may_create = if_missing == IfMissing::Create && other_node.is_none();
+            if !network.has_chain() && !may_create {
                 return Err(CliError::Failure(format!(
                     "no chain for network '{}' in {}: {}",
                     context.spec.name,
@@ -75,12 +83,12 @@ impl Backend {
                     missing_chain_hint(context)
                 )));
             }
-            super::ownership::check(&context.selected)?;
-            match progress::during("Opening the chain", || {
-                OfflineChain::open(&datadir, &context.spec)
-            }) {
+            ownership::check(&context.selected)?;
+
+            let open = || OfflineChain::open(&network, &context.spec);
+            match progress::during("Opening the chain", open) {
                 Ok(chain) => {
-                    if let Some(hint) = other {
+                    if let Some(hint) = other_node {
                         context.out.note(format_args!(
                             "note: using the data directory's own chain; {hint}"
                         ));
@@ -116,11 +124,11 @@ impl Backend {
         heights: impl Iterator<Item = u32>,
     ) -> CliResult<Vec<BlockHash>> {
         let hashes = match self {
-            Self::Offline(chain) => heights.map(|at| chain.hash_at(at)).collect(),
+            Self::Offline(chain) => heights.map(|height| chain.hash_at(height)).collect(),
             Self::Online(client) => {
-                match client.get_each("getblockhash", heights.map(|at| json!([at]))) {
+                match client.get_each("getblockhash", heights.map(|height| json!([height]))) {
                     Err(ClientError::Rpc(_)) => None,
-                    other => Some(other.or_fail()?),
+                    response => Some(response.or_fail()?),
                 }
             }
         };
@@ -138,13 +146,12 @@ impl Backend {
         let client = match self {
             Self::Online(client) => client,
             Self::Offline(chain) => {
-                let mut blocks = chain.reader().each_raw_block();
-                return blocks.try_for_each(|raw| visit(&raw.or_fail()?));
+                return chain.reader().each_raw_block().try_for_each(|raw| visit(&raw.or_fail()?));
             }
         };
         for heights in &(0..=height).chunks(HASHES_PER_REQUEST) {
             for hashes in self.hashes_at(heights)?.chunks(BLOCKS_PER_REQUEST) {
-                let params = hashes.iter().map(|hash| json!([hash, 0]));
+                let params = hashes.iter().map(|hash| json!([hash, RAW_VERBOSITY]));
                 for text in client.get_each::<String>("getblock", params).or_fail()? {
                     visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
                 }
@@ -161,7 +168,8 @@ impl Backend {
                 .or_fail()?
                 .ok_or_else(|| CliError::Failure(format!("block {hash} is not stored"))),
             Self::Online(client) => {
-                let text: String = client.get("getblock", json!([hash, 0])).or_fail()?;
+                let text: String =
+                    client.get("getblock", json!([hash, RAW_VERBOSITY])).or_fail()?;
                 hex::decode(text).or_fail_to("decode the getblock response")
             }
         }
@@ -198,8 +206,12 @@ pub(crate) fn missing_chain_hint(context: &Context) -> String {
     if context.settings.chain.is_some() {
         return format!("create it with `{up}`");
     }
-    let mut stored = context.datadir.networks().filter(NetworkDir::has_chain);
-    match stored.find_map(|it| name_and_flag(it.path())) {
+    let stored = context
+        .datadir
+        .networks()
+        .filter(NetworkDir::has_chain)
+        .find_map(|network| name_and_flag(network.path()));
+    match stored {
         Some((name, chain)) => {
             format!(
                 "to use the existing '{name}' chain add --chain {chain}, or create a new one with `{up}`"
@@ -217,30 +229,40 @@ pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
     find_node(context, &format!("; start one with `{}`", context.command("up")))
 }
 
-/// Connects to the running node, or says what runs in its place. If nothing does, adds `advice`.
+/// Connects to the running node. The error says what runs instead of it or, if nothing does, ends with
+/// `advice`.
 pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
-    let (network, name) = (context.network(), &context.spec.name);
-    Client::find(network.path()).map_err(|error| {
-        let reason = match error {
-            _ if !error.is_offline() => return CliError::failure(error),
-            ClientError::NotRunning(_) => String::new(),
-            _ => format!("{error}\n"),
-        };
-        let dir = context.datadir.path().display();
-        let (holder, other) = match network.occupant() {
-            Some(Occupant::Node(pid)) => (format!("the node (process {pid})"), "stopping"),
-            Some(_) => (format!("the process in {dir}"), "a command, or starting"),
-            None => {
-                let hint = other_node_hint(context).map_or(advice.into(), |it| format!("; {it}"));
-                let text = format!("no node is running for network '{name}' in {dir}{hint}");
-                return CliError::Failure(reason + &text);
-            }
-        };
-        CliError::Failure(format!(
-            "{holder} does not respond; unless it is {other}, it runs in another container, so \
+    let network = context.network();
+    let error = match Client::find(network.path()) {
+        Ok(client) => return Ok(client),
+        Err(error) if error.is_offline() => error,
+        Err(error) => return Err(CliError::failure(error)),
+    };
+
+    let dir = context.datadir.path().display();
+    let unresponsive = |process: String, harmless_state: &str| {
+        format!(
+            "{process} does not respond; unless it is {harmless_state}, it runs in another container, so \
              run this command there"
-        ))
-    })
+        )
+    };
+    let message = match network.occupant() {
+        Some(Occupant::Node(pid)) => unresponsive(format!("the node (process {pid})"), "stopping"),
+        Some(_) => unresponsive(format!("the process in {dir}"), "a command, or starting"),
+        None => {
+            let cause = match error {
+                ClientError::NotRunning(_) => String::new(),
+                _ => format!("{error}\n"),
+            };
+            let name = &context.spec.name;
+            let hint = match other_node_hint(context) {
+                Some(hint) => format!("; {hint}"),
+                None => advice.to_owned(),
+            };
+            format!("{cause}no node is running for network '{name}' in {dir}{hint}")
+        }
+    };
+    Err(CliError::Failure(message))
 }
 
 /// Converts an RPC client error and omits the numeric error code from the message.

@@ -14,61 +14,68 @@ use super::term::stream::STDERR;
 /// At this size, the older half of the log is dropped. A miner on `dev` logs that half in four days.
 const MAX_BYTES: u64 = 10 << 20;
 
-/// Writes a log line to standard error. If that is one of the files `own`, it is first shortened if
+/// The log file that the previous line went to.
+struct OpenLog {
+    path: PathBuf,
+    stat: Stat,
+}
+
+/// Writes a log line to standard error. If that is one of Quarry's `log_files`, it is first shortened if
 /// necessary. Any other destination is the user's, and is left alone.
-pub(crate) fn write(own: &[PathBuf], line: &str) {
-    /// The file that the previous line went to, if that is one of `own`.
-    static LOG: Mutex<Option<(PathBuf, Stat)>> = Mutex::new(None);
-    let mut log = lock(&LOG);
+pub(crate) fn write(log_files: &[PathBuf], line: &str) {
+    static OPEN_LOG: Mutex<Option<OpenLog>> = Mutex::new(None);
+
+    let mut open_log = lock(&OPEN_LOG);
     if let Ok(current) = fstat(io::stderr())
         && FileType::from_raw_mode(current.st_mode).is_file()
     {
         // A log that cannot be shortened can still be written.
-        let _ = reopen(own, current, &mut log);
-        let _ = shorten(io::stderr().as_fd(), own, MAX_BYTES);
+        let _ = reopen(log_files, current, &mut open_log);
+        let _ = shorten(io::stderr().as_fd(), log_files, MAX_BYTES);
     }
     let _ = STDERR.write(line.as_bytes());
 }
 
 /// Starts a new file if the log has been renamed or deleted since the previous line, as by logrotate.
-fn reopen(
-    own: &[PathBuf],
-    current: Stat,
-    previous: &mut Option<(PathBuf, Stat)>,
-) -> io::Result<()> {
-    if let Some(path) = own.iter().find(|path| is_same_file(path, &current)) {
-        *previous = Some((path.clone(), current));
-    } else if let Some((path, _)) = previous.take().filter(|it| it.1.st_ino == current.st_ino) {
+fn reopen(log_files: &[PathBuf], current: Stat, open_log: &mut Option<OpenLog>) -> io::Result<()> {
+    if let Some(path) = log_files.iter().find(|path| is_same_file(path, &current)) {
+        *open_log = Some(OpenLog { path: path.clone(), stat: current });
+    } else if let Some(OpenLog { path, stat }) = open_log.take()
+        && stat.st_ino == current.st_ino
+    {
         let file = File::options().create(true).append(true).open(&path)?;
         rustix::stdio::dup2_stderr(&file)?;
-        *previous = Some((path, fstat(&file)?));
+        *open_log = Some(OpenLog { path, stat: fstat(&file)? });
     }
     Ok(())
 }
 
 /// Rewrites the file in place, so that open descriptors and `tail -f` keep working.
-fn shorten(log: BorrowedFd<'_>, own: &[PathBuf], max_bytes: u64) -> io::Result<()> {
-    let found = fstat(log)?;
-    let size = found.st_size.unsigned_abs();
+fn shorten(log: BorrowedFd<'_>, log_files: &[PathBuf], max_bytes: u64) -> io::Result<()> {
+    let stat = fstat(log)?;
+    let size = stat.st_size.unsigned_abs();
     if size < max_bytes {
         return Ok(());
     }
     let mut log = File::from(log.try_clone_to_owned()?);
-    let Some(path) = own.iter().find(|path| is_same_file(path, &found)) else {
+    let Some(path) = log_files.iter().find(|path| is_same_file(path, &stat)) else {
         return Ok(());
     };
-    let (mut reader, mut kept) = (BufReader::new(File::open(path)?), Vec::new());
+
+    let mut reader = BufReader::new(File::open(path)?);
     reader.seek(SeekFrom::Start(size.saturating_sub(max_bytes / 2)))?;
     reader.skip_until(b'\n')?;
-    reader.read_to_end(&mut kept)?;
+    let mut newest_lines = Vec::new();
+    reader.read_to_end(&mut newest_lines)?;
+
     log.set_len(0)?;
     log.rewind()?;
-    log.write_all(&kept)
+    log.write_all(&newest_lines)
 }
 
-/// Whether `path` is that file itself, and not a link to it.
+/// Whether `path` is `file` itself, and not a link to it.
 fn is_same_file(path: &Path, file: &Stat) -> bool {
-    lstat(path).is_ok_and(|it| (it.st_dev, it.st_ino) == (file.st_dev, file.st_ino))
+    lstat(path).is_ok_and(|stat| stat.st_dev == file.st_dev && stat.st_ino == file.st_ino)
 }
 
 #[cfg(test)]

@@ -16,12 +16,13 @@ use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWrit
 
 use super::args::{GlobalArgs, UpArgs, check_utf8};
 use super::error::{CliError, CliResult, Context as _};
+use super::occupant;
 use super::term::output::{LogWriter, Output};
 use super::term::passphrase::PassphraseSource;
 use super::term::stream::STDERR;
 
 /// Default log level of commands that do not run a node.
-const QUIET: &str = "warn";
+const DEFAULT_LOG_LEVEL: &str = "warn";
 
 /// The resolved global options of a command.
 #[derive(Debug)]
@@ -35,7 +36,7 @@ pub(crate) struct Context {
     /// The chain spec of the selected network.
     pub(crate) spec: ChainSpec,
     /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
-    chosen: String,
+    selection_flags: String,
     /// The output mode: text or JSON.
     pub(crate) out: Output,
     pub(crate) passphrase: PassphraseSource,
@@ -48,10 +49,10 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
-    pub(crate) fn new(global: &GlobalArgs, own: UpArgs) -> CliResult<Self> {
-        let (selected, settings) = datadir_and_settings(global, own.settings)?;
-        Self::with_settings(global, selected, settings, own.ephemeral)
+    /// Loads the configuration file and the chain spec. `up` holds the node's flags, if the command runs one.
+    pub(crate) fn new(global: &GlobalArgs, up: UpArgs) -> CliResult<Self> {
+        let (selected, settings) = datadir_and_settings(global, up.settings)?;
+        Self::with_settings(global, selected, settings, up.ephemeral)
     }
 
     /// Like [`Self::new`], with `settings` that already include the configuration file.
@@ -61,24 +62,13 @@ impl Context {
         settings: NodeSettings,
         is_ephemeral: bool,
     ) -> CliResult<Self> {
-        let spec = selected.chain(settings.chain.as_deref()).map_err(|error| match &error {
-            ChainChoiceError::Unknown(name) => {
-                let stored = Some(selected.path().join(name).join("db")).filter(|db| db.is_dir());
-                let hint =
-                    stored.map(|db| format!("; for the stored chain, use {}", shell_word(&db)));
-                CliError::Usage(format!("--chain: {error}{}", hint.unwrap_or_default()))
-            }
-            ChainChoiceError::Unreadable { .. } | ChainChoiceError::Damaged { .. } => {
-                CliError::failure(error)
-            }
-        })?;
+        let spec = load_spec(&selected, settings.chain.as_deref())?;
         let datadir =
             if is_ephemeral { selected.ephemeral(&spec) } else { selected.in_use_for(&spec) };
-        let typed = global.wallet.as_deref();
-        let wallet = typed.map(|name| meant_name(datadir.path(), name).to_owned());
-        let name = wallet.as_deref().unwrap_or_default();
-        let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
-        let passphrase_file = global.passphrase_file.as_deref();
+        let wallet =
+            global.wallet.as_deref().map(|name| meant_name(datadir.path(), name).to_owned());
+        let wallet_name = wallet.as_deref().unwrap_or_default();
+        let wallet_file = wallet_file(datadir.path(), wallet_name).or_bad("--wallet")?;
         let is_stream = |file: &Path| file.exists() && !file.is_file() && !file.is_dir();
         Ok(Self {
             wallet,
@@ -87,17 +77,19 @@ impl Context {
             selected,
             settings,
             spec,
-            chosen: selection_flags(global),
+            selection_flags: selection_flags(global),
             out: Output::new(global.json),
             passphrase: PassphraseSource::new(global.passphrase_file.clone())?,
-            is_passphrase_streamed: passphrase_file.is_some_and(is_stream),
+            is_passphrase_streamed: global.passphrase_file.as_deref().is_some_and(is_stream),
         })
     }
 
     /// Initializes logging to standard error, for a command that does not run a node.
     pub(crate) fn start_logs(&self) -> CliResult {
-        self.log_to(QUIET, io::stderr().is_terminal(), Weak::new(), |line| {
-            drop(STDERR.write(line.as_bytes()))
+        let colours = io::stderr().is_terminal();
+        let no_caller = Weak::new();
+        self.log_to(DEFAULT_LOG_LEVEL, colours, no_caller, |line| {
+            let _ = STDERR.write(line.as_bytes());
         })
     }
 
@@ -112,8 +104,8 @@ impl Context {
     ) -> CliResult {
         let level = self.settings.log_level.as_deref().unwrap_or(default_level);
         let format = self.settings.log_format.unwrap_or_default();
-        let to_caller = move || OptionalWriter::from(caller.upgrade());
-        let to_caller = to_caller.with_filter(|event| event.target() == progress::TARGET);
+        let caller_writer = move || OptionalWriter::from(caller.upgrade());
+        let to_caller = caller_writer.with_filter(|event| event.target() == progress::TARGET);
         let writer = BoxMakeWriter::new(Arc::new(LogWriter(print)).and(to_caller));
         quarry_node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
     }
@@ -163,20 +155,22 @@ impl Context {
     /// Deletes the data of a dead ephemeral node, and returns a description of what was done.
     /// Fails if the node is running.
     pub(crate) fn clear_ephemeral(&self) -> CliResult<String> {
-        let path = self.selected.ephemeral(&self.spec);
-        let log = Ephemeral::clear(&self.selected, &self.spec)
-            .or_fail_to(format_args!("delete {}", path.path().display()))?;
-        let log = log.map(|log| format!(", and its log is now {}", log.display()));
-        let log = log.unwrap_or_default();
-        Ok(format!("the ephemeral node had died; its data is deleted{log}"))
+        let datadir = self.selected.ephemeral(&self.spec);
+        let saved_log = Ephemeral::clear(&self.selected, &self.spec)
+            .or_fail_to(format_args!("delete {}", datadir.path().display()))?;
+        let log_note = match saved_log {
+            Some(path) => format!(", and its log is now {}", path.display()),
+            None => String::new(),
+        };
+        Ok(format!("the ephemeral node had died; its data is deleted{log_note}"))
     }
 
     /// Fails if a node of the selected network is running.
     pub(crate) fn require_stopped(&self) -> CliResult {
-        super::occupant::require_stopped(&self.network(), &self.command("stop"))
+        occupant::require_stopped(&self.network(), &self.command("stop"))
     }
 
-    /// Warns that new keys will not be kept, if that is so.
+    /// On an ephemeral node, warns that new keys will be deleted with the node.
     pub(crate) fn note_if_ephemeral(&self) {
         if self.is_ephemeral() {
             self.out.note(
@@ -194,7 +188,7 @@ impl Context {
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the
     /// current data directory and network.
     pub(crate) fn command(&self, words: &str) -> String {
-        quarry_command(&self.selected, &self.chosen, words)
+        quarry_command(&self.selected, &self.selection_flags, words)
     }
 
     /// Like [`Self::command`], but also selects the current wallet.
@@ -218,40 +212,77 @@ impl Context {
         Address::parse(&input::address(text), self.spec.address_version).or_bad(flag)
     }
 
+    /// Like [`Self::address`], for a flag that may be absent.
+    pub(crate) fn optional_address(
+        &self,
+        flag: &str,
+        text: Option<&str>,
+    ) -> CliResult<Option<Address>> {
+        text.map(|text| self.address(flag, text)).transpose()
+    }
+
     /// Returns the address of a public key hash on this network.
     pub(crate) const fn address_of(&self, hash: PubkeyHash) -> Address {
         Address::new(hash, self.spec.address_version)
     }
 }
 
-/// Formats a runnable `quarry` command line for a data directory. `chosen` is the result of
+/// Loads the chain spec that `chain`, the value of `--chain`, selects in `datadir`.
+fn load_spec(datadir: &DataDir, chain: Option<&str>) -> CliResult<ChainSpec> {
+    datadir.chain(chain).map_err(|error| match &error {
+        ChainChoiceError::Unknown(name) => {
+            let database = datadir.path().join(name).join("db");
+            let hint = if database.is_dir() {
+                format!("; for the stored chain, use {}", shell_word(&database))
+            } else {
+                String::new()
+            };
+            CliError::Usage(format!("--chain: {error}{hint}"))
+        }
+        ChainChoiceError::Unreadable { .. } | ChainChoiceError::Damaged { .. } => {
+            CliError::failure(error)
+        }
+    })
+}
+
+/// Formats a runnable `quarry` command line that selects `datadir`, but no network.
+pub(crate) fn datadir_command(datadir: &DataDir, words: &str) -> String {
+    quarry_command(datadir, "", words)
+}
+
+/// Formats a runnable `quarry` command line for a data directory. `flags` is the result of
 /// [`selection_flags`].
-pub(crate) fn quarry_command(datadir: &DataDir, chosen: &str, words: &str) -> String {
+pub(crate) fn quarry_command(datadir: &DataDir, flags: &str, words: &str) -> String {
     let mut line = "quarry".to_owned();
     if DataDir::platform_default().as_ref() != Some(datadir) {
         line += &format!(" --datadir {}", shell_word(datadir.path()));
     }
-    format!("{line}{chosen} {words}")
+    format!("{line}{flags} {words}")
 }
 
 /// Returns the user's `--config` and `--chain` flags, each preceded by a space. Paths are made
 /// absolute, so that the flags work from any working directory.
 pub(crate) fn selection_flags(global: &GlobalArgs) -> String {
-    let config = global.config.as_deref();
-    let config = config.map(|path| path::absolute(path).unwrap_or_else(|_| path.to_owned()));
-    let chain = selected_chain(global).map(PathBuf::from);
-    let flags = [("--config", config), ("--chain", chain)].into_iter();
-    flags.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(&value?)))).collect()
+    let mut flags = String::new();
+    if let Some(config) = &global.config {
+        let config = path::absolute(config).unwrap_or_else(|_| config.clone());
+        flags += &format!(" --config {}", shell_word(&config));
+    }
+    if let Some(chain) = selected_chain(global) {
+        flags += &format!(" --chain {}", shell_word(Path::new(&chain)));
+    }
+    flags
 }
 
 /// Makes a `--chain` value independent of the working directory: a file path becomes absolute.
 fn absolute_chain(chain: &str) -> String {
-    let full = match chain {
-        "dev" | "regtest" => None,
-        file => path::absolute(file).ok(),
-    };
-    let full = full.and_then(|path| path.into_os_string().into_string().ok());
-    full.unwrap_or_else(|| chain.to_owned())
+    if !matches!(chain, "dev" | "regtest")
+        && let Ok(path) = path::absolute(chain)
+        && let Some(text) = path.to_str()
+    {
+        return text.to_owned();
+    }
+    chain.to_owned()
 }
 
 /// Returns the data directory as an absolute path, because suggested commands may be run from
@@ -284,24 +315,24 @@ pub(crate) fn selected_chain(global: &GlobalArgs) -> Option<String> {
 /// Returns the data directory, and the flags merged with the configuration file.
 pub(crate) fn datadir_and_settings(
     global: &GlobalArgs,
-    own: NodeSettings,
+    command_flags: NodeSettings,
 ) -> CliResult<(DataDir, NodeSettings)> {
     let datadir = datadir_of(global)?;
     let file = read_settings(global, &datadir)?;
-    Ok((datadir, merge_settings(global, own, file)))
+    Ok((datadir, merge_settings(global, command_flags, file)))
 }
 
-/// Merges the global flags, the command's `own` flags and the configuration `file`.
+/// Merges the global flags, the command's flags and the configuration `file`.
 pub(crate) fn merge_settings(
     global: &GlobalArgs,
-    own: NodeSettings,
+    command_flags: NodeSettings,
     file: NodeSettings,
 ) -> NodeSettings {
     let flags = NodeSettings {
         chain: global.chain.clone(),
         log_level: global.log_level.clone(),
         log_format: global.log_format,
-        ..own
+        ..command_flags
     };
     flags.or(file)
 }
@@ -310,9 +341,9 @@ pub(crate) fn merge_settings(
 pub(crate) fn read_settings(global: &GlobalArgs, datadir: &DataDir) -> CliResult<NodeSettings> {
     let read = |path: &Path| match NodeSettings::read(path) {
         Err(error) if global.skips_invalid_settings && path.is_file() => {
-            read_despite(&error.to_string(), path, datadir, global)
+            read_invalid_settings(&error.to_string(), path, datadir, global)
         }
-        read => read.or_fail(),
+        result => result.or_fail(),
     };
     match &global.config {
         Some(path) => {
@@ -326,8 +357,9 @@ pub(crate) fn read_settings(global: &GlobalArgs, datadir: &DataDir) -> CliResult
 }
 
 /// Reads the valid lines of a file that has `error`. An invalid line may be meant to select another
-/// node, so this succeeds only if the selected node runs, and is the only one or is named by `--chain`.
-fn read_despite(
+/// node, so this succeeds only if the selected node runs. It must also be the only running node, unless
+/// `--chain` names it.
+fn read_invalid_settings(
     error: &str,
     file: &Path,
     datadir: &DataDir,
@@ -336,16 +368,16 @@ fn read_despite(
     let failure = || CliError::Failure(error.to_owned());
     let valid = NodeSettings::read_valid_lines(file).ok_or_else(failure)?;
     let chain = global.chain.as_deref().or(valid.chain.as_deref());
-    let spec = datadir.chain(chain).ok();
-    let selected = spec.map(|spec| datadir.in_use_for(&spec).network(&spec));
+    let selected = datadir.chain(chain).ok().map(|spec| datadir.in_use_for(&spec).network(&spec));
+
     if global.chain.is_none()
-        && let Some(hint) = super::occupant::network_hint(datadir, selected.as_ref())
+        && let Some(hint) = occupant::network_hint(datadir, selected.as_ref())
     {
         return Err(CliError::Failure(format!(
             "{error}\n{hint}; correct the file, or name the network that you mean"
         )));
     }
-    if selected.and_then(|it| it.occupant()).is_none() {
+    if selected.and_then(|network| network.occupant()).is_none() {
         return Err(failure());
     }
     Output::new(global.json).warn(error);

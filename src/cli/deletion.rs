@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::error::FAILURE;
 
 /// Exits the process if its `lock` file is deleted, moved or replaced before `stop` is cancelled.
-/// The process has that file open, so no other one can get its inode number. The exit must be
+/// The process has that file open, so no other file can get its inode number. The exit must be
 /// prompt, or a node that is started right after the deletion could download the deleted chain.
-pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
-    let Ok(own) = fs::metadata(&lock) else {
+pub(super) fn exit_when_deleted(lock: PathBuf, stop: CancellationToken) {
+    let Ok(original) = fs::metadata(&lock) else {
         return;
     };
     // The node also works without this thread.
@@ -24,7 +24,7 @@ pub(super) fn exit_without(lock: PathBuf, stop: CancellationToken) {
         let removal = RemovalWatch::new(&lock);
         while !stop.is_cancelled() {
             let is_gone = match fs::metadata(&lock) {
-                Ok(found) => (found.dev(), found.ino()) != (own.dev(), own.ino()),
+                Ok(current) => current.dev() != original.dev() || current.ino() != original.ino(),
                 Err(error) => error.kind() == io::ErrorKind::NotFound,
             };
             if is_gone && !stop.is_cancelled() {

@@ -12,10 +12,11 @@
 
 use std::env;
 use std::ffi::c_int;
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Weak};
@@ -43,56 +44,56 @@ pub(crate) const MARK: &str = "QUARRY_DETACHED";
 /// How often the first process checks for a signal while it waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Starts the second process and prints its summary. `what` names it in errors. Unless this returns
-/// success, the second process has exited. A spinner would overwrite a prompt of that process.
-pub(crate) fn launch(global: &GlobalArgs, what: &str, may_prompt: bool) -> CliResult {
-    let caught = Arc::new(AtomicUsize::new(0));
-    for signal in stop_signals() {
-        let number = usize::try_from(signal).expect("signal numbers are positive");
-        register_usize(signal, Arc::clone(&caught), number)
-            .or_fail_to("install signal handlers")?;
+/// What the second process runs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Daemon {
+    Node,
+    Network,
+}
+
+impl fmt::Display for Daemon {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Node => "node",
+            Self::Network => "network",
+        })
     }
+}
+
+/// Starts the second process and prints its summary. Unless this returns success, the second process
+/// has exited. If that process `may_prompt`, no spinner is shown, because it would overwrite the prompt.
+pub(crate) fn launch(global: &GlobalArgs, daemon: Daemon, may_prompt: bool) -> CliResult {
+    let caught = catch_stop_signals()?;
     let mut child = Command::new(env::current_exe().or_fail_to("find the quarry executable")?)
         .args(env::args_os().skip(1))
         .env(MARK, "1")
         .stdout(Stdio::piped())
         .spawn()
-        .or_fail_to(format_args!("start the {what} in the background"))?;
-    let wait = format!("wait for the {what}");
+        .or_fail_to(format_args!("start the {daemon} in the background"))?;
+
+    let action = format!("wait for the {daemon}");
     let summary = if may_prompt {
         read_summary(&mut child, &caught)
     } else {
         progress::during("Starting", || read_summary(&mut child, &caught))
     };
-    let result = match summary.or_fail_to(&wait) {
+    let result = match summary.or_fail_to(&action) {
         Ok(summary) if summary.is_empty() => {
-            let status = child.wait().or_fail_to(&wait)?;
-            // With these exit codes, the process has printed the reason itself.
-            return Err(match status.code().and_then(|code| code.try_into().ok()) {
-                Some(USAGE) => CliError::Usage(String::new()),
-                Some(FAILURE) => CliError::Reported,
-                _ => {
-                    let datadir = datadir_of(global)?;
-                    let log = match what {
-                        "node" => quarry_command(&datadir, &selection_flags(global), "logs"),
-                        _ => format!("cat {}", shell_word(&Lab::new(datadir).log_file())),
-                    };
-                    CliError::Failure(format!(
-                        "the {what} stopped before it was ready ({status}); unless the reason is above, `{log}` may show it"
-                    ))
-                }
-            });
+            let status = child.wait().or_fail_to(&action)?;
+            return Err(explain_early_exit(global, daemon, status));
         }
-        summary => summary.and_then(|summary| Output::new(global.json).line(summary)),
+        Ok(summary) => Output::new(global.json).line(summary),
+        Err(error) => Err(error),
     };
     if matches!(result, Ok(()) | Err(CliError::PipeClosed)) {
         return result;
     }
-    // The second signal lets a suspended process handle the first.
+
+    // SIGCONT lets a suspended process handle the SIGTERM.
     for signal in [Signal::TERM, Signal::CONT] {
         let _ = kill_process(Pid::from_child(&child), signal);
     }
-    child.wait().or_fail_to(&wait)?;
+    child.wait().or_fail_to(&action)?;
     // A shell interrupts its script only if the command ends by the signal.
     if let Ok(signal @ 1..) = c_int::try_from(caught.load(Ordering::SeqCst)) {
         let _ = emulate_default_handler(signal);
@@ -100,18 +101,52 @@ pub(crate) fn launch(global: &GlobalArgs, what: &str, may_prompt: bool) -> CliRe
     result
 }
 
+/// Returns a variable that gets the number of the latest stop signal. It is 0 until one arrives.
+fn catch_stop_signals() -> CliResult<Arc<AtomicUsize>> {
+    let caught = Arc::new(AtomicUsize::new(0));
+    for signal in stop_signals() {
+        let number = usize::try_from(signal).expect("signal numbers are positive");
+        register_usize(signal, Arc::clone(&caught), number)
+            .or_fail_to("install signal handlers")?;
+    }
+    Ok(caught)
+}
+
+/// Returns the error for a second process that has exited without sending its summary.
+fn explain_early_exit(global: &GlobalArgs, daemon: Daemon, status: ExitStatus) -> CliError {
+    // With these exit codes, the process has printed the reason itself.
+    match status.code().and_then(|code| u8::try_from(code).ok()) {
+        Some(USAGE) => return CliError::Usage(String::new()),
+        Some(FAILURE) => return CliError::Reported,
+        _ => {}
+    }
+    let datadir = match datadir_of(global) {
+        Ok(datadir) => datadir,
+        Err(error) => return error,
+    };
+    let show_log = match daemon {
+        Daemon::Node => quarry_command(&datadir, &selection_flags(global), "logs"),
+        Daemon::Network => format!("cat {}", shell_word(&Lab::new(datadir).log_file())),
+    };
+    CliError::Failure(format!(
+        "the {daemon} stopped before it was ready ({status}); unless the reason is above, `{show_log}` may show it"
+    ))
+}
+
 /// Reads the standard output of `child` to its end. Fails as soon as a signal is `caught`.
 fn read_summary(child: &mut Child, caught: &AtomicUsize) -> io::Result<String> {
     let pipe = child.stdout.take().expect("standard output is piped");
-    let (sender, summary) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::Builder::new().spawn(move || sender.send(io::read_to_string(pipe)))?;
     loop {
-        match summary.recv_timeout(POLL_INTERVAL) {
-            _ if caught.load(Ordering::SeqCst) != 0 => {
-                return Err(io::ErrorKind::Interrupted.into());
-            }
+        let received = receiver.recv_timeout(POLL_INTERVAL);
+        if caught.load(Ordering::SeqCst) != 0 {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        match received {
+            Ok(summary) => return summary,
             Err(RecvTimeoutError::Timeout) => {}
-            received => return received.map_err(io::Error::other)?,
+            Err(error) => return Err(io::Error::other(error)),
         }
     }
 }
@@ -129,7 +164,7 @@ impl Caller {
     pub(crate) fn find() -> Option<Self> {
         env::var_os(MARK).map(|_| Self {
             inherited: Inherited::list(),
-            errors: io::stderr().as_fd().try_clone_to_owned().map(|it| Arc::new(it.into())),
+            errors: io::stderr().as_fd().try_clone_to_owned().map(|fd| Arc::new(File::from(fd))),
         })
     }
 

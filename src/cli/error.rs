@@ -57,7 +57,8 @@ impl CliError {
     }
 
     /// Makes the suggested commands in the message runnable, and suggests `doctor` after a database
-    /// failure. `program` and `with_wallet` are `quarry` with the user's flags, and a space.
+    /// failure. `program` and `with_wallet` are `quarry` followed by the user's flags and a space.
+    /// Only `with_wallet` includes `--wallet`.
     pub(crate) fn with_advice(self, program: &str, with_wallet: &str) -> Self {
         // The lower layers do not know the user's --datadir, --chain and --wallet flags.
         let error = self.map_message(|mut text| {

@@ -10,6 +10,7 @@ use quarry_core::os::pod::is_replica;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 
+use super::bounded_log;
 use super::context::Context;
 use super::detach::Caller;
 use super::error::{CliResult, Context as _};
@@ -67,23 +68,21 @@ pub(crate) fn start_output(
     caller: Option<&Caller>,
 ) -> CliResult<Option<Arc<Screen>>> {
     let is_detached = caller.is_some();
-    let caller = caller.map(Caller::errors).unwrap_or_default();
+    let caller_stderr = caller.map(Caller::errors).unwrap_or_default();
     let on_terminal = !is_detached && io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && is_foreground(io::stdin());
-    let screen = interactive.then(|| Arc::new(Screen::default()));
+    let is_interactive = !context.out.is_json() && on_terminal && is_foreground(io::stdin());
+    let screen = is_interactive.then(|| Arc::new(Screen::default()));
     let colours = !is_detached && io::stderr().is_terminal();
+
     stream::never_block();
-    match screen.clone().filter(|_| colours) {
-        Some(screen) => {
-            context.log_to(SCREEN_FILTER, colours, caller, move |line| screen.styled(line))
-        }
-        None => {
-            let own = [context.network().log_file(), context.datadir.lab_log_file()];
-            let filter = if is_replica() { REPLICA_FILTER } else { "info" };
-            context
-                .log_to(filter, colours, caller, move |line| super::bounded_log::write(&own, line))
-        }
-    }?;
+    if colours && let Some(screen) = screen.clone() {
+        context.log_to(SCREEN_FILTER, colours, caller_stderr, move |line| screen.styled(line))?;
+    } else {
+        let log_files = [context.network().log_file(), context.datadir.lab_log_file()];
+        let filter = if is_replica() { REPLICA_FILTER } else { "info" };
+        let print = move |line: &str| bounded_log::write(&log_files, line);
+        context.log_to(filter, colours, caller_stderr, print)?;
+    }
     Ok(screen)
 }
 

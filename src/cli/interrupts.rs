@@ -1,6 +1,7 @@
 //! Defers Ctrl-C while a command pays, so that it either pays nothing or prints a receipt.
 
 use std::ffi::c_int;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
@@ -22,19 +23,23 @@ pub(crate) struct Interrupts {
 impl Interrupts {
     /// Installs the handlers. The signals end the process as usual until [`Self::defer`].
     pub(crate) fn install() -> CliResult<Self> {
-        let made = Self {
+        let interrupts = Self {
             is_allowed: Arc::new(AtomicBool::new(true)),
             is_pending: Arc::default(),
             signal: Arc::default(),
         };
-        for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|it| !is_ignored(*it)) {
-            let number = usize::try_from(signal).expect("signal numbers are positive");
-            register_conditional_default(signal, Arc::clone(&made.is_allowed))
-                .and_then(|_| register_usize(signal, Arc::clone(&made.signal), number))
-                .and_then(|_| register(signal, Arc::clone(&made.is_pending)))
-                .or_fail_to("install signal handlers")?;
+        for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|signal| !is_ignored(*signal)) {
+            interrupts.handle(signal).or_fail_to("install signal handlers")?;
         }
-        Ok(made)
+        Ok(interrupts)
+    }
+
+    fn handle(&self, signal: c_int) -> io::Result<()> {
+        let number = usize::try_from(signal).expect("signal numbers are positive");
+        register_conditional_default(signal, Arc::clone(&self.is_allowed))?;
+        register_usize(signal, Arc::clone(&self.signal), number)?;
+        register(signal, Arc::clone(&self.is_pending))?;
+        Ok(())
     }
 
     /// Defers the signals until [`Self::allow`].
@@ -56,7 +61,7 @@ impl Interrupts {
         self.is_pending.load(SeqCst)
     }
 
-    /// Returns the same as a flag that cancels mining.
+    /// Returns the flag behind [`Self::is_pending`], with which a signal cancels mining.
     pub(crate) fn flag(&self) -> &AtomicBool {
         &self.is_pending
     }

@@ -19,16 +19,18 @@ pub(crate) fn configured(
     context: &Context,
     node: Option<&Client>,
 ) -> CliResult<Option<PubkeyHash>> {
-    let of_node = node.and_then(|it| it.node().mining_address.clone());
+    let node_address = node.and_then(|client| client.node().mining_address.clone());
     let sources = [
         (VARIABLE, env::var(VARIABLE).ok()),
-        ("the node's mining address", of_node),
+        ("the node's mining address", node_address),
         ("mining-address in the settings file", context.settings.mining_address.clone()),
     ];
     for (source, text) in sources {
         let text = input::address(&text.unwrap_or_default());
+        if text.is_empty() {
+            continue;
+        }
         match Address::parse(&text, context.spec.address_version) {
-            _ if text.is_empty() => {}
             // All networks share the settings, and an address for `dev` must not stop a test.
             Err(AddressError::WrongNetwork { .. }) if context.spec.is_regtest() => {}
             parsed => return Ok(Some(parsed.or_bad(source)?.pubkey_hash())),

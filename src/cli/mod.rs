@@ -7,6 +7,9 @@
 //! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
 //! | `context` | data directory, settings and chain spec of a command |
 //! | `foreground`, `detach` | runtime, signals and log of `up` and `network`; their `--detach` |
+//! | `bounded_log` | the size limit of a detached node's log |
+//! | `published` | URLs of a container whose port is published under another number |
+//! | `occupant` | what runs in a data directory, and how to address it |
 //! | `deletion` | ends a node or a lab whose directory is deleted |
 //! | `backend` | chain queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet file |

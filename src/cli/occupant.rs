@@ -7,8 +7,13 @@ use quarry_core::consensus::ChainSpec;
 use quarry_lab::{Lab, NODES};
 use quarry_node::{DataDir, NetworkDir, Occupant, shell_word};
 
-use super::context::{Context, quarry_command};
+use super::context::{Context, datadir_command};
 use super::error::{CliError, CliResult};
+
+/// Whether a node, rather than another command, holds the lock of `network`.
+pub(crate) fn runs_node(network: &NetworkDir) -> bool {
+    matches!(network.occupant(), Some(Occupant::Node(_)))
+}
 
 /// Fails if a node runs in `network`. `stop` is the command that stops it.
 pub(crate) fn require_stopped(network: &NetworkDir, stop: &str) -> CliResult {
@@ -24,46 +29,55 @@ pub(crate) fn require_stopped(network: &NetworkDir, stop: &str) -> CliResult {
 
 /// Prints what runs in place of a node of the selected network, and how to address it.
 pub(crate) fn note_hint(context: &Context) {
-    let hint = lab_hint(&context.selected).or_else(|| other_network_hint(context));
-    hint.inspect(|hint| context.out.note(format_args!("note: {hint}")));
+    if let Some(hint) = lab_hint(&context.selected).or_else(|| other_network_hint(context)) {
+        context.out.note(format_args!("note: {hint}"));
+    }
 }
 
 /// Says how to address a running node that could have run the user's command.
 pub(crate) fn other_node_hint(context: &Context) -> Option<String> {
-    let matches = |spec: ChainSpec| context.settings.chain.is_none() || spec == context.spec;
-    let mut members = NODES.map(|number| context.lab().node_dir(number));
-    lab_hint(&context.selected)
-        .filter(|_| members.any(|it| it.path().exists() && it.chain(None).is_ok_and(matches)))
-        .or_else(|| other_network_hint(context))
+    match lab_hint(&context.selected) {
+        Some(hint) if lab_has_selected_chain(context) => Some(hint),
+        _ => other_network_hint(context),
+    }
+}
+
+/// Whether a node of the lab is on the selected chain or, if the user has selected none, on any chain.
+fn lab_has_selected_chain(context: &Context) -> bool {
+    let is_selected = |spec: ChainSpec| context.settings.chain.is_none() || spec == context.spec;
+    NODES
+        .map(|number| context.lab().node_dir(number))
+        .any(|datadir| datadir.path().exists() && datadir.chain(None).is_ok_and(is_selected))
 }
 
 /// If a lab runs in `datadir`, says how to address it.
 pub(crate) fn lab_hint(datadir: &DataDir) -> Option<String> {
-    let lab = quarry_command(datadir, "", "network");
-    Lab::new(datadir.clone()).is_locked().ok()?.then(|| {
-        format!(
-            "`quarry network` is running, and each node has its own data directory: try \
-             `{lab} exec 1 -- status`, or stop them all with `{lab} down`"
-        )
-    })
+    if !Lab::new(datadir.clone()).is_locked().ok()? {
+        return None;
+    }
+    let lab = datadir_command(datadir, "network");
+    Some(format!(
+        "`quarry network` is running, and each node has its own data directory: try \
+         `{lab} exec 1 -- status`, or stop them all with `{lab} down`"
+    ))
 }
 
 /// If the user has selected no chain and a node of another network runs, says how to address it.
 pub(crate) fn other_network_hint(context: &Context) -> Option<String> {
-    let own = context.network();
-    let is_unselected = context.settings.chain.is_none();
-    is_unselected.then(|| network_hint(&context.datadir, Some(&own)))?
+    if context.settings.chain.is_some() {
+        return None;
+    }
+    network_hint(&context.datadir, Some(&context.network()))
 }
 
-/// Says how to address a node that runs in `datadir`, other than that of the network `own`.
-pub(crate) fn network_hint(datadir: &DataDir, own: Option<&NetworkDir>) -> Option<String> {
-    let mut others = datadir.networks().filter(|it| Some(it) != own);
-    let network = others.find(|it| matches!(it.occupant(), Some(Occupant::Node(_))))?;
+/// Says how to address a node that runs in `datadir`, other than the node of the `excluded` network.
+pub(crate) fn network_hint(datadir: &DataDir, excluded: Option<&NetworkDir>) -> Option<String> {
+    let network = datadir.networks().filter(|network| Some(network) != excluded).find(runs_node)?;
     let (name, chain) = name_and_flag(network.path())?;
     let is_stored = network.path().parent() == Some(datadir.path());
-    let node = if is_stored { "a" } else { "an ephemeral" };
+    let kind = if is_stored { "a" } else { "an ephemeral" };
     Some(format!(
-        "{node} node of network '{name}' is running here, which other commands reach with --chain {chain}"
+        "{kind} node of network '{name}' is running here, which other commands reach with --chain {chain}"
     ))
 }
 

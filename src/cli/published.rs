@@ -7,6 +7,9 @@
 use std::env;
 use std::net::SocketAddr;
 
+/// The value of the variable if Docker has chosen the host's port.
+pub(super) const UNKNOWN_PORT: u16 = 0;
+
 /// Returns the host's port, if the variable is set.
 pub(super) fn port() -> Option<u16> {
     env::var("QUARRY_PUBLISHED_PORT").ok()?.trim().parse().ok()
@@ -16,8 +19,7 @@ pub(super) fn port() -> Option<u16> {
 pub(super) fn url(local: &str) -> String {
     // Docker sets this to the container's ID.
     let container = env::var("HOSTNAME").unwrap_or_else(|_| "CONTAINER".to_owned());
-    let adapted = port().and_then(|port| adapt(local, port, &container));
-    adapted.unwrap_or_else(|| local.to_owned())
+    port().and_then(|port| adapt(local, port, &container)).unwrap_or_else(|| local.to_owned())
 }
 
 /// Says how to publish an explorer that listens at `address`, if the image's container hides it.
@@ -36,8 +38,8 @@ fn adapt(local: &str, published: u16, container: &str) -> Option<String> {
     let (authority, path) = local.strip_prefix("http://")?.split_once('/')?;
     let (_, port) = authority.rsplit_once(':')?;
     Some(match (published, path) {
-        (0, "") => format!("for the address, run: docker port {container} {port}"),
-        (0, _) => {
+        (UNKNOWN_PORT, "") => format!("for the address, run: docker port {container} {port}"),
+        (UNKNOWN_PORT, _) => {
             format!("for the address, run: echo \"$(docker port {container} {port})/{path}\"")
         }
         _ => format!("http://127.0.0.1:{published}/{path}"),

@@ -12,6 +12,7 @@ use serde_json::json;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::occupant::lab_hint;
+use super::ownership;
 
 /// Opens the wallet, which must exist.
 pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
@@ -20,7 +21,7 @@ pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
             "no wallet at {}: create one with `{}`{}",
             path.display(),
             context.wallet_command("create-wallet"),
-            lab_hint(&context.selected).map_or(String::new(), |it| format!("\n{it}"))
+            lab_hint(&context.selected).map(|hint| format!("\n{hint}")).unwrap_or_default()
         )),
         other => CliError::failure(other),
     })
@@ -50,12 +51,12 @@ pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
     if let Some(wallet) = open_if_any(context)? {
         return Ok(wallet);
     }
-    super::ownership::check(&context.selected)?;
+    ownership::check(&context.selected)?;
     let passphrase = context.passphrase.given()?;
     let passphrase = passphrase.as_deref().map(String::as_str);
     match Wallet::create(&context.wallet_file, passphrase) {
         Err(WalletError::AlreadyExists { .. }) => open(context),
-        made => made.or_fail(),
+        result => result.or_fail(),
     }
 }
 
@@ -69,8 +70,8 @@ pub(crate) fn note_recovery_phrase(context: &Context) {
     }
 }
 
-/// Call this before the node loads the selected wallet. Warns if that is the default wallet, and
-/// RPC calls without a wallet path have so far reached another one.
+/// Warns if the selected wallet is the default wallet, and RPC calls without a wallet path have so far
+/// reached another wallet. Call this before the node loads the selected wallet.
 pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
     if context.named_wallet().is_some() {
         return;
@@ -93,13 +94,15 @@ pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
 pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     if wallet.is_locked() {
         let passphrase = context.passphrase.existing()?;
-        let unlocked = wallet.unlock(&passphrase).or_fail();
-        unlocked.map_err(|error| with_passphrase_hint(error, &passphrase))?;
+        wallet
+            .unlock(&passphrase)
+            .or_fail()
+            .map_err(|error| with_passphrase_hint(error, &passphrase))?;
     }
     Ok(())
 }
 
-/// Adds to the error of an unlock what is unusual about the passphrase.
+/// Adds a hint to the error of a failed unlock, if the passphrase is empty or has white space around it.
 pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliError {
     let hint = match input::secret(passphrase) {
         "" => "; the given passphrase is empty",
@@ -115,15 +118,16 @@ pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliErro
 /// Generates an address for the selected network. Only the wallet's first address on a network
 /// needs the passphrase.
 pub(crate) fn new_address(context: &Context, wallet: &mut Wallet) -> CliResult<PubkeyHash> {
-    super::ownership::check(&context.selected)?;
+    ownership::check(&context.selected)?;
     let spec = &context.spec;
-    let draw = |it: &mut Wallet| it.new_address(spec.chain_id(), spec.coin_type, Branch::External);
-    match draw(wallet) {
+    let reveal =
+        |wallet: &mut Wallet| wallet.new_address(spec.chain_id(), spec.coin_type, Branch::External);
+    match reveal(wallet) {
         Err(WalletError::LockedForNewNetwork { .. }) => {
             unlock(context, wallet)?;
-            draw(wallet).or_fail()
+            reveal(wallet).or_fail()
         }
-        other => other.or_fail(),
+        result => result.or_fail(),
     }
 }
 
@@ -202,18 +206,18 @@ fn unlock_without_input(context: &Context, wallet: &mut Wallet) -> CliResult {
     unlock(context, wallet)
 }
 
-/// Fails if the `address` of the flag `flag` is not the wallet's.
+/// Fails if `address`, the value of `flag`, does not belong to the wallet.
 pub(crate) fn check_owned(
     context: &Context,
     wallet: &Wallet,
     flag: &str,
     address: Option<Address>,
 ) -> CliResult {
-    match address.filter(|it| !wallet.owns(&it.pubkey_hash())) {
-        Some(address) => Err(CliError::Failure(format!(
+    match address {
+        Some(address) if !wallet.owns(&address.pubkey_hash()) => Err(CliError::Failure(format!(
             "{flag}: '{address}' is not an address of this wallet; list its addresses with `{}`",
             context.wallet_command("list-addresses")
         ))),
-        None => Ok(()),
+        _ => Ok(()),
     }
 }

@@ -29,17 +29,18 @@ const UNLOCK_SECONDS: u64 = 60;
 /// our unlock and our payment.
 const UNLOCK_TRIES: u32 = 2;
 
+/// What serves the wallet's methods.
+enum Service {
+    Node(Box<Client>),
+    InProcess(Box<OfflineWallets>),
+}
+
 /// The selected wallet.
 pub(crate) struct WalletClient<'a> {
     context: &'a Context,
     service: Service,
-    /// Kept, so that the user is asked only once.
+    /// The passphrase is cached, so that the user is prompted only once.
     passphrase: Option<Secret>,
-}
-
-enum Service {
-    Node(Box<Client>),
-    InProcess(Box<OfflineWallets>),
 }
 
 impl<'a> WalletClient<'a> {
@@ -48,9 +49,8 @@ impl<'a> WalletClient<'a> {
         Ok(match Backend::find(context, IfMissing::Fail)? {
             Backend::Online(client) => Self::of_node(context, client),
             Backend::Offline(chain) => {
-                let wallets = open_wallets(context, chain);
-                let wallets = Box::new(wallets.or_fail_to("open the wallet")?);
-                Self::new(context, Service::InProcess(wallets))
+                let wallets = open_wallets(context, chain).or_fail_to("open the wallet")?;
+                Self::new(context, Service::InProcess(Box::new(wallets)))
             }
         })
     }
@@ -78,15 +78,15 @@ impl<'a> WalletClient<'a> {
             Service::Node(client) => client.get(method, params),
             Service::InProcess(wallets) => {
                 let name = self.context.named_wallet().unwrap_or_default();
-                let result = wallets.call(name, method, params);
-                let parse = |value| serde_json::from_value(value).map_err(RpcError::internal);
-                result.and_then(parse).map_err(ClientError::Rpc)
+                let result = wallets.call(name, method, params).map_err(ClientError::Rpc)?;
+                serde_json::from_value(result)
+                    .map_err(|error| ClientError::Rpc(RpcError::internal(error)))
             }
         }
     }
 
-    /// Calls a method that changes nothing. This process logs the progress of a wallet's first load;
-    /// for a node's, it shows a spinner.
+    /// Calls a method that changes nothing. The first call may load the wallet, which can take long.
+    /// An in-process wallet logs its progress; while a node loads the wallet, a spinner is shown.
     pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
         let result = if self.has_node() {
             progress::during("The node is loading the wallet", || self.call(method, params))
@@ -103,7 +103,7 @@ impl<'a> WalletClient<'a> {
 
     /// Returns the balance of one of the wallet's addresses, or of the whole wallet.
     pub(crate) fn balance(&self, address: Option<Address>) -> CliResult<GetWalletBalance> {
-        self.query("getwalletbalance", json!([address.map(|it| it.to_string())]))
+        self.query("getwalletbalance", json!([address.map(|address| address.to_string())]))
     }
 
     pub(crate) fn chain(&self) -> CliResult<GetBlockchainInfo> {
@@ -112,8 +112,8 @@ impl<'a> WalletClient<'a> {
 
     /// Returns whether a peer is connected.
     pub(crate) fn has_peer(&self) -> bool {
-        let count = || self.call::<usize>("getconnectioncount", json!([]));
-        self.has_node() && count().is_ok_and(|count| count > 0)
+        self.has_node()
+            && self.call::<usize>("getconnectioncount", json!([])).is_ok_and(|count| count > 0)
     }
 
     /// Returns whether no peer is connected, although the network has other nodes.
@@ -150,41 +150,33 @@ impl<'a> WalletClient<'a> {
         method: &str,
         params: &Value,
     ) -> CliResult<Result<T, ClientError>> {
-        let is_locked = |response: &Result<T, ClientError>| {
-            let error = response.as_ref().err();
-            error.is_some_and(|error| error.code() == Some(code::WALLET_UNLOCK_NEEDED))
-        };
         if !self.has_node() {
             // `deliver` would find an invalid address only after the payment.
             mining_address::configured(self.context, None)?;
         }
+
         interrupts.defer();
         let mut response = self.call(method, params.clone());
-        if is_locked(&response) {
-            if self.passphrase.is_none() {
-                interrupts.allow();
-                self.passphrase = Some(self.context.passphrase.existing()?);
-                interrupts.defer();
-            }
-            let passphrase = self.passphrase.as_deref().map_or("", String::as_str);
+        if needs_unlock(&response) {
+            self.obtain_passphrase(interrupts)?;
             for _ in 0..UNLOCK_TRIES {
-                self.call::<()>("walletpassphrase", json!([passphrase, UNLOCK_SECONDS]))
-                    .map_err(|error| with_passphrase_hint(rpc_failure(error), passphrase))?;
+                self.unlock()?;
                 if interrupts.is_pending() {
                     break;
                 }
                 response = self.call(method, params.clone());
-                if !is_locked(&response) {
+                if !needs_unlock(&response) {
                     break;
                 }
             }
             // If this fails, the unlock timeout relocks the wallet.
             let _ = self.call::<()>("walletlock", json!([]));
         }
+
+        if needs_unlock(&response) && interrupts.is_pending() {
+            return Err(CliError::failure("interrupted before signing"));
+        }
         match response {
-            _ if is_locked(&response) && interrupts.is_pending() => {
-                Err(CliError::failure("interrupted before signing"))
-            }
             Err(error @ (ClientError::BadAnswer { .. } | ClientError::Timeout(_))) => {
                 Err(CliError::Failure(format!(
                     "the node did not respond, but it may have sent the transaction; check `{}` \
@@ -196,9 +188,28 @@ impl<'a> WalletClient<'a> {
         }
     }
 
+    /// Reads the passphrase, unless it is cached. A signal can end the command at the prompt.
+    fn obtain_passphrase(&mut self, interrupts: &Interrupts) -> CliResult {
+        if self.passphrase.is_none() {
+            interrupts.allow();
+            self.passphrase = Some(self.context.passphrase.existing()?);
+            interrupts.defer();
+        }
+        Ok(())
+    }
+
+    /// Unlocks the wallet with the cached passphrase.
+    fn unlock(&self) -> CliResult {
+        let passphrase = self.passphrase.as_deref().map_or("", String::as_str);
+        self.call("walletpassphrase", json!([passphrase, UNLOCK_SECONDS]))
+            .map_err(|error| with_passphrase_hint(rpc_failure(error), passphrase))
+    }
+
     /// Without a node, mines the transactions `txids` into blocks that pay the configured mining
-    /// address or else `payout`, and returns the last block. The wallet has recorded them already,
-    /// so a failure only adds to `warnings`, as does the lack of a peer that could have them.
+    /// address or else `payout`, and returns the last block.
+    ///
+    /// The wallet has already recorded the transactions, so a failure only adds to `warnings`. A warning
+    /// is also added if no other node can have received them.
     pub(crate) fn deliver(
         &self,
         txids: &[Txid],
@@ -207,17 +218,21 @@ impl<'a> WalletClient<'a> {
         warnings: &mut Vec<String>,
     ) -> Option<BlockHash> {
         let Service::InProcess(wallets) = &self.service else {
-            let alone = "no peer is connected, so no other node has this transaction yet; the \
-                         node delivers it once a peer connects";
-            warnings.extend(self.is_cut_off().then(|| alone.to_owned()));
+            if self.is_cut_off() {
+                warnings.push(
+                    "no peer is connected, so no other node has this transaction yet; the \
+                     node delivers it once a peer connects"
+                        .to_owned(),
+                );
+            }
             return None;
         };
+
         let spinner = progress::spinner("Mining the block");
-        let mined = check_not_guest(self.context)
-            .and_then(|()| mining_address::configured(self.context, None))
-            .and_then(|configured| configured.map_or_else(payout, Ok))
-            .and_then(|to| wallets.confirm(txids, to, interrupts.flag()).or_fail());
+        let mined = offline_payout(self.context, payout)
+            .and_then(|payout| wallets.confirm(txids, payout, interrupts.flag()).or_fail());
         spinner.finish_and_clear();
+
         let up = self.context.command("up");
         match &mined {
             Err(error) => warnings.push(format!(
@@ -234,14 +249,27 @@ impl<'a> WalletClient<'a> {
     }
 }
 
-/// Blocks at full speed could replace those of a paced network, once the guest's node starts.
-fn check_not_guest(context: &Context) -> CliResult {
+fn needs_unlock<T>(response: &Result<T, ClientError>) -> bool {
+    matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
+}
+
+/// Returns the address for the reward of a block that is mined without a node: the configured mining
+/// address, or else `fallback`.
+fn offline_payout(
+    context: &Context,
+    fallback: impl FnOnce() -> CliResult<PubkeyHash>,
+) -> CliResult<PubkeyHash> {
+    // Blocks that are mined at full speed could replace those of a paced network, once the guest's node
+    // starts.
     if guest::is_guest(context)? {
         return Err(CliError::failure(
             "no node is running, and a guest of a paced network does not mine",
         ));
     }
-    Ok(())
+    match mining_address::configured(context, None)? {
+        Some(address) => Ok(address),
+        None => fallback(),
+    }
 }
 
 /// Converts the error of a wallet's call.
@@ -249,19 +277,19 @@ pub(crate) fn failure(context: &Context, error: ClientError) -> CliError {
     match error.code() {
         Some(code::METHOD_NOT_FOUND) => CliError::Failure(format!(
             "the running node is of an older release than this command; stop it with `{}`, and \
-                 start it again",
+             start it again",
             context.command("stop")
         )),
-        // The methods name their own parameters, and Bitcoin Core's options.
+        // The messages name RPC parameters and Bitcoin Core's options, which the command line lacks.
         _ => rpc_failure(error).map_message(|text| {
-            let text = text.replace("fee_rate", "the fee rate");
-            text.replace("-maxtxfee, maxfeerate", "--max-tx-fee")
+            text.replace("fee_rate", "the fee rate")
+                .replace("-maxtxfee, maxfeerate", "--max-tx-fee")
         }),
     }
 }
 
-/// Formats a fee rate as the RPC methods take it.
+/// Formats a fee rate in satoshis per byte, as the RPC methods expect it.
 pub(crate) fn per_byte(rate: FeeRate) -> String {
-    let rate = rate.units_per_kilobyte();
-    format!("{}.{:03}", rate / 1000, rate % 1000)
+    let per_kilobyte = rate.units_per_kilobyte();
+    format!("{}.{:03}", per_kilobyte / 1000, per_kilobyte % 1000)
 }

@@ -18,27 +18,25 @@ use crate::cli::wallet_client::WalletClient;
 /// Prints the confirmed balance of an address or of the wallet. A second line breaks it down if
 /// some coins cannot be spent, or are involved in unconfirmed transactions.
 pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
-    let address = args.address.as_ref();
-    let address = address.map(|text| context.address("--address", text)).transpose()?;
-    let is_foreign = |address: &Address| {
-        let is_own = |it: Wallet| it.watches(context.spec.coin_type, &address.pubkey_hash());
-        !Wallet::open(&context.wallet_file).is_ok_and(is_own)
-    };
+    let address = context.optional_address("--address", args.address.as_deref())?;
     if address.is_none() {
         wallet_access::check_exists(context)?;
     }
-    let foreign = address.filter(is_foreign);
+    let foreign_address = address.filter(|address| !is_watched(context, address));
     let wallet = WalletClient::connect(context)?;
-    // The download may end while the balance is read.
+    // The chain is queried first, because the download may end while the balance is read.
     let chain = wallet.chain()?;
-    let funds = match foreign {
+    let is_partial = download::lag(&chain).is_some();
+    let funds = match foreign_address {
         Some(address) => {
             let params = json!([address.to_string()]);
             wallet.query::<GetAddressBalance>("getaddressbalance", params)?.into()
         }
         None => wallet.balance(address)?,
     };
-    context.out.show(
+
+    let out = context.out;
+    out.show(
         || {
             json!({
                 "address": address.as_ref().map(Address::to_string),
@@ -50,7 +48,7 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
                 "reserved": coins(funds.reserved.0),
                 "locked": coins(funds.locked.0),
                 "available": coins(funds.available.0),
-                "partial": download::lag(&chain).is_some(),
+                "partial": is_partial,
             })
         },
         || {
@@ -61,18 +59,20 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
             }
         },
     )?;
-    let out = context.out;
-    if let Some(after) = after_mempool(&funds).filter(|after| *after != funds.balance.0) {
-        let now = format!(", and {} can be sent now", funds.available.0);
-        let now = if foreign.is_some() { "" } else { &now };
+
+    if let Some(future_balance) = after_mempool(&funds)
+        && future_balance != funds.balance.0
+    {
+        let available = match foreign_address {
+            Some(_) => String::new(),
+            None => format!(", and {} can be sent now", funds.available.0),
+        };
         out.note(format_args!(
-            "note: the balance will be {after} once these transactions confirm{now}"
+            "note: the balance will be {future_balance} once these transactions confirm{available}"
         ));
     }
-    // The blocks that are still to come may confirm such a transaction.
-    if let Some(remedy) =
-        reserved_remedy(context, &funds).filter(|_| download::lag(&chain).is_none())
-    {
+    // The blocks that are still to come may confirm the transaction that reserves the coins.
+    if !is_partial && let Some(remedy) = reserved_remedy(context, &funds) {
         out.note(format_args!("note: {remedy}"));
     }
     if let Some(caveat) = download::caveat(&wallet, &chain) {
@@ -81,14 +81,20 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     Ok(())
 }
 
+/// Whether the selected wallet exists and tracks `address`.
+fn is_watched(context: &Context, address: &Address) -> bool {
+    Wallet::open(&context.wallet_file)
+        .is_ok_and(|wallet| wallet.watches(context.spec.coin_type, &address.pubkey_hash()))
+}
+
 /// Names an address, or else the wallet.
 pub(super) fn owner(address: Option<Address>) -> String {
     address.map_or("the wallet".to_owned(), |address| format!("'{address}'"))
 }
 
+/// Returns the balance once the unconfirmed transactions have confirmed.
 fn after_mempool(funds: &GetWalletBalance) -> Option<Amount> {
-    let left = funds.balance.0.checked_sub(funds.being_spent.0)?;
-    left.checked_add(funds.pending.0)
+    funds.balance.0.checked_sub(funds.being_spent.0)?.checked_add(funds.pending.0)
 }
 
 /// Breaks a balance down. Returns `None` if all of it is spendable, and nothing is incoming.
@@ -108,9 +114,12 @@ pub(super) fn parts(funds: &GetWalletBalance, spec: &ChainSpec) -> Option<String
         .filter(|(amount, _)| *amount > Amount::ZERO)
         .map(|(amount, what)| format!("{amount} {what}"))
         .collect();
+    if others.is_empty() {
+        return None;
+    }
     let state =
         if funds.pending.0 > Amount::ZERO { "confirmed and spendable" } else { "can be spent now" };
-    (!others.is_empty()).then(|| format!("{} {state}, {}", funds.spendable.0, others.join(", ")))
+    Some(format!("{} {state}, {}", funds.spendable.0, others.join(", ")))
 }
 
 /// Says how to free the reserved coins, if there are any.

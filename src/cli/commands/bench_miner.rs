@@ -47,8 +47,8 @@ fn scaling(speed: &KernelSpeed, threads: usize) -> f64 {
 
 fn table(speeds: &[KernelSpeed], threads: usize, chosen: Kernel) -> String {
     let baseline = speeds.first().map_or(f64::NAN, |sha2| sha2.one_thread);
-    let all = format::count(threads, "thread");
-    let mut lines = vec![format!("kernel      1 thread       × sha2   {all:<13}  scaling")];
+    let all_threads = format::count(threads, "thread");
+    let mut lines = vec![format!("kernel      1 thread       × sha2   {all_threads:<13}  scaling")];
     lines.extend(speeds.iter().map(|speed| {
         format!(
             "{:<10}  {:<13}  {:<7.2}  {:<13}  {:>5.1} %{}",

@@ -42,8 +42,9 @@ fn make_default(context: &Context, name: &str) -> CliResult {
 /// Prints the chain spec as TOML that `--chain` accepts. Derived values are printed as comments.
 fn show(context: &Context) -> CliResult {
     let spec = &context.spec;
-    let (id, genesis, magic) =
-        (spec.chain_id(), spec.genesis_block().hash(), hex::encode(spec.magic()));
+    let id = spec.chain_id();
+    let genesis = spec.genesis_block().hash();
+    let magic = hex::encode(spec.magic());
     // At this rate, the difficulty stays that of the genesis block.
     let rate = spec.initial_work() / f64::from(spec.target_spacing);
     context.out.show(

@@ -1,6 +1,6 @@
 //! The `wallet consolidate` command: merges small outputs.
 
-use quarry_core::primitives::{Amount, Txid};
+use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::count;
 use quarry_rpc::results::MergeOutputs;
 use serde_json::{Value, json};
@@ -24,63 +24,84 @@ struct Merged {
     is_complete: bool,
 }
 
+impl Merged {
+    fn summary(&self) -> String {
+        let inputs = count(self.inputs, "output");
+        format!("Merged {inputs} into {} for a fee of {}", self.txids.len(), self.fee)
+    }
+
+    /// Describes the result. `block` has confirmed it, if this process has mined one.
+    fn describe(&self, up_to: Amount, block: Option<BlockHash>) -> String {
+        let summary = self.summary();
+        if self.inputs == 0 {
+            format!(
+                "Nothing to merge: fewer than two confirmed, spendable outputs of a similar age are \
+                 worth at most {up_to} and more than their fee."
+            )
+        } else if !self.is_complete {
+            format!("{summary}. More small outputs remain; run the command again to merge them.")
+        } else if block.is_none() {
+            format!("{summary}. The next blocks will confirm this.")
+        } else {
+            format!("{summary}.")
+        }
+    }
+
+    fn to_json(&self, warnings: &[String]) -> Value {
+        json!({
+            "coins": self.inputs,
+            "txids": self.txids,
+            "complete": self.is_complete,
+            "fee": coins(self.fee),
+            "warnings": warnings,
+        })
+    }
+}
+
 pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     let keys = wallet_access::open(context)?;
-    let address = args.address.as_ref();
-    let address = address.map(|it| context.address("--address", it)).transpose()?;
+    let address = context.optional_address("--address", args.address.as_deref())?;
     wallet_access::check_owned(context, &keys, "--address", address)?;
     keys.check_private_keys().or_fail()?;
+
     let mut wallet = WalletClient::connect(context)?;
     wallet.load()?;
     let mut warnings = download::wait(context, &wallet)?;
-    // A long first load can still be interrupted.
+    // This query makes the wallet's first load, which can take long, happen before signals are deferred.
     wallet.balance(address)?;
+
     let subsidy = context.spec.subsidy;
-    let up_to = (args.up_to.or(subsidy.checked_add(subsidy))).unwrap_or(Amount::MAX);
+    let up_to = args.up_to.or(subsidy.checked_add(subsidy)).unwrap_or(Amount::MAX);
     let scope = address.map_or("*".to_owned(), |address| address.to_string());
     let params = json!([scope, scope, coins(up_to), per_byte(args.fee_rate)]);
-    let (interrupts, mut merged) = (Interrupts::install()?, Merged::default());
+    let interrupts = Interrupts::install()?;
+    let mut merged = Merged::default();
     let result = merge(&mut wallet, &interrupts, &params, args, &mut merged);
-    let Merged { inputs, txids, fee, is_complete } = merged;
-    let payout = || match address {
-        Some(address) => Ok(address.pubkey_hash()),
-        None => wallet_access::payout(context),
-    };
-    let block = (inputs > 0).then(|| wallet.deliver(&txids, payout, &interrupts, &mut warnings));
-    warnings.retain(|_| inputs > 0);
-    for text in &warnings {
-        context.out.note(format_args!("warning: {text}"));
-    }
-    let summary =
-        format!("Merged {} into {} for a fee of {fee}", count(inputs, "output"), txids.len());
-    if result.is_err() && inputs > 0 {
-        context.out.note(format_args!("{summary} before this error."));
-    }
-    let json = || {
-        json!({
-            "coins": inputs,
-            "txids": txids,
-            "complete": is_complete,
-            "fee": coins(fee),
-            "warnings": warnings,
-        })
-    };
-    let text = || match block {
-        None => format!(
-            "Nothing to merge: fewer than two confirmed, spendable outputs of a similar age are \
-             worth at most {up_to} and more than their fee."
-        ),
-        Some(_) if !is_complete => {
-            format!("{summary}. More small outputs remain; run the command again to merge them.")
+
+    let out = context.out;
+    let mut block = None;
+    if merged.inputs == 0 {
+        warnings.clear();
+    } else {
+        let payout = || match address {
+            Some(address) => Ok(address.pubkey_hash()),
+            None => wallet_access::payout(context),
+        };
+        block = wallet.deliver(&merged.txids, payout, &interrupts, &mut warnings);
+        for text in &warnings {
+            out.note(format_args!("warning: {text}"));
         }
-        Some(None) => format!("{summary}. The next blocks will confirm this."),
-        Some(Some(_)) => format!("{summary}."),
-    };
-    let shown = result.and_then(|()| context.out.show(json, text));
+        if result.is_err() {
+            out.note(format_args!("{} before this error.", merged.summary()));
+        }
+    }
+    let shown = result
+        .and_then(|()| out.show(|| merged.to_json(&warnings), || merged.describe(up_to, block)));
     interrupts.allow();
     shown
 }
 
+/// Sends merging transactions and adds each to `merged`, which is therefore also valid after an error.
 fn merge(
     wallet: &mut WalletClient<'_>,
     interrupts: &Interrupts,
@@ -90,8 +111,9 @@ fn merge(
 ) -> CliResult {
     let progress = progress::count("outputs merged");
     for _ in 0..args.max_transactions.get() {
-        let sent = wallet.send::<MergeOutputs>(interrupts, "mergeoutputs", params)?;
-        let sent = sent.map_err(|error| wallet.failure(error))?;
+        let sent = wallet
+            .send::<MergeOutputs>(interrupts, "mergeoutputs", params)?
+            .map_err(|error| wallet.failure(error))?;
         merged.inputs += sent.inputs;
         merged.txids.extend(sent.txid);
         merged.fee = merged.fee.checked_add(sent.fee.0).unwrap_or(Amount::MAX);

@@ -20,7 +20,7 @@ fn built_in() -> [ChainSpec; 2] {
 /// Returns the selected, the built-in and the stored networks, possibly more than once.
 pub(super) fn known(context: &Context) -> impl Iterator<Item = ChainSpec> {
     let datadir = &context.selected;
-    let stored = datadir.networks().filter_map(|it| spec_in(datadir, it.path()));
+    let stored = datadir.networks().filter_map(|network| spec_in(datadir, network.path()));
     [context.spec.clone()].into_iter().chain(built_in()).chain(stored)
 }
 
@@ -38,7 +38,8 @@ fn spec_in(datadir: &DataDir, network: &Path) -> Option<ChainSpec> {
 
 /// Makes `spec` the default instead of the selected network, and says how to return.
 pub(super) fn replace(context: &Context, spec: &ChainSpec) -> CliResult {
-    let (datadir, name) = (&context.selected, &spec.name);
+    let datadir = &context.selected;
+    let name = &spec.name;
     if built_in().iter().any(|other| other.name == *name && other != spec) {
         return Err(CliError::Failure(format!(
             "the network is named '{name}', but differs from that built-in network; to use it anyway, copy its chain spec, and pass it with --chain FILE and another --datadir"
@@ -57,7 +58,8 @@ pub(super) fn replace(context: &Context, spec: &ChainSpec) -> CliResult {
 
 /// Says that `spec` is the default.
 pub(super) fn describe(context: &Context, spec: &ChainSpec) -> String {
-    let (name, datadir) = (local_name(context, spec), context.selected.path().display());
+    let name = local_name(context, spec);
+    let datadir = context.selected.path().display();
     format!("'{name}' is now the default network of {datadir}")
 }
 
@@ -73,7 +75,8 @@ fn write(context: &Context, spec: &ChainSpec) -> io::Result<()> {
             Readers::AsUsual,
         )?;
     }
-    // Anyone can choose any name, so its directory may belong to something else.
+
+    // Anyone can choose any name for a network, so the directory of that name may belong to another one.
     let named = datadir.network(spec);
     let is_taken = !built_in().contains(spec)
         && named.path().exists()

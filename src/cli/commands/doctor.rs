@@ -26,11 +26,13 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         valid_settings(global, &datadir)
     });
     let settings = merge_settings(global, args.settings.clone(), file);
-    let choice = selected_chain(global).or(settings.chain.clone());
-    let chosen = selection_flags(global);
+    let chain = selected_chain(global).or(settings.chain.clone());
+    let flags = selection_flags(global);
+    let command = |words: &str| quarry_command(&datadir, &flags, words);
     let wallet = global.wallet.as_deref().map(|name| meant_name(datadir.path(), name));
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
+
     let spinner = progress::spinner("Checking");
     match plan(global, &datadir, settings, args.ephemeral) {
         Ok(plan) => {
@@ -39,33 +41,29 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         }
         Err(error) => start.refusal = Some(error.to_string()),
     }
-    let mut report = quarry_node::examine(
-        &datadir,
-        choice.as_deref(),
-        wallet,
-        &start,
-        &|command| quarry_command(&datadir, &chosen, command),
-        &mut |what| spinner.set_message(what.to_owned()),
-    );
+    let mut report =
+        quarry_node::examine(&datadir, chain.as_deref(), wallet, &start, &command, &mut |step| {
+            spinner.set_message(step.to_owned())
+        });
     spinner.finish_and_clear();
-    let other = || network_hint(&datadir, None).filter(|_| !report.is_used);
-    if let Some(hint) = lab_hint(&datadir).or_else(other) {
+
+    let other_network = || network_hint(&datadir, None).filter(|_| !report.is_used);
+    if let Some(hint) = lab_hint(&datadir).or_else(other_network) {
         report.facts.push(("Elsewhere", hint));
-        // A user who has named no network has hardly meant to start a second one.
-        if choice.is_none() {
-            let up = Some(quarry_command(&datadir, &chosen, "up"));
+        // A user who has named no network probably does not want to start a second one.
+        if chain.is_none() {
+            let up = Some(command("up"));
             report.findings.retain(|finding| finding.mend != up);
         }
     }
-    let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
+    let verify = command("verify-chain --full");
     out.show(|| as_json(&report, &verify), || format_text(&report, &verify))?;
     if report.is_healthy() { Ok(()) } else { Err(CliError::Reported) }
 }
 
 /// Returns the valid lines of an invalid configuration file, which may select the network.
 fn valid_settings(global: &GlobalArgs, datadir: &DataDir) -> NodeSettings {
-    let file = global.config.clone();
-    let file = file.unwrap_or_else(|| datadir.settings_file());
+    let file = global.config.clone().unwrap_or_else(|| datadir.settings_file());
     NodeSettings::read_valid_lines(&file).unwrap_or_default()
 }
 
@@ -76,8 +74,10 @@ fn plan(
     settings: NodeSettings,
     has_ephemeral_flag: bool,
 ) -> CliResult<Plan> {
-    let mut context = Context::with_settings(global, datadir.clone(), settings, false)?;
-    // The settings of an ephemeral node may be invalid for any other.
+    let selects_ephemeral_data = false;
+    let mut context =
+        Context::with_settings(global, datadir.clone(), settings, selects_ephemeral_data)?;
+    // Some settings are valid only for an ephemeral node.
     check_flags(&context, has_ephemeral_flag || context.is_ephemeral())?;
     context.use_stored_data()?;
     Plan::new(&context)
@@ -94,22 +94,23 @@ fn as_json(report: &DoctorReport, verify: &str) -> Value {
         .iter()
         .map(|finding| {
             json!({
-                "level": word(finding.level),
+                "level": level_name(finding.level),
                 "what": finding.what,
                 "why": finding.why,
                 "mend": finding.mend,
             })
         })
         .collect();
+    let can_verify = report.is_healthy() && report.has_chain && !report.is_used;
     json!({
         "sound": report.is_healthy(),
         "facts": facts,
         "findings": findings,
-        "next": (report.is_healthy() && report.has_chain && !report.is_used).then_some(verify),
+        "next": can_verify.then_some(verify),
     })
 }
 
-const fn word(level: Level) -> &'static str {
+const fn level_name(level: Level) -> &'static str {
     match level {
         Level::Problem => "problem",
         Level::Note => "note",
@@ -127,21 +128,22 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
         .collect();
     for finding in &report.findings {
         lines.push(String::new());
-        lines.push(format!("{}: {}", word(finding.level).to_uppercase(), finding.what));
+        lines.push(format!("{}: {}", level_name(finding.level).to_uppercase(), finding.what));
         lines.push(format!("  why   {}", finding.why));
         if let Some(fix) = &finding.mend {
             lines.push(format!("  fix   {fix}"));
         }
     }
-    let next = match (report.is_healthy(), report.has_chain) {
-        (true, true) => Some(format!(
-            "No problems found. To revalidate every block, {}run:\n  {verify}",
-            if report.is_used { "stop the node and " } else { "" }
-        )),
-        // There is no chain to verify.
-        (true, false) => None,
-        (false, _) => Some("Apply the fixes, then run doctor again.".to_owned()),
-    };
-    lines.extend(next.into_iter().flat_map(|next| [String::new(), next]));
+
+    if !report.is_healthy() {
+        lines.push(String::new());
+        lines.push("Apply the fixes, then run doctor again.".to_owned());
+    } else if report.has_chain {
+        let stop_first = if report.is_used { "stop the node and " } else { "" };
+        lines.push(String::new());
+        lines.push(format!(
+            "No problems found. To revalidate every block, {stop_first}run:\n  {verify}"
+        ));
+    }
     lines.join("\n")
 }

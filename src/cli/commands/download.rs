@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quarry_network::{Condition, SyncStage};
+use quarry_network::{Condition, SyncProgress, SyncStage};
 use quarry_rpc::results::GetBlockchainInfo;
 
 use crate::cli::context::Context;
@@ -13,7 +13,7 @@ use crate::cli::wallet_client::WalletClient;
 
 /// How long to wait while no peer delivers. A lost peer is dialed again sooner.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long to wait for the last few blocks, which do not make the node behind.
+/// How long to wait for the last few blocks, which are too few for the node to count as behind.
 const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -29,7 +29,7 @@ pub(super) fn note_conditions(
     shown: &mut Vec<Condition>,
 ) {
     let before = std::mem::replace(shown, chain.conditions.clone());
-    for condition in shown.iter().filter(|it| !it.is_in(&before)) {
+    for condition in shown.iter().filter(|condition| !condition.is_in(&before)) {
         context.out.note(format_args!("note: {}", condition.lines()));
     }
 }
@@ -41,10 +41,7 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
     } else if let Some(undelivered) = Condition::undelivered(chain.sync) {
         Some(format!("may be outdated, because {}", undelivered.cause))
     } else if wallet.is_cut_off() {
-        let missing = match wallet.has_node() {
-            true => "no peer is connected",
-            false => "no node is running",
-        };
+        let missing = if wallet.has_node() { "no peer is connected" } else { "no node is running" };
         Some(format!(
             "is as of block {}; {missing}, and the network may have added or replaced blocks",
             chain.blocks
@@ -59,57 +56,106 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
 /// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails if
 /// no peer delivers them. Returns the warnings for the receipt.
 pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Vec<String>> {
-    let (mut delivered_at, mut bar, mut target) = (Instant::now(), None, None);
-    let (mut was_syncing, mut conditions) = (false, Vec::new());
+    let mut download = Download::new();
+    let mut bar = None;
+    let mut conditions = Vec::new();
     loop {
         let chain = wallet.chain()?;
         let sync = chain.sync;
-        if sync.is_syncing() {
-            (delivered_at, target, was_syncing) = (Instant::now(), None, true);
-        }
-        let is_late = !wallet.has_node() || delivered_at.elapsed() >= STALL_TIMEOUT;
-        let undelivered = Condition::undelivered(sync).map(|it| it.cause);
-        let reason = if let Some(lag) = lag(&chain) {
-            format!("{lag}, and a later block may spend your coins")
-        } else if sync.connecting {
-            "the node is waiting for a peer's chain".to_owned()
-        } else if let Some(cause) =
-            undelivered.clone().filter(|_| was_syncing && !(is_late && wallet.has_peer()))
-        {
-            // The peer may only be restarting.
-            cause
-        } else if sync.height < sync.target.min(*target.get_or_insert(sync.target))
-            && delivered_at.elapsed() < LAST_BLOCKS_TIMEOUT
-        {
-            String::new()
-        } else {
-            let risk = "if it arrives and lacks these coins, this transaction is lost";
-            let warning = undelivered.map(|cause| format!("{cause}; {risk}"));
-            return Ok(warning.into_iter().collect());
+        download.observe(sync);
+        let is_stalled = !wallet.has_node() || download.delivered_at.elapsed() >= STALL_TIMEOUT;
+        let Some(reason) = download.reason_to_wait(wallet, &chain, is_stalled) else {
+            return Ok(undelivered_warning(sync).into_iter().collect());
         };
-        if is_late {
-            let resume = match wallet.has_node() {
-                true => format!("the sync has stalled, so check `{}`", context.command("status")),
-                false => format!("finish the download with `{}`", context.command("up")),
-            };
-            let skip = match sync.state {
-                SyncStage::BelowMinimumWork => "restart the node without that setting".to_owned(),
-                _ if sync.undelivered => "repeat this command".to_owned(),
-                _ => format!("run `{}` first", context.command("mine 1")),
-            };
-            let text = format!("{reason}; {resume}, or, to pay anyway, {skip}");
-            return Err(CliError::Failure(text));
+        if is_stalled {
+            return Err(stall_error(context, wallet, sync, &reason));
         }
-        let mut note = || note_conditions(context, &chain, &mut conditions);
-        if !sync.is_behind() {
-            note();
-        } else {
+
+        if sync.is_behind() {
             let bar =
                 bar.get_or_insert_with(|| progress::blocks("Downloading", sync.target.into()));
-            bar.suspend(note);
+            bar.suspend(|| note_conditions(context, &chain, &mut conditions));
             bar.set_length(sync.target.into());
             bar.set_position(sync.height.into());
+        } else {
+            note_conditions(context, &chain, &mut conditions);
         }
         sleep(POLL_INTERVAL);
     }
+}
+
+/// What [`wait`] has seen of the node's download so far.
+struct Download {
+    /// When the node was last seen syncing, or else when the wait began.
+    delivered_at: Instant,
+    was_syncing: bool,
+    /// The sync target when the wait for the last few blocks began. Later blocks are not awaited.
+    final_target: Option<u32>,
+}
+
+impl Download {
+    fn new() -> Self {
+        Self { delivered_at: Instant::now(), was_syncing: false, final_target: None }
+    }
+
+    fn observe(&mut self, sync: SyncProgress) {
+        if sync.is_syncing() {
+            self.delivered_at = Instant::now();
+            self.was_syncing = true;
+            self.final_target = None;
+        }
+    }
+
+    /// Says why a payment must wait, if it must. The text is empty if only the last few blocks are missing.
+    fn reason_to_wait(
+        &mut self,
+        wallet: &WalletClient<'_>,
+        chain: &GetBlockchainInfo,
+        is_stalled: bool,
+    ) -> Option<String> {
+        let sync = chain.sync;
+        if let Some(lag) = lag(chain) {
+            return Some(format!("{lag}, and a later block may spend your coins"));
+        }
+        if sync.connecting {
+            return Some("the node is waiting for a peer's chain".to_owned());
+        }
+        // The peer that was delivering blocks may only be restarting.
+        if let Some(undelivered) = Condition::undelivered(sync)
+            && self.was_syncing
+            && !(is_stalled && wallet.has_peer())
+        {
+            return Some(undelivered.cause);
+        }
+        let target = sync.target.min(*self.final_target.get_or_insert(sync.target));
+        let awaits_last_blocks =
+            sync.height < target && self.delivered_at.elapsed() < LAST_BLOCKS_TIMEOUT;
+        awaits_last_blocks.then(String::new)
+    }
+}
+
+/// Returns the warning for a payment that is made although a peer has not delivered its better chain.
+fn undelivered_warning(sync: SyncProgress) -> Option<String> {
+    let cause = Condition::undelivered(sync)?.cause;
+    Some(format!("{cause}; if it arrives and lacks these coins, this transaction is lost"))
+}
+
+/// Says how to finish a download that makes no progress, and how to pay without it.
+fn stall_error(
+    context: &Context,
+    wallet: &WalletClient<'_>,
+    sync: SyncProgress,
+    reason: &str,
+) -> CliError {
+    let resume = if wallet.has_node() {
+        format!("the sync has stalled, so check `{}`", context.command("status"))
+    } else {
+        format!("finish the download with `{}`", context.command("up"))
+    };
+    let skip = match sync.state {
+        SyncStage::BelowMinimumWork => "restart the node without that setting".to_owned(),
+        _ if sync.undelivered => "repeat this command".to_owned(),
+        _ => format!("run `{}` first", context.command("mine 1")),
+    };
+    CliError::Failure(format!("{reason}; {resume}, or, to pay anyway, {skip}"))
 }

@@ -19,8 +19,9 @@ const PORTS: [(u16, Traffic); 3] =
 pub(super) fn run(host_file: &Path) -> CliResult {
     run_with_workers(1, |stop| async move {
         for (port, traffic) in PORTS {
-            let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
-            let listener = listener.or_fail_to(format!("listen on port {port}"))?;
+            let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
+                .await
+                .or_fail_to(format!("listen on port {port}"))?;
             let file = host_file.to_owned();
             tokio::spawn(forward(listener, traffic, move || locate(&file, port)));
         }
@@ -29,7 +30,8 @@ pub(super) fn run(host_file: &Path) -> CliResult {
     })
 }
 
-/// A replica locks its file while it runs. Otherwise the name in it could lead to any host.
+/// Resolves the host name in `host_file`. A replica locks that file while it runs. The name in an unlocked
+/// file is stale, and could lead to any host.
 fn locate(host_file: &Path, port: u16) -> io::Result<SocketAddr> {
     let down = || io::Error::other("the node is not running");
     let file = File::open(host_file).map_err(|_| down())?;
@@ -37,8 +39,7 @@ fn locate(host_file: &Path, port: u16) -> io::Result<SocketAddr> {
         return Err(down());
     };
     let host = io::read_to_string(file)?;
-    let mut addresses = (host.trim(), port).to_socket_addrs()?;
-    addresses.find(SocketAddr::is_ipv4).ok_or_else(down)
+    (host.trim(), port).to_socket_addrs()?.find(SocketAddr::is_ipv4).ok_or_else(down)
 }
 
 #[cfg(test)]

@@ -27,36 +27,38 @@ struct Paid {
 
 /// Requests a payment, and prints its transaction.
 pub(super) fn run(context: &Context, args: &FaucetArgs) -> CliResult {
-    let (address, amount) = (input::address(&args.address), coins(args.amount));
-    let order = json!({ "address": address, "amount": amount });
-    let paid = progress::during("Waiting for the faucet", || -> CliResult<Value> {
-        Ok(match &args.url {
-            Some(url) => request(url, &order)?,
-            None if context.spec.is_regtest() => {
-                let client = running_node(context)?;
-                let address = context.address("ADDRESS", &address)?.to_string();
-                let paid = client.call("faucet", json!([address, amount]));
-                paid.map_err(rpc_failure)?
-            }
-            None => {
-                let advice = "; name a faucet with --url, or add --chain regtest";
-                let explorer = find_node(context, advice)?.node().explorer;
-                let explorer =
-                    explorer.ok_or_else(|| CliError::failure("the node has no explorer"))?;
-                request(&explorer.to_string(), &order).map_err(|error| {
-                    error
-                        .map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
-                })?
-            }
-        })
-    })?;
-    let Paid { txid, height } = Paid::deserialize(&paid).or_fail_to("read the response")?;
-    let confirmed = height.map(|height| format!(", confirmed at height {height}"));
-    let (amount, confirmed) = (args.amount, confirmed.unwrap_or_default());
+    let address = input::address(&args.address);
+    let response = progress::during("Waiting for the faucet", || request(context, args, &address))?;
+    let Paid { txid, height } = Paid::deserialize(&response).or_fail_to("read the response")?;
+
+    let amount = args.amount;
+    let confirmed =
+        height.map(|height| format!(", confirmed at height {height}")).unwrap_or_default();
     context.out.show(
-        || paid.clone(),
+        || response.clone(),
         || format!("Paid {amount} to {address}{confirmed}\nTransaction: {txid}"),
     )
+}
+
+/// Sends the request to the faucet at `--url`, or else to that of the running node.
+fn request(context: &Context, args: &FaucetArgs, address: &str) -> CliResult<Value> {
+    let amount = coins(args.amount);
+    let order = json!({ "address": address, "amount": amount });
+    if let Some(url) = &args.url {
+        return post(url, &order);
+    }
+    if context.spec.is_regtest() {
+        let client = running_node(context)?;
+        let address = context.address("ADDRESS", address)?.to_string();
+        return client.call("faucet", json!([address, amount])).map_err(rpc_failure);
+    }
+    let advice = "; name a faucet with --url, or add --chain regtest";
+    let Some(explorer) = find_node(context, advice)?.node().explorer else {
+        return Err(CliError::failure("the node has no explorer"));
+    };
+    post(&explorer.to_string(), &order).map_err(|error| {
+        error.map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
+    })
 }
 
 /// Accepts the URL of an explorer, of its API, or of its faucet.
@@ -67,15 +69,18 @@ fn endpoint(url: &str) -> String {
     format!("{scheme}{root}/api/faucet")
 }
 
-fn request(url: &str, order: &Value) -> CliResult<Value> {
+fn post(url: &str, order: &Value) -> CliResult<Value> {
     let url = endpoint(url);
-    let request = ureq::post(&url).config().timeout_global(Some(TIMEOUT));
-    // A proxy from the environment would hide the client, and rarely reaches a team's LAN.
-    let request = request.proxy(None).http_status_as_error(false).build();
-    let sent = request.send(order.to_string());
-    let mut response = sent.or_fail_to(format!("reach {url}"))?;
-    let body = response.body_mut().read_to_string();
-    let body = body.or_fail_to(format!("read the response of {url}"))?;
+    let request = ureq::post(&url)
+        .config()
+        .timeout_global(Some(TIMEOUT))
+        // A proxy from the environment would hide the client, and rarely reaches a team's LAN.
+        .proxy(None)
+        .http_status_as_error(false)
+        .build();
+    let mut response = request.send(order.to_string()).or_fail_to(format!("reach {url}"))?;
+    let body =
+        response.body_mut().read_to_string().or_fail_to(format!("read the response of {url}"))?;
     if !response.status().is_success() {
         let message = escape_controls(truncate(body.trim(), MAX_MESSAGE));
         let status = response.status().as_u16();

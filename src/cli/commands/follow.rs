@@ -5,7 +5,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
-use quarry_node::Occupant;
 use quarry_rpc::results::{ListPaymentChanges, PaymentEntry};
 use quarry_rpc::{Client, ClientError, code};
 use serde_json::json;
@@ -14,60 +13,17 @@ use super::history;
 use crate::cli::args::HistoryArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::occupant::other_network_hint;
+use crate::cli::occupant::{other_network_hint, runs_node};
 use crate::cli::term::stream::STDOUT;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::{WalletClient, failure};
 
-/// The duration of one long poll in seconds. Between two, the command notices that its reader has left.
-const WAIT: u64 = 5;
+/// The duration of one long poll in seconds. Between polls, the command checks whether its reader has left.
+const POLL_SECONDS: u64 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the calls to a running node may fail. With less, a slow shutdown or the restore of a snapshot
 /// would end the command. With more, a program would learn later that it gets no changes.
 const MAX_FAILURE_TIME: Duration = Duration::from_secs(60);
-
-/// Prints changes until nobody reads them. It never opens the chain, which would keep a node from starting.
-pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
-    let out = context.out;
-    if out.is_json() && args.count.is_some() {
-        return Err(CliError::Usage(
-            "--follow with --json prints every payment, so it takes no --count; to leave out the earlier ones, use --cursor now".to_owned(),
-        ));
-    }
-    wallet_access::check_exists(context)?;
-    let mut starts_with_history = !out.is_json() && args.cursor.is_none();
-    let first = if starts_with_history { "now" } else { "" };
-    let mut cursor = args.cursor.clone().unwrap_or_else(|| first.to_owned());
-    let mut wallet = None;
-    let mut obstacle = None;
-    while STDOUT.has_reader() {
-        let connected = wallet.take().map_or_else(|| connect(context), Ok);
-        let polled = connected.and_then(|it| {
-            let params = json!([cursor, args.confirmations, WAIT]);
-            let changes: ListPaymentChanges = it.call("listpaymentchanges", params)?;
-            Ok((it, changes))
-        });
-        match polled {
-            Ok((connected, changes)) => {
-                if changes.syncing && obstacle != Some(Obstacle::Download) {
-                    out.warn("waiting for the node's download of blocks");
-                }
-                obstacle = changes.syncing.then_some(Obstacle::Download);
-                if std::mem::take(&mut starts_with_history) {
-                    history::print(context, &connected, args.count)?;
-                }
-                print(context, &changes.payments, &cursor, &changes.cursor)?;
-                (wallet, cursor) = (Some(connected), changes.cursor);
-            }
-            Err(error) if is_temporary(&error) => {
-                obstacle = Some(check_failure(context, error, obstacle)?);
-                sleep(RETRY_INTERVAL);
-            }
-            Err(error) => return Err(failure(context, error)),
-        }
-    }
-    Ok(())
-}
 
 /// Why the command gets no changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,6 +46,45 @@ impl Obstacle {
     }
 }
 
+/// Prints changes until nobody reads them. It never opens the chain, which would keep a node from starting.
+pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
+    let out = context.out;
+    if out.is_json() && args.count.is_some() {
+        return Err(CliError::Usage(
+            "--follow with --json prints every payment, so it takes no --count; to leave out the earlier ones, use --cursor now".to_owned(),
+        ));
+    }
+    wallet_access::check_exists(context)?;
+
+    let mut starts_with_history = !out.is_json() && args.cursor.is_none();
+    let default_cursor = if starts_with_history { "now" } else { "" };
+    let mut cursor = args.cursor.clone().unwrap_or_else(|| default_cursor.to_owned());
+    let mut connection = None;
+    let mut obstacle = None;
+    while STDOUT.has_reader() {
+        match poll(context, connection.take(), args, &cursor) {
+            Ok((wallet, changes)) => {
+                if changes.syncing && obstacle != Some(Obstacle::Download) {
+                    out.warn("waiting for the node's download of blocks");
+                }
+                obstacle = changes.syncing.then_some(Obstacle::Download);
+                if std::mem::take(&mut starts_with_history) {
+                    history::print(context, &wallet, args.count)?;
+                }
+                print(context, &changes.payments, &cursor, &changes.cursor)?;
+                connection = Some(wallet);
+                cursor = changes.cursor;
+            }
+            Err(error) if is_temporary(&error) => {
+                obstacle = Some(check_failure(context, error, obstacle)?);
+                sleep(RETRY_INTERVAL);
+            }
+            Err(error) => return Err(failure(context, error)),
+        }
+    }
+    Ok(())
+}
+
 /// Decides whether to wait after a failed call, and warns at the start of the wait.
 fn check_failure(
     context: &Context,
@@ -97,8 +92,7 @@ fn check_failure(
     before: Option<Obstacle>,
 ) -> CliResult<Obstacle> {
     // A node can run and yet be out of reach, as in another container.
-    let is_running =
-        !error.is_offline() || matches!(context.network().occupant(), Some(Occupant::Node(_)));
+    let is_running = !error.is_offline() || runs_node(&context.network());
     if !is_running {
         check_same_network(context)?;
     }
@@ -143,26 +137,39 @@ pub(super) fn check_same_network(context: &Context) -> CliResult {
     Ok(())
 }
 
-fn connect(context: &Context) -> Result<WalletClient<'_>, ClientError> {
-    let client = Client::find(context.network().path())?;
-    Ok(WalletClient::of_node(context, client))
+/// Waits for the changes after `cursor`. Connects to the node first if there is no `connection`, and returns
+/// the connection for the next poll.
+fn poll<'a>(
+    context: &'a Context,
+    connection: Option<WalletClient<'a>>,
+    args: &HistoryArgs,
+    cursor: &str,
+) -> Result<(WalletClient<'a>, ListPaymentChanges), ClientError> {
+    let wallet = match connection {
+        Some(wallet) => wallet,
+        None => WalletClient::of_node(context, Client::find(context.network().path())?),
+    };
+    let changes =
+        wallet.call("listpaymentchanges", json!([cursor, args.confirmations, POLL_SECONDS]))?;
+    Ok((wallet, changes))
 }
 
 /// Whether an error can mean that the node is restarting or busy.
 fn is_temporary(error: &ClientError) -> bool {
     let temporary = [code::MISC_ERROR, code::WALLET_ERROR, code::DATABASE_ERROR];
-    error.code().is_none_or(|it| temporary.contains(&it))
+    error.code().is_none_or(|code| temporary.contains(&code))
 }
 
-/// Only the last line has the `next` cursor, so that a program can stop after any line.
+/// Prints the changed payments. Only the last line has the `next` cursor, so that a program can stop after any line.
 fn print(context: &Context, payments: &[PaymentEntry], previous: &str, next: &str) -> CliResult {
+    let is_partial = false;
     for (number, payment) in (1..).zip(payments) {
         let line = || {
             let mut line = json!(payment);
             line["cursor"] = json!(if number == payments.len() { next } else { previous });
             line
         };
-        context.out.show_line(line, || history::describe(payment, unix_now(), false))?;
+        context.out.show_line(line, || history::describe(payment, unix_now(), is_partial))?;
     }
     Ok(())
 }

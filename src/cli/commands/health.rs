@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use quarry_node::{Endpoints, Occupant};
+use quarry_node::Endpoints;
 use quarry_rpc::NodeFile;
 use serde_json::json;
 
 use crate::cli::backend::find_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::occupant::runs_node;
 
 /// Request timeout. It is below the 5 s timeout of the Dockerfile's `HEALTHCHECK`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -16,10 +17,16 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// Succeeds if the node's `/healthy` endpoint returns a success status.
 pub(super) fn run(context: &Context) -> CliResult {
     let unhealthy = |reason: String| CliError::Failure(format!("not healthy: {reason}"));
-    let node = find(context).map_or_else(|| find_node(context, "").map(|it| it.node().clone()), Ok);
-    let explorer = node.map_err(|it| unhealthy(it.to_string()))?.explorer;
-    let explorer = explorer.ok_or_else(|| unhealthy("the node has no explorer".to_owned()))?;
-    let explorer = Endpoints::local(explorer);
+    let node = match read_node_file(context) {
+        Some(node) => node,
+        None => {
+            find_node(context, "").map_err(|error| unhealthy(error.to_string()))?.node().clone()
+        }
+    };
+    let Some(explorer) = node.explorer.map(Endpoints::local) else {
+        return Err(unhealthy("the node has no explorer".to_owned()));
+    };
+
     let agent: ureq::Agent = ureq::Agent::config_builder()
         .proxy(None)
         .timeout_global(Some(REQUEST_TIMEOUT))
@@ -34,9 +41,8 @@ pub(super) fn run(context: &Context) -> CliResult {
 /// Returns the `node.json` of the selected network or, if none was selected, of any network in the
 /// data directory. An image's health check does not see the container's arguments, such as `--chain
 /// regtest up`.
-fn find(context: &Context) -> Option<NodeFile> {
+fn read_node_file(context: &Context) -> Option<NodeFile> {
     let others = context.datadir.networks().filter(|_| context.settings.chain.is_none());
-    let mut networks = [context.network()].into_iter().chain(others);
-    let network = networks.find(|it| matches!(it.occupant(), Some(Occupant::Node(_))))?;
+    let network = [context.network()].into_iter().chain(others).find(runs_node)?;
     NodeFile::read(network.path()).ok()?
 }

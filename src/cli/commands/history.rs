@@ -30,6 +30,7 @@ pub(super) fn print(
         result["partial"] = json!(is_partial);
         return context.out.json(&result);
     }
+
     let ListPayments { payments, omitted, rewards } = serde_json::from_value(result).or_fail()?;
     let mut lines = Vec::new();
     if omitted > 0 {
@@ -41,40 +42,42 @@ pub(super) fn print(
     } else if payments.is_empty() {
         lines.push("No payments yet.".to_owned());
     }
-    lines.extend(payments.iter().map(|it| describe(it, unix_now(), is_partial)));
+    lines.extend(payments.iter().map(|payment| describe(payment, unix_now(), is_partial)));
     lines.push(describe_rewards(&rewards));
     context.out.line(lines.join("\n"))?;
-    if !is_partial
-        && payments
-            .iter()
-            .any(|it| it.state == PaymentState::Lost && it.direction == Direction::Sent)
-    {
+
+    let has_lost_payment = payments
+        .iter()
+        .any(|payment| payment.state == PaymentState::Lost && payment.direction == Direction::Sent);
+    if has_lost_payment && !is_partial {
         context.out.note(
             "note: the wallet never pays again by itself; a lost payment returns only if another \
              branch wins after all",
         );
     }
     if let Some(caveat) = download::caveat(wallet, &chain) {
-        let out = context.out;
-        out.note(format_args!("note: this history {caveat}"));
+        context.out.note(format_args!("note: this history {caveat}"));
     }
     Ok(())
 }
 
 /// Describes a payment in two lines, of which the second has its txid and its ID.
 pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
-    let (amount, txid) = (payment.amount.0, payment.txid);
+    let amount = payment.amount.0;
+    let txid = payment.txid;
     let addresses = match payment.addresses.as_slice() {
         [only] => only.clone(),
         several => format!("{} addresses", several.len()),
     };
-    let what = match payment.direction {
+    let transfer = match payment.direction {
         Direction::Sent => format!("Sent {amount} to {addresses}{}", describe_own_part(payment)),
         Direction::Received => format!("Received {amount} at {addresses}"),
         Direction::Internal => format!("Moved {amount} within the wallet, to {addresses}"),
     };
-    let fee = payment.fee.map(|fee| fee.0).filter(|fee| *fee > Amount::ZERO);
-    let fee = fee.map(|fee| format!(", with a fee of {fee}")).unwrap_or_default();
+    let fee = match payment.fee {
+        Some(fee) if fee.0 > Amount::ZERO => format!(", with a fee of {}", fee.0),
+        _ => String::new(),
+    };
     let state = match payment.state {
         PaymentState::Confirmed => count(payment.confirmations, "confirmation"),
         PaymentState::Pending => payment.describe_state(),
@@ -84,7 +87,7 @@ pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> St
     };
     let age = duration(now.saturating_sub(payment.time));
     let id = payment.id.as_ref().map(|id| format!("  ID {}", quoted(trim(id)))).unwrap_or_default();
-    format!("{what}{fee}, {age} ago: {state}\n  {txid}{id}")
+    format!("{transfer}{fee}, {age} ago: {state}\n  {txid}{id}")
 }
 
 /// Describes what a payment to others also pays to the wallet's own addresses.
@@ -100,13 +103,12 @@ fn describe_own_part(payment: &PaymentEntry) -> String {
 }
 
 fn describe_rewards(rewards: &RewardTotals) -> String {
-    let (blocks, amount) = (count(rewards.count, "block"), rewards.amount.0);
-    let kept = format!("Rewards: {amount} from {blocks}.");
-    if rewards.lost_count == 0 {
-        return kept;
+    let mut text = format!("Rewards: {} from {}.", rewards.amount.0, count(rewards.count, "block"));
+    if rewards.lost_count > 0 {
+        let blocks = count(rewards.lost_count, "block");
+        text += &format!(" Not in the active chain: {} from {blocks}.", rewards.lost_amount.0);
     }
-    let (blocks, amount) = (count(rewards.lost_count, "block"), rewards.lost_amount.0);
-    format!("{kept} Not in the active chain: {amount} from {blocks}.")
+    text
 }
 
 #[cfg(test)]

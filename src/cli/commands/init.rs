@@ -12,21 +12,23 @@ use quarry_node::{DataDir, NodeSettings, OfflineChain};
 use serde_json::json;
 
 use crate::cli::args::{GlobalArgs, InitArgs};
-use crate::cli::context;
+use crate::cli::context::{datadir_and_settings, datadir_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
+use crate::cli::{occupant, ownership};
 
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
-    let (datadir, settings) = context::datadir_and_settings(global, NodeSettings::default())?;
-    crate::cli::ownership::check(&datadir)?;
+    let (datadir, settings) = datadir_and_settings(global, NodeSettings::default())?;
+    ownership::check(&datadir)?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
             "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
         )));
     }
+
     // A new network uses the address version of `dev`.
     let version = ChainSpec::dev().address_version;
     let address = Address::parse(&input::address(&args.address), version).or_bad("--address")?;
@@ -41,24 +43,14 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     // Another process may have created a network while the genesis block was being mined.
     check_vacant(&datadir, &args.name)?;
 
-    let (file, network) = (datadir.spec_file(), datadir.network(&spec));
-    // Creating the network directory is exclusive, so only one of two concurrent commands proceeds.
-    create_private_dir_all(datadir.path())
-        .and_then(|()| create_private_dir(network.path()))
-        .or_fail_to(format!("create directory {}", network.path().display()))?;
-    if let Err(error) = write(&datadir, &spec) {
-        // A partial network would block the next attempt. Neither path existed before, so removing
-        // them is safe.
-        let _ = fs::remove_file(&file);
-        let _ = fs::remove_dir_all(network.path());
-        return Err(error);
-    }
+    create_network(&datadir, &spec)?;
     if datadir.network(&ChainSpec::dev()).has_chain() {
         out.note(format_args!(
             "note: the chain and the coins of 'dev' are kept; to return to them, run `{}`",
-            context::quarry_command(&datadir, "", "chain use dev")
+            datadir_command(&datadir, "chain use dev")
         ));
     }
+    let file = datadir.spec_file();
     let genesis = spec.genesis_block().hash();
     out.show(
         || {
@@ -83,9 +75,12 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
     }
     spec.subsidy = args.subsidy.unwrap_or(spec.subsidy);
     spec.coinbase_maturity = args.maturity.map_or(spec.coinbase_maturity, u32::from);
-    let longest = (MAX_MONEY / 2).checked_div(spec.subsidy.units());
-    let longest = longest.and_then(|blocks| u32::try_from(blocks).ok());
-    match (args.halving_interval, longest) {
+
+    // The supply approaches twice the subsidy of the first halving interval.
+    let max_interval = (MAX_MONEY / 2)
+        .checked_div(spec.subsidy.units())
+        .and_then(|blocks| u32::try_from(blocks).ok());
+    match (args.halving_interval, max_interval) {
         (Some(blocks), _) => spec.halving_interval = blocks.get(),
         (None, Some(blocks)) if blocks < spec.halving_interval => {
             spec.halving_interval = blocks.max(1);
@@ -96,7 +91,9 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
         }
         (None, _) => {}
     }
+
     match spec.check_parameters() {
+        Ok(()) => Ok(spec),
         Err(SpecError::Value { field, found, expected }) => {
             let flag = match field {
                 "target_spacing" => "--block-time (in seconds)",
@@ -107,13 +104,31 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
             };
             Err(CliError::Usage(format!("{flag} is {found}: expected {expected}")))
         }
-        checked => checked.map(|()| spec).map_err(CliError::usage),
+        Err(error) => Err(CliError::usage(error)),
     }
+}
+
+/// Creates the network's directory and fills it. After an error, nothing of the network is left.
+fn create_network(datadir: &DataDir, spec: &ChainSpec) -> CliResult {
+    let network = datadir.network(spec);
+    // Creating the network directory is exclusive, so only one of two concurrent commands proceeds.
+    create_private_dir_all(datadir.path())
+        .and_then(|()| create_private_dir(network.path()))
+        .or_fail_to(format!("create directory {}", network.path().display()))?;
+    if let Err(error) = write(datadir, spec) {
+        // A partial network would block the next attempt. Neither path existed before, so removing
+        // them is safe.
+        let _ = fs::remove_file(datadir.spec_file());
+        let _ = fs::remove_dir_all(network.path());
+        return Err(error);
+    }
+    Ok(())
 }
 
 /// Writes the chain spec, and creates the database with the genesis block.
 fn write(datadir: &DataDir, spec: &ChainSpec) -> CliResult {
-    let (network, file) = (datadir.network(spec), datadir.spec_file());
+    let network = datadir.network(spec);
+    let file = datadir.spec_file();
     datadir.write_spec(spec).or_fail_to(format!("write {}", file.display()))?;
     let chain = OfflineChain::open(&network, spec).or_fail()?;
     chain.close().or_fail()
@@ -132,6 +147,6 @@ fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
         }
     }
     // Commands without --chain use `dev` so far, and would lose its node.
-    let stop = context::quarry_command(datadir, "", "stop");
-    crate::cli::occupant::require_stopped(&datadir.network(&ChainSpec::dev()), &stop)
+    let stop = datadir_command(datadir, "stop");
+    occupant::require_stopped(&datadir.network(&ChainSpec::dev()), &stop)
 }

@@ -15,7 +15,7 @@ use crate::cli::occupant::note_hint;
 use crate::cli::term::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const UNUSED: &str = "the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything";
+const UNUSED_LOG_WARNING: &str = "the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything";
 
 /// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
 pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
@@ -24,28 +24,30 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     if !is_running() {
         note_hint(context);
     }
-    let paths = [network.log_file(), context.datadir.lab_log_file()];
-    let Some(path) = paths.iter().find(|path| path.exists()) else {
+    let node_log = network.log_file();
+    let lab_log = context.datadir.lab_log_file();
+    let Some(path) = [&node_log, &lab_log].into_iter().find(|path| path.exists()) else {
         return Err(CliError::Failure(format!(
             "there is no log at {}; only a node that is started with --detach writes one, and a rotated log returns with its next line",
-            paths[0].display()
+            node_log.display()
         )));
     };
     // A node writes its cookie once, when it starts.
-    let written = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
-    let mut is_earlier = is_running() && written(path) < written(&network.cookie_file());
-    let what = format!("read {}", path.display());
-    let mut log = Log::new(File::open(path).or_fail_to(&what)?);
+    let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
+    let mut predates_node = is_running() && modified(path) < modified(&network.cookie_file());
+
+    let action = format!("read {}", path.display());
+    let mut log = Log::new(File::open(path).or_fail_to(&action)?);
     loop {
         let is_last = !follow || !is_running();
-        let text = log.follow(path).or_fail_to(&what)?;
+        let text = log.follow(path).or_fail_to(&action)?;
         let skipped = tail.take().map_or(0, |tail| text.lines().count().saturating_sub(tail));
         let text = text.lines().skip(skipped).join("\n");
         if !text.is_empty() {
-            Output::new(false).line(text)?;
+            Output::TEXT.line(text)?;
         }
-        if std::mem::take(&mut is_earlier) {
-            context.out.warn(UNUSED);
+        if std::mem::take(&mut predates_node) {
+            context.out.warn(UNUSED_LOG_WARNING);
         }
         if is_last {
             return Ok(());
@@ -57,14 +59,15 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
 /// A log whose older half the node may drop at any time, and which may be rotated.
 struct Log {
     file: File,
-    /// The last line that was read, and the offset of its end.
-    last: String,
+    /// The last line that was read.
+    last_line: String,
+    /// The position in `file` after that line.
     offset: u64,
 }
 
 impl Log {
     const fn new(file: File) -> Self {
-        Self { file, last: String::new(), offset: 0 }
+        Self { file, last_line: String::new(), offset: 0 }
     }
 
     /// Returns the new lines. After a rotation, they are the old file's last and the new file's first.
@@ -74,12 +77,14 @@ impl Log {
         if let Ok(current) = current
             && current.metadata()?.ino() != self.file.metadata()?.ino()
         {
-            (self.file, self.offset) = (current, 0);
+            self.file = current;
+            self.offset = 0;
             text += &self.new_lines()?;
         }
         Ok(text)
     }
 
+    /// Returns the whole lines that were added to the open file since the last call.
     fn new_lines(&mut self) -> io::Result<String> {
         if self.file.metadata()?.len() < self.offset {
             self.offset = 0;
@@ -88,16 +93,20 @@ impl Log {
         let mut bytes = Vec::new();
         self.file.seek(SeekFrom::Start(self.offset))?;
         self.file.read_to_end(&mut bytes)?;
-        let last_break = bytes.iter().rposition(|it| *it == b'\n');
-        bytes.truncate(last_break.map_or(0, |at| at + 1));
+        let last_break = bytes.iter().rposition(|byte| *byte == b'\n');
+        bytes.truncate(last_break.map_or(0, |index| index + 1));
         self.offset += bytes.len() as u64;
+
         let text = String::from_utf8_lossy(&bytes);
-        let parts = text.split_once(&self.last).filter(|_| is_restarted);
-        let new = parts.map_or(&*text, |(_, new)| new);
-        if let Some(last) = new.split_inclusive('\n').next_back() {
-            last.clone_into(&mut self.last);
+        // A shortened log starts with lines that have been read already.
+        let unread = match text.split_once(&self.last_line) {
+            Some((_, rest)) if is_restarted => rest,
+            _ => &text,
+        };
+        if let Some(last_line) = unread.split_inclusive('\n').next_back() {
+            last_line.clone_into(&mut self.last_line);
         }
-        Ok(new.to_owned())
+        Ok(unread.to_owned())
     }
 }
 

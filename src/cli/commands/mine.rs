@@ -26,8 +26,7 @@ const MAX_BATCH: u32 = 10_000;
 
 /// Mines the blocks and prints their hashes.
 pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
-    let given = args.address.as_ref().map(|it| context.address("--address", it));
-    let given = given.transpose()?;
+    let given = context.optional_address("--address", args.address.as_deref())?;
     if given.is_none() && context.named_wallet().is_some() {
         // A mistyped name must not create a chain.
         wallet_access::check_exists(context)?;
@@ -41,8 +40,9 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         None => default_payout(context, args, &backend)?,
     };
     let address = context.address_of(payout).to_string();
+
     let mut hashes = Vec::new();
-    let ended = match backend {
+    let result = match backend {
         Backend::Online(client) => {
             let mine = |count, more| {
                 let params = json!([count, address, null, more]);
@@ -54,15 +54,16 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
             let wallets = open_wallets(context, chain).or_fail_to("open the mempool")?;
             wallets.submit_unconfirmed();
             let mine = |count, more| wallets.mine(payout, count, more).or_fail();
-            let ended = in_batches(context, args.count.get(), mine, &mut hashes);
+            let result = in_batches(context, args.count.get(), mine, &mut hashes);
             Backend::Offline(wallets.into_chain()).close()?;
-            ended
+            result
         }
     };
-    if context.out.is_json() && (ended.is_ok() || !hashes.is_empty()) {
+
+    if context.out.is_json() && (result.is_ok() || !hashes.is_empty()) {
         context.out.json(&json!({ "address": address, "blocks": hashes }))?;
     }
-    ended.map_err(|error| {
+    result.map_err(|error| {
         error.map_message(|why| explain(context, args, &address, hashes.len(), &why))
     })
 }
@@ -99,7 +100,7 @@ fn default_payout(context: &Context, args: &MineArgs, backend: &Backend) -> CliR
         return Ok(payout);
     }
     let is_new = !context.wallet_file.exists();
-    if let (Some(client), true) = (node, is_new) {
+    if is_new && let Some(client) = node {
         wallet_access::note_if_default_joins(context, client);
     }
     let payout = wallet_access::payout(context)?;
@@ -133,11 +134,12 @@ fn in_batches(
     hashes: &mut Vec<BlockHash>,
 ) -> CliResult {
     let bar = progress::blocks("Mining", count.into());
-    let (mut left, mut batch) = (count, 1);
+    let mut left = count;
+    let mut batch = 1;
     while left > 0 {
         let begin = Instant::now();
-        let count = batch.min(left);
-        let mined = mine(count, left - count)?;
+        let size = batch.min(left);
+        let mined = mine(size, left - size)?;
         batch = if begin.elapsed() < BATCH_TIME {
             (batch * 2).min(MAX_BATCH)
         } else {

@@ -2,17 +2,18 @@
 
 mod balance;
 mod bench_miner;
-mod blocks;
 mod chain;
 mod consolidate;
 mod default_network;
 mod doctor;
 mod download;
 mod entrance;
+mod export;
 mod faucet;
 mod follow;
 mod health;
 mod history;
+mod import;
 mod init;
 mod logs;
 mod mine;
@@ -40,33 +41,28 @@ use crate::cli::args::{
     UpArgs, WalletCommand,
 };
 use crate::cli::context::Context;
-use crate::cli::detach::{self, Caller};
+use crate::cli::detach::{self, Caller, Daemon};
 use crate::cli::error::CliResult;
 use crate::cli::ownership;
 
 pub(super) fn run(args: Args) -> CliResult {
     let Args { mut global, command } = args;
-    // An edit of the file must not put a running node out of reach.
+    // A typo in the settings file must not put a running node out of reach.
     global.skips_invalid_settings =
         matches!(command, Command::Stop | Command::Down | Command::Health | Command::Logs { .. });
-    let caller = match detached_process(&command) {
-        Some(what) => match Caller::find() {
-            None => {
-                let is_own_lab =
-                    matches!(command, Command::Network(NetworkArgs { command: None, .. }));
-                return detach::launch(&global, what, !is_own_lab);
-            }
-            caller => caller,
-        },
-        None => None,
-    };
-    let own = match &command {
-        Command::Up(args)
-        | Command::Network(NetworkArgs { command: Some(NetworkCommand::Node(args)), .. }) => {
-            UpArgs::clone(args)
+
+    let mut caller = None;
+    if let Some(daemon) = daemon_of(&command) {
+        caller = Caller::find();
+        if caller.is_none() {
+            // A lab that starts its own nodes needs no passphrase or password.
+            let may_prompt =
+                !matches!(command, Command::Network(NetworkArgs { command: None, .. }));
+            return detach::launch(&global, daemon, may_prompt);
         }
-        _ => UpArgs::default(),
-    };
+    }
+
+    // These commands run without a `Context`.
     match &command {
         Command::InitBlockchain(args) => return init::run(&global, args),
         Command::Doctor(args) => return doctor::run(&global, args),
@@ -75,18 +71,20 @@ pub(super) fn run(args: Args) -> CliResult {
         Command::Man { directory } => return shell::man_pages(directory),
         _ => {}
     }
-    let mut context = Context::new(&global, own.clone())?;
+
+    let up_args = up_args_of(&command);
+    let mut context = Context::new(&global, up_args.clone())?;
     if always_writes(&command) {
         ownership::check(&context.selected)?;
     }
-    if let Some(invitation) = &own.join {
+    if let Some(invitation) = &up_args.join {
         let spec = up::join(&context, invitation)?;
         context.switch_to(spec)?;
     }
     with_advice(context, |context| match &command {
         Command::Up(args) => up::run(context, args, caller),
         Command::Network(args) => network::run(context, args, caller),
-        other => unless_ephemeral_died(&context, other),
+        other => run_unless_ephemeral_died(&context, other),
     })
 }
 
@@ -99,7 +97,8 @@ pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
 
 /// Runs a command, and adds to its error the commands that can help.
 fn with_advice(context: Context, run: impl FnOnce(Context) -> CliResult) -> CliResult {
-    let (program, with_wallet) = (context.command(""), context.wallet_command(""));
+    let program = context.command("");
+    let with_wallet = context.wallet_command("");
     run(context).map_err(|error| error.with_advice(&program, &with_wallet))
 }
 
@@ -120,13 +119,24 @@ const fn always_writes(command: &Command) -> bool {
     )
 }
 
-/// If the command has `--detach`, names what it runs in the background.
-fn detached_process(command: &Command) -> Option<&'static str> {
+/// Returns the node's flags if the command runs a node, and otherwise the defaults.
+fn up_args_of(command: &Command) -> UpArgs {
     match command {
-        Command::Up(args) => args.detach.then_some("node"),
+        Command::Up(args)
+        | Command::Network(NetworkArgs { command: Some(NetworkCommand::Node(args)), .. }) => {
+            UpArgs::clone(args)
+        }
+        _ => UpArgs::default(),
+    }
+}
+
+/// If the command has `--detach`, returns what it runs in the background.
+fn daemon_of(command: &Command) -> Option<Daemon> {
+    match command {
+        Command::Up(args) => args.detach.then_some(Daemon::Node),
         Command::Network(args) => match &args.command {
-            None => args.lab.detach.then_some("network"),
-            Some(NetworkCommand::Attach(args)) => args.lab.detach.then_some("network"),
+            None => args.lab.detach.then_some(Daemon::Network),
+            Some(NetworkCommand::Attach(args)) => args.lab.detach.then_some(Daemon::Network),
             Some(_) => None,
         },
         _ => None,
@@ -134,23 +144,21 @@ fn detached_process(command: &Command) -> Option<&'static str> {
 }
 
 /// Runs a command that would use the network's ephemeral node, and reports it if that node has died.
-fn unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
+fn run_unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
     match command {
-        Command::Stop | Command::Down | Command::Logs { .. } => {
-            return in_context(context, command);
-        }
-        Command::Rpc(args) if args.connect.is_some() => return in_context(context, command),
+        Command::Stop | Command::Down | Command::Logs { .. } => return dispatch(context, command),
+        Command::Rpc(args) if args.connect.is_some() => return dispatch(context, command),
         // A new node may be about to replace the dead one.
         Command::Rpc(args) if args.wait.is_some() => {}
         _ => context.check_ephemeral()?,
     }
-    in_context(context, command).map_err(|error| match context.check_ephemeral() {
+    dispatch(context, command).map_err(|error| match context.check_ephemeral() {
         Ok(()) => error,
         Err(death) => error.map_message(|text| format!("{text}\n{death}")),
     })
 }
 
-fn in_context(context: &Context, command: &Command) -> CliResult {
+fn dispatch(context: &Context, command: &Command) -> CliResult {
     context.start_logs()?;
     match command {
         Command::CreateWallet(args) => wallet::create(context, args),
@@ -174,8 +182,8 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::Reset { yes, forget_ids } => reset::run(context, *yes, *forget_ids),
         Command::Status => status::run(context),
         Command::Peers(args) => peers::run(context, args.command.as_ref()),
-        Command::ImportBlocks(args) => blocks::import(context, args),
-        Command::ExportBlocks(args) => blocks::export(context, args),
+        Command::ImportBlocks(args) => import::run(context, args),
+        Command::ExportBlocks(args) => export::run(context, args),
         Command::VerifyChain(args) => verify::run(context, args.full),
         Command::Chain(command) => chain::run(context, command),
         Command::Health => health::run(context),

@@ -12,24 +12,26 @@ use crate::cli::backend::running_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
+const SECONDS_PER_HOUR: u64 = 3_600;
+
 /// Runs a `peers` subcommand or, without one, lists the connected peers.
 pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResult {
     let client = running_node(context)?;
     let Some(command) = command else {
         return list(context, &client);
     };
-    let node = |address: &str, what: &str| call(&client, "addnode", json!([address, what]));
+    let addnode = |address: &str, action: &str| call(&client, "addnode", json!([address, action]));
     let done = match command {
         PeersCommand::Add { address } => {
-            node(address, "add")?;
+            addnode(address, "add")?;
             format!("added {address} as a manual peer")
         }
         PeersCommand::Remove { address } => {
-            node(address, "remove")?;
+            addnode(address, "remove")?;
             format!("removed manual peer {address}")
         }
         PeersCommand::Try { address } => {
-            node(address, "onetry")?;
+            addnode(address, "onetry")?;
             format!("dialling {address}")
         }
         PeersCommand::Disconnect { peer } => {
@@ -39,7 +41,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         }
         PeersCommand::Ban { target, hours } => {
             let target = id_of(context, &client, target)?;
-            let seconds = hours.get().saturating_mul(3_600);
+            let seconds = hours.get().saturating_mul(SECONDS_PER_HOUR);
             call(&client, "setban", json!([target, "add", seconds]))?;
             format!("{target} is banned for {hours} h")
         }
@@ -79,16 +81,15 @@ fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
 fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
     let peers = call(client, "getpeerinfo", json!([]))?;
     let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
-    let short = format!("…{}", peer.trim_start_matches(['…', '.']));
-    let is_named = |it: &&PeerEntry| format::peer_id(&it.peerid) == short;
-    if let Ok(only) = peers.iter().filter(is_named).exactly_one() {
+    let short_id = format!("…{}", peer.trim_start_matches(['…', '.']));
+    let matching = peers.iter().filter(|entry| format::peer_id(&entry.peerid) == short_id);
+    if let Ok(only) = matching.exactly_one() {
         return Ok(only.peerid.clone());
     }
     let Ok(number) = peer.parse::<u64>() else {
         return Ok(peer.to_owned());
     };
-    let found = peers.into_iter().find(|peer| peer.id == number);
-    found.map(|peer| peer.peerid).ok_or_else(|| {
+    peers.into_iter().find(|entry| entry.id == number).map(|entry| entry.peerid).ok_or_else(|| {
         CliError::Failure(format!(
             "no connected peer has the number {number}; list the peers with `{}`",
             context.command("peers")

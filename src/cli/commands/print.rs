@@ -15,25 +15,26 @@ use crate::cli::term::output::JsonArray;
 /// Prints the active chain from the tip to the genesis block.
 pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
     let backend = Backend::find(context, IfMissing::Fail)?;
-    let out = BufWriter::new(io::stdout().lock());
-    match (args.full, context.out.is_json()) {
-        (Some(None), _) => full(&backend, out, |block| block)?,
-        (Some(Some(true)), _) => full(&backend, out, pychain::Block::from)?,
-        (None | Some(Some(false)), true) => {
+    let mut out = BufWriter::new(io::stdout().lock());
+    match args.full {
+        // `--full`
+        Some(None) => print_blocks(&backend, out, |block| block)?,
+        // `--full y`
+        Some(Some(true)) => print_blocks(&backend, out, pychain::Block::from)?,
+        None | Some(Some(false)) if context.out.is_json() => {
             let mut array = JsonArray::begin(out)?;
-            hashes(&backend, |hash| Ok(array.push(&hash)?))?;
+            print_hashes(&backend, |hash| Ok(array.push(&hash)?))?;
             array.end()?;
         }
-        (None | Some(Some(false)), false) => {
-            let mut out = out;
-            hashes(&backend, |hash| Ok(writeln!(out, "{hash}")?))?;
+        None | Some(Some(false)) => {
+            print_hashes(&backend, |hash| Ok(writeln!(out, "{hash}")?))?;
             out.flush()?;
         }
     }
     backend.close()
 }
 
-fn hashes(backend: &Backend, mut print: impl FnMut(String) -> CliResult) -> CliResult {
+fn print_hashes(backend: &Backend, mut print: impl FnMut(String) -> CliResult) -> CliResult {
     let (height, tip) = backend.tip()?;
     print(tip.to_string())?;
     for heights in &(0..height).rev().chunks(HASHES_PER_REQUEST) {
@@ -52,14 +53,14 @@ fn hashes(backend: &Backend, mut print: impl FnMut(String) -> CliResult) -> CliR
 
 /// Prints full blocks. It follows parent hashes, so the output is a single branch even if a reorg
 /// happens meanwhile.
-fn full<T: Serialize>(
+fn print_blocks<T: Serialize>(
     backend: &Backend,
     out: impl Write,
     format: impl Fn(block_json::Block) -> T,
 ) -> CliResult {
     let mut array = JsonArray::begin(out)?;
-    let (top, mut hash) = backend.tip()?;
-    for height in (0..=top).rev() {
+    let (tip_height, mut hash) = backend.tip()?;
+    for height in (0..=tip_height).rev() {
         let block = backend.block(&hash)?;
         array.push(&format(block_json::Block::new(&block, height)))?;
         hash = block.header.prev_block;

@@ -24,29 +24,29 @@ pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
         "double_spend": args.double_spend,
         "unconfirm": args.unconfirm,
     });
-    let done = progress::during("Reorganising the chain", || client.call("reorg", params));
-    let done = done.map_err(rpc_failure)?;
+    let response = progress::during("Reorganising the chain", || client.call("reorg", params))
+        .map_err(rpc_failure)?;
     if context.out.is_json() {
-        return context.out.json(&done);
+        return context.out.json(&response);
     }
-    let done = client.parse("reorg", &done).or_fail()?;
-    context.out.line(describe_reorg(args, done))
+    let reorg = client.parse("reorg", &response).or_fail()?;
+    context.out.line(describe_reorg(args, reorg))
 }
 
-fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {
+fn describe_reorg(args: &ReorgArgs, reorg: Reorg) -> String {
     let mut lines = Vec::new();
-    for (label, blocks) in [("Disconnected", done.disconnected), ("Connected", done.connected)] {
+    for (label, blocks) in [("Disconnected", reorg.disconnected), ("Connected", reorg.connected)] {
         for block in blocks {
             lines.push(format!("{label:<12} {} {}", block.height, block.hash));
         }
     }
-    for txid in done.dropped {
+    for txid in reorg.dropped {
         lines.push(format!("Dropped      {txid}"));
     }
-    for spend in done.double_spends {
+    for spend in reorg.double_spends {
         lines.push(format!("Double-spent {} by {}", spend.txid, spend.replacement));
     }
-    for txid in done.unconfirmed {
+    for txid in reorg.unconfirmed {
         lines.push(format!("Unconfirmed  {txid}"));
     }
     if !args.drop.is_empty() {
@@ -58,7 +58,7 @@ fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {
         lines.push(
             "To submit the dropped transactions again, pass these to sendrawtransaction:".into(),
         );
-        lines.extend(done.dropped_hex);
+        lines.extend(reorg.dropped_hex);
     }
     lines.join("\n")
 }

@@ -11,7 +11,7 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::occupant::note_hint;
 
 const IDS_KEPT: &str = "The wallets keep their keys and their payment IDs, but abandon their \
-                          payments on this chain. Any peer that has the chain will bring it back.";
+                        payments on this chain. Any peer that has the chain will bring it back.";
 const IDS_FORGOTTEN: &str = "The wallets keep their keys, but forget their payments on this chain. \
                              A repeated order pays again, even if its first payment returns.";
 
@@ -33,9 +33,12 @@ pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> Cl
     }
     context.out.show(
         || json!({ "network": context.spec.name, "deleted": has_chain, "ids_kept": !forget_ids }),
-        || match is_needed {
-            true => format!("Deleted the {chain}.\n{consequences}"),
-            false => format!("There is no {chain}."),
+        || {
+            if is_needed {
+                format!("Deleted the {chain}.\n{consequences}")
+            } else {
+                format!("There is no {chain}.")
+            }
         },
     )
 }

@@ -33,6 +33,7 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     }
     let convert = if args.named { named_params } else { positional_params };
     let params = convert(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
+
     let remote = remote_client(context, args)?;
     let is_local = remote.is_none();
     let client = match (remote, args.wait) {
@@ -46,10 +47,11 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
         Some(name) => client.for_wallet(name),
         None => client,
     };
+
     let holder = context.network().lock_holder_pid();
     let result = progress::during("Waiting for the response", || client.call(&args.method, params))
         .map_err(|error| match error {
-            ClientError::Rpc(error) => CliError::Node(like_core(&error)),
+            ClientError::Rpc(error) => CliError::Node(format_like_bitcoin_cli(&error)),
             other => CliError::failure(other),
         })?;
     if args.method == "stop" && is_local {
@@ -114,8 +116,8 @@ fn wait_for_node(
 fn lines_of(input: impl Read) -> CliResult<Vec<String>> {
     // The input may contain passphrases or private keys.
     let mut bytes = Zeroizing::new(Vec::new());
-    let read = input.take(MAX_STDIN + 1).read_to_end(&mut bytes);
-    let length = read.or_fail_to("read standard input")?;
+    let length =
+        input.take(MAX_STDIN + 1).read_to_end(&mut bytes).or_fail_to("read standard input")?;
     if u64::try_from(length).is_ok_and(|length| length > MAX_STDIN) {
         return Err(CliError::Failure(format!(
             "standard input has more than {MAX_STDIN} bytes, the size limit of an RPC request"
@@ -126,7 +128,7 @@ fn lines_of(input: impl Read) -> CliResult<Vec<String>> {
 }
 
 /// Formats an RPC error as `bitcoin-cli` does.
-fn like_core(error: &RpcError) -> String {
+fn format_like_bitcoin_cli(error: &RpcError) -> String {
     let hint = match error.code {
         code::WALLET_NOT_SPECIFIED => {
             "\nSelect a wallet with --wallet NAME, or the default wallet with --wallet \"\"."

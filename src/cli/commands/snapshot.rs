@@ -10,24 +10,20 @@ use crate::cli::args::SnapshotCommand;
 use crate::cli::backend::{Backend, IfMissing, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::ownership;
 use crate::cli::term::progress;
+
+/// The mock time that stands for the system clock.
+const NO_MOCK_TIME: u64 = 0;
 
 pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     let snapshots = context.network().snapshots();
-    let show = |verb: &str, done: Snapshot| {
-        for warning in &done.warnings {
-            context.out.note(format!("warning: {warning}"));
-        }
-        context.out.show(
-            || json!(done),
-            || format!("{verb} '{}': height {}, tip {}", done.name, done.height, done.hash),
-        )
-    };
     match command {
-        SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
+        SnapshotCommand::Save { name } => show(context, "Saved", &save(context, name)?),
         SnapshotCommand::Restore { name, clock, forget_ids } => {
-            let restore = || restore(context, name, *clock, *forget_ids);
-            show("Restored", progress::during("Restoring", restore)?)
+            let restored =
+                progress::during("Restoring", || restore(context, name, *clock, *forget_ids))?;
+            show(context, "Restored", &restored)
         }
         SnapshotCommand::List => {
             let list = snapshots.list().or_fail()?;
@@ -40,6 +36,14 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     }
 }
 
+fn show(context: &Context, verb: &str, snapshot: &Snapshot) -> CliResult {
+    for warning in &snapshot.warnings {
+        context.out.note(format!("warning: {warning}"));
+    }
+    let Snapshot { name, height, hash, .. } = snapshot;
+    context.out.show(|| json!(snapshot), || format!("{verb} '{name}': height {height}, tip {hash}"))
+}
+
 fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let saved = progress::during("Saving", || match &backend {
@@ -48,7 +52,8 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
             context.network().snapshots().save(name, chain.reader(), chain.mock_time()).or_fail()
         }
     })?;
-    backend.close().map(|()| saved)
+    backend.close()?;
+    Ok(saved)
 }
 
 fn restore(context: &Context, name: &str, clock: bool, forget_ids: bool) -> CliResult<Snapshot> {
@@ -74,26 +79,30 @@ fn restore_offline(
     clock: bool,
     forget_ids: bool,
 ) -> CliResult<Snapshot> {
-    crate::cli::ownership::check(&context.selected)?;
+    ownership::check(&context.selected)?;
     let network = context.network();
-    if clock && let time @ 1.. = network.snapshots().mock_time(name).or_fail()? {
-        return Err(CliError::Failure(format!(
-            "snapshot '{name}' was saved under the mock time {time}, which only a running node can hold: start one with `{}`, and restore again",
-            context.command("up --detach")
-        )));
+    if clock {
+        let time = network.snapshots().mock_time(name).or_fail()?;
+        if time != NO_MOCK_TIME {
+            return Err(CliError::Failure(format!(
+                "snapshot '{name}' was saved under the mock time {time}, which only a running node can hold: start one with `{}`, and restore again",
+                context.command("up --detach")
+            )));
+        }
     }
     let mut restored = network.restore_snapshot(name, &context.spec, forget_ids).or_fail()?;
-    restored.compare_clock(0);
+    restored.compare_clock(NO_MOCK_TIME);
     Ok(restored)
 }
 
 fn table(context: &Context, list: &[Snapshot]) -> String {
-    let Some(width) = list.iter().map(|snapshot| snapshot.name.len().max(4)).max() else {
+    let Some(width) = list.iter().map(|snapshot| snapshot.name.len().max("name".len())).max()
+    else {
         return format!("Network '{}' has no snapshots.", context.spec.name);
     };
     let mut lines = vec![format!("{:<width$}  {:>8}  {:<64}  saved", "name", "height", "tip")];
     for snapshot in list {
-        let (name, height, hash) = (&snapshot.name, snapshot.height, snapshot.hash);
+        let Snapshot { name, height, hash, .. } = snapshot;
         let age = format::duration(unix_now().saturating_sub(snapshot.time));
         lines.push(format!("{name:<width$}  {height:>8}  {hash}  {age} ago"));
     }

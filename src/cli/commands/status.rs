@@ -26,8 +26,14 @@ use crate::cli::term::output::coins;
 
 /// The balance of an address can take long, as while its wallet is loaded for the first time.
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Only a wallet keeps totals. For another address, the node reads every reward.
+/// Above this height, the balance of the mining address is shown only if it is the wallet's. A wallet
+/// keeps totals, but for any other address the node reads every reward.
 const MAX_SCANNED_HEIGHT: u32 = 20_000;
+/// The width of the column with the rows' labels.
+const LABEL_WIDTH: usize = 12;
+
+/// A label and its value.
+type Row = (&'static str, String);
 
 /// The chain tip and, if a node is running, its status.
 struct Status {
@@ -100,32 +106,38 @@ fn offline_status(chain: &OfflineChain) -> Status {
     Status { node: None, height: tip.height, tip: tip.hash, tip_time: tip.header.time }
 }
 
-/// The balance of the mining address, if that is cheap. `ask` calls a method with that address.
-fn mining_balance(height: u32, ask: impl Fn(&str) -> Option<Value>) -> Option<Amount> {
-    if height > MAX_SCANNED_HEIGHT && ask("getaddressinfo")?["ismine"] != true {
+/// The balance of the mining address, if that is cheap. `query` calls a method with that address.
+fn mining_balance(height: u32, query: impl Fn(&str) -> Option<Value>) -> Option<Amount> {
+    if height > MAX_SCANNED_HEIGHT && query("getaddressinfo")?["ismine"] != true {
         return None;
     }
-    let funds: GetAddressBalance = serde_json::from_value(ask("getaddressbalance")?).ok()?;
+    let funds: GetAddressBalance = serde_json::from_value(query("getaddressbalance")?).ok()?;
     Some(funds.balance.0)
+}
+
+fn block_header(client: &Client, hash: BlockHash) -> CliResult<BlockHeader> {
+    let verbose = false;
+    let text: String = client.get("getblockheader", json!([hash, verbose])).or_fail()?;
+    let bytes = hex::decode(text).or_fail_to("decode the getblockheader response")?;
+    BlockHeader::from_bytes(&bytes).or_fail_to("decode the getblockheader response")
 }
 
 fn online_status(client: &Client) -> CliResult<Status> {
     let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([])).or_fail()?;
-    let (height, tip) = (chain.blocks, chain.bestblockhash);
-    let header: String = client.get("getblockheader", json!([tip, false])).or_fail()?;
-    let header = hex::decode(header).or_fail_to("decode the getblockheader response")?;
-    let header =
-        BlockHeader::from_bytes(&header).or_fail_to("decode the getblockheader response")?;
+    let height = chain.blocks;
+    let tip = chain.bestblockhash;
+    let header = block_header(client, tip)?;
     let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([])).or_fail()?;
     let network: GetNetworkInfo = client.get("getnetworkinfo", json!([])).or_fail()?;
     let mining = client.call("getmininginfo", json!([])).or_fail()?;
     let GetMiningInfo { miner, .. } = client.parse("getmininginfo", &mining).or_fail()?;
     let info: GetNodeInfo = client.get("getnodeinfo", json!([])).or_fail()?;
-    let ask = |method: &str| {
-        let (wallet, params) = (client.clone().for_wallet(""), json!([miner.address.as_ref()?]));
-        wallet.call_within(method, params, BALANCE_TIMEOUT).ok()
-    };
-    let mining_balance = mining_balance(height, ask);
+    let mining_balance = mining_balance(height, |method| {
+        let params = json!([miner.address.as_ref()?]);
+        let default_wallet = client.clone().for_wallet("");
+        default_wallet.call_within(method, params, BALANCE_TIMEOUT).ok()
+    });
+
     let node = client.node();
     Ok(Status {
         node: Some(NodeStatus {
@@ -159,72 +171,78 @@ fn online_status(client: &Client) -> CliResult<Status> {
 
 fn format_text(context: &Context, status: &Status) -> String {
     let age = format::age(status.tip_time, unix_now());
+    let name = default_network::local_name(context, &context.spec);
     let mut rows = vec![
-        (
-            "Network",
-            format!(
-                "{} (chain id {})",
-                default_network::local_name(context, &context.spec),
-                context.spec.chain_id().short()
-            ),
-        ),
+        ("Network", format!("{name} (chain id {})", context.spec.chain_id().short())),
         ("Data dir", context.datadir.path().display().to_string()),
     ];
     match &status.node {
+        Some(node) => rows.extend(node_rows(context, node)),
         None => rows.push(("Node", "not running".to_owned())),
-        Some(node) => {
-            let up = format::duration(node.uptime);
-            rows.push(("Node", format!("running for {up} (process {})", node.pid)));
-            rows.push(("RPC", node.rpc.to_string()));
-            let explorer = node.explorer.map_or_else(
-                || "-".to_owned(),
-                |at| published::url(&format!("http://{}/", Endpoints::local(at))),
-            );
-            rows.push(("Explorer", explorer));
-            let limit =
-                if node.is_restricted { " (only for the node's allowed peers)" } else { "" };
-            rows.extend(node.invitation.clone().map(|text| ("Invitation", text + limit)));
-            if node.network_key {
-                rows.push(("Network key", "in use; the network is private".to_owned()));
-            }
-            let mut shown = node.conditions.iter().map(Condition::to_string);
-            let cause = node.why_no_peers.as_ref();
-            let cause = cause.filter(|cause| !shown.any(|it| it.contains(cause.as_str())));
-            rows.push((
-                "Peers",
-                cause.map_or_else(|| node.peers.to_string(), |it| format!("0 ({it})")),
-            ));
-            rows.push(("Mining", mining(node)));
-            if let Some(address) = &node.mining_address {
-                let balance = node.mining_balance.map_or(
-                    format!(
-                        "`{}` shows its balance",
-                        context.command(&format!("get-balance --address {address}"))
-                    ),
-                    |it| format!("balance {it}"),
-                );
-                rows.push(("Rewards to", format!("{address} ({balance})")));
-            }
-            if node.mocktime != 0 {
-                rows.push(("Mock time", node.mocktime.to_string()));
-            }
-            rows.push(("Mempool", format::count(node.mempool, "transaction")));
-        }
     }
-    let sync = status.node.as_ref().map(|node| node.sync);
-    let syncing = sync.filter(|it| it.is_syncing());
-    let progress = syncing.map_or(String::new(), |it| format!("; {it}"));
-    rows.push(("Height", format!("{}{progress}", status.height)));
+
+    let height = match &status.node {
+        Some(node) if node.sync.is_syncing() => format!("{}; {}", status.height, node.sync),
+        _ => status.height.to_string(),
+    };
+    rows.push(("Height", height));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
     if let Some(node) = &status.node {
         rows.extend(node.conditions.iter().map(condition_row));
     }
-    rows.iter().map(|(name, value)| format!("{name:<12} {value}")).join("\n")
+    rows.iter().map(|(label, value)| format!("{label:<LABEL_WIDTH$} {value}")).join("\n")
 }
 
-fn condition_row(condition: &Condition) -> (&'static str, String) {
-    let indent = format!("\n{:13}", "");
-    ("Condition", condition.lines().replace('\n', &indent))
+fn node_rows(context: &Context, node: &NodeStatus) -> Vec<Row> {
+    let uptime = format::duration(node.uptime);
+    let explorer = match node.explorer {
+        Some(address) => published::url(&format!("http://{}/", Endpoints::local(address))),
+        None => "-".to_owned(),
+    };
+    let mut rows = vec![
+        ("Node", format!("running for {uptime} (process {})", node.pid)),
+        ("RPC", node.rpc.to_string()),
+        ("Explorer", explorer),
+    ];
+    if let Some(invitation) = &node.invitation {
+        let limit = if node.is_restricted { " (only for the node's allowed peers)" } else { "" };
+        rows.push(("Invitation", format!("{invitation}{limit}")));
+    }
+    if node.network_key {
+        rows.push(("Network key", "in use; the network is private".to_owned()));
+    }
+    rows.push(("Peers", peers(node)));
+    rows.push(("Mining", mining(node)));
+    if let Some(address) = &node.mining_address {
+        let balance = match node.mining_balance {
+            Some(balance) => format!("balance {balance}"),
+            None => {
+                let command = context.command(&format!("get-balance --address {address}"));
+                format!("`{command}` shows its balance")
+            }
+        };
+        rows.push(("Rewards to", format!("{address} ({balance})")));
+    }
+    if node.mocktime != 0 {
+        rows.push(("Mock time", node.mocktime.to_string()));
+    }
+    rows.push(("Mempool", format::count(node.mempool, "transaction")));
+    rows
+}
+
+/// Formats the number of peers. If there is none, adds the cause, unless a condition gives it.
+fn peers(node: &NodeStatus) -> String {
+    let is_in_conditions =
+        |cause: &str| node.conditions.iter().any(|condition| condition.to_string().contains(cause));
+    match &node.why_no_peers {
+        Some(cause) if !is_in_conditions(cause) => format!("0 ({cause})"),
+        _ => node.peers.to_string(),
+    }
+}
+
+fn condition_row(condition: &Condition) -> Row {
+    let line_break = format!("\n{:LABEL_WIDTH$} ", "");
+    ("Condition", condition.lines().replace('\n', &line_break))
 }
 
 /// Describes the CPU miner and the automatic blocks.
@@ -234,12 +252,10 @@ fn mining(node: &NodeStatus) -> String {
         automine: node.automine,
         payout: None,
     };
-    let pause = Some(node.sync).filter(|_| node.miner.address.is_some() && !node.miner.running);
+    let is_idle = node.miner.address.is_some() && !node.miner.running;
     match auto.describe() {
-        None if pause.is_some_and(SyncProgress::pauses_mining) => {
-            "paused until the node has synced".into()
-        }
-        None if pause.is_some_and(|it| it.connecting) => "waiting for the node's peers".into(),
+        None if is_idle && node.sync.pauses_mining() => "paused until the node has synced".into(),
+        None if is_idle && node.sync.connecting => "waiting for the node's peers".into(),
         Some(auto) if node.miner.address.is_none() => auto,
         Some(auto) => format!("{}; {auto}", miner(&node.miner)),
         None => miner(&node.miner),
@@ -248,12 +264,12 @@ fn mining(node: &NodeStatus) -> String {
 
 fn miner(miner: &GetMiningStatus) -> String {
     let rate = format::hash_rate(miner.hashrate.as_f64().unwrap_or(0.0));
-    let found = format::count(miner.blocks_found, "block");
+    let blocks = format::count(miner.blocks_found, "block");
     match (&miner.address, miner.guest) {
         (None, Some(limit @ GuestMining::Off)) => format!("off ({})", limit.describe()),
         (None, _) => "off".to_owned(),
-        (Some(_), Some(limit)) => format!("{rate}, {found} found ({})", limit.describe()),
-        (Some(_), None) => format!("{rate}, {found} found"),
+        (Some(_), Some(limit)) => format!("{rate}, {blocks} found ({})", limit.describe()),
+        (Some(_), None) => format!("{rate}, {blocks} found"),
     }
 }
 

@@ -48,12 +48,14 @@ pub(super) fn down(context: &Context) -> CliResult {
     context.out.show(|| json!({ "stopped": null }), || text)
 }
 
-/// Returns the process ID of the node that it has stopped.
+/// Stops the node, and returns its process ID.
 fn stop_node(context: &Context) -> CliResult<u32> {
     let client = find_node(context, "")?;
-    let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
+    let pid = client.node().pid;
+    let holder = context.network().lock_holder_pid();
     client.call("stop", json!([])).or_fail()?;
-    wait_for_exit(context, pid, holder).map(|()| pid)
+    wait_for_exit(context, pid, holder)?;
+    Ok(pid)
 }
 
 /// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
@@ -63,7 +65,7 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
     let network = context.network();
     let has_node_file =
         || matches!(NodeFile::read(network.path()), Ok(Some(node)) if node.pid == pid);
-    let has_chain = || holder.is_some() && network.lock_holder_pid() == holder;
+    let holds_database = || holder.is_some() && network.lock_holder_pid() == holder;
     // Deleting its data is the last thing that an ephemeral node does.
     let has_data = || {
         context.is_ephemeral()
@@ -71,7 +73,7 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
     };
     let start = Instant::now();
     progress::during("Stopping the node", || {
-        while has_node_file() || has_chain() || has_data() {
+        while has_node_file() || holds_database() || has_data() {
             if start.elapsed() >= TIMEOUT {
                 return Err(CliError::Failure(format!(
                     "the node (process {pid}) is stopping, but has not exited after {} s",

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal};
 use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
+use super::{consolidate, download, follow, history};
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -26,8 +27,8 @@ pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
     }
     let hash = wallet_access::new_address(context, &mut wallet)?;
     let address = context.address_of(hash).to_string();
-    let phrase = args.show_phrase.then(|| wallet.recovery_phrase());
-    let phrase = phrase.transpose().or_fail()?;
+    let phrase = args.show_phrase.then(|| wallet.recovery_phrase()).transpose().or_fail()?;
+
     if context.out.is_json() {
         let mut value = json!({ "address": address });
         if let Some(phrase) = phrase {
@@ -98,6 +99,7 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
             context.wallet_file.display()
         )));
     }
+
     let phrase = passphrase::recovery_phrase()?;
     let passphrase = if args.encrypt {
         Some(context.passphrase.new_passphrase()?)
@@ -110,7 +112,8 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         Wallet::restore(file, context.datadir.path(), &phrase, passphrase, KdfParams::DEFAULT)
             .or_fail()?;
     wallet.schedule_wide_search(context.spec.chain_id(), 0).or_fail()?;
-    let found = if context.network().has_chain() {
+
+    let scan = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)
     } else {
         Ok(None)
@@ -119,31 +122,36 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     if wallet.addresses(context.spec.coin_type).is_empty() {
         wallet_access::new_address(context, &mut wallet)?;
     }
-    let found = found.map_err(|error| {
-        error.map_message(|reason| format!(
-"the wallet is restored, but the scan for its used addresses failed (a running node will repeat \
- it): {reason}"
-))
+    let used_addresses = scan.map_err(|error| {
+        error.map_message(|reason| {
+            format!(
+                "the wallet is restored, but the scan for its used addresses failed (a running node \
+                 will repeat it): {reason}"
+            )
+        })
     })?;
+
     let addresses = wallet.addresses(context.spec.coin_type);
     let first = addresses.first().map(|owned| context.address_of(owned.hash).to_string());
     context.out.note(
         "note: a recovery phrase holds no payment IDs; the wallet knows only those in this data directory",
     );
     context.out.show(
-        || json!({ "first_address": first, "used_addresses": found }),
-        || {
-            let first = first.clone().unwrap_or_default();
-            let found = match found {
-                None => "Wallet restored. There is no local chain yet: the node will find used \
-                    addresses as it syncs"
-                    .to_owned(),
-                Some(1) => "Wallet restored: 1 used address found".to_owned(),
-                Some(count) => format!("Wallet restored: {count} used addresses found"),
-            };
-            format!("{found}\nFirst address: {first}")
-        },
+        || json!({ "first_address": first, "used_addresses": used_addresses }),
+        || describe_restore(used_addresses, first.as_deref().unwrap_or_default()),
     )
+}
+
+/// `used_addresses` is `None` if there was no chain to scan.
+fn describe_restore(used_addresses: Option<usize>, first_address: &str) -> String {
+    let summary = match used_addresses {
+        None => "Wallet restored. There is no local chain yet: the node will find used \
+                 addresses as it syncs"
+            .to_owned(),
+        Some(1) => "Wallet restored: 1 used address found".to_owned(),
+        Some(count) => format!("Wallet restored: {count} used addresses found"),
+    };
+    format!("{summary}\nFirst address: {first_address}")
 }
 
 /// Scans the chain for used addresses of the wallet and returns their number.
@@ -151,7 +159,8 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     let coin_type = context.spec.coin_type;
     wallet.ensure_account(coin_type).or_fail()?;
     let client = WalletClient::connect(context)?;
-    let lag = super::download::lag(&client.chain()?);
+    let lag = download::lag(&client.chain()?);
+    // To answer this query, the wallet service scans the chain.
     client.balance(None)?;
     if let Some(lag) = lag {
         context.out.note(format_args!("note: the node may find more addresses, because {lag}"));
@@ -160,55 +169,50 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     Ok(wallet.addresses(coin_type).len())
 }
 
+/// Runs a subcommand of `wallet`.
 pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
     match command {
-        WalletCommand::Consolidate(args) => super::consolidate::run(context, args),
-        WalletCommand::History(args) if args.follow => super::follow::run(context, args),
-        WalletCommand::History(args) => super::history::run(context, args.count),
-        WalletCommand::Phrase => {
-            let mut wallet = wallet_access::open(context)?;
-            wallet_access::unlock(context, &mut wallet)?;
-            let phrase = wallet.recovery_phrase().or_fail()?;
-            context
-                .out
-                .show(|| json!({ "recovery_phrase": phrase.as_str() }), || phrase.to_string())
-        }
-        WalletCommand::Passphrase { remove } => {
-            let mut wallet = wallet_access::open(context)?;
-            let was_encrypted = wallet.is_encrypted();
-            wallet_access::unlock(context, &mut wallet)?;
-            let new = match (remove, was_encrypted) {
-                (true, _) => None,
-                // The passphrase file and variable hold the old passphrase, so prompt for the new
-                // one.
-                (false, true) => {
-                    let change = context.wallet_command("rpc --stdin walletpassphrasechange");
-                    Some(context.passphrase.prompt_new(&format!(
-                        "run this command in a terminal or, with a node that has loaded the \
-                         wallet (loadwallet), use `{change}`, which reads the old and the new \
-                         passphrase on separate lines"
-                    ))?)
-                }
-                (false, false) => Some(context.passphrase.new_passphrase()?),
-            };
-            wallet
-                .set_passphrase(
-                    new.as_deref().map(String::as_str),
-                    KdfParams::DEFAULT,
-                    context.datadir.path(),
-                )
-                .or_fail()?;
-            let encrypted = wallet.is_encrypted();
-            context.out.show(
-                || json!({ "encrypted": encrypted }),
-                || {
-                    if encrypted {
-                        "The wallet is encrypted. Earlier backups are not affected.".to_owned()
-                    } else {
-                        "The wallet is stored without a passphrase.".to_owned()
-                    }
-                },
-            )
-        }
+        WalletCommand::Consolidate(args) => consolidate::run(context, args),
+        WalletCommand::History(args) if args.follow => follow::run(context, args),
+        WalletCommand::History(args) => history::run(context, args.count),
+        WalletCommand::Phrase => show_phrase(context),
+        WalletCommand::Passphrase { remove } => change_passphrase(context, *remove),
     }
+}
+
+fn show_phrase(context: &Context) -> CliResult {
+    let mut wallet = wallet_access::open(context)?;
+    wallet_access::unlock(context, &mut wallet)?;
+    let phrase = wallet.recovery_phrase().or_fail()?;
+    context.out.show(|| json!({ "recovery_phrase": phrase.as_str() }), || phrase.to_string())
+}
+
+fn change_passphrase(context: &Context, remove: bool) -> CliResult {
+    let mut wallet = wallet_access::open(context)?;
+    let was_encrypted = wallet.is_encrypted();
+    wallet_access::unlock(context, &mut wallet)?;
+
+    let new_passphrase = if remove {
+        None
+    } else if was_encrypted {
+        // The passphrase file and variable hold the old passphrase, so prompt for the new one.
+        let change = context.wallet_command("rpc --stdin walletpassphrasechange");
+        Some(context.passphrase.prompt_new(&format!(
+            "run this command in a terminal or, with a node that has loaded the \
+             wallet (loadwallet), use `{change}`, which reads the old and the new \
+             passphrase on separate lines"
+        ))?)
+    } else {
+        Some(context.passphrase.new_passphrase()?)
+    };
+    let new_passphrase = new_passphrase.as_deref().map(String::as_str);
+    wallet.set_passphrase(new_passphrase, KdfParams::DEFAULT, context.datadir.path()).or_fail()?;
+
+    let is_encrypted = wallet.is_encrypted();
+    let text = if is_encrypted {
+        "The wallet is encrypted. Earlier backups are not affected."
+    } else {
+        "The wallet is stored without a passphrase."
+    };
+    context.out.show(|| json!({ "encrypted": is_encrypted }), || text.to_owned())
 }

@@ -36,6 +36,9 @@ const CTRL_Z: u8 = 0x1a;
 const ESCAPE: u8 = 0x1b;
 const CTRL_BACKSLASH: u8 = 0x1c;
 
+/// The most bytes that one read takes from the terminal.
+const MAX_INPUT_BYTES: usize = 256;
+
 // The values that record the last job control signal. As in the OS, SIGCONT cancels a pending
 // SIGTSTP.
 const NO_SIGNAL: usize = 0;
@@ -47,31 +50,39 @@ const CONTINUE: usize = 2;
 pub(crate) struct Keyboard(Arc<Terminal>);
 
 /// Starts reading keys. `q`, Ctrl-C and Ctrl-\ cancel `stop`, and Ctrl-Z suspends the job. Other
-/// letters are passed to `pressed` in lower case. Returns `None` if the terminal mode cannot be
+/// letters are passed to `on_letter` in lower case. Returns `None` if the terminal mode cannot be
 /// changed, in which case the control keys still arrive as signals.
 pub(crate) fn watch(
     screen: &Arc<Screen>,
     stop: CancellationToken,
-    pressed: impl Fn(char) + Send + 'static,
+    on_letter: impl Fn(char) + Send + 'static,
 ) -> Option<Keyboard> {
-    let start = || -> io::Result<_> {
+    Keyboard::start(screen, stop, on_letter)
+        .inspect_err(|error| tracing::warn!(%error, "cannot read the keyboard; use Ctrl-C to stop"))
+        .ok()
+}
+
+impl Keyboard {
+    fn start(
+        screen: &Arc<Screen>,
+        stop: CancellationToken,
+        on_letter: impl Fn(char) + Send + 'static,
+    ) -> io::Result<Self> {
         let terminal = Arc::new(Terminal {
             screen: Arc::clone(screen),
             is_controlling: tcgetpgrp(stdin()).is_ok(),
             last_signal: Arc::default(),
             mode: Mutex::default(),
         });
-        let keyboard = Keyboard(Arc::clone(&terminal));
+        // The guard comes first, so that it also restores the terminal after an error below.
+        let keyboard = Self(Arc::clone(&terminal));
         terminal.follow_job_control()?;
         let signals = terminal.catch_signals()?;
-        let read = move || terminal.read_keys(&signals, &stop, pressed);
-        Builder::new().name("keys".into()).spawn(read)?;
+        Builder::new()
+            .name("keys".into())
+            .spawn(move || terminal.read_keys(&signals, &stop, on_letter))?;
         Ok(keyboard)
-    };
-    let warn = |error: &io::Error| {
-        tracing::warn!(%error, "cannot read the keyboard; use Ctrl-C to stop");
-    };
-    start().inspect_err(warn).ok()
+    }
 }
 
 impl Drop for Keyboard {
@@ -87,6 +98,7 @@ struct Terminal {
     screen: Arc<Screen>,
     /// Whether it was this process's controlling terminal at the start.
     is_controlling: bool,
+    /// [`NO_SIGNAL`], [`SUSPEND`] or [`CONTINUE`].
     last_signal: Arc<AtomicUsize>,
     /// The terminal must be restored after a panic too, so poisoning is ignored.
     mode: Mutex<Mode>,
@@ -131,7 +143,7 @@ impl Terminal {
     /// foreground. Returns true if keys can be read.
     fn follow_job_control(&self) -> io::Result<bool> {
         if self.last_signal.load(Ordering::SeqCst) == SUSPEND {
-            self.give_back(|| {
+            self.with_usual_mode(|| {
                 if self.last_signal.swap(NO_SIGNAL, Ordering::SeqCst) == SUSPEND {
                     // SIGTSTP would only run the handler again.
                     let _ = raise(SIGSTOP);
@@ -140,7 +152,8 @@ impl Terminal {
         }
         let mut mode = lock(&self.mode);
         // A shell sets its own mode when SIGSTOP, which cannot be caught, suspends its job.
-        let was_continued = (self.last_signal)
+        let was_continued = self
+            .last_signal
             .compare_exchange(CONTINUE, NO_SIGNAL, Ordering::SeqCst, Ordering::SeqCst)
             .is_ok();
         if mode.has_ended || !is_foreground(io::stdin()) {
@@ -150,19 +163,19 @@ impl Terminal {
                 // This fails once the shell has exited, even if the terminal is still open.
                 tcgetpgrp(stdin())?;
             }
-            mode.read_keys()?;
+            mode.enable_key_input()?;
             self.screen.line("");
         }
         Ok(mode.reads_keys)
     }
 
     /// Runs `suspend` with the terminal as the shell expects to find it.
-    fn give_back(&self, suspend: impl FnOnce()) {
+    fn with_usual_mode(&self, suspend: impl FnOnce()) {
         lock(&self.mode).restore();
         self.screen.without_status(suspend);
     }
 
-    fn read_keys(&self, signals: &UnixStream, stop: &CancellationToken, pressed: impl Fn(char)) {
+    fn read_keys(&self, signals: &UnixStream, stop: &CancellationToken, on_letter: impl Fn(char)) {
         while !lock(&self.mode).has_ended {
             self.wait(signals);
             match self.follow_job_control() {
@@ -172,18 +185,19 @@ impl Terminal {
                 // so that a disowned job keeps running.
                 Err(_) => return,
             }
-            // The terminal has closed, so stop what was running in it.
-            let Ok(typed) = typed() else {
-                return stop.cancel();
+            let Ok(typed) = read_available_input() else {
+                // The terminal has closed, so stop what was running in it.
+                stop.cancel();
+                return;
             };
             for key in keys(&typed) {
                 match key {
                     Key::Stop => stop.cancel(),
                     // As the terminal would, this also suspends a script that runs the command.
-                    Key::Suspend => self.give_back(|| {
+                    Key::Suspend => self.with_usual_mode(|| {
                         let _ = kill_current_process_group(Signal::TSTP);
                     }),
-                    Key::Letter(letter) => pressed(letter),
+                    Key::Letter(letter) => on_letter(letter),
                 }
             }
         }
@@ -201,7 +215,7 @@ struct Mode {
 }
 
 impl Mode {
-    fn read_keys(&mut self) -> io::Result<()> {
+    fn enable_key_input(&mut self) -> io::Result<()> {
         let current = tcgetattr(stdin())?;
         let mut mode = self.usual.get_or_insert(current).clone();
         mode.local_modes -=
@@ -226,8 +240,8 @@ impl Mode {
 }
 
 /// Returns the input that is waiting, if any.
-fn typed() -> io::Result<Vec<u8>> {
-    let mut bytes = [0; 256];
+fn read_available_input() -> io::Result<Vec<u8>> {
+    let mut bytes = [0; MAX_INPUT_BYTES];
     let count = match ioctl_fionread(stdin())? {
         0 => 0,
         _ => rustix::io::read(stdin(), &mut bytes)?,

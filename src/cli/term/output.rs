@@ -20,6 +20,10 @@ pub(crate) struct Output {
 }
 
 impl Output {
+    /// Text output, whatever the user's flags.
+    pub(crate) const TEXT: Self = Self { json: false };
+    const JSON: Self = Self { json: true };
+
     /// Selects JSON output if `json` is true, otherwise text.
     pub(crate) const fn new(json: bool) -> Self {
         Self { json }
@@ -63,10 +67,7 @@ impl Output {
     }
 
     fn print(self, stream: &'static Stream, text: &str) -> io::Result<()> {
-        let safe = match self.json {
-            true => escape_json(text).into_owned(),
-            false => escape_controls(text),
-        };
+        let safe = if self.json { escape_json(text).into_owned() } else { escape_controls(text) };
         // With a single write, a reader such as `head` cannot close the pipe in between.
         stream.write((safe + "\n").as_bytes())
     }
@@ -74,7 +75,7 @@ impl Output {
     /// Prints a value as indented JSON.
     pub(crate) fn json(self, value: &impl Serialize) -> CliResult {
         let text = serde_json::to_string_pretty(value).map_err(CliError::failure)?;
-        Self::new(true).line(text)
+        Self::JSON.line(text)
     }
 
     /// Prints a supplementary note to standard error, except in JSON mode.
@@ -85,7 +86,8 @@ impl Output {
         }
     }
 
-    /// Prints a warning to standard error, also with `--json`, whose results it may concern.
+    /// Prints a warning to standard error. Unlike a note, it is also printed with `--json`, because it may
+    /// concern the result.
     pub(crate) fn warn(self, text: &str) {
         self.report(serde_json::json!({ "warning": text }), &format!("warning: {text}"));
     }

@@ -4,15 +4,17 @@
 use std::env;
 use std::fmt;
 use std::fs;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
 use quarry_core::util::input::{self, BOM};
 use zeroize::Zeroizing;
 
-use super::phrase_prompt::{INTERRUPTED, MAX_PHRASE_BYTES};
+use super::phrase_prompt::{self, CTRL_C, INTERRUPTED, MAX_PHRASE_BYTES, TERMINAL};
+use super::screen::is_foreground;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
 /// Environment variable with the wallet passphrase.
@@ -38,8 +40,7 @@ pub(crate) struct PassphraseSource {
 
 impl fmt::Debug for PassphraseSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut fields = f.debug_struct("PassphraseSource");
-        fields.field("file", &self.file).finish_non_exhaustive()
+        f.debug_struct("PassphraseSource").field("file", &self.file).finish_non_exhaustive()
     }
 }
 
@@ -68,7 +69,8 @@ impl PassphraseSource {
         Ok(self.read()?.filter(is_set))
     }
 
-    /// The wallet gets the text with its line end, because older releases encrypted with that.
+    /// Reads the file or else the variable. A stray line ending is passed on to the wallet, because older
+    /// releases encrypted with it.
     fn read(&self) -> CliResult<Option<Secret>> {
         let Some(path) = &self.file else {
             return variable(VARIABLE);
@@ -119,12 +121,12 @@ impl PassphraseSource {
 
 /// Reads the first line of a file or a pipe, such as `/dev/stdin` or the shell's `<(command)`.
 fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
-    let failed = format!("read the {what} file {}", path.display());
-    let file = fs::File::open(path).or_fail_to(&failed)?;
+    let action = format!("read the {what} file {}", path.display());
+    let file = fs::File::open(path).or_fail_to(&action)?;
     if file.is_terminal() {
         return prompt_secret(&format!("Enter the {what}: "));
     }
-    let text = input::read_stream(file, MAX_FILE_BYTES).or_fail_to(failed)?;
+    let text = input::read_stream(file, MAX_FILE_BYTES).or_fail_to(action)?;
     let line = text.lines().next().unwrap_or_default();
     Ok(Zeroizing::new(line.to_owned()))
 }
@@ -132,12 +134,11 @@ fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
 /// Reads a secret from the environment. An empty value counts as unset, because Docker Compose
 /// files often set empty variables.
 fn variable(name: &str) -> CliResult<Option<Secret>> {
-    // The error must not repeat the value.
-    let text = env::var_os(name).unwrap_or_default().into_string();
-    let text =
-        Zeroizing::new(text.map_err(|_| {
-            CliError::Usage(format!("{name} is not valid UTF-8; convert its value"))
-        })?);
+    let Ok(text) = env::var_os(name).unwrap_or_default().into_string() else {
+        // The error must not repeat the value.
+        return Err(CliError::Usage(format!("{name} is not valid UTF-8; convert its value")));
+    };
+    let text = Zeroizing::new(text);
     // `$(cat FILE)` keeps the file's byte order mark.
     let text = text.strip_prefix(BOM).unwrap_or(&text);
     Ok((!text.is_empty()).then(|| Zeroizing::new(text.to_owned())))
@@ -148,7 +149,9 @@ pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     if let Some(path) = file {
         return first_line(path, "password");
     }
-    if let Some(given) = variable(PASSWORD_VARIABLE)?.filter(|it| !input::secret(it).is_empty()) {
+    if let Some(given) = variable(PASSWORD_VARIABLE)?
+        && !input::secret(&given).is_empty()
+    {
         return Ok(given);
     }
     if !io::stdin().is_terminal() {
@@ -167,9 +170,9 @@ pub(crate) fn expect_secret() {
 /// Discards unread terminal input if a secret was expected. The shell would run the rest of a
 /// pasted secret as commands, and save it in its history.
 pub(crate) fn discard_typed_secrets() {
-    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::screen::is_foreground(io::stdin()) {
+    if EXPECTS_SECRET.load(Ordering::Relaxed) && is_foreground(io::stdin()) {
         // A signal may have ended the command while another thread was at a prompt.
-        let _ = crossterm::terminal::disable_raw_mode();
+        let _ = disable_raw_mode();
         // This fails only without a terminal.
         let _ = rustix::termios::tcflush(io::stdin(), rustix::termios::QueueSelector::IFlush);
     }
@@ -183,30 +186,24 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
     }
 }
 
-/// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
-/// let it terminate the process before the terminal mode is restored.
-fn read_hidden(prompt: &str) -> io::Result<String> {
-    use std::io::Write;
+/// A terminal whose reads fail with [`INTERRUPTED`] at Ctrl-C. rpassword would let that key terminate the
+/// process before the terminal mode is restored.
+struct InterruptibleTerminal(fs::File);
 
-    use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
-
-    const TERMINAL: &str = "/dev/tty";
-    struct Keyboard(fs::File);
-
-    impl Read for Keyboard {
-        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            const CTRL_C: u8 = 3;
-            let count = self.0.read(buffer)?;
-            if buffer.iter().take(count).any(|byte| *byte == CTRL_C) {
-                Err(INTERRUPTED.into())
-            } else {
-                Ok(count)
-            }
+impl Read for InterruptibleTerminal {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        if buffer[..count].contains(&CTRL_C) {
+            return Err(INTERRUPTED.into());
         }
+        Ok(count)
     }
+}
 
-    let keyboard = Keyboard(fs::File::open(TERMINAL)?);
-    let config = rpassword::ConfigBuilder::new().input_reader(keyboard);
+/// Reads a line from the terminal without echo.
+fn read_hidden(prompt: &str) -> io::Result<String> {
+    let terminal = InterruptibleTerminal(fs::File::open(TERMINAL)?);
+    let config = rpassword::ConfigBuilder::new().input_reader(terminal);
     enable_raw_mode()?;
     let text = rpassword::prompt_password_with_config(prompt, config.build());
     disable_raw_mode()?;
@@ -229,7 +226,7 @@ pub(crate) fn recovery_phrase() -> CliResult<Secret> {
         return input::read_stream(io::stdin(), MAX_PHRASE_BYTES)
             .or_fail_to("read the recovery phrase from standard input");
     }
-    match super::phrase_prompt::read(PROMPT) {
+    match phrase_prompt::read(PROMPT) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
         phrase => phrase.or_fail_to("prompt for the recovery phrase"),
     }

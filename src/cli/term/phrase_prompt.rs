@@ -13,7 +13,9 @@ use rustix::termios::{
 };
 use zeroize::Zeroizing;
 
-/// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
+/// The controlling terminal, which prompts use even if the standard streams are redirected.
+pub(super) const TERMINAL: &str = "/dev/tty";
+/// The error kind that stands for Ctrl-C at a prompt. It is not `Interrupted`, after which readers retry.
 pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 /// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
 /// bytes.
@@ -23,7 +25,7 @@ const PAUSE: u8 = 4;
 /// The lengths of BIP39 phrases, in words.
 const LENGTHS: [usize; 5] = [12, 15, 18, 21, 24];
 
-const CTRL_C: u8 = 0x03;
+pub(super) const CTRL_C: u8 = 0x03;
 const CTRL_D: u8 = 0x04;
 const BACKSPACE: u8 = 0x08;
 const CTRL_U: u8 = 0x15;
@@ -37,7 +39,7 @@ struct Hidden {
 
 impl Hidden {
     fn open() -> io::Result<Self> {
-        let terminal = File::options().read(true).write(true).open("/dev/tty")?;
+        let terminal = File::options().read(true).write(true).open(TERMINAL)?;
         let usual = tcgetattr(&terminal)?;
         let mut hidden = usual.clone();
         hidden.local_modes -= LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG;
@@ -48,7 +50,7 @@ impl Hidden {
     }
 
     /// Returns the next byte, or `None` after a pause.
-    fn next(&mut self) -> io::Result<Option<u8>> {
+    fn next_byte(&mut self) -> io::Result<Option<u8>> {
         let mut byte = [0];
         if self.terminal.read(&mut byte)? == 1 {
             return Ok(Some(byte[0]));
@@ -77,12 +79,12 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
     let mut asked_at = None;
     let mut is_entered = false;
     loop {
-        match hidden.next()? {
+        match hidden.next_byte()? {
             Some(CTRL_C) => return Err(INTERRUPTED.into()),
             Some(CTRL_D) => break,
             Some(CTRL_U) => erase_while(&mut typed, |_| true),
             Some(BACKSPACE | DELETE) => {
-                erase_while(&mut typed, |byte| byte & 0xc0 == 0x80);
+                erase_while(&mut typed, is_utf8_continuation);
                 typed.pop_if(|byte| *byte != b'\n');
             }
             // Excess input is read too, so that it does not reach the shell.
@@ -97,7 +99,8 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
                 if is_complete(words, asked_at) {
                     break;
                 }
-                (asked_at, is_entered) = (Some(words), false);
+                asked_at = Some(words);
+                is_entered = false;
                 write!(
                     hidden.terminal,
                     "\nWords so far: {words}. Enter more, or an empty line to finish: "
@@ -114,16 +117,25 @@ fn erase_while(typed: &mut Vec<u8>, matches: impl Fn(u8) -> bool) {
     while typed.pop_if(|byte| *byte != b'\n' && matches(*byte)).is_some() {}
 }
 
+const fn is_utf8_continuation(byte: u8) -> bool {
+    byte & 0xc0 == 0x80
+}
+
 fn count_words(text: &str) -> usize {
-    let tokens = text.split(|c: char| !c.is_alphanumeric());
-    tokens.filter(|token| token.contains(char::is_alphabetic)).count()
+    text.split(|c: char| !c.is_alphanumeric())
+        .filter(|token| token.contains(char::is_alphabetic))
+        .count()
 }
 
 /// Decides at a pause after a line whether the phrase has ended. A phrase that is entered in parts
 /// ends only with an empty line or at the maximum length.
 fn is_complete(words: usize, asked_at: Option<usize>) -> bool {
     let [.., longest] = LENGTHS;
-    words >= longest || asked_at.map_or(LENGTHS.contains(&words), |before| words == before)
+    match asked_at {
+        _ if words >= longest => true,
+        Some(earlier_words) => words == earlier_words,
+        None => LENGTHS.contains(&words),
+    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,8 @@ use super::screen::is_foreground;
 
 /// A shorter wait shows no spinner, which would only flicker.
 const SPINNER_DELAY: Duration = Duration::from_secs(2);
+/// Interval between two frames of a spinner.
+const SPINNER_TICK: Duration = Duration::from_millis(100);
 
 /// Creates a progress bar that counts blocks.
 pub(crate) fn blocks(what: &'static str, total: u64) -> ProgressBar {
@@ -35,7 +37,7 @@ pub(crate) fn count(what: &'static str) -> ProgressBar {
 pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     let spinner = bar(what, 0, "{spinner} {prefix} ({elapsed})");
     if !spinner.is_hidden() {
-        spinner.enable_steady_tick(Duration::from_millis(100));
+        spinner.enable_steady_tick(SPINNER_TICK);
     }
     spinner
 }
@@ -53,6 +55,7 @@ pub(crate) fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
         }
     };
     thread::scope(|scope| {
+        // The spinner's thread ends when this sender is dropped, after `work` has returned.
         let _running = running;
         if std::io::stderr().is_terminal() {
             scope.spawn(show);

@@ -74,9 +74,12 @@ impl Status {
         // The last rows of a background job's terminal belong to the shell.
         if !is_foreground(io::stdin()) {
             self.height = 0;
-            above.lines().try_for_each(|line| writeln!(out, "{line}"))?;
+            for line in above.lines() {
+                writeln!(out, "{line}")?;
+            }
             return STDOUT.write(&out);
         }
+
         queue!(out, MoveToColumn(0))?;
         // Terminals treat `MoveUp(0)` as `MoveUp(1)`.
         if self.height > 1 {
@@ -87,8 +90,7 @@ impl Status {
             // During a prompt, a line feed does not return to the first column.
             write!(out, "{line}\r\n")?;
         }
-        let shown = self.text.as_deref().map(|text| truncate(text, size()));
-        let shown = shown.unwrap_or_default();
+        let shown = self.text.as_deref().map(|text| truncate(text, size())).unwrap_or_default();
         write!(out, "{}", shown.join("\r\n"))?;
         self.height = u16::try_from(shown.len()).unwrap_or(u16::MAX);
         STDOUT.write(&out)
@@ -97,23 +99,26 @@ impl Status {
 
 /// Returns the maximum number of characters in a status line.
 pub(crate) fn width() -> usize {
-    size().0.saturating_sub(1)
+    let (columns, _) = size();
+    columns.saturating_sub(1)
 }
 
 /// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
     // Some pseudo-terminals, such as those of scripts, report a size of 0.
-    let reported = terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
-    reported.map_or(DEFAULT_SIZE, |(columns, lines)| (columns.into(), lines.into()))
+    match terminal::size() {
+        Ok((columns, rows)) if columns > 0 && rows > 0 => (columns.into(), rows.into()),
+        _ => DEFAULT_SIZE,
+    }
 }
 
 /// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be
 /// erased. If there are too many lines, an ellipsis replaces those just before the last one.
-fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
-    let cut = |line: &str| shorten(line, columns.saturating_sub(1));
-    let mut shown: Vec<String> = text.lines().map(cut).collect();
-    if shown.len() > lines {
-        let first = lines.saturating_sub(2);
+fn truncate(text: &str, (columns, rows): (usize, usize)) -> Vec<String> {
+    let width = columns.saturating_sub(1);
+    let mut shown: Vec<String> = text.lines().map(|line| shorten(line, width)).collect();
+    if shown.len() > rows {
+        let first = rows.saturating_sub(2);
         let last = shown.len().saturating_sub(1);
         shown.splice(first..last, ["…".to_owned()]);
     }
@@ -126,9 +131,9 @@ fn shorten(line: &str, width: usize) -> String {
     if console::measure_text_width(line) <= width {
         return line.to_owned();
     }
-    let kept = console::truncate_str(line, width.saturating_sub(1), "");
-    let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
-    format!("{}…", &kept[..end])
+    let prefix = console::truncate_str(line, width.saturating_sub(1), "");
+    let end = prefix.rfind(' ').map_or(prefix.len(), |space| space + 1);
+    format!("{}…", &prefix[..end])
 }
 
 /// Returns false if this process is a background job (`quarry up &`). The OS would suspend a

@@ -20,15 +20,15 @@ use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 use rustix::stdio::{stderr, stdout};
 
-/// Unread bytes from which on messages are dropped: the log of some thousand mined blocks.
+/// Messages are dropped once this many bytes are unread. That is the log of a few thousand mined blocks.
 const MAX_BACKLOG: usize = 1 << 20;
 /// How long an exiting process waits for each reader.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Its timeout is long, because a command must learn that its result could not be written.
+/// Standard output. Its timeout is long, because a command must learn that its result could not be written.
 pub(crate) static STDOUT: LazyLock<Stream> =
     LazyLock::new(|| Stream::new(stdout(), Duration::from_secs(2)));
-/// Its timeout is short, because every thread logs.
+/// Standard error. Its timeout is short, because every thread logs.
 pub(crate) static STDERR: LazyLock<Stream> =
     LazyLock::new(|| Stream::new(stderr(), Duration::from_millis(20)));
 static MAY_BLOCK: AtomicBool = AtomicBool::new(true);
@@ -46,20 +46,22 @@ pub(crate) fn finish() {
     MAY_BLOCK.store(true, Ordering::Relaxed);
 }
 
+/// An output stream with a backlog of the messages that its reader has not accepted yet.
 pub(crate) struct Stream {
     fd: BorrowedFd<'static>,
-    /// How long a message without a backlog before it is awaited. While the reader keeps up, output
-    /// therefore stays in order with the other stream and with prompts.
+    /// How long a write waits for its message to be written, if the backlog was empty. While the reader
+    /// keeps up, output therefore stays in order with the other stream and with prompts.
     timeout: Duration,
     backlog: Mutex<Backlog>,
     changed: Condvar,
+    /// Whether the thread that writes the backlog could be started.
     has_thread: OnceLock<bool>,
 }
 
 #[derive(Default)]
 struct Backlog {
     messages: VecDeque<Vec<u8>>,
-    /// Includes the message that is being written.
+    /// The size of `messages`, plus that of the message that is being written.
     bytes: usize,
     dropped: u64,
     error: Option<io::Error>,
@@ -85,17 +87,23 @@ impl Stream {
 
     /// Writes a message without splitting it. The error may be that of an earlier message.
     pub(crate) fn write(&'static self, message: &[u8]) -> io::Result<()> {
-        let is_file =
-            || fstat(self.fd).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file());
-        let spawn = || Builder::new().name("output".into()).spawn(|| self.run());
-        if MAY_BLOCK.load(Ordering::Relaxed)
-            || is_file()
-            || !self.has_thread.get_or_init(|| spawn().is_ok())
-        {
-            let _turn = lock(&self.backlog);
+        if MAY_BLOCK.load(Ordering::Relaxed) || self.is_file() || !self.ensure_thread() {
+            // The lock keeps the messages of different threads apart.
+            let _backlog = lock(&self.backlog);
             return Unbuffered(self.fd).write_all(message);
         }
         self.enqueue(message)
+    }
+
+    fn is_file(&self) -> bool {
+        fstat(self.fd).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+    }
+
+    /// Starts the thread that writes the backlog, at the first call. Returns whether that thread runs.
+    fn ensure_thread(&'static self) -> bool {
+        *self
+            .has_thread
+            .get_or_init(|| Builder::new().name("output".into()).spawn(|| self.run()).is_ok())
     }
 
     fn enqueue(&self, mut message: &[u8]) -> io::Result<()> {
@@ -124,19 +132,27 @@ impl Stream {
         backlog: MutexGuard<'a, Backlog>,
         timeout: Duration,
     ) -> MutexGuard<'a, Backlog> {
-        let waited = self.changed.wait_timeout_while(backlog, timeout, |it| it.bytes > 0);
-        waited.unwrap_or_else(PoisonError::into_inner).0
+        let (backlog, _) = self
+            .changed
+            .wait_timeout_while(backlog, timeout, |backlog| backlog.bytes > 0)
+            .unwrap_or_else(PoisonError::into_inner);
+        backlog
     }
 
+    /// Writes the backlog for as long as the process runs.
     fn run(&self) {
         loop {
-            let waited = self.changed.wait_while(lock(&self.backlog), |it| it.messages.is_empty());
-            let mut backlog = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut backlog = self
+                .changed
+                .wait_while(lock(&self.backlog), |backlog| backlog.messages.is_empty())
+                .unwrap_or_else(PoisonError::into_inner);
             let message = backlog.messages.pop_front().unwrap_or_default();
-            let dropped = (backlog.bytes < MAX_BACKLOG / 2).then(|| take(&mut backlog.dropped));
+            let has_space_for_warning = backlog.bytes < MAX_BACKLOG / 2;
+            let dropped = if has_space_for_warning { take(&mut backlog.dropped) } else { 0 };
             drop(backlog);
-            if let Some(messages @ 1..) = dropped {
-                tracing::warn!(messages, "dropped output that was not read in time");
+
+            if dropped > 0 {
+                tracing::warn!(messages = dropped, "dropped output that was not read in time");
             }
             let written = Unbuffered(self.fd).write_all(&message);
             let mut backlog = lock(&self.backlog);

@@ -18,6 +18,9 @@ use crate::cli::term::passphrase::rpc_password;
 
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a headless scenario looks for the nodes. They are expected to be running, so their absence is
+/// reported soon.
+const SCENARIO_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) -> CliResult {
     if args.targets.is_empty() {
@@ -51,8 +54,6 @@ pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) 
 
 /// Reads the password, and describes the attachment of a headless scenario.
 pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> CliResult<Attachment> {
-    /// The nodes are expected to be running, so a lack of them is reported soon.
-    const TIMEOUT: Duration = Duration::from_secs(10);
     let Some(user) = &credentials.user else {
         return Err(CliError::usage(
             "attached nodes need --user or QUARRY_RPC_USER; create credentials with `quarry rpc-auth USER`",
@@ -62,14 +63,14 @@ pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> Cli
         targets: targets.to_vec(),
         user: user.clone(),
         password: rpc_password(credentials.password_file.as_deref(), user)?,
-        timeout: Some(TIMEOUT),
+        timeout: Some(SCENARIO_TIMEOUT),
         is_scenario: true,
         paces_miners: true,
         has_default_topology: false,
     })
 }
 
-/// Returns the configuration that the flags describe. Its nodes are those to wait for.
+/// Returns the configuration that the flags describe. The lab waits for as many nodes as it lists.
 fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabConfig> {
     let chain = context.spec.clone();
     let spacing = Duration::from_secs(chain.target_spacing.into());

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use console::{Alignment, measure_text_width, pad_str};
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_lab::class::{EXPORT_COLUMNS, export, stored_status};
 use quarry_lab::directory::ClassName;
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use super::control::connect;
 use super::explain;
-use super::save::write_own_file;
+use super::save::write_output_file;
 use super::table::join_line;
 use crate::cli::args::class::{ClassCommand, StudentArg};
 use crate::cli::context::Context;
@@ -35,7 +36,7 @@ pub(super) fn require_running(context: &Context, name: Option<&ClassName>) -> Cl
     Err(CliError::failure(format!("the class '{name}' is not running; start it with `{start}`")))
 }
 
-/// Runs a subcommand. Those that only read also work on a class that is not running.
+/// Runs a subcommand. A subcommand that only reads also works on a class that is not running.
 pub(super) fn run(
     context: &Context,
     name: Option<&ClassName>,
@@ -51,6 +52,7 @@ pub(super) fn run(
     if let Some(ClassCommand::List) = command {
         return list(context, running.as_ref());
     }
+
     let running = running.filter(|class| name.is_none_or(|name| class.name == name.to_string()));
     if let Some(action) = command.and_then(action) {
         require_running(context, name)?;
@@ -68,7 +70,9 @@ pub(super) fn run(
 }
 
 fn list(context: &Context, running: Option<&ClassStatus>) -> CliResult {
-    let (lab, mut objects, mut lines) = (context.lab(), Vec::new(), Vec::new());
+    let lab = context.lab();
+    let mut objects = Vec::new();
+    let mut lines = Vec::new();
     for name in lab.stored_classes() {
         let students =
             stored_status(&lab.with_class(name.clone())).map(|class| class.students.len());
@@ -78,94 +82,84 @@ fn list(context: &Context, running: Option<&ClassStatus>) -> CliResult {
             "students": students.as_ref().ok(),
             "running": is_running,
         }));
-        let students = students
-            .map_or_else(|error| error.to_string(), |count| format::count(count, "student"));
-        lines.push(format!("{name}: {students}{}", if is_running { ", running" } else { "" }));
+        let students = match students {
+            Ok(count) => format::count(count, "student"),
+            Err(error) => error.to_string(),
+        };
+        let running_note = if is_running { ", running" } else { "" };
+        lines.push(format!("{name}: {students}{running_note}"));
     }
-    lines.extend(objects.is_empty().then(|| "no class is stored".to_owned()));
+    if lines.is_empty() {
+        lines.push("no class is stored".to_owned());
+    }
     context.out.show(|| json!(objects), || lines.join("\n"))
 }
 
 /// Returns the action that a subcommand sends, if it sends one.
 fn action(command: &ClassCommand) -> Option<Action> {
-    let class = |edit: &dyn Fn(&mut ClassChange)| {
-        let mut change = ClassChange::default();
-        edit(&mut change);
-        Action::Class(change)
-    };
-    let change = |StudentArg { student }: &StudentArg, edit: &dyn Fn(&mut StudentChange)| {
-        let mut change = StudentChange {
-            student: student.clone(),
-            name: None,
-            mining: None,
-            release: false,
-            remove: false,
-        };
-        edit(&mut change);
-        Action::Student(change)
-    };
     Some(match command {
-        ClassCommand::Lock => class(&|change| change.locked = Some(true)),
-        ClassCommand::Unlock => class(&|change| change.locked = Some(false)),
-        ClassCommand::Pause => class(&|change| change.paused = Some(true)),
-        ClassCommand::Resume => class(&|change| change.paused = Some(false)),
-        ClassCommand::AllowAttacks => class(&|change| change.attacks = Some(true)),
-        ClassCommand::ForbidAttacks => class(&|change| change.attacks = Some(false)),
-        ClassCommand::Readmit { end } => class(&|change| change.readmit = Some(!end)),
-        ClassCommand::LiftAddressLimit => class(&|change| change.limit_addresses = Some(false)),
-        ClassCommand::Rename { student, name } => {
-            change(student, &|own| own.name = Some(name.clone()))
+        ClassCommand::Lock => change_class(|class| class.locked = Some(true)),
+        ClassCommand::Unlock => change_class(|class| class.locked = Some(false)),
+        ClassCommand::Pause => change_class(|class| class.paused = Some(true)),
+        ClassCommand::Resume => change_class(|class| class.paused = Some(false)),
+        ClassCommand::AllowAttacks => change_class(|class| class.attacks = Some(true)),
+        ClassCommand::ForbidAttacks => change_class(|class| class.attacks = Some(false)),
+        ClassCommand::Readmit { end } => change_class(|class| class.readmit = Some(!end)),
+        ClassCommand::LiftAddressLimit => change_class(|class| class.limit_addresses = Some(false)),
+        ClassCommand::Rename { student: arg, name } => {
+            change_student(arg, |student| student.name = Some(name.clone()))
         }
-        ClassCommand::Remove(student) => change(student, &|own| own.remove = true),
-        ClassCommand::Release(student) => change(student, &|own| own.release = true),
-        ClassCommand::StopMining(student) => change(student, &|own| own.mining = Some(false)),
-        ClassCommand::AllowMining(student) => change(student, &|own| own.mining = Some(true)),
+        ClassCommand::Remove(arg) => change_student(arg, |student| student.remove = true),
+        ClassCommand::Release(arg) => change_student(arg, |student| student.release = true),
+        ClassCommand::StopMining(arg) => {
+            change_student(arg, |student| student.mining = Some(false))
+        }
+        ClassCommand::AllowMining(arg) => {
+            change_student(arg, |student| student.mining = Some(true))
+        }
         ClassCommand::Export { .. } | ClassCommand::List => return None,
     })
+}
+
+fn change_class(edit: impl FnOnce(&mut ClassChange)) -> Action {
+    let mut change = ClassChange::default();
+    edit(&mut change);
+    Action::Class(change)
+}
+
+fn change_student(arg: &StudentArg, edit: impl FnOnce(&mut StudentChange)) -> Action {
+    let mut change = StudentChange {
+        student: arg.student.clone(),
+        name: None,
+        mining: None,
+        release: false,
+        remove: false,
+    };
+    edit(&mut change);
+    Action::Student(change)
 }
 
 fn write_csv(context: &Context, class: &ClassStatus, file: Option<&Path>) -> CliResult {
     let csv = export(class);
     match file {
-        Some(path) => write_own_file(context, path, &csv, |old| old.starts_with(EXPORT_COLUMNS)),
+        Some(path) => write_output_file(context, path, &csv, |old| old.starts_with(EXPORT_COLUMNS)),
         None => context.out.show(|| json!(class.students), || csv.trim_end().to_owned()),
     }
 }
 
 fn table(class: &ClassStatus) -> String {
-    let names = class.students.iter().map(|own| measure_text_width(&own.name));
-    let width = names.fold("NAME".len(), usize::max);
-    let row = |[node, name, blocks, sent, received, balance, tasks, state]: [&str; 8]| {
-        let name = pad_str(name, width, Alignment::Left, None);
-        format!(
-            "{node:>4}  {name}  {blocks:>6}  {sent:>4}  {received:>8}  {balance:>14}  \
-             {tasks:>5}  {state}"
-        )
-    };
     let mut lines = vec![join_line(class)];
     if !class.students.is_empty() {
-        lines
-            .push(row(["NODE", "NAME", "BLOCKS", "SENT", "RECEIVED", "BALANCE", "TASKS", "STATE"]));
+        lines.extend(student_rows(&class.students));
     }
-    lines.extend(class.students.iter().map(|own| {
-        row([
-            &own.node.map_or_else(|| "-".to_owned(), |node| node.to_string()),
-            &own.name,
-            &own.blocks.to_string(),
-            &own.payments_sent.to_string(),
-            &own.payments_received.to_string(),
-            &own.balance,
-            &own.tasks.len().to_string(),
-            &state(own),
-        ])
-    }));
-    lines.push(format!(
-        "{}{}{}; attacks are {}",
-        format::count(class.students.len(), "student"),
-        class.url.as_ref().map(|_| format!(" of at most {}", class.size)).unwrap_or_default(),
-        if class.paused { ", paused" } else { "" },
-        if class.attacks { "allowed" } else { "forbidden" },
-    ));
+
+    let students = format::count(class.students.len(), "student");
+    let limit =
+        if class.url.is_some() { format!(" of at most {}", class.size) } else { String::new() };
+    let paused = if class.paused { ", paused" } else { "" };
+    let attacks = if class.attacks { "allowed" } else { "forbidden" };
+    lines.push(format!("{students}{limit}{paused}; attacks are {attacks}"));
+
     if class.readmitting {
         lines.push(
             "Seats that are not in use are open; `class readmit --end` closes them".to_owned(),
@@ -173,13 +167,43 @@ fn table(class: &ClassStatus) -> String {
     } else if class.students.iter().any(|student| student.waiting) {
         lines.push("`class readmit` lets those who wait back in".to_owned());
     }
-    lines.extend(class.limited_address.map(|address| {
-        format!(
+    if let Some(address) = class.limited_address {
+        lines.push(format!(
             "Students at {address} were turned away; if they share that address, \
              run `class lift-address-limit`"
-        )
-    }));
+        ));
+    }
     lines.join("\n")
+}
+
+/// Formats one row per student, below a header.
+fn student_rows(students: &[StudentStatus]) -> Vec<String> {
+    let width = students
+        .iter()
+        .map(|student| measure_text_width(&student.name))
+        .fold("NAME".len(), usize::max);
+    let row = |[node, name, blocks, sent, received, balance, tasks, state]: [&str; 8]| {
+        let name = pad_str(name, width, Alignment::Left, None);
+        format!(
+            "{node:>4}  {name}  {blocks:>6}  {sent:>4}  {received:>8}  {balance:>14}  \
+             {tasks:>5}  {state}"
+        )
+    };
+    let mut rows =
+        vec![row(["NODE", "NAME", "BLOCKS", "SENT", "RECEIVED", "BALANCE", "TASKS", "STATE"])];
+    for student in students {
+        rows.push(row([
+            &student.node.map_or_else(|| "-".to_owned(), |node| node.to_string()),
+            &student.name,
+            &student.blocks.to_string(),
+            &student.payments_sent.to_string(),
+            &student.payments_received.to_string(),
+            &student.balance,
+            &student.tasks.len().to_string(),
+            &state(student),
+        ]));
+    }
+    rows
 }
 
 fn state(student: &StudentStatus) -> String {
@@ -194,6 +218,5 @@ fn state(student: &StudentStatus) -> String {
         (student.returned, "back in a new browser"),
         (student.waiting, "another browser asks for the seat"),
     ];
-    let words = words.into_iter().filter_map(|(applies, word)| applies.then_some(word));
-    Vec::from_iter(words).join(", ")
+    words.into_iter().filter_map(|(applies, word)| applies.then_some(word)).join(", ")
 }

@@ -4,6 +4,7 @@ use std::env;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ use quarry_sim::model::status::Status;
 use quarry_sim::model::values::NodeRef;
 use serde_json::json;
 
-use super::save::write_own_file;
+use super::save::write_output_file;
 use super::{explain, table};
 use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
@@ -35,6 +36,10 @@ use crate::cli::term::progress;
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long `wait` looks for a lab, whose container may have only just started.
 const LAB_START_TIME: Duration = Duration::from_secs(10);
+/// Interval between checks for a lab that is starting.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval between checks for a lab's exit.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Finds the running lab, which must be on the chain that the user has named, if any.
 pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
@@ -48,35 +53,35 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     if let NetworkCommand::Exec { credentials, node, words } = command {
         return exec(context, client, credentials, node, words);
     }
-    let action = action(command);
-    if let Some(Action::Wait(wait)) = &action {
-        let end = Instant::now() + wait.timeout().min(LAB_START_TIME);
-        while matches!(client, Err(LabError::NotRunning(_))) && Instant::now() < end {
-            sleep(Duration::from_millis(50));
+    let Some(action) = action(command) else {
+        return show(context, &client.map_err(explain)?, command);
+    };
+
+    if let Action::Wait(wait) = &action {
+        let deadline = Instant::now() + wait.timeout().min(LAB_START_TIME);
+        while matches!(client, Err(LabError::NotRunning(_))) && Instant::now() < deadline {
+            sleep(START_POLL_INTERVAL);
             client = connect(context);
         }
     }
-    // A value that only a simulation takes is a usage error everywhere else.
-    if let Some(Err(error)) = action.as_ref().map(|action| check_action(action, BackendKind::Nodes))
+    // A value that only a simulation accepts is a usage error everywhere else.
+    if let Err(error) = check_action(&action, BackendKind::Nodes)
+        && !client.as_ref().is_ok_and(is_simulation)
     {
-        let status = client.as_ref().ok().and_then(|client| client.status().ok());
-        if status.is_none_or(|status| status.simulation.is_none()) {
-            return Err(CliError::usage(error));
-        }
+        return Err(CliError::usage(error));
     }
     let client = match action {
-        Some(Action::Down {}) => client?,
+        // The advice to start a network would be of no use here.
+        Action::Down {} => client?,
         _ => client.map_err(explain)?,
     };
-    let Some(action) = action else {
-        return show(context, &client, command);
-    };
+
     let outcome = progress::during("Waiting for the network", || {
         let outcome = client.apply(&action).map_err(explain)?;
-        if action == (Action::Down {}) {
-            wait_for_exit(context)?;
-        } else if matches!(action, Action::Restart {} | Action::Lesson { .. }) {
-            wait_until_ready(context, &client)?;
+        match action {
+            Action::Down {} => wait_for_exit(context)?,
+            Action::Restart {} | Action::Lesson { .. } => wait_until_ready(context, &client)?,
+            _ => {}
         }
         Ok::<_, CliError>(outcome)
     })?;
@@ -86,14 +91,18 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     )
 }
 
+fn is_simulation(client: &Client) -> bool {
+    client.status().is_ok_and(|status| status.simulation.is_some())
+}
+
 /// Runs a subcommand that changes nothing in the network.
 fn show(context: &Context, client: &Client, command: &NetworkCommand) -> CliResult {
     let explain = |error| explain(context, error);
     if let NetworkCommand::Save { file } = command {
-        return write_own_file(context, file, &client.replay().map_err(explain)?, is_replay);
+        return write_output_file(context, file, &client.replay().map_err(explain)?, is_replay);
     }
     let status = client.status().map_err(explain)?;
-    (context.out).line(format_status(context, &client.endpoint, &status))
+    context.out.line(format_status(context, &client.endpoint, &status))
 }
 
 /// Returns the action that a subcommand sends, if it sends one.
@@ -121,14 +130,11 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         }
         NetworkCommand::Pause => Action::Mining { on: false },
         NetworkCommand::Resume => Action::Mining { on: true },
-        NetworkCommand::Speed { change } => {
-            let (speed, paused) = match *change {
-                SpeedChange::Factor(speed) => (Some(speed), None),
-                SpeedChange::Pause => (None, Some(true)),
-                SpeedChange::Resume => (None, Some(false)),
-            };
-            Action::Speed { speed, paused }
-        }
+        NetworkCommand::Speed { change } => match *change {
+            SpeedChange::Factor(speed) => Action::Speed { speed: Some(speed), paused: None },
+            SpeedChange::Pause => Action::Speed { speed: None, paused: Some(true) },
+            SpeedChange::Resume => Action::Speed { speed: None, paused: Some(false) },
+        },
         NetworkCommand::Traffic { rate } => Action::Traffic { rate: *rate },
         NetworkCommand::Mine { node, count } => Action::Mine { node: node.clone(), count: *count },
         NetworkCommand::Pay(pay) => Action::Pay(Payment {
@@ -161,12 +167,13 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
         json
     };
     let text = || {
-        let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
-        let share = table::share_lines(endpoint, status).map(|line| format!("\n{line}"));
-        let (url, share) = (published::url(&endpoint.control_url()), String::from_iter(share));
-        let groups = table::census(status).map(|table| format!("{table}\n"));
-        let groups = groups.unwrap_or_default();
+        let groups = table::census(status).map(|table| format!("{table}\n")).unwrap_or_default();
+        let nodes = table::nodes(&status.nodes);
+        let summary = table::summary(status);
         let conditions = table::conditions(status);
+        let url = published::url(&endpoint.control_url());
+        let share: String =
+            table::share_lines(endpoint, status).map(|line| format!("\n{line}")).collect();
         format!("{groups}{nodes}\n{summary}{conditions}\nDashboard: {url}{share}")
     };
     context.out.format(json, text)
@@ -185,11 +192,10 @@ fn wait_until_ready(context: &Context, client: &Client) -> CliResult {
             }
             Err(_) => {}
         }
-        let is_locked = context.lab().is_locked();
-        if !is_locked.or_fail_to("wait for the network to restart")? {
+        if !context.lab().is_locked().or_fail_to("wait for the network to restart")? {
             return Err(CliError::failure(LabError::Stopping));
         }
-        sleep(Duration::from_millis(50));
+        sleep(START_POLL_INTERVAL);
     }
 }
 
@@ -199,7 +205,7 @@ fn wait_for_exit(context: &Context) -> CliResult {
         if begin.elapsed() > DOWN_TIMEOUT {
             return Err(CliError::failure(LabError::Timeout("the network to stop".to_owned())));
         }
-        sleep(Duration::from_millis(20));
+        sleep(EXIT_POLL_INTERVAL);
     }
     Ok(())
 }
@@ -215,30 +221,14 @@ fn exec(
 ) -> CliResult {
     let mut words = words.to_vec();
     let stored = node.0.parse::<usize>().ok().map(|number| context.lab().node_dir(number));
-    let datadir = match (client, stored.filter(|datadir| datadir.path().exists())) {
-        (Err(LabError::NotRunning(_)), Some(datadir)) => Ok(datadir.path().to_owned()),
-        (client, _) => client.and_then(|client| {
-            let status = client.status()?;
-            if status.simulation.is_some() {
-                return Err(LabError::invalid(
-                    "a simulated node has no process or data directory; start the network without \
-                     --simulate to use 'exec'",
-                ));
-            }
-            let mut nodes = status.nodes;
-            let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
-            let node = nodes.swap_remove(number - 1);
-            match (node.datadir, node.rpc) {
-                (Some(datadir), _) => Ok(datadir),
-                _ if words[0] != "rpc" => Err(LabError::Unavailable("exec")),
-                (None, None) => Err(LabError::invalid(format!("node {number} is down"))),
-                (None, Some(rpc)) => {
-                    words.splice(1..1, remote_flags(rpc, credentials));
-                    Ok(context.selected.path().to_owned())
-                }
-            }
-        }),
+    let datadir = match (client, stored) {
+        (Err(LabError::NotRunning(_)), Some(stored)) if stored.path().exists() => {
+            Ok(stored.path().to_owned())
+        }
+        (Err(error), _) => Err(error),
+        (Ok(client), _) => locate(context, &client, credentials, node, &mut words),
     };
+
     let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
     // The node's directory has its own chain spec and settings.
     command.env("QUARRY_DATADIR", datadir.map_err(|error| explain(context, error))?);
@@ -252,10 +242,49 @@ fn exec(
     Err(command.args(words).exec()).or_fail_to("run quarry")
 }
 
+/// Returns the data directory in which `words` run for a node of the running network. An attached node has
+/// none, so the flags that call its RPC server are inserted into `words` instead.
+fn locate(
+    context: &Context,
+    client: &Client,
+    credentials: &Credentials,
+    node: &NodeRef,
+    words: &mut Vec<OsString>,
+) -> Result<PathBuf, LabError> {
+    let status = client.status()?;
+    if status.simulation.is_some() {
+        return Err(LabError::invalid(
+            "a simulated node has no process or data directory; start the network without \
+             --simulate to use 'exec'",
+        ));
+    }
+    let mut nodes = status.nodes;
+    let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
+    let node = nodes.swap_remove(number - 1);
+    if let Some(datadir) = node.datadir {
+        return Ok(datadir);
+    }
+
+    let subcommand = &words[0];
+    if subcommand != "rpc" {
+        return Err(LabError::Unavailable("exec"));
+    }
+    let Some(rpc) = node.rpc else {
+        return Err(LabError::invalid(format!("node {number} is down")));
+    };
+    words.splice(1..1, remote_flags(rpc, credentials));
+    Ok(context.selected.path().to_owned())
+}
+
 /// Returns the flags with which `quarry rpc` calls an attached node.
 fn remote_flags(rpc: SocketAddr, credentials: &Credentials) -> Vec<OsString> {
-    let user = credentials.user.iter().map(|it| format!("--user={it}"));
-    let file =
-        credentials.password_file.iter().map(|it| format!("--password-file={}", it.display()));
-    user.chain(file).chain([format!("--connect={rpc}")]).map(OsString::from).collect()
+    let mut flags = Vec::new();
+    if let Some(user) = &credentials.user {
+        flags.push(format!("--user={user}").into());
+    }
+    if let Some(file) = &credentials.password_file {
+        flags.push(format!("--password-file={}", file.display()).into());
+    }
+    flags.push(format!("--connect={rpc}").into());
+    flags
 }

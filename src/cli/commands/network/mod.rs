@@ -15,7 +15,7 @@ use quarry_sim::error::LabError;
 
 use super::up;
 use crate::cli::args::{NetworkArgs, NetworkCommand};
-use crate::cli::context::{Context, quarry_command};
+use crate::cli::context::{Context, datadir_command};
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult};
 
@@ -38,9 +38,10 @@ pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) 
              it with `network class`",
         ));
     }
+
     match &args.command {
         None => start::run(&context, args, caller),
-        Some(NetworkCommand::Attach(own)) => attach::run(&context, own, caller),
+        Some(NetworkCommand::Attach(attach)) => attach::run(&context, attach, caller),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
         Some(NetworkCommand::Run(run)) => scenario::run(context, run, args.lab.seed),
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),
@@ -61,7 +62,7 @@ fn explain(context: &Context, error: LabError) -> CliError {
     let advice = match &error {
         LabError::NotRunning(_) => format!("; start one with `{}`", context.command("network")),
         LabError::AlreadyRunning(_) => {
-            format!(", or stop it with `{}`", quarry_command(&context.selected, "", "network down"))
+            format!(", or stop it with `{}`", datadir_command(&context.selected, "network down"))
         }
         _ => String::new(),
     };

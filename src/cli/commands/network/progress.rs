@@ -14,7 +14,7 @@ use crate::cli::term::output::Output;
 
 /// Interval between progress lines if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(30);
-/// The same with `--json-progress`.
+/// Interval between progress lines with `--json-progress`.
 const JSON_INTERVAL: Duration = Duration::from_millis(250);
 /// The time after which the progress so far says something about the time left.
 const ESTIMATE_DELAY: Duration = Duration::from_secs(1);
@@ -28,11 +28,22 @@ fn time_left(elapsed: Duration, fraction: f64) -> Option<String> {
         .then(|| format!("{} left", format::duration(seconds.ceil() as u64)))
 }
 
+/// Writes a line for `--json-progress`, and cancels `stop` if the reading program has gone.
 fn send(message: &Value, stop: &CancellationToken) {
     // With a single write, the output of a strategy's program cannot split the line.
     if io::stderr().write_all(format!("{message}\n").as_bytes()).is_err() {
         stop.cancel();
     }
+}
+
+/// Creates the progress bar, which is hidden with `--json` and without a terminal.
+fn new_bar(out: Output) -> ProgressBar {
+    if !io::stderr().is_terminal() || out.is_json() {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template("{wide_bar:.cyan/blue} {percent:>3} %  {msg}")
+        .expect("the template is a constant");
+    ProgressBar::new(BAR_STEPS).with_style(style)
 }
 
 /// Shows the progress of the whole experiment on standard error: a bar on a terminal, and otherwise
@@ -86,14 +97,8 @@ impl Display {
             }
             return;
         }
-        let bar = self.bar.get_or_insert_with(|| {
-            if !io::stderr().is_terminal() || self.out.is_json() {
-                return ProgressBar::hidden();
-            }
-            let style = ProgressStyle::with_template("{wide_bar:.cyan/blue} {percent:>3} %  {msg}");
-            // A bar that is dropped is cleared.
-            ProgressBar::new(BAR_STEPS).with_style(style.expect("the template is a constant"))
-        });
+
+        let bar = self.bar.get_or_insert_with(|| new_bar(self.out));
         if bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
             self.last_line = Instant::now();
             self.out.note(format_args!("{:3.0} %  {text}", fraction * 100.0));
@@ -124,6 +129,7 @@ impl Progress for Display {
     }
 
     fn finish(&mut self, lines: &[String]) {
+        // Dropping the bar clears it.
         self.bar = None;
         self.print(&lines.join("\n"));
     }

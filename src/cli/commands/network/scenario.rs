@@ -13,7 +13,7 @@ use quarry_sim::report::status::Status;
 use quarry_sim::scenario;
 use quarry_sim::scenario::{Scenario, Source};
 use quarry_sim::simulator::{SAMPLED_ARRIVALS, Shortcuts};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 
 use super::attach;
@@ -24,23 +24,13 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
 
+/// The width of the column with the names in the list of scenarios.
+const NAME_WIDTH: usize = 20;
+
 /// Runs a scenario and writes its results. Fails if an assertion does. `seed` is the flag of `network`.
 pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliResult {
-    if let Some(key) = args.set.iter().map(|(key, _)| key).duplicates().next() {
-        let remedy = format!("to sweep it, write --set {key}=V1,V2");
-        return Err(CliError::usage(format!("--set {key} is given twice; {remedy}")));
-    }
     let backend = if args.simulate { BackendKind::Simulator } else { BackendKind::Nodes };
-    let mut values = args.set.clone();
-    let has_seed = values.iter().any(|(key, _)| key == "seed" || key == "network.seed");
-    match seed.map(i64::try_from) {
-        Some(_) if has_seed => {
-            return Err(CliError::usage("--seed and --set both give the seed; remove one of them"));
-        }
-        Some(Ok(seed)) => values.push(("network.seed".to_owned(), vec![seed.to_string()])),
-        Some(Err(_)) => return Err(CliError::usage("--seed must be less than 2^63")),
-        None => {}
-    }
+    let values = parameter_values(args, seed)?;
     let cores = || available_parallelism().map_or(1, NonZeroUsize::get);
     let request = Request {
         scenario: args.scenario.clone(),
@@ -51,12 +41,12 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
         backend,
         record: args.record,
         writes_graph: args.write_graph,
-        finds: (args.finds.as_deref()).map(|path| expand_home(path, Path::new("."))),
+        finds: args.finds.as_deref().map(|path| expand_home(path, Path::new("."))),
         jobs: args.jobs.unwrap_or_else(cores),
         shard: args.shard,
     };
     let mut experiment = Experiment::load(request).map_err(CliError::usage)?;
-    (experiment.check_output(&args.out, args.overwrite)).map_err(CliError::usage)?;
+    experiment.check_output(&args.out, args.overwrite).map_err(CliError::usage)?;
     let (attachment, _lock) = if args.attach.is_empty() {
         (None, None)
     } else {
@@ -64,6 +54,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
         let attachment = attach::for_scenario(&args.attach, &args.credentials)?;
         (Some(attachment), Some(ScenarioLock::acquire(&context.lab()).or_fail()?))
     };
+
     context.start_logs()?;
     let out = context.out;
     run_until_stopped(|stop| async move {
@@ -86,9 +77,30 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
     })
 }
 
+/// Returns the values of `--set`, together with that of `--seed`.
+fn parameter_values(args: &RunArgs, seed: Option<u64>) -> CliResult<Vec<(String, Vec<String>)>> {
+    if let Some(key) = args.set.iter().map(|(key, _)| key).duplicates().next() {
+        let remedy = format!("to sweep it, write --set {key}=V1,V2");
+        return Err(CliError::usage(format!("--set {key} is given twice; {remedy}")));
+    }
+    let mut values = args.set.clone();
+    if let Some(seed) = seed {
+        if values.iter().any(|(key, _)| key == "seed" || key == "network.seed") {
+            return Err(CliError::usage("--seed and --set both give the seed; remove one of them"));
+        }
+        let seed =
+            i64::try_from(seed).map_err(|_| CliError::usage("--seed must be less than 2^63"))?;
+        values.push(("network.seed".to_owned(), vec![seed.to_string()]));
+    }
+    Ok(values)
+}
+
+/// Prints the result of an experiment, and fails unless it has passed.
 fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliResult {
     let Conclusion { status, error, report, mut lines, runs } = conclusion;
-    lines.extend(report.iter().map(|(_, path)| format!("report: {}", path.display())));
+    if let Some((_, path)) = &report {
+        lines.push(format!("report: {}", path.display()));
+    }
     let object = || match &report {
         Some((summary, _)) => json!(summary),
         None => {
@@ -101,52 +113,72 @@ fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliRes
         Ok(()) | Err(CliError::PipeClosed) => {}
         Err(error) => return Err(error),
     }
-    Err(CliError::Failure(match status {
+
+    let message = match status {
         Status::Passed => return Ok(()),
         Status::Failed => "an assertion failed".to_owned(),
         Status::Interrupted => {
             error.unwrap_or_else(|| "interrupted; the results cover the time until then".to_owned())
         }
         Status::Error => error.unwrap_or_default(),
-    }))
+    };
+    Err(CliError::Failure(message))
 }
 
 /// Lists the built-in scenarios, or prints the file of one.
 pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
     if let Some(name) = name {
-        let source = Source::built_in(name).ok_or_else(|| {
-            let names = scenario::built_in_names();
-            CliError::usage(format!(
-                "there is no built-in scenario '{name}'; expected one of: {names}"
-            ))
-        })?;
-        let text = source.text.trim_end();
-        return context
-            .out
-            .show(|| json!({ "name": name, "file": &*source.text }), || text.to_owned());
+        return print_built_in(context, name);
     }
-    let all = scenario::BUILT_IN.iter().map(|(name, _)| {
-        let load = |backend| Scenario::load(name, &[], &[], backend);
-        load(BackendKind::Nodes).or_else(|_| load(BackendKind::Simulator))
-    });
-    let all: Vec<_> = all.collect::<Result<_, _>>().or_fail()?;
-    let needs_simulator = |found: &Scenario| found.config.backend == BackendKind::Simulator;
-    let object = |found: &Scenario| {
-        json!({
-            "name": found.source.name,
-            "title": found.title,
-            "description": found.description,
-            "parameters": found.parameters,
-            "needs_simulator": needs_simulator(found),
+    let load = |name: &str, backend| Scenario::load(name, &[], &[], backend);
+    let scenarios = scenario::BUILT_IN
+        .iter()
+        .map(|(name, _)| {
+            load(name, BackendKind::Nodes).or_else(|_| load(name, BackendKind::Simulator))
         })
+        .collect::<Result<Vec<_>, _>>()
+        .or_fail()?;
+    context.out.show(
+        || scenarios.iter().map(as_json).collect(),
+        || scenarios.iter().map(describe).join("\n"),
+    )
+}
+
+fn print_built_in(context: &Context, name: &str) -> CliResult {
+    let Some(source) = Source::built_in(name) else {
+        let names = scenario::built_in_names();
+        return Err(CliError::usage(format!(
+            "there is no built-in scenario '{name}'; expected one of: {names}"
+        )));
     };
-    let entry = |found: &Scenario| {
-        let parameters = match found.parameter_list() {
-            list if list.is_empty() => String::new(),
-            list => format!("\n{:20}parameters: {}", "", list.join(" ")),
-        };
-        let remark = if needs_simulator(found) { " Needs --simulate." } else { "" };
-        format!("{:20}{}{remark}{parameters}", found.source.name, found.description)
-    };
-    context.out.show(|| all.iter().map(object).collect(), || all.iter().map(entry).join("\n"))
+    context.out.show(
+        || json!({ "name": name, "file": &*source.text }),
+        || source.text.trim_end().to_owned(),
+    )
+}
+
+fn needs_simulator(scenario: &Scenario) -> bool {
+    scenario.config.backend == BackendKind::Simulator
+}
+
+fn as_json(scenario: &Scenario) -> Value {
+    json!({
+        "name": scenario.source.name,
+        "title": scenario.title,
+        "description": scenario.description,
+        "parameters": scenario.parameters,
+        "needs_simulator": needs_simulator(scenario),
+    })
+}
+
+fn describe(scenario: &Scenario) -> String {
+    let mut text = format!("{:NAME_WIDTH$}{}", scenario.source.name, scenario.description);
+    if needs_simulator(scenario) {
+        text += " Needs --simulate.";
+    }
+    let parameters = scenario.parameter_list();
+    if !parameters.is_empty() {
+        text += &format!("\n{:NAME_WIDTH$}parameters: {}", "", parameters.join(" "));
+    }
+    text
 }

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
@@ -21,14 +22,17 @@ use quarry_sim::scenario::Scenario;
 
 use super::terminal;
 use crate::cli::args::NetworkArgs;
-use crate::cli::args::class::ClassArgs;
 use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
 const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
+const TOKEN_LENGTHS: RangeInclusive<usize> = 16..=128;
 const DEFAULT_NODES: usize = 3;
+const DEFAULT_SEED: u64 = 1;
+/// Default simulated seconds per real second.
+const DEFAULT_SPEED: f64 = 1.0;
 /// The default block time of a class, and the target spacing of its stored chain.
 const CLASS_BLOCK_TIME: Duration = Duration::from_secs(10);
 /// Default payments per second.
@@ -46,25 +50,22 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
     }
     let backend = if args.simulate { BackendKind::Simulator } else { BackendKind::Nodes };
     let scenario = scenario(flags, backend)?;
-    let class_network = (args.class.class || args.class.class_name.is_some())
-        .then(|| class_config(context, flags))
-        .transpose()?;
+    let is_class = args.class.class || args.class.class_name.is_some();
+    let class_network = if is_class { Some(class_config(context, flags)?) } else { None };
     let config = match (&scenario, &class_network) {
         (Some(scenario), _) => scenario.config.clone(),
         (None, Some(config)) => config.clone(),
         (None, None) => config(context, flags, backend)?,
     };
     DesiredState::initial(&config).map_err(CliError::usage)?;
+
     let source = match backend {
         BackendKind::Simulator => {
-            Source::Simulator { speed: args.speed.map_or(1.0, |speed| speed.0) }
+            Source::Simulator { speed: args.speed.map_or(DEFAULT_SPEED, |speed| speed.0) }
         }
         BackendKind::Nodes => Source::Nodes(NodeSource::Processes(ProcessOptions {
-            free_ports: flags.dashboard_listen.is_some_and(|at| at.port == Some(0)),
-            reset: args.fresh.then_some(match class_network {
-                Some(_) => Reset::Class,
-                None => Reset::Lab,
-            }),
+            free_ports: flags.dashboard_listen.is_some_and(|listen| listen.port == Some(0)),
+            reset: args.fresh.then_some(if is_class { Reset::Class } else { Reset::Lab }),
             log_level: context.settings.log_level.clone(),
         })),
     };
@@ -72,11 +73,11 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
     if let Some(directory) = &args.lessons {
         session.materials = Materials::load(directory, backend).map_err(CliError::usage)?;
     }
-    if class_network.is_some() {
-        let ClassArgs { class_url: url, .. } = &*args.class;
+    if is_class {
+        let url = &args.class.class_url;
         session.home = class_network;
         session.listen.ip.get_or_insert(Ipv4Addr::UNSPECIFIED.into());
-        (session.access.hosts).extend(url.iter().map(|url| url.host.clone()));
+        session.access.hosts.extend(url.iter().map(|url| url.host.clone()));
         session.class = Some(ClassSettings {
             name: args.class.class_name.clone().unwrap_or_default(),
             size: args.class.class_size.unwrap_or(DEFAULT_SIZE),
@@ -164,24 +165,31 @@ pub(super) fn config_on(
     default_nodes: usize,
     backend: BackendKind,
 ) -> CliResult<LabConfig> {
-    let listed = Some(args.hash_shares.len()).filter(|count| *count > 0);
-    let count = args.nodes.or(listed).unwrap_or(default_nodes);
-    let shares = match listed {
-        Some(_) => config::fractions(&args.hash_shares, count).or_bad("--hash-shares")?,
-        None => vec![1.0 / count as f64; count],
+    let has_shares = !args.hash_shares.is_empty();
+    let count =
+        args.nodes.unwrap_or(if has_shares { args.hash_shares.len() } else { default_nodes });
+    let shares = if has_shares {
+        config::fractions(&args.hash_shares, count).or_bad("--hash-shares")?
+    } else {
+        vec![1.0 / count as f64; count]
     };
+    let nodes: Vec<_> = (1..)
+        .zip(shares)
+        .map(|(number, share)| LabNodeConfig { name: default_name(number), share })
+        .collect();
+
     // Regtest has no difficulty to pace, and its subsidy soon halves to zero.
     let mining = !args.no_mine && !chain.is_regtest();
     let has_traffic = mining
         && chain.coinbase_maturity <= MAX_MATURITY_FOR_DEFAULT_TRAFFIC
         && chain.subsidy >= ChainSpec::dev().subsidy;
     let default_traffic = if has_traffic { DEFAULT_TRAFFIC } else { 0.0 };
-    let node = |(number, share)| LabNodeConfig { name: default_name(number), share };
-    let nodes = Vec::from_iter((1..).zip(shares).map(node));
+    let seed = args.seed.unwrap_or(DEFAULT_SEED);
+
     Ok(LabConfig {
         backend,
         model: Model::default(),
-        groups: Vec::from_iter(config::remaining_group(&nodes, &[], 0)),
+        groups: config::remaining_group(&nodes, &[], 0).into_iter().collect(),
         nodes,
         topology: args.topology.clone().unwrap_or(Topology::default_for(count)),
         link: LinkShape {
@@ -195,8 +203,8 @@ pub(super) fn config_on(
         block_time: args.block_time,
         mining,
         traffic: args.traffic.map_or(default_traffic, |rate| rate.0),
-        seed: args.seed.unwrap_or(1),
-        topology_seed: args.seed.unwrap_or(1),
+        seed,
+        topology_seed: seed,
         allow_disconnected: false,
     })
 }
@@ -208,7 +216,7 @@ fn token() -> CliResult<Option<String>> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     match clean(&text) {
         "" => Ok(None),
-        token if (16..=128).contains(&token.len()) && token.chars().all(is_allowed) => {
+        token if TOKEN_LENGTHS.contains(&token.len()) && token.chars().all(is_allowed) => {
             Ok(Some(token.to_owned()))
         }
         _ => Err(CliError::usage(format!(

@@ -7,6 +7,7 @@ use quarry_core::util::input::escape_controls;
 use quarry_lab::directory::{ClassName, Endpoint};
 use quarry_network::Condition;
 use quarry_sim::model::condition;
+use quarry_sim::model::event::Census;
 use quarry_sim::model::names::format_groups;
 use quarry_sim::model::status::{ClassStatus, NodeStatus, Status};
 
@@ -14,6 +15,15 @@ use crate::cli::published;
 
 /// Maximum number of tips in the row of a group.
 const MAX_LISTED_TIPS: usize = 2;
+
+/// A smaller share would be rounded to 0.0 %, as is that of one node in a large simulation.
+const MIN_PRINTABLE_SHARE: f64 = 0.0005;
+/// The summary says how much of the hash rate is down if that share exceeds this.
+const MAX_IGNORED_DOWN_SHARE: f64 = 0.001;
+
+/// The space between two columns.
+const WIDE_GAP: &str = "  ";
+const NARROW_GAP: &str = " ";
 
 /// The columns that a narrow terminal can do without.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,27 +33,106 @@ enum Extras {
     ExplorersAndVersions,
 }
 
+/// The columns of the table of the nodes, and their widths.
+struct Layout {
+    gap: &'static str,
+    number_width: usize,
+    name_width: usize,
+    /// `None` if the table has no such column.
+    version_width: Option<usize>,
+    has_explorers: bool,
+}
+
+impl Layout {
+    fn new(nodes: &[NodeStatus], gap: &'static str, extras: Extras) -> Self {
+        let digits = nodes.last().map_or(0, |last| last.node.to_string().len());
+        let name_widths = nodes.iter().map(|node| measure_text_width(&node.name));
+        let version_widths =
+            nodes.iter().filter_map(|node| node.version.as_deref()).map(measure_text_width);
+        let version_width = match extras {
+            Extras::ExplorersAndVersions => version_widths.max(),
+            Extras::Explorers | Extras::None => None,
+        };
+        Self {
+            gap,
+            number_width: digits.max("NODE".len()),
+            name_width: name_widths.fold("NAME".len(), usize::max),
+            version_width: version_width.map(|width| width.max("VERSION".len())),
+            has_explorers: extras >= Extras::Explorers
+                && published::port() != Some(published::UNKNOWN_PORT),
+        }
+    }
+
+    fn header(&self, nodes: &[NodeStatus]) -> String {
+        let Self { gap, number_width, name_width, .. } = *self;
+        let mut header = format!(
+            "{:>number_width$}{gap}{:<name_width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}",
+            "NODE", "NAME", "HEIGHT", "TIP", "PEERS", "SHARE", "FOUND"
+        );
+        header += &self.version_cell("VERSION");
+        // Simulated nodes are up without an explorer.
+        let is_simulated = nodes.iter().any(|node| node.up && node.explorer.is_none());
+        if self.has_explorers && !is_simulated {
+            header += &format!("{gap}EXPLORER");
+        }
+        header
+    }
+
+    fn row(&self, node: &NodeStatus) -> String {
+        let Self { gap, number_width, name_width, .. } = *self;
+        let name = pad_str(&node.name, name_width, Alignment::Left, None);
+        let state = if node.up { self.running_cells(node) } else { describe_down(node) };
+        format!("{:>number_width$}{gap}{name}{gap}{}", node.node, state.trim_end())
+    }
+
+    /// Formats the cells that follow the name of a running node.
+    fn running_cells(&self, node: &NodeStatus) -> String {
+        let gap = self.gap;
+        let version = self.version_cell(node.version.as_deref().unwrap_or("-"));
+        let explorer = match &node.explorer {
+            Some(url) if self.has_explorers => published::url(url),
+            _ => String::new(),
+        };
+        format!(
+            "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{version}{gap}{explorer}",
+            node.height,
+            format::tail(&node.tip.to_string()),
+            node.peers.len(),
+            percent(node.hash_share),
+            node.blocks_found,
+        )
+    }
+
+    fn version_cell(&self, text: &str) -> String {
+        match self.version_width {
+            Some(width) => format!("{}{text:<width$}", self.gap),
+            None => String::new(),
+        }
+    }
+}
+
 /// Formats one row per node, below a header.
 pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
-    rows(nodes, "  ", Extras::ExplorersAndVersions)
+    render(nodes, WIDE_GAP, Extras::ExplorersAndVersions)
 }
 
 /// Like [`nodes`], for a terminal with `width` columns. If necessary, the versions are left out,
 /// the columns move closer together, and then the explorers are left out.
 pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
-    // The reason why a node is down may be cut.
-    let fits = |table: &String| {
-        let mut rows = table.lines().skip(1).zip(nodes);
-        rows.all(|(row, node)| !node.up || measure_text_width(row) <= width)
-    };
-    let layouts = [
-        ("  ", Extras::ExplorersAndVersions),
-        ("  ", Extras::Explorers),
-        (" ", Extras::Explorers),
-        ("  ", Extras::None),
-    ];
-    let mut tables = layouts.iter().map(|(gap, extras)| rows(nodes, gap, *extras));
-    tables.find(fits).unwrap_or_else(|| rows(nodes, " ", Extras::None))
+    for (gap, extras) in [
+        (WIDE_GAP, Extras::ExplorersAndVersions),
+        (WIDE_GAP, Extras::Explorers),
+        (NARROW_GAP, Extras::Explorers),
+        (WIDE_GAP, Extras::None),
+    ] {
+        let table = render(nodes, gap, extras);
+        let rows = table.lines().skip(1);
+        // The reason why a node is down may be cut.
+        if rows.zip(nodes).all(|(row, node)| !node.up || measure_text_width(row) <= width) {
+            return table;
+        }
+    }
+    render(nodes, NARROW_GAP, Extras::None)
 }
 
 /// Formats the nodes' conditions, each on a line of its own after a line break.
@@ -52,172 +141,163 @@ pub(super) fn conditions(status: &Status) -> String {
     lines.iter().map(|line| format!("\n{line}")).collect()
 }
 
-/// One node of a large simulation has a share that would be rounded to nothing.
 fn percent(fraction: f64) -> String {
-    if fraction > 0.0 && fraction < 0.0005 {
+    if fraction > 0.0 && fraction < MIN_PRINTABLE_SHARE {
         return "<0.1%".to_owned();
     }
     format!("{:.1}%", fraction * 100.0)
 }
 
-fn rows(nodes: &[NodeStatus], gap: &str, extras: Extras) -> String {
-    let has_explorers = extras >= Extras::Explorers && published::port() != Some(0);
-    let versions = nodes.iter().filter_map(|node| node.version.as_deref());
-    let version_width = versions.map(measure_text_width).max();
-    let version = |text: &str| match version_width {
-        Some(width) if extras == Extras::ExplorersAndVersions => {
-            format!("{gap}{text:<0$}", width.max("VERSION".len()))
-        }
-        _ => String::new(),
-    };
-    let width =
-        nodes.iter().map(|node| measure_text_width(&node.name)).fold("NAME".len(), usize::max);
-    let digits = nodes.last().map_or(0, |last| last.node.to_string().len());
-    let digits = digits.max("NODE".len());
-    // Simulated nodes are up without an explorer.
-    let is_simulated = nodes.iter().any(|node| node.up && node.explorer.is_none());
-    let explorer =
-        if has_explorers && !is_simulated { format!("{gap}EXPLORER") } else { String::new() };
-    let mut lines = vec![format!(
-        "{:>digits$}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{}{explorer}",
-        "NODE",
-        "NAME",
-        "HEIGHT",
-        "TIP",
-        "PEERS",
-        "SHARE",
-        "FOUND",
-        version("VERSION")
-    )];
-    for node in nodes {
-        let state = match &node.reason {
-            _ if node.up => format!(
-                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{}{gap}{}",
-                node.height,
-                format::tail(&node.tip.to_string()),
-                node.peers.len(),
-                percent(node.hash_share),
-                node.blocks_found,
-                version(node.version.as_deref().unwrap_or("-")),
-                node.explorer
-                    .as_deref()
-                    .filter(|_| has_explorers)
-                    .map(published::url)
-                    .unwrap_or_default()
-            ),
-            Some(reason) => format!(
-                "{}: {}",
-                node.state,
-                escape_controls(reason.lines().next().unwrap_or_default())
-            ),
-            None => node.state.to_string(),
-        };
-        let state = state.trim_end();
-        lines.push(format!(
-            "{:>digits$}{gap}{}{gap}{state}",
-            node.node,
-            pad_str(&node.name, width, Alignment::Left, None)
-        ));
-    }
+fn render(nodes: &[NodeStatus], gap: &'static str, extras: Extras) -> String {
+    let layout = Layout::new(nodes, gap, extras);
+    let mut lines = vec![layout.header(nodes)];
+    lines.extend(nodes.iter().map(|node| layout.row(node)));
     lines.join("\n")
+}
+
+/// Formats the state of a node that is not up, with the first line of the reason.
+fn describe_down(node: &NodeStatus) -> String {
+    match &node.reason {
+        Some(reason) => {
+            let first_line = reason.lines().next().unwrap_or_default();
+            format!("{}: {}", node.state, escape_controls(first_line))
+        }
+        None => node.state.to_string(),
+    }
 }
 
 /// Formats one row per group of a network whose `nodes` are a sample, and the title of that sample.
 pub(super) fn census(status: &Status) -> Option<String> {
     let census = status.census()?;
-    let names = census.groups.iter().map(|group| measure_text_width(&group.name));
-    let width = names.fold("GROUP".len(), usize::max);
+    let width = census
+        .groups
+        .iter()
+        .map(|group| measure_text_width(&group.name))
+        .fold("GROUP".len(), usize::max);
     let mut lines =
         vec![format!("{:<width$}  {:>6}  {:>6}  {:>6}  TIPS", "GROUP", "NODES", "UP", "SHARE")];
     for (index, group) in census.groups.iter().enumerate() {
-        let tips = census.tips.iter().filter_map(|tip| {
-            let nodes = *tip.nodes.get(index).filter(|nodes| **nodes > 0)?;
-            Some((nodes, tip))
-        });
-        let (mut listed, mut rest) = (Vec::new(), group.running);
-        for (nodes, tip) in tips.take(MAX_LISTED_TIPS) {
-            let hash = tip.hash.to_string();
-            listed.push(format!("{nodes} at {} ({})", tip.height, format::tail(&hash)));
-            rest = rest.saturating_sub(nodes);
-        }
-        listed.extend((rest > 0).then(|| format!("{rest} elsewhere")));
         lines.push(format!(
             "{}  {:>6}  {:>6}  {:>6}  {}",
             pad_str(&group.name, width, Alignment::Left, None),
             group.nodes,
             group.running,
             percent(group.share),
-            listed.join(", ")
+            group_tips(census, index)
         ));
     }
-    let (shown, all) = (status.nodes.len(), census.nodes);
-    lines
-        .push(format!("\nA sample of {shown} of the {all} nodes, with their peers in the sample:"));
+    let sampled = status.nodes.len();
+    let total = census.nodes;
+    lines.push(format!(
+        "\nA sample of {sampled} of the {total} nodes, with their peers in the sample:"
+    ));
     Some(lines.join("\n"))
+}
+
+/// Says how many running nodes of the group with this index are at which tip.
+fn group_tips(census: &Census, group: usize) -> String {
+    let tips = census.tips.iter().filter_map(|tip| {
+        let nodes = *tip.nodes.get(group)?;
+        (nodes > 0).then_some((nodes, tip))
+    });
+    let mut parts = Vec::new();
+    let mut elsewhere = census.groups[group].running;
+    for (nodes, tip) in tips.take(MAX_LISTED_TIPS) {
+        let hash = tip.hash.to_string();
+        parts.push(format!("{nodes} at {} ({})", tip.height, format::tail(&hash)));
+        elsewhere = elsewhere.saturating_sub(nodes);
+    }
+    if elsewhere > 0 {
+        parts.push(format!("{elsewhere} elsewhere"));
+    }
+    parts.join(", ")
 }
 
 /// Returns the lines that say where other machines can watch or join, if they can.
 pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator<Item = String> {
-    let open = endpoint.listen.filter(|listen| !listen.ip().is_loopback());
-    let first = match &status.class {
-        Some(_) => open.map(|listen| {
-            format!("The lab listens on the LAN ({listen}): anyone with the code can watch")
-        }),
-        None => endpoint
-            .share_url()
-            .filter(|_| published::port().is_none())
-            .map(|url| format!("Share (read-only): {url}")),
-    };
-    first.into_iter().chain(status.class.as_ref().map(join_line))
+    let mut lines = Vec::new();
+    if let Some(class) = &status.class {
+        if let Some(listen) = endpoint.listen
+            && !listen.ip().is_loopback()
+        {
+            lines.push(format!(
+                "The lab listens on the LAN ({listen}): anyone with the code can watch"
+            ));
+        }
+        lines.push(join_line(class));
+    } else if let Some(url) = endpoint.share_url()
+        && published::port().is_none()
+    {
+        lines.push(format!("Share (read-only): {url}"));
+    }
+    lines.into_iter()
 }
 
 /// Describes the network in one line.
 pub(super) fn summary(status: &Status) -> String {
-    let up = status.nodes.iter().filter(|node| node.up);
-    let tips = up.unique_by(|node| node.tip).count();
-    let tips = match status.census().map_or(tips, |census| census.tip_count) {
-        1 => "one tip".to_owned(),
-        count => format!("{count} tips"),
-    };
-    let down = status.nodes.iter().filter(|node| !node.up);
-    let down: f64 = down.map(|node| node.hash_share).sum();
-    let mut conditions = status.nodes.iter().flat_map(|node| &node.conditions);
-    let is_slow = conditions.any(|it| it.name == Condition::SLOW_BLOCKS);
-    let mining = match status.block_time {
-        Some(_) if status.mining && down > 0.001 => {
-            format!("{} of the hash rate is down", percent(down))
-        }
-        Some(_) if status.mining && is_slow => "blocks are slow".to_owned(),
-        Some(seconds) if status.mining => format!("a block every {seconds} s"),
-        Some(_) => "mining is paused".to_owned(),
-        None => "blocks on request".to_owned(),
-    };
-    let network = match &status.partition[..] {
+    let tips = describe_tips(status);
+    let mining = describe_mining(status);
+    let state = match &status.partition[..] {
         _ if !status.ready => "starting".to_owned(),
         [] => format!("{tips}, {mining}"),
         groups => format!("cut: nodes {} ({tips}), {mining}", format_groups(groups)),
     };
-    let network = [vec![network], condition::brief(status.conditions())];
-    let network = network.concat().join("; ");
+    let network = [state].into_iter().chain(condition::brief(status.conditions())).join("; ");
     match &status.simulation {
         Some(simulation) => {
-            let (time, pace) = (format::duration(simulation.time as u64), simulation.pace());
-            format!("simulated for {time}, {pace}\n{network}")
+            let time = format::duration(simulation.time as u64);
+            format!("simulated for {time}, {}\n{network}", simulation.pace())
         }
         None => network,
     }
 }
 
+fn describe_tips(status: &Status) -> String {
+    let count = match status.census() {
+        Some(census) => census.tip_count,
+        None => status.nodes.iter().filter(|node| node.up).unique_by(|node| node.tip).count(),
+    };
+    match count {
+        1 => "one tip".to_owned(),
+        count => format!("{count} tips"),
+    }
+}
+
+fn describe_mining(status: &Status) -> String {
+    let Some(seconds) = status.block_time else {
+        return "blocks on request".to_owned();
+    };
+    let down_share: f64 =
+        status.nodes.iter().filter(|node| !node.up).map(|node| node.hash_share).sum();
+    let is_slow = status
+        .nodes
+        .iter()
+        .flat_map(|node| &node.conditions)
+        .any(|condition| condition.name == Condition::SLOW_BLOCKS);
+
+    if !status.mining {
+        "mining is paused".to_owned()
+    } else if down_share > MAX_IGNORED_DOWN_SHARE {
+        format!("{} of the hash rate is down", percent(down_share))
+    } else if is_slow {
+        "blocks are slow".to_owned()
+    } else {
+        format!("a block every {seconds} s")
+    }
+}
+
 /// Says how students join.
 pub(super) fn join_line(class: &ClassStatus) -> String {
-    let [url, code] = [&class.url, &class.code].map(|text| text.as_deref().unwrap_or_default());
+    let name = &class.name;
     let locked = if class.locked { " (locked)" } else { "" };
-    match &class.name {
-        name if class.url.is_none() => format!("The class '{name}' is not running{locked}"),
-        name if *name == ClassName::default().to_string() => {
-            format!("Students join at {url} with the code {code}{locked}")
-        }
-        name => format!("Students of '{name}' join at {url} with the code {code}{locked}"),
+    let Some(url) = &class.url else {
+        return format!("The class '{name}' is not running{locked}");
+    };
+    let code = class.code.as_deref().unwrap_or_default();
+    if *name == ClassName::default().to_string() {
+        format!("Students join at {url} with the code {code}{locked}")
+    } else {
+        format!("Students of '{name}' join at {url} with the code {code}{locked}")
     }
 }
 

@@ -30,11 +30,26 @@ use crate::cli::foreground::{run_until_stopped, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 
-/// Keys that may wait to be handled. Further ones are dropped.
+/// The most key presses that may wait to be handled. Further presses are dropped.
 const MAX_WAITING_KEYS: usize = 16;
 
 /// The factor by which a key changes the speed of a simulation.
 const SPEED_STEP: f64 = 2.0;
+
+/// The user's side of a lab's session.
+struct Terminal<'a> {
+    context: &'a Context,
+    args: &'a LabArgs,
+    screen: Option<&'a Screen>,
+    view: View<'a>,
+    /// The caller of `--detach`, until the network is ready.
+    caller: Option<WaitingCaller>,
+    /// The number of nodes that the flags or the scenario ask for.
+    configured_nodes: usize,
+    /// The pace of a simulation as it was last shown, which the keys change.
+    pace: Arc<Mutex<Option<Pace>>>,
+    ticket: Ticket,
+}
 
 /// Runs a lab until it is stopped.
 pub(super) fn run(
@@ -46,28 +61,32 @@ pub(super) fn run(
     run_until_stopped(|stop| async move {
         let screen = start_output(context, caller.as_ref())?;
         if let Some(name) = context.named_wallet() {
-            let why = "each node uses its own default wallet";
-            let out = context.out;
-            out.note(format_args!("note: the wallet '{name}' is not used: {why}"));
+            context.out.note(format_args!(
+                "note: the wallet '{name}' is not used: each node uses its own default wallet"
+            ));
         }
+
         let configured_nodes = config.config.nodes.len();
         let ticket = config.access.ticket.clone();
         let note = |text: &str| context.out.note(format_args!("note: {text}"));
-        let session = Session::open(context.lab(), config, stop.clone(), note).await;
-        let session = session.map_err(|error| explain(context, error))?;
-        deletion::exit_without(context.lab().lock_file(), stop.clone());
-        // The lab is locked by now, so no other one is writing to the log.
+        let session = Session::open(context.lab(), config, stop.clone(), note)
+            .await
+            .map_err(|error| explain(context, error))?;
+        deletion::exit_when_deleted(context.lab().lock_file(), stop.clone());
+        // The lab is locked by now, so no other lab is writing to the log.
         let caller = caller.map(|caller| caller.leave(&create_log(context)?));
-        let (pressed, actions) = mpsc::channel(MAX_WAITING_KEYS);
+
+        let (action_sender, actions) = mpsc::channel(MAX_WAITING_KEYS);
         let pace = Arc::new(Mutex::new(None));
         let _keys = screen.as_ref().and_then(|screen| {
             let pace = Arc::clone(&pace);
             keyboard::watch(screen, stop, move |key| {
                 if let Some(action) = action_of(key, *lock(&pace)) {
-                    let _ = pressed.try_send(action);
+                    let _ = action_sender.try_send(action);
                 }
             })
         });
+
         let screen = screen.as_deref();
         let mut terminal = Terminal {
             context,
@@ -87,7 +106,7 @@ pub(super) fn run(
     })
 }
 
-/// `pace` is that of a simulation.
+/// Returns the action of a key. `pace` is `None` unless the network is simulated.
 fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
     let scaled = |pace: Pace, factor: f64| Action::Speed {
         speed: Some(Speed((pace.speed * factor).clamp(*SPEEDS.start(), *SPEEDS.end()))),
@@ -103,20 +122,6 @@ fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
         'r' => Action::Restart {},
         _ => return None,
     })
-}
-
-struct Terminal<'a> {
-    context: &'a Context,
-    args: &'a LabArgs,
-    screen: Option<&'a Screen>,
-    view: View<'a>,
-    /// The caller of `--detach`, until the network is ready.
-    caller: Option<WaitingCaller>,
-    /// The number of nodes that the flags or the scenario ask for.
-    configured_nodes: usize,
-    /// The pace of a simulation as it was last shown, which the keys change.
-    pace: Arc<Mutex<Option<Pace>>>,
-    ticket: Ticket,
 }
 
 impl Frontend for Terminal<'_> {
@@ -167,7 +172,7 @@ impl Terminal<'_> {
         if self.args.open {
             open_browser(&self.ticket, endpoint, note);
         }
-        let students = status.class.as_ref().map_or(0, |own| own.students.len());
+        let students = status.class.as_ref().map_or(0, |class| class.students.len());
         let added = status.nodes.len().saturating_sub(self.configured_nodes + students);
         if added > 0 && !status.attached {
             let added = format::count(added, "node");
@@ -198,8 +203,10 @@ fn open_browser(ticket: &Ticket, endpoint: &Endpoint, note: impl Fn(&str)) {
         .stderr(Stdio::null());
     let url = ticket.issue(endpoint).map_err(io::Error::other);
     match url.and_then(|url| spawn_in_own_group(command.arg(url))) {
-        // The program may run as long as the browser does.
-        Ok(mut child) => drop(thread::spawn(move || child.wait())),
+        Ok(mut child) => {
+            // The program may run as long as the browser does, so a thread waits for it.
+            thread::spawn(move || child.wait());
+        }
         Err(error) => note(&format!("note: cannot open a browser with {URL_OPENER}: {error}")),
     }
 }

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crossterm::style::Stylize;
+use quarry_core::primitives::BlockHash;
 use quarry_core::util::input::escape_controls;
 use quarry_core::util::{build, format};
 use quarry_lab::directory::Endpoint;
-use quarry_sim::model::caption::LessonStatus;
+use quarry_sim::model::caption::{LessonStatus, Resolution, TaskTerms};
 use quarry_sim::model::event::{Event, Level, NodeState, Record};
 use quarry_sim::model::names::format_groups;
-use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::observed::{ObservedNode, ObservedState};
 use quarry_sim::model::status::Status;
 use serde_json::json;
 
@@ -20,6 +21,9 @@ use crate::cli::context::Context;
 use crate::cli::error::CliResult;
 use crate::cli::published;
 use crate::cli::term::screen::{self, Screen};
+
+/// The number of replaced blocks in a line that no reorg has caused.
+const NONE_REPLACED: u32 = 0;
 
 /// Displays the events of a lab.
 pub(super) struct View<'a> {
@@ -57,7 +61,7 @@ impl<'a> View<'a> {
         status: &Status,
         endpoint: &Endpoint,
     ) -> CliResult {
-        self.datadirs = Vec::from_iter(status.nodes.iter().map(|node| node.datadir.clone()));
+        self.datadirs = status.nodes.iter().map(|node| node.datadir.clone()).collect();
         self.has_line_per_change = !status.attached || self.context.out.is_json();
         for Record { event, .. } in records.iter().map(Arc::as_ref) {
             self.observed.apply(event);
@@ -71,25 +75,7 @@ impl<'a> View<'a> {
                 self.is_healing = false;
                 screen.line("healed: all nodes are connected and have the same tip");
             }
-            let keys = if status.partition.is_empty() {
-                "c cuts the network in two"
-            } else {
-                "h heals the network"
-            };
-            let quit = if status.attached { "q detaches the lab" } else { "q stops it" };
-            let time_keys = match &status.simulation {
-                Some(own) if own.paused => "\np resumes time, f is faster, s is slower",
-                Some(_) => "\np pauses time, f is faster, s is slower",
-                None => "",
-            };
-            let groups = table::census(status).map(|table| format!("{table}\n"));
-            screen.set_status(format!(
-                "{}{}{}\n{} | {keys}, {quit}{time_keys}",
-                groups.unwrap_or_default(),
-                table::nodes_within(&status.nodes, screen::width()),
-                table::conditions(status),
-                table::summary(status)
-            ));
+            screen.set_status(status_area(status));
         }
         Ok(())
     }
@@ -97,35 +83,28 @@ impl<'a> View<'a> {
     fn show_event(&mut self, event: &Event) -> CliResult {
         match event {
             Event::Node { node, state, reason, .. } if *state != NodeState::Starting => {
-                if let Some(reason) = reason.as_ref().filter(|_| *state == NodeState::Failed) {
+                if *state == NodeState::Failed
+                    && let Some(reason) = reason
+                {
                     self.message(&format!("node {node} has failed: {reason}"));
                 }
-                self.print_node(*node, 0)?;
+                self.print_node(*node, NONE_REPLACED)?;
             }
-            Event::Diagnosis { node, .. } => self.print_change(*node, 0)?,
+            Event::Diagnosis { node, .. } => self.print_change(*node, NONE_REPLACED)?,
             Event::Connection { a, b, .. } => {
                 for node in [*a, *b] {
-                    self.print_change(node, 0)?;
+                    self.print_change(node, NONE_REPLACED)?;
                 }
             }
             Event::Reorg { node, disconnected, .. } => {
-                *self.replaced.entry(*node).or_default() += disconnected
+                *self.replaced.entry(*node).or_default() += disconnected;
             }
-            Event::Tip { node, hash, height } => {
-                let replaced = self.replaced.remove(node).unwrap_or(0);
-                self.print_change(*node, replaced)?;
-                if let Some(screen) = self.screen.filter(|_| replaced > 0) {
-                    let tip = hash.to_string();
-                    let tip = format::tail(&tip);
-                    let text = format!(
-                        " REORG  node {node}: {replaced} replaced, the tip is now {tip} at height {height} "
-                    );
-                    screen.styled(&text.black().on_yellow().bold().to_string());
-                }
-            }
+            Event::Tip { node, hash, height } => self.show_tip(*node, hash, *height)?,
             Event::Partition { groups } => {
                 self.is_healing = groups.is_empty();
-                if let Some(screen) = self.screen.filter(|_| !groups.is_empty()) {
+                if !groups.is_empty()
+                    && let Some(screen) = self.screen
+                {
                     screen.line(&format!("cut: nodes {}", format_groups(groups)));
                 }
             }
@@ -141,41 +120,25 @@ impl<'a> View<'a> {
                 resolution,
                 ..
             } if *waiting || step == steps || status.is_some() => {
-                let next = match (self.screen, waiting, status) {
-                    (None, ..) | (_, _, Some(LessonStatus::Restarting)) | (_, false, None) => "",
-                    (_, true, None) => " (n continues)",
-                    (_, true, Some(_)) => " (n continues, r restarts)",
-                    (_, false, Some(_)) => " (r restarts)",
-                };
-                let progress = match step {
-                    0 => String::new(),
-                    _ => format!("{step}/{steps} "),
-                };
-                if let Some(answer) =
-                    resolution.as_ref().and_then(|asked| asked.choices.get(asked.answer? - 1))
-                {
+                if let Some(answer) = resolution.as_deref().and_then(correct_answer) {
                     self.message(&format!("Answer: {answer}"));
                 }
-                self.message(&format!("{progress}{title}: {text}{next}"));
+                let progress = if *step == 0 { String::new() } else { format!("{step}/{steps} ") };
+                let keys =
+                    if self.screen.is_some() { lesson_keys(*waiting, status.as_ref()) } else { "" };
+                self.message(&format!("{progress}{title}: {text}{keys}"));
                 if let Some(question) = question {
-                    self.message(&format!(
-                        "Question: {} {}",
-                        question.text,
-                        question.choices.join(" / ")
-                    ));
+                    let choices = question.choices.join(" / ");
+                    self.message(&format!("Question: {} {choices}", question.text));
                 }
-                let goals = task.iter().flat_map(|task| &task.plan);
-                for name in goals.flat_map(|goal| &goal.name) {
-                    self.message(&format!("Goal: {name}"));
-                }
-                if let Some(hint) = task.as_ref().and_then(|task| task.hint.as_ref()) {
-                    self.message(&format!("Hint: {hint}"));
+                if let Some(task) = task {
+                    self.show_task(task);
                 }
             }
             Event::Task { title, node, met, goals, .. } if met == goals => {
                 let learner = node.and_then(|node| self.observed.node(node));
-                let by = learner.map(|node| format!(" by {}", node.name));
-                self.message(&format!("Task done{}: {title}", by.unwrap_or_default()));
+                let by = learner.map(|node| format!(" by {}", node.name)).unwrap_or_default();
+                self.message(&format!("Task done{by}: {title}"));
             }
             Event::Note { level: Level::Info, text } => self.message(text),
             Event::Note { level: Level::Warning, text } => {
@@ -184,6 +147,31 @@ impl<'a> View<'a> {
             _ => {}
         }
         Ok(())
+    }
+
+    fn show_tip(&mut self, node: usize, hash: &BlockHash, height: u32) -> CliResult {
+        let replaced = self.replaced.remove(&node).unwrap_or(NONE_REPLACED);
+        self.print_change(node, replaced)?;
+        if replaced > 0
+            && let Some(screen) = self.screen
+        {
+            let hash = hash.to_string();
+            let tip = format::tail(&hash);
+            let text = format!(
+                " REORG  node {node}: {replaced} replaced, the tip is now {tip} at height {height} "
+            );
+            screen.styled(&text.black().on_yellow().bold().to_string());
+        }
+        Ok(())
+    }
+
+    fn show_task(&self, task: &TaskTerms) {
+        for name in task.plan.iter().flat_map(|goal| &goal.name) {
+            self.message(&format!("Goal: {name}"));
+        }
+        if let Some(hint) = &task.hint {
+            self.message(&format!("Hint: {hint}"));
+        }
     }
 
     /// Prints a message above the table, or to standard error.
@@ -214,18 +202,19 @@ impl<'a> View<'a> {
             }
             return Ok(());
         };
-        let share = String::from_iter(share.map(|line| format!("\n{line}")));
-        let (place, example) = if status.attached {
+
+        let share: String = share.map(|line| format!("\n{line}")).collect();
+        let (location, example) = if status.attached {
             ("attached".to_owned(), "network status")
         } else if status.simulation.is_some() {
             ("simulated".to_owned(), "network speed 60")
         } else {
             (format!("in {}", self.context.lab().path().display()), "network exec 1 -- status")
         };
-        let nodes = (status.census()).map_or(self.observed.nodes.len(), |census| census.nodes);
+        let nodes = status.census().map_or(self.observed.nodes.len(), |census| census.nodes);
         let lines = [
             format!(
-                "Quarry {}: {} on network {}, {place}",
+                "Quarry {}: {} on network {}, {location}",
                 build::describe(),
                 format::count(nodes, "node"),
                 status.chain,
@@ -255,7 +244,10 @@ impl<'a> View<'a> {
 
     /// Prints a node's state as one line, if there is no table.
     fn print_node(&self, number: usize, replaced: u32) -> CliResult {
-        let Some(node) = self.observed.node(number).filter(|_| self.screen.is_none()) else {
+        if self.screen.is_some() {
+            return Ok(());
+        }
+        let Some(node) = self.observed.node(number) else {
             return Ok(());
         };
         let out = self.context.out;
@@ -266,35 +258,79 @@ impl<'a> View<'a> {
                 || format!("node {number}: {state}"),
             );
         }
-        let (tip, explorer) = (node.tip.to_string(), node.explorer.as_deref().unwrap_or_default());
         let json = || {
             json!({
                 "node": number,
                 "up": true,
                 "height": node.height,
-                "tip": tip,
+                "tip": node.tip.to_string(),
                 "replaced": replaced,
                 "peers": node.peers.len(),
                 "blocks_found": node.blocks_found,
-                "explorer": explorer,
+                "explorer": node.explorer.as_deref().unwrap_or_default(),
                 "datadir": self.datadirs.get(number - 1),
                 "version": node.version,
                 "conditions": node.conditions,
             })
         };
-        let text = || {
-            let reorg = match replaced {
-                0 => String::new(),
-                count => format!(", REORG: {count} replaced"),
-            };
-            let (height, tip, peers) = (node.height, format::tail(&tip), node.peers.len());
-            let names = node.conditions.iter().map(|it| format!(", {}", it.name));
-            let conditions: String = names.collect();
-            let comma = if explorer.is_empty() { "" } else { ", " };
-            format!(
-                "node {number}: height {height}, tip {tip}, peers: {peers}{reorg}{conditions}{comma}{explorer}"
-            )
-        };
-        out.show_line(json, text)
+        out.show_line(json, || describe_running_node(number, node, replaced))
     }
+}
+
+/// Formats the area at the bottom of the terminal: the tables, the summary and the keys.
+fn status_area(status: &Status) -> String {
+    let groups = table::census(status).map(|table| format!("{table}\n")).unwrap_or_default();
+    let nodes = table::nodes_within(&status.nodes, screen::width());
+    let conditions = table::conditions(status);
+    let summary = table::summary(status);
+
+    let partition_key = if status.partition.is_empty() {
+        "c cuts the network in two"
+    } else {
+        "h heals the network"
+    };
+    let quit_key = if status.attached { "q detaches the lab" } else { "q stops it" };
+    let time_keys = match &status.simulation {
+        Some(simulation) if simulation.paused => "\np resumes time, f is faster, s is slower",
+        Some(_) => "\np pauses time, f is faster, s is slower",
+        None => "",
+    };
+    format!("{groups}{nodes}{conditions}\n{summary} | {partition_key}, {quit_key}{time_keys}")
+}
+
+/// Names the keys that act on a lesson, for the end of a caption.
+fn lesson_keys(is_waiting: bool, status: Option<&LessonStatus>) -> &'static str {
+    match status {
+        Some(LessonStatus::Restarting) => "",
+        Some(_) if is_waiting => " (n continues, r restarts)",
+        Some(_) => " (r restarts)",
+        None if is_waiting => " (n continues)",
+        None => "",
+    }
+}
+
+fn correct_answer(resolution: &Resolution) -> Option<&String> {
+    // The choices are counted from 1.
+    resolution.choices.get(resolution.answer? - 1)
+}
+
+fn describe_running_node(number: usize, node: &ObservedNode, replaced: u32) -> String {
+    let mut text = format!(
+        "node {number}: height {}, tip {}, peers: {}",
+        node.height,
+        format::tail(&node.tip.to_string()),
+        node.peers.len()
+    );
+    if replaced > 0 {
+        text += &format!(", REORG: {replaced} replaced");
+    }
+    for condition in &node.conditions {
+        text += &format!(", {}", condition.name);
+    }
+    if let Some(explorer) = &node.explorer
+        && !explorer.is_empty()
+    {
+        text += &format!(", {explorer}");
+    }
+    text
 }

@@ -1,6 +1,6 @@
 //! Decides which node a container serves.
 //!
-//! Compose's container numbers are no identities: the replacement of a removed container gets a new
+//! Compose's container numbers are not stable identities: the replacement of a removed container gets a new
 //! one. So the running container with the lowest number serves node 1, to which the entrance leads.
 //! Compose removes that container last when it scales down, and prefers it for `exec`. Any other
 //! container keeps its node for as long as it exists, and a replacement takes a node that is free.
@@ -47,10 +47,11 @@ impl Claim {
 pub(super) struct Container {
     volume: Volume,
     host: String,
-    /// `None` if the name has none. Such a container ranks last.
+    /// The number in the container's name. A container without one ranks last.
     number: Option<u32>,
-    /// How many containers with a lower number run, and since when.
+    /// How many containers with a lower number run.
     predecessors: u32,
+    /// When `predecessors` last changed.
     last_change: Instant,
     /// The container does not take over node 1 before this time.
     next_takeover: Instant,
@@ -80,9 +81,12 @@ impl Container {
     }
 
     fn count_predecessors(&mut self, now: Instant) {
-        let lower = 1..self.number.unwrap_or(MAX_NUMBER + 1);
-        let running = lower.filter(|number| is_locked(&self.volume.container_lock(*number)));
-        let count: u32 = running.map(|_| 1).sum();
+        let mut count = 0;
+        for number in 1..self.number.unwrap_or(MAX_NUMBER + 1) {
+            if is_locked(&self.volume.container_lock(number)) {
+                count += 1;
+            }
+        }
         if count != self.predecessors {
             self.predecessors = count;
             self.last_change = now;
@@ -131,19 +135,25 @@ impl Container {
                 return Ok(claim);
             }
         }
+
         let previous = previous.filter(|node| *node != FIRST_NODE);
-        let namesake = self.number.filter(|_| self.has_all_predecessors());
-        for node in previous.into_iter().chain(namesake) {
+        let same_number = self.number.filter(|_| self.has_all_predecessors());
+        for node in previous.into_iter().chain(same_number) {
             if let Some(claim) = self.claim(node)? {
                 return Ok(Some(claim));
             }
         }
-        // The container that moves to node 1 leaves a node behind.
+
+        // Wait until node 1 is served, because the container that moves there frees another node.
         if may_wait && !(self.is_settled(now) && self.is_served(FIRST_NODE)) {
             return Ok(None);
         }
-        let mut claims = (FIRST_NODE + 1..).map(|node| self.claim(node));
-        claims.find_map(Result::transpose).transpose()
+        for node in FIRST_NODE + 1.. {
+            if let Some(claim) = self.claim(node)? {
+                return Ok(Some(claim));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns true if the container must give up `claim`, to take over node 1 or to hand it back.

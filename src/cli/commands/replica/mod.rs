@@ -37,6 +37,23 @@ use crate::cli::term::output::Output;
 /// Interval at which a replica with a node looks at the other replicas.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+struct Replica<'a> {
+    args: &'a ReplicaArgs,
+    volume: Volume,
+    /// The container's data directory; see [`link`].
+    link: PathBuf,
+    out: Output,
+    has_stop_signal: Arc<AtomicBool>,
+}
+
+/// Why a replica no longer serves a node.
+enum End {
+    /// The node has stopped on request.
+    Stopped(ExitStatus),
+    /// The container must take over node 1, or hand it back.
+    MustMove,
+}
+
 pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
     let replica = Replica {
         args,
@@ -50,28 +67,16 @@ pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
     if args.check {
         return replica.check(command);
     }
-    let prepared = replica.volume.prepare(args.block_time);
-    prepared.or_fail_to(format!("prepare {}", args.volume.display()))?;
+
+    replica
+        .volume
+        .prepare(args.block_time)
+        .or_fail_to(format!("prepare {}", args.volume.display()))?;
     match command {
         Ok(Args { mut global, command: Command::Up(up) }) => replica.supervise(&mut global, &up),
         // The command itself reports its usage errors.
         Ok(_) | Err(_) => replica.exec_on_first_node(),
     }
-}
-
-struct Replica<'a> {
-    args: &'a ReplicaArgs,
-    volume: Volume,
-    link: PathBuf,
-    out: Output,
-    has_stop_signal: Arc<AtomicBool>,
-}
-
-/// Why a replica no longer serves a node.
-enum End {
-    /// The node has stopped on request.
-    Stopped(ExitStatus),
-    MustMove,
 }
 
 impl Replica<'_> {
@@ -83,8 +88,10 @@ impl Replica<'_> {
         let Command::Up(up) = &args.command else {
             return Err(CliError::usage("--check needs the command `up`"));
         };
-        let trial = self.volume.prepare_for_trial(self.args.block_time);
-        let _trial = trial.or_fail_to(format!("prepare {}", self.args.volume.display()))?;
+        let _trial = self
+            .volume
+            .prepare_for_trial(self.args.block_time)
+            .or_fail_to(format!("prepare {}", self.args.volume.display()))?;
         let dir = self.node_dir(FIRST_NODE)?;
         Settings::read(self.args, &mut args.global, up, &dir)?.check()
     }
@@ -101,8 +108,8 @@ impl Replica<'_> {
             let flag = Arc::clone(&self.has_stop_signal);
             signal_hook::flag::register(signal, flag).or_fail_to("install signal handlers")?;
         }
-        let container = Container::announce(&self.volume, &self.args.host, Instant::now());
-        let mut container = container.or_fail_to("lock this container's file")?;
+        let mut container = Container::announce(&self.volume, &self.args.host, Instant::now())
+            .or_fail_to("lock this container's file")?;
         let mut previous = link::node(&self.link);
         while let Some(claim) = self.wait_for_claim(&mut container, previous)? {
             if claim.node != FIRST_NODE {
@@ -112,8 +119,9 @@ impl Replica<'_> {
             link::set(&self.link, &dir)?;
             let end = Settings::read(self.args, global, up, &dir)
                 .and_then(|settings| self.serve(&mut container, &claim, &settings));
-            let own_node = previous.filter(|node| *node != claim.node);
-            match (end, own_node) {
+
+            let fallback_node = previous.filter(|node| *node != claim.node);
+            match (end, fallback_node) {
                 (Ok(End::Stopped(status)), _) => return result_of(status),
                 (Ok(End::MustMove), _) => self.out.note(format_args!(
                     "note: this container no longer serves node-{}, because node-1 runs in the \
@@ -151,17 +159,12 @@ impl Replica<'_> {
         Ok(None)
     }
 
-    /// Runs the claimed node. It has stopped when this returns.
-    fn serve(
+    /// Starts the claimed node. Also returns a pacer if the node mines a share of the chain's hash rate.
+    fn start_node(
         &self,
-        container: &mut Container,
         claim: &Claim,
         settings: &Settings<'_>,
-    ) -> CliResult<End> {
-        // Compose has already replaced the container, so a refusal would only stop the network.
-        if let Some(conflict) = settings.block_time_conflict() {
-            self.out.warn(&conflict);
-        }
+    ) -> CliResult<(NodeProcess, Option<Pacer>)> {
         let context = &settings.context;
         let mut program = self.program()?;
         settings.apply(&mut program, &self.volume, claim.node)?;
@@ -174,8 +177,25 @@ impl Replica<'_> {
                 pacer = Some(Pacer::new(context.spec.clone(), network_dir, rate));
             }
         }
-        let mut node = NodeProcess::start(&mut program).or_fail_to("start the node")?;
-        let mut must_store_chain = claim.node == FIRST_NODE && context.settings.chain.is_some();
+        let node = NodeProcess::start(&mut program).or_fail_to("start the node")?;
+        Ok((node, pacer))
+    }
+
+    /// Runs the claimed node. It has stopped when this returns.
+    fn serve(
+        &self,
+        container: &mut Container,
+        claim: &Claim,
+        settings: &Settings<'_>,
+    ) -> CliResult<End> {
+        // Compose has already replaced the container, so failing here would only stop the network.
+        if let Some(conflict) = settings.block_time_conflict() {
+            self.out.warn(&conflict);
+        }
+        let (mut node, mut pacer) = self.start_node(claim, settings)?;
+
+        let mut must_store_chain =
+            claim.node == FIRST_NODE && settings.context.settings.chain.is_some();
         let mut is_stopping = false;
         let mut last_upkeep = Instant::now();
         loop {
@@ -225,8 +245,7 @@ impl Replica<'_> {
     }
 
     fn node_dir(&self, node: u32) -> CliResult<PathBuf> {
-        let dir = self.volume.prepare_node(node);
-        dir.or_fail_to(format!("create the directory of node-{node}"))
+        self.volume.prepare_node(node).or_fail_to(format!("create the directory of node-{node}"))
     }
 
     /// Returns the command that the container was given.

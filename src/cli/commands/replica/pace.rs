@@ -43,7 +43,7 @@ impl Pacer {
         Self { spec, network_dir, applied: Some(initial_rate) }
     }
 
-    /// The next call repeats an update that has failed.
+    /// Sets the node's hash rate to its current share. If that fails, the next call tries again.
     pub(super) fn update(&mut self, volume: &Volume) {
         if volume.has_lab() {
             self.applied = None;

@@ -45,7 +45,8 @@ impl<'a> Settings<'a> {
         Ok(Self { args, given: &up.settings, context })
     }
 
-    /// On regtest, one thread would find thousands of blocks a second, and halve the rewards away.
+    /// Whether the node mines. On regtest it does not by default, because one thread would find thousands
+    /// of blocks a second, and halve the rewards away.
     pub(super) fn mines(&self) -> bool {
         let is_regtest = self.context.spec.is_regtest();
         !self.given.no_mine.unwrap_or(is_regtest)
@@ -56,7 +57,8 @@ impl<'a> Settings<'a> {
         self.given.hash_rate.is_none() && !self.context.spec.is_regtest()
     }
 
-    /// The host's shell may have the address of another network.
+    /// Whether the mining address is dropped, because nothing mines. It comes from the host's shell, and may
+    /// belong to another network.
     fn ignores_mining_address(&self) -> bool {
         !self.mines() && self.given.stratum_listen.is_none()
     }
@@ -103,8 +105,8 @@ impl<'a> Settings<'a> {
             command.env("QUARRY_EXTERNAL_ADDRESS", address);
         }
         // On any other chain, the default wallet can hold coins that were never meant to be given away.
-        let own = self.spec_at(&volume.own_spec());
-        if self.given.faucet.is_none() && own.as_ref() == Some(&self.context.spec) {
+        let volume_spec = self.spec_at(&volume.own_spec());
+        if self.given.faucet.is_none() && volume_spec.as_ref() == Some(&self.context.spec) {
             command.env("QUARRY_FAUCET", DEFAULT_FAUCET);
         }
         Ok(())
@@ -116,8 +118,9 @@ impl<'a> Settings<'a> {
             return Err(CliError::Usage(conflict));
         }
         let spec = &self.context.spec;
-        let stored = self.spec_at(&self.context.network().database());
-        if let Some(stored) = stored.filter(|stored| stored != spec) {
+        if let Some(stored) = self.spec_at(&self.context.network().database())
+            && stored != *spec
+        {
             return Err(CliError::Usage(format!(
                 "the volume has another chain named '{}'; differing fields (stored / requested):\n  {}\n\
                  give the new chain spec another name",
@@ -125,6 +128,7 @@ impl<'a> Settings<'a> {
                 stored.differences(spec).join("\n  ")
             )));
         }
+
         if self.ignores_mining_address() {
             self.context.settings.mining_address = None;
         }

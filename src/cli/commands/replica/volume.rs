@@ -59,8 +59,7 @@ impl Volume {
 
     /// Returns the paths of everything at the top of the volume.
     pub(super) fn entries(&self) -> io::Result<Vec<PathBuf>> {
-        let entries = fs::read_dir(&self.0)?;
-        entries.map(|entry| Ok(entry?.path())).collect()
+        fs::read_dir(&self.0)?.map(|entry| Ok(entry?.path())).collect()
     }
 
     /// Returns the value of `--rpc-auth` for the user `lab`.
@@ -80,7 +79,7 @@ impl Volume {
         self.create_missing(block_time)
     }
 
-    /// Like [`Self::prepare`], but a new volume is new again when the result is dropped. It can then still
+    /// Like [`Self::prepare`], but dropping the result empties a new volume again. That volume can then still
     /// get another block time, or a backup.
     pub(super) fn prepare_for_trial(&self, block_time: Option<u32>) -> io::Result<Option<Trial>> {
         let lock = self.lock()?;
@@ -116,7 +115,7 @@ impl Volume {
         Ok(())
     }
 
-    /// A rename makes all of them appear at once.
+    /// Writes the credentials to a temporary directory and renames it, so that they appear atomically.
     fn create_credentials(&self) -> io::Result<()> {
         let (user, password) = RpcUser::generate("lab").map_err(io::Error::other)?;
         let new = self.0.join("credentials.new");

@@ -10,7 +10,7 @@ use crate::cli::error::{CliResult, Context as _};
 use crate::cli::term::output::coins;
 
 /// Makes the test accounts the default wallet of an ephemeral node. A stored default wallet serves
-/// every network, so it must never get public keys.
+/// every network, so it must never get publicly known keys.
 pub(super) fn create_wallet(context: &Context) -> CliResult {
     let count = context.settings.test_accounts();
     if count == 0 {
@@ -18,18 +18,22 @@ pub(super) fn create_wallet(context: &Context) -> CliResult {
     }
     let keys = test_keys(Branch::External, count);
     let hashes: Vec<_> = keys.iter().map(|key| key.public_key().pubkey_hash()).collect();
-    let made = Wallet::restore(
-        context.datadir.wallet_file(),
-        context.datadir.path(),
+
+    let action = "create the wallet of the test accounts";
+    let datadir = &context.datadir;
+    let coin_type = context.spec.coin_type;
+    let passphrase = None;
+    let mut wallet = Wallet::restore(
+        datadir.wallet_file(),
+        datadir.path(),
         TEST_PHRASE,
-        None,
+        passphrase,
         KdfParams::DEFAULT,
     )
-    .and_then(|mut wallet| {
-        wallet.ensure_account(context.spec.coin_type)?;
-        wallet.discover(context.spec.coin_type, LOOKAHEAD, |hash| hashes.contains(hash))
-    });
-    made.map(drop).or_fail_to("create the wallet of the test accounts")
+    .or_fail_to(action)?;
+    wallet.ensure_account(coin_type).or_fail_to(action)?;
+    wallet.discover(coin_type, LOOKAHEAD, |hash| hashes.contains(hash)).or_fail_to(action)?;
+    Ok(())
 }
 
 /// The funded accounts. The serialized fields are part of the output of `up --json`.

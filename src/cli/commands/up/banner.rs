@@ -12,6 +12,9 @@ use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::published;
 
+/// The number of hexadecimal digits of the chain ID that the banner shows.
+const CHAIN_ID_DIGITS: usize = 16;
+
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
 pub(super) struct Summary {
@@ -35,6 +38,7 @@ pub(super) struct Summary {
     stratum: Option<String>,
     peer_addresses: Vec<String>,
     invitation: Option<String>,
+    /// A note for each default port that was in use.
     stepped_over: Vec<String>,
     /// The accounts of `--fund`.
     #[serde(flatten)]
@@ -59,7 +63,7 @@ pub(super) struct Summary {
     notes: Vec<String>,
     /// The address in the invitation.
     #[serde(skip)]
-    address: String,
+    invitation_address: String,
     /// Whether `--upnp` has found no external address.
     #[serde(skip)]
     pub(super) has_upnp_failed: bool,
@@ -101,31 +105,11 @@ impl Summary {
         peer_addresses: Vec<String>,
     ) -> Self {
         let explorer = Endpoints::local(endpoints.explorer);
-        let stepped_over = endpoints.stepped_over.iter().map(|(service, port)| {
-            let taken = endpoints.of(*service).map(|at| at.port().to_string());
-            format!(
-                "port {port} is in use, so the {} service uses {}",
-                service.name(),
-                taken.as_deref().unwrap_or("the next free port")
-            )
-        });
         // A node that does not mine does not create a wallet.
-        let wallet = if context.wallet_file.exists() { "list-addresses" } else { "create-wallet" };
-        let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
+        let wallet_command =
+            if context.wallet_file.exists() { "list-addresses" } else { "create-wallet" };
+        let commands = ["status", wallet_command, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
-        let mut notes: Vec<_> = published::explorer_note(endpoints.explorer).into_iter().collect();
-        if config.mine_to.is_some() && config.hash_rate.is_none() && context.spec.is_regtest() {
-            notes
-                .push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
-        }
-        // With `--no-mine`, a rate would suggest that the node mines.
-        let limit =
-            config.guest.filter(|limit| *limit == GuestMining::Off || config.mine_to.is_some());
-        notes.extend(limit.map(|limit| limit.describe().to_owned()));
-        let lacks_wallet = context.named_wallet().is_some() && !context.wallet_file.exists();
-        if config.faucet.is_some() && !spec.is_regtest() && lacks_wallet {
-            notes.push("the faucet's wallet does not exist, so the faucet is empty".into());
-        }
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
@@ -146,9 +130,9 @@ impl Summary {
                 wallet: (!spec.is_regtest()).then(|| config.faucet_wallet.clone()),
                 cap,
             }),
-            stratum: endpoints.stratum.map(|at| at.to_string()),
+            stratum: endpoints.stratum.map(|address| address.to_string()),
             peer_addresses,
-            stepped_over: stepped_over.collect(),
+            stepped_over: port_notes(endpoints),
             funded: None,
             mocktime: None,
             auto_mining: config.auto_mining.describe(),
@@ -156,8 +140,8 @@ impl Summary {
             invitation: None,
             is_restricted: context.settings.allow_peer.is_some(),
             has_mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
-            notes,
-            address: String::new(),
+            notes: startup_notes(context, config, endpoints),
+            invitation_address: String::new(),
             has_upnp_failed: false,
             network_key: config
                 .network_key_file
@@ -167,16 +151,16 @@ impl Summary {
     }
 
     pub(super) fn invite(&mut self, invitation: Option<Invitation>) {
-        self.address = invitation.iter().map(Invitation::address).collect();
+        self.invitation_address = invitation.as_ref().map(Invitation::address).unwrap_or_default();
         self.invitation = invitation.as_ref().map(ToString::to_string);
     }
 
     /// Returns the multiaddr to give to other nodes, preferring one that is not on loopback.
     fn peer_address(&self) -> Option<&str> {
-        let is_local =
-            |address: &&String| address.contains("/127.0.0.1/") || address.contains("/::1/");
-        let other = self.peer_addresses.iter().find(|address| !is_local(address));
-        other.or(self.peer_addresses.first()).map(String::as_str)
+        let is_loopback =
+            |address: &str| address.contains("/127.0.0.1/") || address.contains("/::1/");
+        let reachable = self.peer_addresses.iter().find(|address| !is_loopback(address));
+        reachable.or(self.peer_addresses.first()).map(String::as_str)
     }
 
     /// Logs the summary, and a warning for each default port that was in use.
@@ -218,35 +202,18 @@ impl Summary {
 
     /// Returns the title and the table of the node's settings and addresses, and its invitation.
     fn facts(&self) -> Vec<String> {
-        let mining = match &self.mining_address {
-            Some(address) if self.cpu_share < 1.0 => format!(
-                "to {address}, threads: {}, CPU share per thread: {}",
-                self.threads, self.cpu_share
-            ),
-            Some(address) => format!("to {address}, threads: {}", self.threads),
-            None => self.auto_mining.clone().unwrap_or_else(|| "off".to_owned()),
-        };
-        let rows = [
-            ("network", format!("{} (chain id {}…)", self.network, &self.chain_id[..16])),
-            ("data dir", self.datadir.display().to_string()),
-            ("mining", mining),
-            ("P2P", format!("{} (tcp)", self.p2p)),
-            ("RPC", self.rpc.clone()),
-            ("RPC cookie", self.cookie.display().to_string()),
-            ("explorer", published::url(&self.explorer)),
-            ("Esplora API", published::url(&self.esplora)),
-        ];
-        let stratum = self.stratum.as_ref().map(|at| ("Stratum", format!("stratum+tcp://{at}")));
-        let faucet = self.faucet.as_ref();
-        let faucet = faucet.map(|faucet| ("faucet", faucet.describe()));
-        let rows = rows.into_iter().chain(faucet).chain(stratum);
         let mut lines = vec![format!("Quarry {}", self.version), String::new()];
-        lines.extend(rows.map(|(name, value)| format!("  {name:<12} {value}")));
-        let notes = self.stepped_over.iter().chain(&self.notes);
-        lines.extend(notes.map(|note| format!("  note: {note}")));
-        lines.extend(self.mocktime.map(|time| {
-            format!("  note: the chain is dated in the future, so the mock time is set to {time}")
-        }));
+        for (name, value) in self.rows() {
+            lines.push(format!("  {name:<12} {value}"));
+        }
+        for note in self.stepped_over.iter().chain(&self.notes) {
+            lines.push(format!("  note: {note}"));
+        }
+        if let Some(time) = self.mocktime {
+            lines.push(format!(
+                "  note: the chain is dated in the future, so the mock time is set to {time}"
+            ));
+        }
         if let Some(funded) = &self.funded {
             lines.push(String::new());
             lines.extend(funded.lines());
@@ -255,12 +222,45 @@ impl Summary {
         lines
     }
 
-    fn invitation_lines(&self) -> Vec<String> {
-        let Some(invitation) = self.invitation.as_ref().filter(|_| !self.is_restricted) else {
-            return Vec::new();
+    /// Returns the names and values of the node's settings and addresses.
+    fn rows(&self) -> Vec<(&'static str, String)> {
+        let mining = match &self.mining_address {
+            Some(address) if self.cpu_share < 1.0 => format!(
+                "to {address}, threads: {}, CPU share per thread: {}",
+                self.threads, self.cpu_share
+            ),
+            Some(address) => format!("to {address}, threads: {}", self.threads),
+            None => self.auto_mining.clone().unwrap_or_else(|| "off".to_owned()),
         };
-        let key = self.network_key.as_ref().map_or("", |_| " --network-key-file KEY");
-        let (introduction, place) = if self.has_mdns {
+        let mut rows = vec![
+            (
+                "network",
+                format!("{} (chain id {}…)", self.network, &self.chain_id[..CHAIN_ID_DIGITS]),
+            ),
+            ("data dir", self.datadir.display().to_string()),
+            ("mining", mining),
+            ("P2P", format!("{} (tcp)", self.p2p)),
+            ("RPC", self.rpc.clone()),
+            ("RPC cookie", self.cookie.display().to_string()),
+            ("explorer", published::url(&self.explorer)),
+            ("Esplora API", published::url(&self.esplora)),
+        ];
+        if let Some(faucet) = &self.faucet {
+            rows.push(("faucet", faucet.describe()));
+        }
+        if let Some(address) = &self.stratum {
+            rows.push(("Stratum", format!("stratum+tcp://{address}")));
+        }
+        rows
+    }
+
+    fn invitation_lines(&self) -> Vec<String> {
+        let invitation = match &self.invitation {
+            Some(invitation) if !self.is_restricted => invitation,
+            _ => return Vec::new(),
+        };
+        let key_flag = if self.network_key.is_some() { " --network-key-file KEY" } else { "" };
+        let (introduction, other_lan) = if self.has_mdns {
             (
                 "Nodes of this network on the same LAN find each other by mDNS.\n\
                  Any other node joins this one with:",
@@ -272,13 +272,14 @@ impl Summary {
         let mut lines = vec![
             String::new(),
             introduction.to_owned(),
-            format!("  quarry up{key} --join {invitation}"),
+            format!("  quarry up{key_flag} --join {invitation}"),
         ];
-        let key = self.network_key.iter();
-        lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
+        if let Some(key) = &self.network_key {
+            lines.push(format!("  KEY is a copy of {}", key.display()));
+        }
         lines.push(format!(
-            "  A node that is already on this network{place} needs only --peer {}",
-            self.address
+            "  A node that is already on this network{other_lan} needs only --peer {}",
+            self.invitation_address
         ));
         if self.has_upnp_failed {
             lines.push(
@@ -296,12 +297,55 @@ impl Summary {
         lines.push("Try in another terminal:".to_owned());
         lines.extend(self.commands.iter().map(|command| format!("  {command}")));
         lines.push(String::new());
-        let risk = "If this node mines alone, a chain with more work can replace its blocks.";
-        lines.extend(self.mining_address.as_ref().map(|_| risk.to_owned()));
+        if self.mining_address.is_some() {
+            lines.push(
+                "If this node mines alone, a chain with more work can replace its blocks."
+                    .to_owned(),
+            );
+        }
         lines.push("q or Ctrl-C stops the node.".to_owned());
         lines.push(String::new());
         lines.join("\n")
     }
+}
+
+/// Says which port each service uses whose default port was taken.
+fn port_notes(endpoints: &Endpoints) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (service, default_port) in &endpoints.stepped_over {
+        let port = match endpoints.of(*service) {
+            Some(address) => address.port().to_string(),
+            None => "the next free port".to_owned(),
+        };
+        notes.push(format!(
+            "port {default_port} is in use, so the {} service uses {port}",
+            service.name()
+        ));
+    }
+    notes
+}
+
+/// Returns the notes on settings whose effect could surprise the user.
+fn startup_notes(context: &Context, config: &Config, endpoints: &Endpoints) -> Vec<String> {
+    let mut notes = Vec::new();
+    notes.extend(published::explorer_note(endpoints.explorer));
+
+    let mines = config.mine_to.is_some();
+    if mines && config.hash_rate.is_none() && context.spec.is_regtest() {
+        notes.push("without --hash-rate, regtest's reward can fall to 0 within a minute".into());
+    }
+    // With `--no-mine`, a rate would suggest that the node mines.
+    if let Some(limit) = config.guest
+        && (limit == GuestMining::Off || mines)
+    {
+        notes.push(limit.describe().to_owned());
+    }
+
+    let lacks_wallet = context.named_wallet().is_some() && !context.wallet_file.exists();
+    if config.faucet.is_some() && !config.spec.is_regtest() && lacks_wallet {
+        notes.push("the faucet's wallet does not exist, so the faucet is empty".into());
+    }
+    notes
 }
 
 #[cfg(test)]

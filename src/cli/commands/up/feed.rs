@@ -21,6 +21,16 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// More activities of one topic in one output become a summary.
 const MAX_LINES_PER_TOPIC: usize = 3;
 
+/// Activities of one topic can share a sentence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Topic {
+    Peer { has_joined: bool },
+    Block,
+    Payment(Direction, PaymentState),
+    Reorg,
+    Skipped,
+}
+
 /// Prints the node's activity, and keeps `lost_rewards` current, until `stop` is cancelled.
 pub(super) async fn print(
     screen: &Screen,
@@ -28,18 +38,19 @@ pub(super) async fn print(
     lost_rewards: &Cell<usize>,
     stop: &CancellationToken,
 ) {
-    let (mut waiting, mut next_output) = (Vec::new(), Instant::now());
+    let mut unprinted = Vec::new();
+    let mut next_output = Instant::now();
     while stop.run_until_cancelled(sleep(READ_DELAY)).await.is_some() {
-        waiting.extend(watch.poll(stop).await);
+        unprinted.extend(watch.poll(stop).await);
         lost_rewards.set(watch.lost_rewards());
-        if waiting.is_empty() {
+        if unprinted.is_empty() {
             stop.run_until_cancelled(watch.wait()).await;
             continue;
         }
         if Instant::now() < next_output || stop.is_cancelled() {
             continue;
         }
-        for (topic, line) in describe(&std::mem::take(&mut waiting)) {
+        for (topic, line) in describe(&std::mem::take(&mut unprinted)) {
             match topic {
                 Topic::Reorg => {
                     screen.styled(&format!("{} {line}", " REORG ".black().on_yellow().bold()))
@@ -60,19 +71,9 @@ pub(super) async fn log_losses(mut watch: ActivityWatch, stop: &CancellationToke
     }
 }
 
-/// Activities of one topic can share a sentence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Topic {
-    Peer(bool),
-    Block,
-    Payment(Direction, PaymentState),
-    Reorg,
-    Skipped,
-}
-
 fn topic(activity: &Activity) -> Topic {
     match activity {
-        Activity::Peer { has_joined, .. } => Topic::Peer(*has_joined),
+        Activity::Peer { has_joined, .. } => Topic::Peer { has_joined: *has_joined },
         Activity::Block { .. } => Topic::Block,
         Activity::Payment(event) => Topic::Payment(event.direction, event.state),
         Activity::Reorg(_) => Topic::Reorg,
@@ -80,34 +81,41 @@ fn topic(activity: &Activity) -> Topic {
     }
 }
 
-/// Returns the lines in the order of the activities. A summary stands in place of its last one.
+/// Returns the lines in the order of the activities. A summary stands where the last activity of its topic
+/// would.
 fn describe(activities: &[Activity]) -> Vec<(Topic, String)> {
     let groups = activities.iter().into_group_map_by(|activity| topic(activity));
-    let line = |activity| {
+    let mut lines = Vec::new();
+    for activity in activities {
         let topic = topic(activity);
         let group = &groups[&topic];
-        if group.len() <= MAX_LINES_PER_TOPIC && topic != Topic::Skipped {
-            return Some((topic, sentence(activity, &[activity])));
+        let is_summarised = group.len() > MAX_LINES_PER_TOPIC || topic == Topic::Skipped;
+        if !is_summarised {
+            lines.push((topic, sentence(activity, &[activity])));
+        } else if group.last().is_some_and(|last| std::ptr::eq(*last, activity)) {
+            lines.push((topic, sentence(activity, group)));
         }
-        std::ptr::eq(*group.last()?, activity).then(|| (topic, sentence(activity, group)))
-    };
-    activities.iter().filter_map(line).collect()
+    }
+    lines
 }
 
 /// Describes a `group` of one topic, which ends with `last`.
 fn sentence(last: &Activity, group: &[&Activity]) -> String {
-    let (mut amounts, mut mined, mut all_reorgs) = (Vec::new(), 0, Vec::new());
+    let mut amounts = Vec::new();
+    let mut mined_here = 0;
+    let mut all_reorgs = Vec::new();
     for activity in group {
         match activity {
             Activity::Block { is_mined_here, reward, .. } => {
                 amounts.push(*reward);
-                mined += usize::from(*is_mined_here);
+                mined_here += usize::from(*is_mined_here);
             }
             Activity::Payment(event) => amounts.push(event.amount),
             Activity::Reorg(reorg) => all_reorgs.push(reorg),
             Activity::Peer { .. } | Activity::Skipped => {}
         }
     }
+
     let number = group.len();
     match last {
         Activity::Peer { name, has_joined } => {
@@ -117,23 +125,7 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
                 _ => format!("{number} peers {verb}."),
             }
         }
-        Activity::Block { height, .. } => {
-            let text = match (number, mined) {
-                (1, 0) => format!("Block {height} arrived."),
-                (1, _) => format!("This node found block {height}."),
-                (_, 0) => format!("{number} blocks arrived, up to height {height}."),
-                _ if mined == number => {
-                    format!("This node found {number} blocks, up to height {height}.")
-                }
-                _ => format!(
-                    "This node found {mined} of {number} new blocks, up to height {height}."
-                ),
-            };
-            if amounts.iter().all(|amount| *amount == Amount::ZERO) {
-                return text;
-            }
-            format!("{text} Your reward is {}.", coins(&amounts))
-        }
+        Activity::Block { height, .. } => new_blocks(*height, mined_here, &amounts),
         Activity::Payment(event) if number == 1 => {
             format!("{event} (…{}).", tail(&event.txid.to_string()))
         }
@@ -148,9 +140,27 @@ fn sentence(last: &Activity, group: &[&Activity]) -> String {
     }
 }
 
+/// Describes the new blocks up to `height`. `rewards` has what each block pays to the operator.
+fn new_blocks(height: u32, mined_here: usize, rewards: &[Amount]) -> String {
+    let number = rewards.len();
+    let text = match (number, mined_here) {
+        (1, 0) => format!("Block {height} arrived."),
+        (1, _) => format!("This node found block {height}."),
+        (_, 0) => format!("{number} blocks arrived, up to height {height}."),
+        _ if mined_here == number => {
+            format!("This node found {number} blocks, up to height {height}.")
+        }
+        _ => format!("This node found {mined_here} of {number} new blocks, up to height {height}."),
+    };
+    if rewards.iter().all(|reward| *reward == Amount::ZERO) {
+        return text;
+    }
+    format!("{text} Your reward is {}.", coins(rewards))
+}
+
 /// Says why blocks were disconnected, and which rewards the operator has lost by that.
 fn reorgs(reorgs: &[&Reorg]) -> String {
-    let blocks: u64 = reorgs.iter().map(|it| u64::from(it.disconnected)).sum();
+    let blocks: u64 = reorgs.iter().map(|reorg| u64::from(reorg.disconnected)).sum();
     let blocks = count(blocks, "block");
     let mut text = match reorgs {
         [only] if only.is_invalidated => format!(
@@ -165,8 +175,8 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
             reorgs.len()
         ),
     };
-    let lost = reorgs.iter().flat_map(|it| &it.lost).unique();
-    let lost = lost.map(|(_, amount)| *amount).collect_vec();
+    let lost: Vec<_> =
+        reorgs.iter().flat_map(|reorg| &reorg.lost).unique().map(|(_, amount)| *amount).collect();
     if !lost.is_empty() {
         let rewards = count(lost.len(), "block reward");
         text += &format!(" You lost {} from {rewards}.", coins(&lost));
@@ -175,7 +185,7 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
 }
 
 fn coins(amounts: &[Amount]) -> String {
-    // The same coins can be paid many times.
+    // The same coins can be paid many times, so the sum can exceed the supply.
     match Amount::checked_sum(amounts.iter().copied()) {
         Some(total) => count(total, "coin"),
         None => format!("more than {} coins", Amount::MAX),

@@ -17,7 +17,7 @@ use quarry_network::{
 use quarry_node::{DataDir, NetworkDir, NodeSettings, shell_word};
 
 use crate::cli::commands::default_network;
-use crate::cli::context::{Context, quarry_command};
+use crate::cli::context::{Context, datadir_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::guest;
 
@@ -33,6 +33,7 @@ pub(in crate::cli::commands) fn join(
     let before =
         known.as_ref().and_then(|spec| remembered(&datadir.network(spec)).ok()).unwrap_or_default();
     let key = given_key(context)?;
+
     let is_repeated =
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
     // Only the inviter can show that a private network has been opened.
@@ -44,6 +45,7 @@ pub(in crate::cli::commands) fn join(
         Some(spec) if is_repeated => (spec, before.no_mine == Some(true)),
         known => fetch(context, invitation, key.as_deref(), known, may_use_lan)?,
     };
+
     if drops_key {
         context.out.warn("this node no longer uses its network key");
     }
@@ -71,8 +73,9 @@ pub(super) fn with_remembered(
     let joined = remembered(network)?;
     let path = network.joined_file();
     let file = path.display();
+
     let inviters = joined.peer.unwrap_or_default();
-    let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|it| is_container(it));
+    let hides_lan = joined.no_mdns == Some(true) || inviters.iter().any(|peer| is_container(peer));
     let condition = (hides_lan && settings.no_mdns.is_none()).then(|| {
         let cause = "mDNS is off, because this node has joined a container";
         let remedy = format!(
@@ -81,6 +84,7 @@ pub(super) fn with_remembered(
         );
         Condition::new(Condition::REMEMBERED_SETTING, cause, remedy)
     });
+
     let peers = settings.peer.get_or_insert_default();
     for peer in inviters {
         if !peers.contains(&peer) {
@@ -88,9 +92,12 @@ pub(super) fn with_remembered(
         }
     }
     let has_containers =
-        peers.iter().chain(settings.bootnode.iter().flatten()).any(|it| is_container(it));
+        peers.iter().chain(settings.bootnode.iter().flatten()).any(|peer| is_container(peer));
     settings.no_mdns = settings.no_mdns.or(joined.no_mdns).or(has_containers.then_some(true));
-    if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
+
+    if settings.network_key_file.is_none()
+        && let Some(key) = joined.network_key_file
+    {
         check_network_key(&key).or_fail_to(format!(
             "use the key named in {file} (if it has moved, pass --network-key-file; to make the \
              network public, delete that line)"
@@ -110,25 +117,27 @@ fn is_container(peer: &str) -> bool {
 
 /// Formats `quarry up` for joining another network in `datadir`.
 pub(super) fn up_command(datadir: &DataDir, network_key_file: Option<&Path>) -> String {
-    let key = network_key_file.and_then(|key| path::absolute(key).ok());
-    let key = key.map(|key| format!(" --network-key-file {}", shell_word(&key)));
-    quarry_command(datadir, "", "up") + &key.unwrap_or_default()
+    let mut command = datadir_command(datadir, "up");
+    if let Some(key) = network_key_file.and_then(|key| path::absolute(key).ok()) {
+        command += &format!(" --network-key-file {}", shell_word(&key));
+    }
+    command
 }
 
+/// Reads the settings that [`remember`] has written, if any.
 fn remembered(network: &NetworkDir) -> CliResult<NodeSettings> {
-    match network.joined_file() {
-        file if file.exists() => {
-            let mut joined = NodeSettings::read(&file).or_fail()?;
-            // The OS would resolve `..` wrongly if the network's directory is a link.
-            if let Some(key) = &mut joined.network_key_file
-                && let Ok(inner) = key.strip_prefix(network.path().join(".."))
-            {
-                *key = datadir_of(network).join(inner);
-            }
-            Ok(joined)
-        }
-        _ => Ok(NodeSettings::default()),
+    let file = network.joined_file();
+    if !file.exists() {
+        return Ok(NodeSettings::default());
     }
+    let mut joined = NodeSettings::read(&file).or_fail()?;
+    // The OS would resolve `..` wrongly if the network's directory is a link.
+    if let Some(key) = &mut joined.network_key_file
+        && let Ok(relative) = key.strip_prefix(network.path().join(".."))
+    {
+        *key = datadir_of(network).join(relative);
+    }
+    Ok(joined)
 }
 
 fn datadir_of(network: &NetworkDir) -> &Path {
@@ -136,8 +145,13 @@ fn datadir_of(network: &NetworkDir) -> &Path {
 }
 
 fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
-    let key = context.settings.network_key_file.as_ref().map(path::absolute);
-    key.transpose().or_bad("--network-key-file")
+    context
+        .settings
+        .network_key_file
+        .as_ref()
+        .map(path::absolute)
+        .transpose()
+        .or_bad("--network-key-file")
 }
 
 /// Remembers the key with which a node has started, so that a plain `up` does not open its network.
@@ -153,26 +167,30 @@ pub(super) fn remember_key(context: &Context) -> CliResult {
 }
 
 fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
-    let (mut table, peers) = (toml::Table::new(), joined.peer.unwrap_or_default());
+    let peers = joined.peer.unwrap_or_default();
+    let mut table = toml::Table::new();
     table.insert("peer".into(), peers.clone().into());
     if let Some(key) = joined.network_key_file {
         // A key in the data directory moves with it.
-        let inner = key.strip_prefix(datadir_of(network));
-        let key = inner.map_or_else(|_| key.clone(), |inner| Path::new("..").join(inner));
+        let key = match key.strip_prefix(datadir_of(network)) {
+            Ok(relative) => Path::new("..").join(relative),
+            Err(_) => key,
+        };
         table.insert("network-key-file".into(), key.display().to_string().into());
     }
     if joined.no_mine == Some(true) {
         table.insert("no-mine".into(), true.into());
     }
     // The containers' network may be down at the next start.
-    if joined.no_mdns == Some(true) || peers.iter().any(|it| is_container(it)) {
+    if joined.no_mdns == Some(true) || peers.iter().any(|peer| is_container(peer)) {
         table.insert("no-mdns".into(), true.into());
     }
+
     let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
-    let file = network.joined_file();
-    let write = |()| write_atomic(&file, text.as_bytes(), Readers::AsUsual);
-    let written = network.create().and_then(write);
-    written.or_fail_to(format!("write to {}", network.path().display()))
+    network
+        .create()
+        .and_then(|()| write_atomic(&network.joined_file(), text.as_bytes(), Readers::AsUsual))
+        .or_fail_to(format!("write to {}", network.path().display()))
 }
 
 /// Fails if later commands would not reach the joined network, or would lose a running node.
@@ -188,8 +206,8 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
 
 /// Returns the chain spec, and whether the network is paced.
 ///
-/// A `known` spec serves if the node is too old to send one. If the node has moved, any member on
-/// the LAN serves.
+/// If the inviter is too old to send a spec, the `known` spec is used. If the inviter has moved, any member
+/// on the LAN may send the spec instead.
 fn fetch(
     context: &Context,
     invitation: &Invitation,
@@ -197,8 +215,10 @@ fn fetch(
     known: Option<ChainSpec>,
     may_use_lan: bool,
 ) -> CliResult<(ChainSpec, bool)> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.or_fail_to("start the async runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .or_fail_to("start the async runtime")?;
     let address = invitation.address();
     let advice = match (runtime.block_on(fetch_spec(invitation, key)), known) {
         (Ok(info), _) => return Ok((info.spec, info.is_paced)),

@@ -16,17 +16,18 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use accounts::Accounts;
-use banner::Summary;
-pub(super) use join::join;
-pub(super) use plan::{Plan, check_flags};
 use quarry_node::{
-    Config, Ephemeral, Handover, MiningRequest, NodeSettings, RunningNode, StartError,
+    Config, Endpoints, Ephemeral, Handover, MiningRequest, NodeSettings, NodeView, RunningNode,
+    StartError,
 };
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
+use self::accounts::Accounts;
+use self::banner::Summary;
+pub(super) use self::join::join;
+pub(super) use self::plan::{Plan, check_flags};
 use crate::cli::args::UpArgs;
 use crate::cli::context::Context;
 use crate::cli::deletion;
@@ -58,7 +59,7 @@ struct Report {
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
     check_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
-        // That flag would make a guest mine at full speed.
+        // `--no-mine=false` would make a guest mine at full speed.
         let remedy = if guest::is_guest(&context)? {
             "remove that setting"
         } else {
@@ -72,7 +73,8 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
     if !args.ephemeral {
         leave_ephemeral(&mut context)?;
     }
-    // Declared here, so that the data is deleted only after the runtime has shut down.
+
+    // This is declared outside the runtime, so that the data is deleted only after the runtime has shut down.
     let mut ephemeral = None;
     let mut report = Report::default();
     let result = run_until_stopped(|stop| async {
@@ -126,7 +128,8 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
 /// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
 pub(super) fn run_as_child(mut context: Context) -> CliResult {
-    check_flags(&context, false)?;
+    let is_ephemeral = false;
+    check_flags(&context, is_ephemeral)?;
     leave_ephemeral(&mut context)?;
     // The lab decides how fast its nodes mine, even one that has once joined as a guest.
     context.settings.mining_request = MiningRequest::Unlimited;
@@ -164,6 +167,7 @@ async fn start_and_run(
             context.spec.name
         )));
     }
+
     report.screen = start_output(&context, caller.as_ref())?;
     let config = {
         let context = Arc::clone(&context);
@@ -179,11 +183,11 @@ async fn start_and_run(
     }
     let screen = report.screen.as_ref();
     let _keys = screen.and_then(|screen| keyboard::watch(screen, stop.clone(), |_| {}));
+
     // The node starts again after each restore of a snapshot.
     let mut handover = None;
     loop {
-        let start = quarry_node::start(&config, handover, stop.child_token());
-        let node = match start.await {
+        let node = match quarry_node::start(&config, handover, stop.child_token()).await {
             Ok(node) => node,
             Err(StartError::Stopped) => return Ok(()),
             Err(error) => return Err(error).or_fail(),
@@ -199,27 +203,33 @@ async fn start_and_run(
 fn open_log(context: &Context) -> CliResult<File> {
     let network = context.network();
     let path = network.log_file();
-    let opened =
-        network.create().and_then(|()| File::options().create(true).append(true).open(&path));
-    opened.or_fail_to(format!("open the log {}", path.display()))
+    network
+        .create()
+        .and_then(|()| File::options().create(true).append(true).open(&path))
+        .or_fail_to(format!("open the log {}", path.display()))
 }
 
 fn config(context: &Context) -> CliResult<Config> {
     Plan::new(context)?.into_config(context)
 }
 
-/// Returns an option among `given`, the flags and variables, that asks for mining in vain.
+/// Returns a flag that requests mining, but is overridden by `no-mine`. `given` has only the flags and
+/// variables, and `merged` also the settings file.
 fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option<&'static str> {
     // Deployments pass a hash rate to every node, and turn mining off beside it.
-    let is_from_file = given.no_mine.is_none();
+    let is_off_in_file = given.no_mine.is_none();
     let has_stratum = merged.stratum_listen.is_some();
-    let flags = [
-        ("--mining-address", given.mining_address.is_some() && !has_stratum),
-        ("--threads", given.threads.is_some() && is_from_file),
-        ("--hash-rate", given.hash_rate.is_some() && is_from_file),
-    ];
-    let (flag, _) = flags.into_iter().find(|(_, is_given)| *is_given)?;
-    merged.no_mine?.then_some(flag)
+    if merged.no_mine != Some(true) {
+        None
+    } else if given.mining_address.is_some() && !has_stratum {
+        Some("--mining-address")
+    } else if given.threads.is_some() && is_off_in_file {
+        Some("--threads")
+    } else if given.hash_rate.is_some() && is_off_in_file {
+        Some("--hash-rate")
+    } else {
+        None
+    }
 }
 
 /// Runs the node until it stops, and on its first start prints the summary. Returns a handover if
@@ -230,39 +240,28 @@ async fn run_node(
     node: RunningNode,
     report: &mut Report,
 ) -> CliResult<Option<Handover>> {
-    let (view, stop) = (node.view(), node.stop_token());
+    let view = node.view();
+    let stop = node.stop_token();
     if !report.is_supervised {
-        deletion::exit_without(context.network().database().join("LOCK"), stop.clone());
+        deletion::exit_when_deleted(context.network().database().join("LOCK"), stop.clone());
     }
     let endpoints = node.endpoints().clone();
     let screen = report.screen.clone();
-    let payout = config.mine_to.or(config.stratum.and_then(|it| it.payout));
+    let payout = config.mine_to.or(config.stratum.and_then(|stratum| stratum.payout));
     let watch = view.watch_activity(payout, screen.is_some());
+
     let show = async {
         if !report.is_announced {
-            join::remember_key(context).inspect_err(|_| stop.cancel())?;
-            if config.upnp {
-                if let Some(screen) = &screen {
-                    screen.line("Waiting for the router to forward the port…");
-                }
-                view.network().wait_for_external_address().await;
-            }
-            let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
-            let mut summary = Summary::new(context, config, &endpoints, addresses);
-            summary.invite(view.network().invitation());
-            summary.has_upnp_failed =
-                config.upnp && view.network().status().borrow().external.is_empty();
-            summary.mocktime = view.mock_time();
-            summary.funded =
-                block_in_place(|| Accounts::read(context, &view)).inspect_err(|_| stop.cancel())?;
             // A node whose user has not learnt of it must not stay behind.
-            announce(context, &summary, report, &stop).inspect_err(|_| stop.cancel())?;
+            finish_first_start(context, config, &view, &endpoints, report, &stop)
+                .await
+                .inspect_err(|_| stop.cancel())?;
         }
         if let Some(screen) = &screen {
-            let lost = Cell::new(0);
+            let lost_rewards = Cell::new(0);
             tokio::join!(
-                status_line::run(screen, &view, &lost, &stop),
-                feed::print(screen, watch, &lost, &stop)
+                status_line::run(screen, &view, &lost_rewards, &stop),
+                feed::print(screen, watch, &lost_rewards, &stop)
             );
         } else {
             feed::log_losses(watch, &stop).await;
@@ -270,6 +269,7 @@ async fn run_node(
         CliResult::Ok(())
     };
     let (shown, ended) = tokio::join!(show, node.supervise());
+
     if let Some(screen) = &screen {
         screen.clear_status();
     }
@@ -278,6 +278,32 @@ async fn run_node(
         screen.line(if handover.is_some() { "Restoring a snapshot." } else { "Stopped." });
     }
     shown.map(|()| handover)
+}
+
+/// Remembers the network key, waits for the node's addresses, and prints the startup summary.
+async fn finish_first_start(
+    context: &Context,
+    config: &Config,
+    view: &NodeView,
+    endpoints: &Endpoints,
+    report: &mut Report,
+    stop: &CancellationToken,
+) -> CliResult {
+    join::remember_key(context)?;
+    if config.upnp {
+        if let Some(screen) = &report.screen {
+            screen.line("Waiting for the router to forward the port…");
+        }
+        view.network().wait_for_external_address().await;
+    }
+    let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
+
+    let mut summary = Summary::new(context, config, endpoints, addresses);
+    summary.invite(view.network().invitation());
+    summary.has_upnp_failed = config.upnp && view.network().status().borrow().external.is_empty();
+    summary.mocktime = view.mock_time();
+    summary.funded = block_in_place(|| Accounts::read(context, view))?;
+    announce(context, &summary, report, stop)
 }
 
 /// Prints the startup summary.
@@ -296,13 +322,12 @@ fn announce(
         if report.caller.is_some() && stop.is_cancelled() {
             return Ok(());
         }
-        match (report.caller.take(), &summary.funded) {
-            (Some(caller), _) => {
-                caller.release(&out.format(|| json!(summary), || summary.detached(context)))?;
-            }
-            _ if out.is_json() => out.json(summary)?,
-            (None, Some(funded)) => out.line(funded.lines().join("\n"))?,
-            (None, None) => {}
+        if let Some(caller) = report.caller.take() {
+            caller.release(&out.format(|| json!(summary), || summary.detached(context)))?;
+        } else if out.is_json() {
+            out.json(summary)?;
+        } else if let Some(funded) = &summary.funded {
+            out.line(funded.lines().join("\n"))?;
         }
     }
     report.is_announced = true;

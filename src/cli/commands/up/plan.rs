@@ -1,7 +1,7 @@
 //! What `up` makes of its settings before it starts a node.
 //!
 //! `doctor` calls [`check_flags`] and [`Plan::new`] too, so they must change nothing and never wait
-//! for input. A new refusal belongs in one of them, or in [`quarry_node::check_start`].
+//! for input. A new check belongs in one of them, or in [`quarry_node::check_start`].
 
 use std::io::{self, IsTerminal};
 
@@ -59,12 +59,13 @@ impl Plan {
         let given = mining_address(context)?;
         let is_guest = guest::is_guest(context)?;
         let limit = guest::limit(&settings).filter(|_| is_guest);
+        let mines = limit != Some(GuestMining::Off) && mining_enabled(context, &settings);
         let payout = match given {
-            _ if limit == Some(GuestMining::Off) => Ok(None),
-            _ if !mining_enabled(context, &settings) => Ok(None),
+            _ if !mines => Ok(None),
             Some(hash) => Ok(Some(Payout::Known(hash))),
             None => Payout::plan(context).map(Some),
         };
+
         // Stratum can use `--mining-address` even if CPU mining is off.
         let stratum =
             settings.stratum_listen.map(|listen| StratumSettings { listen, payout: given });
@@ -114,14 +115,12 @@ impl Plan {
 
 /// Parses `--mining-address`, if given.
 fn mining_address(context: &Context) -> CliResult<Option<PubkeyHash>> {
-    let given = context.settings.mining_address.as_deref();
-    let address = given.map(|text| context.address("--mining-address", text));
-    Ok(address.transpose()?.map(|address| address.pubkey_hash()))
+    let text = context.settings.mining_address.as_deref();
+    Ok(context.optional_address("--mining-address", text)?.map(|address| address.pubkey_hash()))
 }
 
 fn rpc_users(texts: &[String]) -> CliResult<Vec<RpcUser>> {
-    let users = texts.iter().map(|text| text.parse().or_bad("--rpc-auth"));
-    users.collect()
+    texts.iter().map(|text| text.parse().or_bad("--rpc-auth")).collect()
 }
 
 /// Returns true if CPU mining is enabled. On regtest it is opt-in: as in Bitcoin Core, blocks are

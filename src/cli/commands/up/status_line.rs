@@ -18,45 +18,6 @@ use crate::cli::term::screen::{self, Screen};
 /// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Refreshes the status line until `stop` is cancelled. A condition is printed in full when it starts,
-/// and its cause stays in view. Its remedy does not, because a cut line could end within a command.
-pub(super) async fn run(
-    screen: &Screen,
-    view: &NodeView,
-    lost_rewards: &Cell<usize>,
-    stop: &CancellationToken,
-) {
-    let (mut sync_line, mut conditions) = (SyncLine::default(), Vec::new());
-    let (started, mut has_had_peer) = (Instant::now(), false);
-    let mut ticks = interval(PERIOD);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let (mut status, width, mut text) = (view.status().await, screen::width(), String::new());
-        let before = std::mem::replace(&mut conditions, view.conditions());
-        let sync = view.sync_progress();
-        has_had_peer |= status.network.peers > 0;
-        for condition in &conditions {
-            // The feed has said that the last peer left, and a download has its own line.
-            let is_evident =
-                condition.name == Condition::ALONE && has_had_peer && status.network.active
-                    || condition.name == Condition::BEHIND && sync.is_syncing();
-            if !is_evident && !condition.is_in(&before) {
-                screen.line(&condition.lines());
-            }
-            text += &format!("{}: {}\n", condition.name, condition.cause);
-            if condition.name == Condition::SLOW_BLOCKS {
-                // The difficulty is about to fall, which the estimate ignores.
-                status.miner.expected_time = None;
-            }
-        }
-        if sync.is_syncing() {
-            text += &(sync_line.render(sync, started.elapsed(), width) + "\n");
-        }
-        screen.set_status(text + &line(&status, lost_rewards.get(), unix_now(), width));
-    }
-    screen.set_status("Stopping…".to_owned());
-}
-
 /// A field of the status line with its priority. Low-priority fields are dropped if the terminal is
 /// too narrow.
 type Field = (Priority, String);
@@ -74,6 +35,56 @@ enum Priority {
     Height,
 }
 
+/// Refreshes the status line until `stop` is cancelled. A condition is printed in full when it starts,
+/// and its cause stays in view. Its remedy does not, because a cut line could end within a command.
+pub(super) async fn run(
+    screen: &Screen,
+    view: &NodeView,
+    lost_rewards: &Cell<usize>,
+    stop: &CancellationToken,
+) {
+    let started = Instant::now();
+    let mut sync_line = SyncLine::default();
+    let mut conditions = Vec::new();
+    let mut has_had_peer = false;
+    let mut ticks = interval(PERIOD);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let mut status = view.status().await;
+        let width = screen::width();
+        let before = std::mem::replace(&mut conditions, view.conditions());
+        let sync = view.sync_progress();
+        has_had_peer |= status.network.peers > 0;
+
+        let mut text = String::new();
+        for condition in &conditions {
+            let is_evident = match condition.name.as_str() {
+                // The feed has said that the last peer left.
+                Condition::ALONE => has_had_peer && status.network.active,
+                // A download has its own line.
+                Condition::BEHIND => sync.is_syncing(),
+                _ => false,
+            };
+            if !is_evident && !condition.is_in(&before) {
+                screen.line(&condition.lines());
+            }
+            text += &format!("{}: {}\n", condition.name, condition.cause);
+            if condition.name == Condition::SLOW_BLOCKS {
+                // The difficulty is about to fall, which the estimate ignores.
+                status.miner.expected_time = None;
+            }
+        }
+        if sync.is_syncing() {
+            text += &sync_line.render(sync, started.elapsed(), width);
+            text.push('\n');
+        }
+        text += &line(&status, lost_rewards.get(), unix_now(), width);
+        screen.set_status(text);
+    }
+    screen.set_status("Stopping…".to_owned());
+}
+
+/// Formats the status line. `lost` is the number of block rewards that reorgs have taken away.
 fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
     // The age of the genesis block says nothing about the node's progress.
     let tip = match status.tip.height {
@@ -82,17 +93,19 @@ fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
     };
     let peers = format::count(status.network.peers, "peer");
     let mempool = format!("{} in mempool", format::count(status.mempool, "tx"));
-    // The losses stand once, next to the first count of blocks.
-    let lost_externally = status.miner.payout.map_or(lost, |_| 0);
-    let stratum = status.stratum.as_ref();
-    let external = stratum.map(|stratum| external_miners(stratum, lost_externally));
+    // The lost rewards are shown only once, next to the first count of blocks.
+    let lost_externally = if status.miner.payout.is_some() { 0 } else { lost };
+    let external = match &status.stratum {
+        Some(stratum) => vec![(Priority::External, external_miners(stratum, lost_externally))],
+        None => Vec::new(),
+    };
     let groups = vec![
         vec![(Priority::Height, format!("height {}", status.tip.height))],
         vec![(Priority::TipAge, tip)],
         vec![(Priority::Peers, peers)],
         vec![(Priority::Mempool, mempool)],
         mining(status, lost),
-        Vec::from_iter(external.map(|text| (Priority::External, text))),
+        external,
     ];
     fitted(groups, width)
 }
@@ -101,18 +114,18 @@ fn line(status: &NodeStatus, lost: usize, now: u64, width: usize) -> String {
 /// The height is never dropped.
 fn fitted(mut groups: Vec<Vec<Field>>, width: usize) -> String {
     loop {
-        let shown = groups.iter().filter(|group| !group.is_empty());
-        let mut shown = shown.map(|group| group.iter().map(|(_, text)| text).join(", "));
-        let line = shown.join(" | ");
-        let priorities = groups.iter().flatten().map(|(priority, _)| *priority);
-        let least = priorities.min().filter(|least| *least != Priority::Height);
-        match least {
-            Some(least) if console::measure_text_width(&line) > width => {
-                for group in &mut groups {
-                    group.retain(|(priority, _)| *priority != least);
-                }
-            }
-            _ => return line,
+        let line = groups
+            .iter()
+            .filter(|group| !group.is_empty())
+            .map(|group| group.iter().map(|(_, text)| text).join(", "))
+            .join(" | ");
+        let lowest = groups.iter().flatten().map(|(priority, _)| *priority).min();
+        let lowest = lowest.unwrap_or(Priority::Height);
+        if lowest == Priority::Height || console::measure_text_width(&line) <= width {
+            return line;
+        }
+        for group in &mut groups {
+            group.retain(|(priority, _)| *priority != lowest);
         }
     }
 }
@@ -122,12 +135,12 @@ fn external_miners(stratum: &StratumInfo, lost: usize) -> String {
         "{} external: {}, {}",
         stratum.active_workers,
         format::hash_rate(stratum.hash_rate),
-        found(stratum.blocks_found, stratum.stale_blocks, lost)
+        blocks_found(stratum.blocks_found, stratum.stale_blocks, lost)
     )
 }
 
 /// A stale block came too late to become the tip. A lost one was replaced in a reorg.
-fn found(blocks: u64, stale: u64, lost: usize) -> String {
+fn blocks_found(blocks: u64, stale: u64, lost: usize) -> String {
     match (stale, lost) {
         (0, 0) => format!("{blocks} found"),
         (_, 0) => format!("{blocks} found ({stale} stale)"),
@@ -140,7 +153,8 @@ fn mining(status: &NodeStatus, lost: usize) -> Vec<Field> {
     let miner = &status.miner;
     if miner.payout.is_none() {
         return Vec::new();
-    } else if !miner.enabled {
+    }
+    if !miner.enabled {
         return vec![(Priority::HashRate, "mining waits for peers".to_owned())];
     }
     let mut parts = vec![(Priority::HashRate, format::hash_rate(miner.hash_rate))];
@@ -148,8 +162,7 @@ fn mining(status: &NodeStatus, lost: usize) -> Vec<Field> {
         let time = format::duration(time.as_secs());
         parts.push((Priority::ExpectedTime, format!("a block in about {time}")));
     }
-    let found = found(miner.blocks_found, miner.stale_blocks, lost);
-    parts.push((Priority::Found, found));
+    parts.push((Priority::Found, blocks_found(miner.blocks_found, miner.stale_blocks, lost)));
     parts
 }
 

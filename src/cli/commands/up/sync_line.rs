@@ -29,13 +29,17 @@ impl SyncLine {
 
     fn seconds_left(&mut self, progress: SyncProgress, now: Duration) -> Option<u64> {
         // The height falls when the download of another branch begins.
-        self.heights.retain(|(at, height)| now <= *at + SPEED_TIME && *height <= progress.height);
+        self.heights
+            .retain(|(time, height)| now <= *time + SPEED_TIME && *height <= progress.height);
         if self.heights.back().is_none_or(|(_, height)| *height < progress.height) {
             self.heights.push_back((now, progress.height));
         }
-        let ((begin, first), (_, last)) = (*self.heights.front()?, *self.heights.back()?);
-        let each = (now - begin).checked_div(last - first)?;
-        Some(each.saturating_mul(progress.target.saturating_sub(last)).as_secs().max(1))
+
+        let (first_time, first_height) = *self.heights.front()?;
+        let (_, last_height) = *self.heights.back()?;
+        let time_per_block = (now - first_time).checked_div(last_height - first_height)?;
+        let blocks_left = progress.target.saturating_sub(last_height);
+        Some(time_per_block.saturating_mul(blocks_left).as_secs().max(1))
     }
 }
 
