@@ -146,8 +146,8 @@ impl JournalState {
         }
     }
 
-    /// Adds the draws, transactions and idempotency keys that only `other` has. Either state may be
-    /// the newer one, so a transaction that either has abandoned stays abandoned.
+    /// Adds the draws, transactions, searches and idempotency keys that only `other` has. Either
+    /// state may be the newer one, so a transaction that either has abandoned stays abandoned.
     pub(super) fn merge(&mut self, other: &Self) {
         for draw in other.draws.iter() {
             self.draws.insert(draw);
@@ -158,6 +158,9 @@ impl JournalState {
             } else if sent.abandoned {
                 self.sent.abandon(chain, &sent.txid);
             }
+        }
+        for (chain, search) in &other.searches {
+            self.searches.entry(*chain).or_insert(*search);
         }
         self.merge_ids(other);
     }

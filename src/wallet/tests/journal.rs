@@ -397,6 +397,18 @@ fn backup_includes_journal() {
     assert!(ids(&restored).is_empty());
 }
 
+#[test]
+fn backup_of_a_restored_wallet_continues_its_wide_searches() {
+    let (dir, mut wallet) = plain();
+    wallet.schedule_wide_search(CHAIN, 500).unwrap();
+    let copy = dir.path().join("copy.json");
+    wallet.back_up(&copy).unwrap();
+    let target = dir.path().join("restored.json");
+    let restored = Wallet::restore_file(&target, no_data_dir(), &copy).unwrap();
+    assert!(!restored.needs_wide_search(&CHAIN, 500));
+    assert!(restored.needs_wide_search(&CHAIN, 1_000_000));
+}
+
 /// An entry appended after a torn write must start on a new line.
 #[test]
 fn entry_after_torn_line_is_readable() {
