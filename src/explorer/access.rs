@@ -44,7 +44,7 @@ impl FromStr for CorsOrigin {
     }
 }
 
-/// The permission of a cross-origin request.
+/// The permission for a page of another origin to use the API.
 #[derive(Debug, Clone)]
 pub(super) struct Grant {
     origin: HeaderValue,
@@ -71,20 +71,19 @@ pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<
     let origin = request.headers().get(ORIGIN)?;
     let is_named = allowed.contains(&CorsOrigin::Named(origin.to_str().ok()?.to_owned()));
     let is_allowed = is_named || allowed.contains(&CorsOrigin::Any);
-    (is_allowed && request.uri().path().starts_with("/api/"))
-        .then(|| Grant { origin: origin.clone(), is_named })
+    let is_for_api = request.uri().path().starts_with("/api/");
+    (is_allowed && is_for_api).then(|| Grant { origin: origin.clone(), is_named })
 }
 
 /// Whether a request comes from a page whose origin is allowed only by `*`.
 pub(super) fn is_from_unnamed_origin(request: &Request) -> bool {
-    let grant = request.extensions().get::<Grant>();
-    grant.is_some_and(|grant| !grant.is_named)
+    request.extensions().get::<Grant>().is_some_and(|grant| !grant.is_named)
 }
 
 /// The clients that may broadcast transactions and use the faucet of regtest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BroadcastPolicy {
-    /// Programs on this machine, and its browser on pages of origins that are allowed by name.
+    /// Clients on this machine, except for pages whose origin is allowed only by `*`.
     #[default]
     Loopback,
     /// Every client that may use the API.

@@ -35,20 +35,20 @@ pub(super) struct Counters {
     pub(super) rejected: AtomicU64,
     /// Events skipped because the counting task lagged behind the event log.
     pub(super) missed: AtomicU64,
-    latest: Mutex<VecDeque<Reorg>>,
+    latest_reorgs: Mutex<VecDeque<Reorg>>,
 }
 
 impl Counters {
     /// Returns the most recent reorgs, newest first.
     pub(super) fn latest_reorgs(&self) -> Vec<Reorg> {
         // Ignoring poison is safe: each update is a single push or truncation.
-        lock(&self.latest).iter().copied().collect()
+        lock(&self.latest_reorgs).iter().copied().collect()
     }
 
-    fn remember(&self, reorg: Reorg) {
-        let mut latest = lock(&self.latest);
-        latest.truncate(MAX_REORGS - 1);
-        latest.push_front(reorg);
+    fn record_reorg(&self, reorg: Reorg) {
+        let mut reorgs = lock(&self.latest_reorgs);
+        reorgs.truncate(MAX_REORGS - 1);
+        reorgs.push_front(reorg);
     }
 }
 
@@ -59,11 +59,11 @@ pub(super) async fn count(
     cancel: CancellationToken,
 ) {
     loop {
-        let event = tokio::select! {
+        let published = tokio::select! {
             () = cancel.cancelled() => return,
-            event = events.next() => event,
+            published = events.next() => published,
         };
-        let (counter, by) = match event.as_ref().map(|it| &*it.event) {
+        let (counter, increment) = match published.as_ref().map(|published| &*published.event) {
             Ok(Event::Chain(ChainEvent::Reorg {
                 fork,
                 fork_height,
@@ -72,7 +72,7 @@ pub(super) async fn count(
                 disconnected,
                 connected,
             })) => {
-                counters.remember(Reorg {
+                counters.record_reorg(Reorg {
                     time: u32::try_from(unix_now()).unwrap_or(u32::MAX),
                     fork: *fork,
                     fork_height: *fork_height,
@@ -88,6 +88,6 @@ pub(super) async fn count(
             Ok(_) => continue,
             Err(lagged) => (&counters.missed, lagged.missed),
         };
-        counter.fetch_add(by, Ordering::Relaxed);
+        counter.fetch_add(increment, Ordering::Relaxed);
     }
 }

@@ -62,7 +62,7 @@ impl From<RegtestError> for RequestError {
         };
         match cause {
             RegtestError::FaucetEmpty { .. } => Self::bad_request(error.to_string()),
-            // These can quote paths, which are not for other machines.
+            // These errors can contain file paths, which remote clients must not see.
             RegtestError::Database(_) | RegtestError::Submit(_) => Self::internal(&error),
             _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
         }

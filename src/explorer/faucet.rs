@@ -17,6 +17,7 @@ use super::{access, regtest};
 /// A payment, and on regtest the block that confirms it.
 pub(super) struct Paid {
     pub(super) txid: Txid,
+    /// The hash and the height of the block.
     pub(super) block: Option<(BlockHash, u32)>,
 }
 
@@ -29,7 +30,7 @@ pub(super) fn configured(site: &Site) -> Result<&Arc<Faucet>, RequestError> {
     })
 }
 
-/// Fails unless the node has a faucet for the sender of `request`.
+/// Identifies the sender of `request`. Fails unless the node has a faucet that the sender may use.
 pub(super) fn admit(site: &Site, request: &Request) -> Result<Client, RequestError> {
     if regtest::tools(site).is_some() {
         site.config.broadcast.check(request)?;
@@ -59,8 +60,7 @@ pub(super) async fn pay(
         let mine = move |_: &Site| {
             // The clock may be a mock time, before which no block may be dated.
             let (txid, block) = tools.faucet(&[address.pubkey_hash()], amount, Dating::StartNow)?;
-            let block = Some((block.hash, block.height));
-            Ok(Paid { txid, block })
+            Ok(Paid { txid, block: Some((block.hash, block.height)) })
         };
         return site.blocking(mine).await;
     }

@@ -3,10 +3,15 @@
 use quarry_core::primitives::unix_now;
 use time::{Duration, OffsetDateTime};
 
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+
 /// Formats a Unix time in seconds as `2026-01-31 12:00:00 UTC`.
 pub(super) fn utc(time: u32) -> String {
     let time = OffsetDateTime::UNIX_EPOCH + Duration::seconds(time.into());
-    let (year, month, day) = (time.year(), u8::from(time.month()), time.day());
+    let (year, month, day) = time.to_calendar_date();
+    let month = u8::from(month);
     let (hour, minute, second) = time.to_hms();
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
 }
@@ -14,12 +19,12 @@ pub(super) fn utc(time: u32) -> String {
 /// Formats the time elapsed since `time` as `12 s`, `3 min`, `5 h` or `8 d`. Future times give
 /// `now`.
 pub(super) fn age(time: u32) -> String {
-    match unix_now().checked_sub(time.into()) {
-        None | Some(0) => "now".to_owned(),
-        Some(seconds @ 1..120) => format!("{seconds} s"),
-        Some(seconds @ 120..7_200) => format!("{} min", seconds / 60),
-        Some(seconds @ 7_200..172_800) => format!("{} h", seconds / 3_600),
-        Some(seconds) => format!("{} d", seconds / 86_400),
+    match unix_now().saturating_sub(time.into()) {
+        0 => "now".to_owned(),
+        seconds if seconds < 2 * MINUTE => format!("{seconds} s"),
+        seconds if seconds < 2 * HOUR => format!("{} min", seconds / MINUTE),
+        seconds if seconds < 2 * DAY => format!("{} h", seconds / HOUR),
+        seconds => format!("{} d", seconds / DAY),
     }
 }
 
@@ -33,9 +38,10 @@ pub(super) fn difficulty(difficulty: f64) -> String {
 /// bidirectional overrides and invisible characters (U+202E, NUL). HTML is escaped separately, when
 /// the page is rendered.
 pub(super) fn readable(bytes: &[u8]) -> String {
-    let shown =
-        bytes.iter().map(|byte| if matches!(byte, 0x20..=0x7e) { char::from(*byte) } else { '.' });
-    shown.collect()
+    bytes
+        .iter()
+        .map(|&byte| if matches!(byte, b' '..=b'~') { char::from(byte) } else { '.' })
+        .collect()
 }
 
 /// Disassembles any bytes in Esplora's notation, which names every push.

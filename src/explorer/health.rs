@@ -19,24 +19,38 @@ pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (S
     }
 }
 
+/// Whether `/ready` succeeds now.
+pub(super) fn is_ready(site: &Site) -> bool {
+    let is_local = false;
+    why_not_ready(site, is_local).is_none()
+}
+
 /// Returns why the node is not ready (chain failure, syncing, stuck behind its peers or no peers),
 /// or `None` if it is ready. Only a viewer that `is_local` gets details with paths or addresses.
-pub(super) fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
+fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
     if let Some(failure) = &*site.context.chain.failure().borrow() {
         let detail = if is_local { &failure.to_string() } else { "see the log" };
         return Some(format!("the chain has failed: {detail}"));
     }
+
     let network = site.context.network.as_ref()?;
-    let (peers, mut diagnosis) = (network.status().borrow().peers, network.diagnosis());
-    diagnosis.alone.take_if(|_| !is_local);
-    if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && peers == 0) {
+    let peers = network.status().borrow().peers;
+    let mut diagnosis = network.diagnosis();
+    if !is_local {
+        // The cause can contain a peer's address.
+        diagnosis.alone = None;
+    }
+    let lacks_peers = site.config.expects_peers && peers == 0;
+    if let Some(reason) = peer_problem(&diagnosis, lacks_peers) {
         return Some(reason);
     }
+
     let progress = network.sync_progress(site.reader());
     progress.is_behind().then(|| progress.to_string())
 }
 
-/// Names the cause if the node cannot follow its peers, or `lacks_peers` that it should have.
+/// Returns why the node is stuck behind its peers, or why it has none. `lacks_peers` means that
+/// peers are expected but none is connected.
 fn peer_problem(diagnosis: &Diagnosis, lacks_peers: bool) -> Option<String> {
     if !lacks_peers || diagnosis.has_only_itself {
         return diagnosis.stuck.clone();

@@ -1,8 +1,8 @@
 //! Owns the block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
 //! served on a dedicated port.
 //!
-//! `application` returns the routes, which a node serves. Only
-//! broadcasts and the faucet modify the node.
+//! [`application`] returns the routes, which a node serves. Only broadcasts and the faucet modify
+//! the node.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -13,11 +13,12 @@
 //! | `esplora` | `/api`, the Esplora API |
 //! | `faucet`, `wallet_faucet` | the payments behind the form and the API, and their limits |
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
-//! | `mempool_log` | what the mempool's events add to its own indexes |
+//! | `mempool_log` | arrival order, script hashes and removed transactions of the mempool |
+//! | `miners` | the miner of each block |
 //! | `regtest` | the tools and the well-known addresses of a development chain |
 //! | `spent` | the outputs that a transaction spends |
 //! | `health` | `/healthy` and `/ready` |
-//! | `metrics`, `counters` | `/metrics` and the event counters behind it |
+//! | `metrics`, `counters` | `/metrics` and its event counters |
 //! | `events` | `/events`, the node's event stream |
 //! | `format` | formatting of times, numbers, scripts and untrusted bytes |
 

@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quarry_chain::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
+use quarry_chain::events::{Event, EventLog, EventReader, MempoolEvent, Published, RemovalReason};
 use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::sync::lock;
 use quarry_mempool::MempoolHandle;
@@ -36,8 +36,15 @@ pub(super) struct Removed {
     pub(super) reason: RemovalReason,
 }
 
-/// The owner of each script hash, and the number of outputs that pay it.
-type Scripts = HashMap<[u8; 32], (PubkeyHash, usize)>;
+/// A P2PKH script that mempool transactions pay.
+struct PaidScript {
+    owner: PubkeyHash,
+    /// The number of outputs that pay the script.
+    outputs: usize,
+}
+
+/// The paid scripts, by their SHA-256.
+type Scripts = HashMap<[u8; 32], PaidScript>;
 
 /// When a transaction entered the mempool, earliest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,17 +97,19 @@ impl MempoolLog {
 
     /// Applies events as they are published, until `cancel` is triggered.
     pub(super) async fn follow(&self, cancel: CancellationToken) {
-        let mut wake = self.events.subscribe();
-        while cancel.run_until_cancelled(wake.next()).await.is_some() {
-            wake = self.events.subscribe();
-            // A request that holds the lock may be blocked, and applies the events itself.
+        let mut wakeups = self.events.subscribe();
+        while cancel.run_until_cancelled(wakeups.next()).await.is_some() {
+            // Subscribing again skips the other pending events, which are all applied below.
+            wakeups = self.events.subscribe();
+            // Do not wait for a request that holds the lock. It may be blocked, and it applies the
+            // events itself.
             if let Ok(mut state) = self.state.try_lock() {
                 state.apply_events();
             }
         }
     }
 
-    /// Returns the current state. Blocks.
+    /// Returns the current state. Blocking.
     pub(super) fn current(&self) -> MutexGuard<'_, State> {
         // The mempool thread publishes its pending events before it responds.
         self.mempool.info_blocking();
@@ -120,33 +129,33 @@ impl MempoolLog {
 
 impl State {
     fn apply_events(&mut self) {
-        while let Some(event) = self.unread.try_next() {
-            match event.as_ref().map(|it| (&it.number, &*it.event)) {
-                Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, fee, .. }))) => {
-                    self.recent.retain(|recent| recent.txid != *txid);
-                    self.recent.truncate(MAX_RECENT - 1);
-                    self.recent.push_front(Recent {
-                        txid: *txid,
-                        fee: *fee,
-                        vsize: tx.encoded_len(),
-                        value: tx.outputs.iter().map(|output| output.value.0).sum(),
-                    });
-                    self.insert(*txid, Arc::clone(tx), Arrival::Event(*number));
-                }
-                Ok((_, Event::Mempool(MempoolEvent::Removed { txid, reason }))) => {
-                    if let Some(tx) = self.remove(txid)
-                        && *reason != RemovalReason::Confirmed
-                    {
-                        self.remember(Removed { txid: *txid, tx, reason: *reason });
-                    }
-                }
-                Ok(_) => {}
+        while let Some(next) = self.unread.try_next() {
+            match next {
+                Ok(published) => self.apply(&published),
+                // Events were missed, so `MempoolLog::current` must list the mempool again.
                 Err(_) => {
                     self.entries.clear();
                     self.scripts = None;
                     self.is_partial = true;
                 }
             }
+        }
+    }
+
+    fn apply(&mut self, published: &Published) {
+        match &*published.event {
+            Event::Mempool(MempoolEvent::Added { tx, txid, fee, .. }) => {
+                self.record_recent(*txid, tx, *fee);
+                self.insert(*txid, Arc::clone(tx), Arrival::Event(published.number));
+            }
+            Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
+                if let Some(tx) = self.remove(txid)
+                    && *reason != RemovalReason::Confirmed
+                {
+                    self.record_removed(Removed { txid: *txid, tx, reason: *reason });
+                }
+            }
+            _ => {}
         }
     }
 
@@ -162,19 +171,19 @@ impl State {
     fn remove(&mut self, txid: &Txid) -> Option<Arc<Transaction>> {
         let (tx, _) = self.entries.remove(txid)?;
         if let Some(scripts) = &mut self.scripts {
-            for (hash, _) in script_hashes(&tx) {
-                if let Entry::Occupied(mut script) = scripts.entry(hash) {
-                    script.get_mut().1 -= 1;
-                    if script.get().1 == 0 {
-                        script.remove();
-                    }
-                }
-            }
+            remove_scripts(scripts, &tx);
         }
         Some(tx)
     }
 
-    fn remember(&mut self, removed: Removed) {
+    fn record_recent(&mut self, txid: Txid, tx: &Transaction, fee: Amount) {
+        let value = tx.outputs.iter().map(|output| output.value.0).sum();
+        self.recent.retain(|recent| recent.txid != txid);
+        self.recent.truncate(MAX_RECENT - 1);
+        self.recent.push_front(Recent { txid, fee, vsize: tx.encoded_len(), value });
+    }
+
+    fn record_removed(&mut self, removed: Removed) {
         self.removed_bytes += removed.tx.encoded_len();
         self.removed.push_front(removed);
         while self.removed_bytes > MAX_REMOVED_BYTES
@@ -187,8 +196,7 @@ impl State {
     /// Iterates over the latest transactions that left the mempool unconfirmed and are not back in
     /// it, newest first. A block may have confirmed one since.
     pub(super) fn removed(&self) -> impl Iterator<Item = &Removed> {
-        let removed = self.removed.iter();
-        removed.filter(|removed| !self.entries.contains_key(&removed.txid))
+        self.removed.iter().filter(|removed| !self.entries.contains_key(&removed.txid))
     }
 
     pub(super) fn find_removed(&self, txid: &Txid) -> Option<Removed> {
@@ -210,7 +218,7 @@ impl State {
             }
             scripts
         });
-        scripts.get(hash).map(|(owner, _)| *owner)
+        scripts.get(hash).map(|script| script.owner)
     }
 
     /// Returns the transactions that entered the mempool last, newest first. As in electrs, they
@@ -228,11 +236,25 @@ impl State {
 
 fn add_scripts(scripts: &mut Scripts, tx: &Transaction) {
     for (hash, owner) in script_hashes(tx) {
-        scripts.entry(hash).or_insert((owner, 0)).1 += 1;
+        scripts.entry(hash).or_insert(PaidScript { owner, outputs: 0 }).outputs += 1;
     }
 }
 
+fn remove_scripts(scripts: &mut Scripts, tx: &Transaction) {
+    for (hash, _) in script_hashes(tx) {
+        if let Entry::Occupied(mut script) = scripts.entry(hash) {
+            script.get_mut().outputs -= 1;
+            if script.get().outputs == 0 {
+                script.remove();
+            }
+        }
+    }
+}
+
+/// Iterates over the SHA-256 and the key hash of each P2PKH script that `tx` pays.
 fn script_hashes(tx: &Transaction) -> impl Iterator<Item = ([u8; 32], PubkeyHash)> {
-    let scripts = tx.outputs.iter().map(|output| &output.script_pubkey);
-    scripts.filter_map(|script| Some((sha256(script.as_bytes()), script.as_p2pkh()?)))
+    tx.outputs.iter().filter_map(|output| {
+        let owner = output.script_pubkey.as_p2pkh()?;
+        Some((sha256(output.script_pubkey.as_bytes()), owner))
+    })
 }

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::State;
+use quarry_chain::ChainReader;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::build::VERSION;
 use quarry_http::MetricsPage;
-use quarry_miner::StratumInfo;
-use quarry_network::NetworkStatus;
+use quarry_mempool::MempoolInfo;
+use quarry_miner::{MinerStatus, StratumInfo};
+use quarry_network::{NetworkHandle, NetworkStatus};
 
-use super::health::why_not_ready;
+use super::counters::Counters;
+use super::health::is_ready;
 use super::site::Site;
 
 pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
@@ -20,16 +23,47 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         Some(faucet) => faucet.check_empty().await,
         None => None,
     };
-    let reader = site.reader();
-    let (tip, best) = (reader.tip(), reader.best_header());
+
     let mut page = MetricsPage::default();
+    add_node_info(&mut page, &site);
+    add_chain(&mut page, site.reader());
+    add_event_counters(&mut page, &site.counters);
+    if let Some(mempool) = &mempool {
+        add_mempool(&mut page, mempool);
+    }
+    if let Some(network) = &site.context.network {
+        add_network(&mut page, network, site.reader());
+    }
+    if let Some(miner) = &site.context.miner {
+        add_miner(&mut page, &miner.status());
+    }
+    if let Some(is_empty) = is_faucet_empty {
+        page.gauge(
+            "quarry_faucet_empty",
+            "1 if the faucet's wallet has too little for the largest payment, otherwise 0.",
+            u8::from(is_empty),
+        );
+    }
+    if let Some(stratum) = &site.context.stratum {
+        add_stratum(&mut page, &stratum.info());
+    }
+    add_process(&mut page, &site);
+    page
+}
+
+fn add_node_info(page: &mut MetricsPage, site: &Site) {
     page.labelled(
         "gauge",
         "quarry_node_info",
         "Always 1, with the node's `name`, `version` and `chain`.",
         ["name", "version", "chain"],
-        [([&*site.node_name(), VERSION, &reader.spec().name], 1)],
+        [([&*site.node_name(), VERSION, &site.reader().spec().name], 1)],
     );
+}
+
+fn add_chain(page: &mut MetricsPage, reader: &ChainReader) {
+    let tip = reader.tip();
+    let best = reader.best_header();
     page.gauge("quarry_chain_height", "Height of the active chain tip.", tip.height);
     page.gauge("quarry_chain_header_height", "Height of the best known header.", best.height);
     page.gauge(
@@ -53,109 +87,101 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         "Memory used by RocksDB memtables and block cache, in bytes.",
         reader.database_memory(),
     );
-    let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-    let counters = &site.counters;
+}
+
+fn add_event_counters(page: &mut MetricsPage, counters: &Counters) {
     page.counter(
         "quarry_chain_blocks_connected_total",
         "Blocks connected since startup.",
-        count(&counters.connected),
+        counters.connected.load(Ordering::Relaxed),
     );
     page.counter(
         "quarry_chain_reorgs_total",
         "Chain reorganisations since startup.",
-        count(&counters.reorgs),
+        counters.reorgs.load(Ordering::Relaxed),
     );
     page.counter(
         "quarry_chain_blocks_rejected_total",
         "Blocks rejected as invalid since startup.",
-        count(&counters.rejected),
+        counters.rejected.load(Ordering::Relaxed),
     );
     page.counter(
         "quarry_events_missed_total",
         "Node events dropped before the chain counters could process them.",
-        count(&counters.missed),
+        counters.missed.load(Ordering::Relaxed),
     );
-    if let Some(mempool) = mempool {
-        page.gauge("quarry_mempool_transactions", "Transactions in the mempool.", mempool.count);
+}
+
+fn add_mempool(page: &mut MetricsPage, mempool: &MempoolInfo) {
+    page.gauge("quarry_mempool_transactions", "Transactions in the mempool.", mempool.count);
+    page.gauge(
+        "quarry_mempool_bytes",
+        "Total serialized size of mempool transactions, in bytes.",
+        mempool.bytes,
+    );
+    page.gauge(
+        "quarry_mempool_usage_bytes",
+        "Estimated memory usage of the mempool, in bytes.",
+        mempool.usage,
+    );
+}
+
+fn add_network(page: &mut MetricsPage, network: &NetworkHandle, reader: &ChainReader) {
+    // Only the names are public, and several conditions can share one.
+    let names: BTreeSet<_> =
+        network.conditions(reader).into_iter().map(|condition| condition.name).collect();
+    page.labelled(
+        "gauge",
+        "quarry_node_condition",
+        "1 for each `condition` that the node has now. The others have no sample.",
+        ["condition"],
+        names.iter().map(|name| ([name], 1)),
+    );
+    let status = network.status().borrow().clone();
+    page.gauge("quarry_network_peers", "Connected peers.", status.peers);
+    page.gauge("quarry_network_peers_inbound", "Connected inbound peers.", status.inbound);
+    add_network_status(page, &status);
+    page.counter(
+        "quarry_network_poll_discoveries_total",
+        "Times since startup that only the periodic status poll revealed a peer's better \
+         chain.",
+        network.counters().poll_discoveries.load(Ordering::Relaxed),
+    );
+    page.counter(
+        "quarry_network_penalties_total",
+        "Times since startup that a peer's misbehavior score was raised.",
+        network.counters().penalties.load(Ordering::Relaxed),
+    );
+}
+
+fn add_miner(page: &mut MetricsPage, status: &MinerStatus) {
+    page.gauge("quarry_miner_hashes_per_second", "Hash rate of the CPU miner.", status.hash_rate);
+    page.gauge("quarry_miner_threads", "Number of CPU mining threads.", status.threads);
+    page.counter(
+        "quarry_miner_blocks_found_total",
+        "Blocks found by the CPU miner that became the tip.",
+        status.blocks_found,
+    );
+    page.counter(
+        "quarry_miner_stale_blocks_total",
+        "Stale blocks found by the CPU miner.",
+        status.stale_blocks,
+    );
+    if let Some(time) = status.expected_time {
         page.gauge(
-            "quarry_mempool_bytes",
-            "Total serialized size of mempool transactions, in bytes.",
-            mempool.bytes,
-        );
-        page.gauge(
-            "quarry_mempool_usage_bytes",
-            "Estimated memory usage of the mempool, in bytes.",
-            mempool.usage,
+            "quarry_miner_expected_block_seconds",
+            "Expected seconds for the CPU miner to find a block at the current hash rate \
+             and target.",
+            time.as_secs_f64(),
         );
     }
-    if let Some(network) = &site.context.network {
-        // Only the names are public, and several conditions can share one.
-        let conditions = network.conditions(reader).into_iter();
-        let names: BTreeSet<_> = conditions.map(|condition| condition.name).collect();
-        page.labelled(
-            "gauge",
-            "quarry_node_condition",
-            "1 for each `condition` that the node has now. The others have no sample.",
-            ["condition"],
-            names.iter().map(|name| ([name], 1)),
-        );
-        let status = network.status().borrow().clone();
-        page.gauge("quarry_network_peers", "Connected peers.", status.peers);
-        page.gauge("quarry_network_peers_inbound", "Connected inbound peers.", status.inbound);
-        network_metrics(&mut page, &status);
-        page.counter(
-            "quarry_network_poll_discoveries_total",
-            "Times since startup that only the periodic status poll revealed a peer's better \
-             chain.",
-            count(&network.counters().poll_discoveries),
-        );
-        page.counter(
-            "quarry_network_penalties_total",
-            "Times since startup that a peer's misbehavior score was raised.",
-            count(&network.counters().penalties),
-        );
-    }
-    if let Some(miner) = &site.context.miner {
-        let status = miner.status();
-        page.gauge(
-            "quarry_miner_hashes_per_second",
-            "Hash rate of the CPU miner.",
-            status.hash_rate,
-        );
-        page.gauge("quarry_miner_threads", "Number of CPU mining threads.", status.threads);
-        page.counter(
-            "quarry_miner_blocks_found_total",
-            "Blocks found by the CPU miner that became the tip.",
-            status.blocks_found,
-        );
-        page.counter(
-            "quarry_miner_stale_blocks_total",
-            "Stale blocks found by the CPU miner.",
-            status.stale_blocks,
-        );
-        if let Some(time) = status.expected_time {
-            page.gauge(
-                "quarry_miner_expected_block_seconds",
-                "Expected seconds for the CPU miner to find a block at the current hash rate \
-                 and target.",
-                time.as_secs_f64(),
-            );
-        }
-    }
-    if let Some(is_empty) = is_faucet_empty {
-        page.gauge(
-            "quarry_faucet_empty",
-            "1 if the faucet's wallet has too little for the largest payment, otherwise 0.",
-            u8::from(is_empty),
-        );
-    }
-    if let Some(stratum) = &site.context.stratum {
-        external_miners(&mut page, &stratum.info());
-    }
+}
+
+fn add_process(page: &mut MetricsPage, site: &Site) {
     page.gauge(
         "quarry_ready",
         "1 if the node is ready (as reported by /ready), otherwise 0.",
-        u8::from(why_not_ready(&site, false).is_none()),
+        u8::from(is_ready(site)),
     );
     page.gauge(
         "quarry_runtime_tasks",
@@ -167,10 +193,9 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         "Seconds since startup.",
         site.context.started.elapsed().as_secs(),
     );
-    page
 }
 
-fn network_metrics(page: &mut MetricsPage, network: &NetworkStatus) {
+fn add_network_status(page: &mut MetricsPage, network: &NetworkStatus) {
     let metrics = &network.metrics;
     page.labelled(
         "gauge",
@@ -205,7 +230,7 @@ fn network_metrics(page: &mut MetricsPage, network: &NetworkStatus) {
     );
 }
 
-fn external_miners(page: &mut MetricsPage, stratum: &StratumInfo) {
+fn add_stratum(page: &mut MetricsPage, stratum: &StratumInfo) {
     page.gauge("quarry_stratum_connections", "Open Stratum connections.", stratum.connections);
     page.gauge("quarry_stratum_workers", "Connected Stratum workers.", stratum.active_workers);
     page.gauge(

@@ -8,14 +8,13 @@ use super::site::Site;
 /// Returns the regtest tools, or `None` on another network.
 pub(super) fn tools(site: &Site) -> Option<Regtest> {
     let context = &site.context;
-    let miner = context.miner.as_ref().filter(|_| site.reader().spec().is_regtest())?;
-    Some(miner.regtest(&context.chain, &context.mempool))
+    let miner = context.miner.as_ref()?;
+    site.reader().spec().is_regtest().then(|| miner.regtest(&context.chain, &context.mempool))
 }
 
 /// Returns when the node mines blocks without being asked.
 pub(super) fn auto_mining(site: &Site) -> AutoMining {
-    let miner = site.context.miner.as_ref();
-    miner.map(MinerHandle::auto_mining).unwrap_or_default()
+    site.context.miner.as_ref().map(MinerHandle::auto_mining).unwrap_or_default()
 }
 
 /// Names the owner of an address, if it is the faucet or a test account.
@@ -23,14 +22,13 @@ pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
     if owner == faucet_payout() && site.reader().spec().is_regtest() {
         return Some("faucet".to_owned());
     }
-    let mut accounts = site.config.test_accounts.iter();
-    let index = accounts.position(|account| *account == owner)?;
+    let index = site.config.test_accounts.iter().position(|account| *account == owner)?;
     Some(format!("test account {index}"))
 }
 
 /// Returns whether automatic blocks are on and leave out this mempool transaction.
 pub(super) fn is_held(site: &Site, txid: &Txid) -> bool {
     let auto = auto_mining(site);
-    (auto.automine || auto.block_time.is_some())
-        && tools(site).is_some_and(|tools| tools.is_held(txid))
+    let mines_automatically = auto.automine || auto.block_time.is_some();
+    mines_automatically && tools(site).is_some_and(|tools| tools.is_held(txid))
 }

@@ -1,6 +1,6 @@
 //! The explorer's HTTP server: routes, limits and security headers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
@@ -26,7 +26,7 @@ use super::{access, esplora, events, health, metrics, pages};
 /// Maximum concurrent connections, including event stream subscribers.
 const MAX_CONNECTIONS: usize = 256;
 /// Maximum number of pages that read from disk concurrently.
-const MAX_RUNNING: u16 = 8;
+const MAX_BLOCKING_REQUESTS: u16 = 8;
 /// Time that a page request waits for a permit before it fails with 503.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum concurrent event stream subscribers. Each holds a connection indefinitely, so this limit
@@ -38,7 +38,7 @@ const MAX_SUBSCRIBERS: usize = 64;
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 /// Headers added to every response.
-const HEADERS: [(HeaderName, &str); 4] = [
+const RESPONSE_HEADERS: [(HeaderName, &str); 4] = [
     (CONTENT_SECURITY_POLICY, POLICY),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     // With `no-referrer`, a browser would hide the origin of the faucet's form.
@@ -48,7 +48,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 
 /// Returns the server's limits, lowered to `connections` if given.
 pub fn limits(connections: Option<usize>) -> Limits {
-    Limits { connections: connections.map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)) }
+    Limits { connections: connections.map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)) }
 }
 
 /// Returns the explorer's routes, and its background work, which ends when `cancel` fires.
@@ -75,8 +75,8 @@ pub fn application(
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts.clone()),
         config,
-        miners: Default::default(),
-        permits: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
+        miner_cache: Mutex::default(),
+        permits: PermitPool::new(MAX_BLOCKING_REQUESTS, QUEUE_TIMEOUT),
     });
     let app = router(Arc::clone(&site));
     let background = async move {
@@ -87,7 +87,7 @@ pub fn application(
 }
 
 fn router(site: Arc<Site>) -> Router {
-    let for_programs = Router::new()
+    let strict_routes = Router::new()
         .nest("/api", esplora::routes())
         .route("/healthy", get(health::healthy))
         .route("/ready", get(health::ready))
@@ -96,11 +96,12 @@ fn router(site: Arc<Site>) -> Router {
         .route_layer(from_fn(check_parameters));
     // Mail programs and chats add parameters to the links that people open, so pages accept any.
     pages::routes(&site)
-        .merge(for_programs)
+        .merge(strict_routes)
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }
 
+/// Middleware that rejects unknown query parameters.
 async fn check_parameters(request: Request, next: Next) -> Response {
     let segments: Vec<&str> = request.uri().path().split('/').skip(1).collect();
     let known: &[&str] = match segments[..] {
@@ -115,12 +116,13 @@ async fn check_parameters(request: Request, next: Next) -> Response {
     }
 }
 
+/// Middleware that enforces the host policy and CORS, and adds the security headers.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
     // The explorer's own pages need no grant, and must not count as allowed only by `*`.
     let grant = access::cross_origin(&site.config.cors_origins, &request)
         .filter(|_| site.hosts.check(request.headers()).is_err());
     if let Some(grant) = &grant {
-        // The host policy rejects every other origin.
+        // Remove the origin, because the host policy rejects all but the explorer's own.
         request.headers_mut().remove(ORIGIN);
         request.extensions_mut().insert(grant.clone());
     }
@@ -133,7 +135,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
     if let Some(grant) = grant {
         grant.add_headers(response.headers_mut());
     }
-    for (name, value) in HEADERS {
+    for (name, value) in RESPONSE_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response

@@ -70,9 +70,11 @@ pub(super) struct Site {
     pub(super) config: Config,
     pub(super) index: Arc<Index>,
     pub(super) mempool_log: MempoolLog,
-    /// The miners of blocks. Without this cache, the home page would read a hundred blocks at each event.
-    pub(super) miners: Mutex<HashMap<BlockHash, Option<PubkeyHash>>>,
+    /// The miners of blocks. Without this cache, the home page would read a hundred blocks at each
+    /// event.
+    pub(super) miner_cache: Mutex<HashMap<BlockHash, Option<PubkeyHash>>>,
     pub(super) counters: Arc<Counters>,
+    /// Concurrency limit for subscribers of the event stream.
     pub(super) subscribers: Arc<Semaphore>,
     pub(super) cancel: CancellationToken,
     /// Random ID of this run of the node, used in event IDs.
@@ -106,8 +108,8 @@ impl Site {
     }
 
     /// Returns the current P2P network status.
-    pub(super) fn network(&self) -> Option<NetworkStatus> {
-        Some(self.context.network.as_ref()?.status().borrow().clone())
+    pub(super) fn network_status(&self) -> Option<NetworkStatus> {
+        self.context.network.as_ref().map(|network| network.status().borrow().clone())
     }
 
     /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool
@@ -122,7 +124,6 @@ impl Site {
             .await
             .ok_or_else(|| RequestError::unavailable("The node is busy"))?;
         let site = Arc::clone(self);
-        let done = permit.run(move || work(&site)).await;
-        done.map_err(|error| RequestError::internal(&error))?
+        permit.run(move || work(&site)).await.map_err(|error| RequestError::internal(&error))?
     }
 }

@@ -17,22 +17,20 @@ pub(super) fn spent_outputs(
     branch: Option<&Branch>,
     tx: &Transaction,
 ) -> Result<Vec<Option<TxOut>>, StorageError> {
-    let outpoints = tx.inputs.iter().map(|input| input.previous_output);
-    let outpoints: Vec<OutPoint> = outpoints.collect();
+    let outpoints: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
     let coins = site.reader().coins(&outpoints)?;
     let mut parents = HashMap::new();
     let mut spent = Vec::with_capacity(coins.len());
     for (coin, outpoint) in coins.iter().zip(&outpoints) {
-        spent.push(match (coin, parents.entry(outpoint.txid)) {
-            (Some(coin), _) => Some(output_of(coin)),
-            (None, parent) => {
-                let outputs = match parent {
-                    Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(outputs_of(site, branch, outpoint.txid)?),
-                };
-                outputs.get(outpoint.vout as usize).cloned()
-            }
-        });
+        if let Some(coin) = coin {
+            spent.push(Some(output_of(coin)));
+            continue;
+        }
+        let parent_outputs = match parents.entry(outpoint.txid) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(outputs_of(site, branch, outpoint.txid)?),
+        };
+        spent.push(parent_outputs.get(outpoint.vout as usize).cloned());
     }
     Ok(spent)
 }
@@ -47,23 +45,23 @@ fn outputs_of(
         return Ok(tx.outputs.clone());
     }
     if let Some(branch) = branch
-        && let Some(found) = branch.store.transaction(&txid)?
+        && let Some(indexed) = branch.store.transaction(&txid)?
     {
-        return Ok(found.tx.outputs);
+        return Ok(indexed.tx.outputs);
     }
-    if let Some(found) = site.reader().transaction(&txid)? {
-        return Ok(found.tx.outputs);
+    if let Some(confirmed) = site.reader().transaction(&txid)? {
+        return Ok(confirmed.tx.outputs);
     }
     let removed = site.mempool_log.current().find_removed(&txid);
-    Ok(removed.map_or_else(Vec::new, |it| it.tx.outputs.clone()))
+    Ok(removed.map(|removed| removed.tx.outputs.clone()).unwrap_or_default())
 }
 
 /// Returns the fee of a transaction in satoshis, if all its spent outputs are known.
 pub(super) fn fee(tx: &Transaction, spent: &[Option<TxOut>]) -> Option<u64> {
     let add = |sum: u64, output: &TxOut| sum.checked_add(output.value.0);
-    let mut inputs = spent.iter();
-    let available = inputs.try_fold(0, |sum, output| add(sum, output.as_ref()?))?;
-    available.checked_sub(tx.outputs.iter().try_fold(0, add)?)
+    let input_sum = spent.iter().try_fold(0, |sum, output| add(sum, output.as_ref()?))?;
+    let output_sum = tx.outputs.iter().try_fold(0, add)?;
+    input_sum.checked_sub(output_sum)
 }
 
 /// An active-chain block and the coins that it spent.
@@ -79,8 +77,11 @@ impl BlockWithUndo {
         hash: &BlockHash,
     ) -> Result<Option<Self>, StorageError> {
         let undo = reader.undo(hash)?;
-        let block = reader.block(hash)?;
-        Ok(block.map(|block| Self { block, spent: undo.map_or_else(Vec::new, |undo| undo.spent) }))
+        let Some(block) = reader.block(hash)? else {
+            return Ok(None);
+        };
+        let spent = undo.map(|undo| undo.spent).unwrap_or_default();
+        Ok(Some(Self { block, spent }))
     }
 
     /// Returns the coins spent by the transaction at `index`, in input order. The result is empty
@@ -91,9 +92,8 @@ impl BlockWithUndo {
             return &[];
         }
         // Undo data lists the spent coins of all non-coinbase transactions in block order.
-        let inputs = |tx: &Transaction| tx.inputs.len();
-        let start: usize = transactions[1..index].iter().map(inputs).sum();
-        let count = inputs(&transactions[index]);
+        let start: usize = transactions[1..index].iter().map(|tx| tx.inputs.len()).sum();
+        let count = transactions[index].inputs.len();
         self.spent.get(start..start + count).unwrap_or_default()
     }
 }

@@ -17,76 +17,86 @@ use super::error::RequestError;
 /// Payments that one client gets per [`WINDOW`]. With more, a script in a loop would drain the
 /// rewards. With fewer, the tests of one service, or a team behind one proxy, would run out.
 pub(super) const PAYMENTS_PER_CLIENT: usize = 60;
+/// The period over which a client's payments are counted.
 const WINDOW: Duration = Duration::from_secs(3600);
 /// Time that a request waits for the payments before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time that a scrape waits for another scrape, and then for the wallet, which a rescan may hold.
+/// Time that a metrics scrape waits for another scrape, and then for the wallet, which a rescan
+/// may hold.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Failures that are logged per hour. They do not count as payments, so a client can repeat them freely.
+/// Maximum number of failures logged per hour. They do not count as payments, so a client can
+/// repeat them freely.
 const LOGGED_FAILURES: u32 = 10;
 
 /// Why the wallet has not paid.
 pub enum Unpaid {
-    /// It does not exist, or has too few spendable coins.
+    /// The wallet does not exist, or has too few spendable coins.
     Empty,
-    /// It needs its passphrase.
+    /// The wallet needs its passphrase.
     Locked,
-    /// The node is catching up with its network.
+    /// The node is still syncing.
     Behind,
-    /// Its coins are at the end of chains of unconfirmed payments.
+    /// The wallet's coins have too many unconfirmed ancestors.
     Unconfirmed,
-    /// This payment has the same recipient and amount, and can still arrive.
+    /// This earlier payment has the same recipient and amount, and can still be confirmed.
     Waiting(Txid),
-    /// Any other reason, whose text is not for other machines.
+    /// Any other reason. The text is logged, because remote clients must not see it.
     Failed(String),
 }
 
 /// Sends a payment from the wallet. Blocking.
-pub(crate) type Wallet = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Send + Sync;
+type SendPayment = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Send + Sync;
 
 /// Returns what the wallet can spend now, or `None` if that is unknown. Blocking.
-type Balance = dyn Fn() -> Option<Amount> + Send + Sync;
+type QueryBalance = dyn Fn() -> Option<Amount> + Send + Sync;
 
 /// The state of `--faucet`.
 pub struct Faucet {
     /// The largest payment.
     pub(super) cap: Amount,
-    wallet: Box<Wallet>,
-    balance: Box<Balance>,
-    recent: Mutex<Recent>,
+    wallet: Box<SendPayment>,
+    balance: Box<QueryBalance>,
+    recent: Mutex<RecentPayments>,
     log_limiter: Mutex<LogLimiter>,
-    /// The origin of the limiter's time.
+    /// The instant from which the times of `log_limiter` are measured.
     started: Instant,
     /// Payments have a pool of their own, so that they cannot hold up the pages.
     permits: PermitPool,
-    /// Scrapes have another, so that they cannot hold up the payments.
+    /// Metrics scrapes have a separate pool, so that they cannot hold up the payments.
     scrapes: PermitPool,
 }
 
-/// A client that may use the faucet.
+/// A client that may use the faucet, identified by its IP address if that is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Client(pub(super) Option<IpAddr>);
 
 /// The payments of the last [`WINDOW`], oldest first.
 #[derive(Default)]
-struct Recent(VecDeque<(Instant, Client)>);
+struct RecentPayments {
+    payments: VecDeque<(Instant, Client)>,
+}
 
-impl Recent {
+impl RecentPayments {
     /// Counts a payment, or returns how long the client must wait.
     fn add(&mut self, now: Instant, client: Client) -> Result<(), Duration> {
-        self.0.retain(|(time, _)| now < *time + WINDOW);
-        let mut times = self.0.iter().rev().filter(|(_, it)| *it == client);
-        if let Some((oldest, _)) = times.nth(PAYMENTS_PER_CLIENT - 1) {
+        self.payments.retain(|(time, _)| now < *time + WINDOW);
+        let mut newest_first = self.payments.iter().rev().filter(|(_, payee)| *payee == client);
+        if let Some((oldest, _)) = newest_first.nth(PAYMENTS_PER_CLIENT - 1) {
             return Err(*oldest + WINDOW - now);
         }
-        self.0.push_back((now, client));
+        self.payments.push_back((now, client));
         Ok(())
+    }
+
+    /// Undoes [`Self::add`].
+    fn remove(&mut self, time: Instant, client: Client) {
+        self.payments.retain(|payment| *payment != (time, client));
     }
 }
 
 impl Faucet {
     /// Creates a faucet that pays at most `cap` per request.
-    pub fn new(cap: Amount, wallet: Box<Wallet>, balance: Box<Balance>) -> Self {
+    pub fn new(cap: Amount, wallet: Box<SendPayment>, balance: Box<QueryBalance>) -> Self {
         Self {
             cap,
             wallet,
@@ -105,7 +115,9 @@ impl Faucet {
         let cap = self.cap;
         let permit = self.scrapes.acquire().await?;
         let query = permit.run(move || (self.balance)());
-        let balance = timeout(SCRAPE_TIMEOUT, query).await.ok()?.ok()??;
+        let Ok(Ok(Some(balance))) = timeout(SCRAPE_TIMEOUT, query).await else {
+            return None;
+        };
         Some(balance <= cap)
     }
 
@@ -115,10 +127,13 @@ impl Faucet {
         recipient: PubkeyHash,
         amount: Amount,
     ) -> Result<Txid, RequestError> {
-        let permit = self.permits.acquire().await;
-        let permit = permit.ok_or_else(|| RequestError::unavailable("The faucet is busy"))?;
-        let paid = permit.run(move || self.send(client, recipient, amount));
-        paid.await.map_err(|error| RequestError::internal(&error))?
+        let Some(permit) = self.permits.acquire().await else {
+            return Err(RequestError::unavailable("The faucet is busy"));
+        };
+        permit
+            .run(move || self.send(client, recipient, amount))
+            .await
+            .map_err(|error| RequestError::internal(&error))?
     }
 
     fn send(
@@ -132,16 +147,10 @@ impl Faucet {
             return Err(RequestError::bad_request(message));
         }
         let now = Instant::now();
-        lock(&self.recent).add(now, client).map_err(|wait| {
-            let message = format!(
-                "This faucet pays each client {PAYMENTS_PER_CLIENT} times per hour; try again in {} min.",
-                wait.as_secs() / 60 + 1
-            );
-            RequestError::new(StatusCode::TOO_MANY_REQUESTS, message)
-        })?;
+        lock(&self.recent).add(now, client).map_err(quota_exceeded)?;
         (self.wallet)(recipient, amount).map_err(|unpaid| {
-            // Only payments count.
-            lock(&self.recent).0.retain(|entry| *entry != (now, client));
+            // A failure does not count towards the client's quota.
+            lock(&self.recent).remove(now, client);
             self.explain(unpaid, amount)
         })
     }
@@ -176,6 +185,15 @@ impl Faucet {
     }
 }
 
+/// Returns the error for a client that must `wait` for its next payment.
+fn quota_exceeded(wait: Duration) -> RequestError {
+    let minutes = wait.as_secs() / 60 + 1;
+    let message = format!(
+        "This faucet pays each client {PAYMENTS_PER_CLIENT} times per hour; try again in {minutes} min."
+    );
+    RequestError::new(StatusCode::TOO_MANY_REQUESTS, message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -198,7 +216,7 @@ mod tests {
     #[test]
     fn client_waits_until_its_oldest_payment_is_an_hour_old() {
         let [first, second] = [1, 2].map(|last| Client(Some([10, 0, 0, last].into())));
-        let (mut recent, start) = (Recent::default(), Instant::now());
+        let (mut recent, start) = (RecentPayments::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         for seconds in 0..60 {
             recent.add(at(seconds), first).unwrap();

@@ -8,17 +8,17 @@ use axum::extract::{Path, Query, State};
 use itertools::Itertools;
 use quarry_chain::storage::AddressTotals;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{CoinHasher, PubkeyHash, Txid, coins_of};
+use quarry_core::primitives::{Coin, CoinHasher, OutPoint, PubkeyHash, Txid, coins_of};
 use quarry_mempool::{Amounts, Pool};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
 use super::json::{Status, TxJson, json};
-use super::view::{Unconfirmed, View, read, read_with, select, unindexed};
+use super::view::{Unconfirmed, View, read_chain, read_with, select, unindexed};
 use crate::error::RequestError;
 use crate::site::Site;
 
-/// Confirmed transactions per page. Clients take a shorter page for the last one.
+/// Confirmed transactions per page. Clients treat a shorter page as the last one.
 const CONFIRMED_PER_PAGE: usize = 25;
 /// Maximum number of unconfirmed transactions listed.
 const MAX_UNCONFIRMED: usize = 50;
@@ -27,7 +27,7 @@ const MAX_MATCHES: usize = 10;
 
 /// How a route identifies a script.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum IdKind {
     Address,
     ScriptHash,
 }
@@ -40,28 +40,32 @@ pub(super) struct Params {
 
 /// The script that a request is about.
 #[derive(Debug, Clone, Copy)]
-enum Subject {
+enum ScriptId {
     Address(Address),
     /// The SHA-256 of the script. Unlike Electrum's, it is not reversed.
     ScriptHash([u8; 32]),
 }
 
-impl Subject {
-    fn parse(site: &Site, kind: Kind, text: &str) -> Result<Self, RequestError> {
+impl ScriptId {
+    fn parse(site: &Site, kind: IdKind, text: &str) -> Result<Self, RequestError> {
         match kind {
-            Kind::Address => site.parse_address(text).map(Self::Address),
-            Kind::ScriptHash => hex::FromHex::from_hex(text).map(Self::ScriptHash).map_err(|_| {
-                RequestError::bad_request("Invalid script hash: expected 64 hexadecimal digits.")
-            }),
+            IdKind::Address => site.parse_address(text).map(Self::Address),
+            IdKind::ScriptHash => {
+                hex::FromHex::from_hex(text).map(Self::ScriptHash).map_err(|_| {
+                    RequestError::bad_request(
+                        "Invalid script hash: expected 64 hexadecimal digits.",
+                    )
+                })
+            }
         }
     }
 
-    /// Runs `work` with the key hash and the mempool transactions `wanted`. Returns the default for a
-    /// script hash that no transaction has paid.
+    /// Runs `work` with the script's key hash and the mempool transactions that `selector` picks.
+    /// Returns the default for a script hash that no transaction has paid.
     async fn read<U: Send + 'static, T: Default + Send + 'static>(
         self,
         site: &Arc<Site>,
-        wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed<U> + Clone + Send + 'static,
+        selector: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed<U> + Clone + Send + 'static,
         work: impl Fn(&View<'_, U>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
     ) -> Result<T, RequestError> {
         let owner = match self {
@@ -71,11 +75,11 @@ impl Subject {
         let Some(owner) = owner else {
             return Ok(T::default());
         };
-        let wanted = move |pool: &Pool| wanted(pool, &owner);
-        read_with(site, wanted, move |view| work(view, owner)).await
+        read_with(site, move |pool| selector(pool, &owner), move |view| work(view, owner)).await
     }
 }
 
+/// Returns the key hash of a P2PKH script that the chain or the mempool pays, by its SHA-256.
 async fn script_owner(
     site: &Arc<Site>,
     hash: [u8; 32],
@@ -85,16 +89,18 @@ async fn script_owner(
         let owner = mined.or_else(|| view.site.mempool_log.current().script_owner(&hash));
         Ok((owner, view.branch.tip))
     };
-    match read(site, None, find).await? {
-        // The new block may have taken the first payment out of the mempool.
-        (None, tip) if tip != site.reader().tip() => Ok(read(site, None, find).await?.0),
-        (owner, _) => Ok(owner),
+    let (owner, tip) = read_chain(site, find).await?;
+    if owner.is_some() || tip == site.reader().tip() {
+        return Ok(owner);
     }
+    // A block arrived meanwhile, and may have taken the script's first payment out of the mempool.
+    let (owner, _) = read_chain(site, find).await?;
+    Ok(owner)
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Name {
+enum ScriptName {
     Address(String),
     ScriptHash(String),
 }
@@ -102,25 +108,24 @@ enum Name {
 #[derive(Serialize)]
 struct Summary {
     #[serde(flatten)]
-    name: Name,
+    name: ScriptName,
     chain_stats: AddressTotals,
     mempool_stats: AddressTotals,
 }
 
 pub(super) async fn summary(
     State(site): State<Arc<Site>>,
-    Extension(kind): Extension<Kind>,
+    Extension(kind): Extension<IdKind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    let subject = Subject::parse(&site, kind, &params.id)?;
-    let totals = |view: &View<'_, Amounts>, owner| {
-        Ok((view.branch.totals(&owner, None)?, mempool_totals(view)?))
-    };
-    let (chain_stats, mempool_stats) = subject.read(&site, Pool::address_amounts, totals).await?;
+    let script = ScriptId::parse(&site, kind, &params.id)?;
+    let totals =
+        |view: &View<'_, Amounts>, owner| Ok((view.branch.totals(&owner)?, mempool_totals(view)?));
+    let (chain_stats, mempool_stats) = script.read(&site, Pool::address_amounts, totals).await?;
     json(Summary {
-        name: match subject {
-            Subject::Address(address) => Name::Address(address.to_string()),
-            Subject::ScriptHash(hash) => Name::ScriptHash(hex::encode(hash)),
+        name: match script {
+            ScriptId::Address(address) => ScriptName::Address(address.to_string()),
+            ScriptId::ScriptHash(hash) => ScriptName::ScriptHash(hex::encode(hash)),
         },
         chain_stats,
         mempool_stats,
@@ -139,7 +144,7 @@ fn mempool_totals(view: &View<'_, Amounts>) -> Result<AddressTotals, RequestErro
     Ok(totals)
 }
 
-/// Returns the unconfirmed transactions of an address.
+/// Returns the selected mempool transactions, except for those that the chain has confirmed.
 fn in_mempool<'a, T>(view: &'a View<'_, T>) -> Result<Unconfirmed<&'a T>, RequestError> {
     let mut unconfirmed = Vec::new();
     for (txid, tx) in &view.unconfirmed {
@@ -159,7 +164,7 @@ pub(super) struct After {
 
 pub(super) async fn newest(
     State(site): State<Arc<Site>>,
-    Extension(kind): Extension<Kind>,
+    Extension(kind): Extension<IdKind>,
     Path(params): Path<Params>,
     Query(After { after_txid }): Query<After>,
 ) -> ApiResult {
@@ -173,44 +178,49 @@ pub(super) async fn newest(
 
 pub(super) async fn confirmed(
     State(site): State<Arc<Site>>,
-    Extension(kind): Extension<Kind>,
+    Extension(kind): Extension<IdKind>,
     Path(Params { id, last_seen }): Path<Params>,
 ) -> ApiResult {
-    let wanted = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
-    list(&site, kind, &id, wanted, move |view, owner| confirmed_page(view, owner, last_seen)).await
+    let selector = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
+    list(&site, kind, &id, selector, move |view, owner| confirmed_page(view, owner, last_seen))
+        .await
 }
 
 pub(super) async fn unconfirmed(
     State(site): State<Arc<Site>>,
-    Extension(kind): Extension<Kind>,
+    Extension(kind): Extension<IdKind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, Pool::address_transactions, |view, _| {
-        unconfirmed_page(view, None)
+    let last_seen = None;
+    list(&site, kind, &params.id, Pool::address_transactions, move |view, _| {
+        unconfirmed_page(view, last_seen)
     })
     .await
 }
 
 pub(super) async fn utxos(
     State(site): State<Arc<Site>>,
-    Extension(kind): Extension<Kind>,
+    Extension(kind): Extension<IdKind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
     list(&site, kind, &params.id, Pool::address_transactions, unspent).await
 }
 
-/// Responds with the `items` of a script, of which an unknown script has none.
+/// Responds with the `items` of a script, or with an empty list if the script is unknown.
 async fn list<T: Serialize>(
     site: &Arc<Site>,
-    kind: Kind,
+    kind: IdKind,
     id: &str,
-    wanted: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed + Clone + Send + 'static,
+    selector: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed + Clone + Send + 'static,
     items: impl Fn(&View<'_>, PubkeyHash) -> Result<Vec<T>, RequestError> + Clone + Send + 'static,
 ) -> ApiResult {
-    let subject = Subject::parse(site, kind, id)?;
+    let script = ScriptId::parse(site, kind, id)?;
     let response =
-        subject.read(site, wanted, move |view, owner| json(items(view, owner)?).map(Some));
-    response.await?.map_or_else(|| json([(); 0]), Ok)
+        script.read(site, selector, move |view, owner| json(items(view, owner)?).map(Some)).await?;
+    match response {
+        Some(response) => Ok(response),
+        None => json(Vec::<T>::new()),
+    }
 }
 
 fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJson>, RequestError> {
@@ -219,12 +229,20 @@ fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJs
         let log = view.site.mempool_log.current();
         log.sort_newest_first(&mut transactions);
     }
-    let seen = last_seen.map_or(0, |last_seen| {
-        let index = transactions.iter().position(|(txid, _)| *txid == last_seen);
-        index.map_or(transactions.len(), |index| index + 1)
-    });
-    let page = transactions.iter().skip(seen).take(MAX_UNCONFIRMED);
-    page.map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED)).collect()
+
+    let mut start = 0;
+    if let Some(last_seen) = last_seen {
+        let Some(index) = transactions.iter().position(|(txid, _)| *txid == last_seen) else {
+            // The client is past the unconfirmed transactions.
+            return Ok(Vec::new());
+        };
+        start = index + 1;
+    }
+    transactions[start..]
+        .iter()
+        .take(MAX_UNCONFIRMED)
+        .map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED))
+        .collect()
 }
 
 fn confirmed_page(
@@ -232,25 +250,35 @@ fn confirmed_page(
     owner: PubkeyHash,
     last_seen: Option<Txid>,
 ) -> Result<Vec<TxJson>, RequestError> {
-    let mut before = None;
-    if let Some(txid) = last_seen {
-        before = view.branch.position(&txid)?.map(|at| (at.height, at.index));
-        // Every confirmed transaction follows an unconfirmed one. After one that a reorg removed,
-        // an empty page would pass for the end of the history.
-        let is_listed = view.unconfirmed.iter().any(|it| it.0 == txid);
-        if before.is_none() && !is_listed && !view.site.context.mempool.contains_blocking(txid) {
-            return Err(RequestError::not_found(format!(
-                "Transaction {txid} not found; request the first page again."
-            )));
-        }
-    }
-    let entries = view.branch.history(&owner, before).take(CONFIRMED_PER_PAGE);
-    entries
+    let before = match last_seen {
+        Some(txid) => history_cursor(view, txid)?,
+        None => None,
+    };
+    view.branch
+        .history(&owner, before)
+        .take(CONFIRMED_PER_PAGE)
         .map(|entry| {
-            let (found, status) = view.find(&entry?.txid)?;
-            view.describe(found, status)
+            let (indexed, status) = view.find(&entry?.txid)?;
+            view.describe(indexed, status)
         })
         .collect()
+}
+
+/// Returns the height and the index in its block of the last transaction that a client has seen.
+/// Returns `None` for an unconfirmed one, because the whole confirmed history is listed after it.
+fn history_cursor(view: &View<'_>, txid: Txid) -> Result<Option<(u32, u32)>, RequestError> {
+    if let Some(position) = view.branch.position(&txid)? {
+        return Ok(Some((position.height, position.index)));
+    }
+    let is_selected = view.unconfirmed.iter().any(|(selected, _)| *selected == txid);
+    if is_selected || view.site.context.mempool.contains_blocking(txid) {
+        return Ok(None);
+    }
+    // A reorg may have removed the transaction. An empty page would look like the end of the
+    // history.
+    Err(RequestError::not_found(format!(
+        "Transaction {txid} not found; request the first page again."
+    )))
 }
 
 #[derive(Serialize)]
@@ -265,30 +293,37 @@ struct Utxo {
 fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError> {
     let reader = &view.branch.reader;
     let unconfirmed = in_mempool(view)?;
-    let inputs = unconfirmed.iter().flat_map(|(_, tx)| &tx.inputs);
-    let spent: HashSet<_, CoinHasher> = inputs.map(|input| input.previous_output).collect();
-    let mined = reader.address_coins(&owner)?;
-    let heights = mined.iter().map(|(_, coin)| coin.height);
-    let blocks = reader.block_times(&heights.sorted_unstable().collect_vec())?;
-    let mined = mined.into_iter().filter_map(|(outpoint, coin)| {
-        let index = blocks.binary_search_by_key(&coin.height, |(height, ..)| *height);
-        let (height, hash, time) = blocks[index.ok()?];
-        Some((outpoint, coin, Status::confirmed(height, hash, time)))
-    });
-    let pending = unconfirmed
+    let spent: HashSet<_, CoinHasher> = unconfirmed
         .iter()
-        .flat_map(|(txid, tx)| coins_of(tx, *txid, 0, false))
-        .map(|(outpoint, coin)| (outpoint, coin, Status::UNCONFIRMED));
-    let coins = mined
-        .chain(pending)
-        .filter(|(outpoint, coin, _)| coin.pubkey_hash == owner && !spent.contains(outpoint));
-    let utxos = coins.map(|(outpoint, coin, status)| Utxo {
-        txid: outpoint.txid,
-        vout: outpoint.vout,
-        status,
-        value: coin.value.units(),
-    });
-    Ok(utxos.collect())
+        .flat_map(|(_, tx)| &tx.inputs)
+        .map(|input| input.previous_output)
+        .collect();
+    let mined = reader.address_coins(&owner)?;
+    let heights = mined.iter().map(|(_, coin)| coin.height).sorted_unstable().collect_vec();
+    let blocks = reader.block_times(&heights)?;
+
+    let mut utxos = Vec::new();
+    let mut add_if_unspent = |outpoint: OutPoint, coin: Coin, status| {
+        if coin.pubkey_hash == owner && !spent.contains(&outpoint) {
+            let OutPoint { txid, vout } = outpoint;
+            utxos.push(Utxo { txid, vout, status, value: coin.value.units() });
+        }
+    };
+    for (outpoint, coin) in mined {
+        if let Ok(index) = blocks.binary_search_by_key(&coin.height, |(height, ..)| *height) {
+            let (height, hash, time) = blocks[index];
+            add_if_unspent(outpoint, coin, Status::confirmed(height, hash, time));
+        }
+    }
+    // The height of an unconfirmed coin is not reported.
+    let height = 0;
+    let is_coinbase = false;
+    for (txid, tx) in &unconfirmed {
+        for (outpoint, coin) in coins_of(tx, *txid, height, is_coinbase) {
+            add_if_unspent(outpoint, coin, Status::UNCONFIRMED);
+        }
+    }
+    Ok(utxos)
 }
 
 pub(super) async fn with_prefix(
@@ -296,19 +331,19 @@ pub(super) async fn with_prefix(
     prefix: Option<Path<String>>,
 ) -> ApiResult {
     let prefix = prefix.map(|Path(prefix)| prefix).unwrap_or_default();
-    read(&site, None, move |view| {
+    read_chain(&site, move |view| {
         let version = view.site.reader().spec().address_version;
-        let mut found = Vec::new();
+        let mut addresses = Vec::new();
         for owner in view.branch.store.addresses(&prefix) {
             let owner = owner?;
-            if view.branch.totals(&owner, None)?.tx_count > 0 {
-                found.push(Address::new(owner, version).to_string());
+            if view.branch.totals(&owner)?.tx_count > 0 {
+                addresses.push(Address::new(owner, version).to_string());
             }
-            if found.len() == MAX_MATCHES {
+            if addresses.len() == MAX_MATCHES {
                 break;
             }
         }
-        json(found)
+        json(addresses)
     })
     .await
 }

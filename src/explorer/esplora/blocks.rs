@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
 use quarry_chain::{ChainReader, HeaderInfo};
-use quarry_core::primitives::{Block, BlockHash, Transaction};
+use quarry_core::primitives::{Block, BlockHash, Transaction, Txid};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::ApiResult;
 use super::json::{WEIGHT_PER_BYTE, json, text};
-use super::view::{read, unindexed};
+use super::view::{read_chain, unindexed};
 use crate::error::RequestError;
 use crate::site::Site;
 
@@ -40,8 +40,7 @@ fn active_at(reader: &ChainReader, height: u32) -> Result<BlockHash, RequestErro
 }
 
 fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestError> {
-    let bytes = reader.raw_block(&info.hash)?;
-    let size = bytes.ok_or_else(|| not_found(&info.hash))?.len();
+    let size = reader.raw_block(&info.hash)?.ok_or_else(|| not_found(&info.hash))?.len();
     let header = &info.header;
     Ok(json!({
         "id": info.hash,
@@ -61,14 +60,19 @@ fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestErr
 }
 
 pub(super) async fn block(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
-    site.blocking(move |site| json(describe(site.reader(), &info_of(site.reader(), &hash)?)?)).await
+    site.blocking(move |site| {
+        let info = info_of(site.reader(), &hash)?;
+        json(describe(site.reader(), &info)?)
+    })
+    .await
 }
 
 pub(super) async fn header(
     State(site): State<Arc<Site>>,
     Path(hash): Path<BlockHash>,
 ) -> ApiResult {
-    text(hex::encode(info_of(site.reader(), &hash)?.header.to_array()))
+    let info = info_of(site.reader(), &hash)?;
+    text(hex::encode(info.header.to_array()))
 }
 
 /// An unknown block is not in the best chain, as on Blockstream's server.
@@ -78,12 +82,14 @@ pub(super) async fn status(
 ) -> ApiResult {
     let reader = site.reader();
     let tip = reader.view().tip().hash;
-    let height = reader.header_info(&hash).map(|info| info.height);
-    let height = height.filter(|height| reader.ancestor(&tip, *height) == Some(hash));
+    let active_height = reader
+        .header_info(&hash)
+        .map(|info| info.height)
+        .filter(|height| reader.ancestor(&tip, *height) == Some(hash));
     json(json!({
-        "in_best_chain": height.is_some(),
-        "height": height,
-        "next_best": height.and_then(|height| reader.ancestor(&tip, height + 1)),
+        "in_best_chain": active_height.is_some(),
+        "height": active_height,
+        "next_best": active_height.and_then(|height| reader.ancestor(&tip, height + 1)),
     }))
 }
 
@@ -103,35 +109,36 @@ pub(super) async fn transactions(
             "Invalid start index {start}: expected a multiple of {TRANSACTIONS_PER_PAGE}."
         )));
     }
-    read(&site, None, move |view| {
+    read_chain(&site, move |view| {
         let block = body_of(view.site.reader(), &hash)?;
         let mut page = Vec::new();
-        for tx in from_index(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
+        for tx in transactions_from(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
             let txid = tx.txid();
-            let indexed = view.branch.store.transaction(&txid)?;
+            let indexed = view.branch.store.transaction(&txid)?.unwrap_or_else(|| unindexed(tx));
             let status = view.status(view.branch.position(&txid)?);
-            page.push(view.describe(indexed.unwrap_or_else(|| unindexed(tx)), status)?);
+            page.push(view.describe(indexed, status)?);
         }
         json(page)
     })
     .await
 }
 
-/// Returns the transactions from `index` on, of which there is at least one.
-fn from_index(block: &Block, index: usize) -> Result<&[Transaction], RequestError> {
-    let rest = block.transactions.get(index..);
-    rest.filter(|rest| !rest.is_empty()).ok_or_else(|| {
+/// Returns the transactions from `index` on. Fails if there are none.
+fn transactions_from(block: &Block, index: usize) -> Result<&[Transaction], RequestError> {
+    if index >= block.transactions.len() {
         let last = block.transactions.len().saturating_sub(1);
-        RequestError::not_found(format!(
+        return Err(RequestError::not_found(format!(
             "No transaction at index {index}; the last index is {last}."
-        ))
-    })
+        )));
+    }
+    Ok(&block.transactions[index..])
 }
 
 pub(super) async fn txids(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
         let block = body_of(site.reader(), &hash)?;
-        json(Vec::from_iter(block.transactions.iter().map(Transaction::txid)))
+        let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
+        json(txids)
     })
     .await
 }
@@ -140,14 +147,18 @@ pub(super) async fn txid(
     State(site): State<Arc<Site>>,
     Path((hash, index)): Path<(BlockHash, usize)>,
 ) -> ApiResult {
-    site.blocking(move |site| text(from_index(&body_of(site.reader(), &hash)?, index)?[0].txid()))
-        .await
+    site.blocking(move |site| {
+        let block = body_of(site.reader(), &hash)?;
+        let tx = &transactions_from(&block, index)?[0];
+        text(tx.txid())
+    })
+    .await
 }
 
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
-        let bytes = site.reader().raw_block(&hash)?;
-        Ok(bytes.ok_or_else(|| not_found(&hash))?.into_response())
+        let bytes = site.reader().raw_block(&hash)?.ok_or_else(|| not_found(&hash))?;
+        Ok(bytes.into_response())
     })
     .await
 }
@@ -166,8 +177,11 @@ pub(super) async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>
         let infos = std::iter::successors(reader.header_info(&first), |info| {
             reader.header_info(&info.header.prev_block)
         });
-        let blocks = infos.take(BLOCKS_PER_PAGE).map(|info| describe(reader, &info));
-        json(blocks.collect::<Result<Vec<_>, _>>()?)
+        let blocks: Vec<Value> = infos
+            .take(BLOCKS_PER_PAGE)
+            .map(|info| describe(reader, &info))
+            .collect::<Result<_, _>>()?;
+        json(blocks)
     })
     .await
 }

@@ -17,62 +17,12 @@ use crate::error::RequestError;
 use crate::site::Site;
 use crate::{body, regtest};
 
-/// Reads the body of a request, if its sender may broadcast.
-async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
-    site.config.broadcast.check(&request)?;
-    body::read(request).await
-}
-
-fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {
-    let bytes = hex::decode(digits.trim_ascii()).map_err(|error| {
-        RequestError::bad_request(format!("TX decode failed: expected hexadecimal: {error}"))
-    })?;
-    let tx = Transaction::from_bytes(&bytes)
-        .map_err(|error| RequestError::bad_request(format!("TX decode failed: {error}")))?;
-    Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
-}
-
-/// Describes a rejection, starting with Bitcoin Core's reject reason.
-fn reason(error: &RejectError) -> String {
-    format!("{}, {error}", error.reject_reason())
-}
-
-/// Waits for the blocks of the transactions `sent`, if automine is on.
-fn confirm(site: &Site, sent: &[Txid]) -> Result<(), RequestError> {
-    Ok(regtest::tools(site).map_or(Ok(()), |tools| tools.confirm(sent))?)
-}
-
-pub(super) async fn transaction(
-    State(site): State<Arc<Site>>,
-    Query(limits): Query<Limits>,
-    request: Request,
-) -> ApiResult {
-    let body = body(&site, request).await?;
-    site.blocking(move |site| {
-        let submission = decode(&body, limits.max_fee_rate()?)?;
-        let mempool = &site.context.mempool;
-        let mut results =
-            mempool.submit_with_fee_limits_blocking(vec![submission], TxSource::Local);
-        match results.pop().unwrap_or(Err(RejectError::Stopped)) {
-            Ok(accepted) => {
-                confirm(site, &[accepted.txid])?;
-                text(accepted.txid)
-            }
-            Err(error) => Err(match error.class() {
-                RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
-                _ => RequestError::bad_request(reason(&error)),
-            }),
-        }
-    })
-    .await
-}
-
 /// The query parameters of a broadcast, which are those of `sendrawtransaction`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Limits {
     /// In coins/kvB; 0 for no limit.
     maxfeerate: Option<String>,
-    /// In coins. Every value is met, because this chain allows no unspendable output.
+    /// In coins. No transaction can exceed it, because this chain allows no unspendable output.
     maxburnamount: Option<String>,
 }
 
@@ -97,6 +47,59 @@ impl Limits {
     }
 }
 
+/// Reads the body of a request, if its sender may broadcast.
+async fn read_body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
+    site.config.broadcast.check(&request)?;
+    body::read(request).await
+}
+
+fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {
+    let bytes = hex::decode(digits.trim_ascii()).map_err(|error| {
+        RequestError::bad_request(format!("TX decode failed: expected hexadecimal: {error}"))
+    })?;
+    let tx = Transaction::from_bytes(&bytes)
+        .map_err(|error| RequestError::bad_request(format!("TX decode failed: {error}")))?;
+    Ok(TxSubmission { tx: Arc::new(tx), max_fee_rate })
+}
+
+/// Describes a rejection, starting with Bitcoin Core's reject reason.
+fn describe_rejection(error: &RejectError) -> String {
+    format!("{}, {error}", error.reject_reason())
+}
+
+/// Waits until the transactions `txids` are mined, if automine is on.
+fn confirm(site: &Site, txids: &[Txid]) -> Result<(), RequestError> {
+    if let Some(tools) = regtest::tools(site) {
+        tools.confirm(txids)?;
+    }
+    Ok(())
+}
+
+pub(super) async fn transaction(
+    State(site): State<Arc<Site>>,
+    Query(limits): Query<Limits>,
+    request: Request,
+) -> ApiResult {
+    let body = read_body(&site, request).await?;
+    site.blocking(move |site| {
+        let submission = decode(&body, limits.max_fee_rate()?)?;
+        let mempool = &site.context.mempool;
+        let mut results =
+            mempool.submit_with_fee_limits_blocking(vec![submission], TxSource::Local);
+        match results.pop().unwrap_or(Err(RejectError::Stopped)) {
+            Ok(accepted) => {
+                confirm(site, &[accepted.txid])?;
+                text(accepted.txid)
+            }
+            Err(error) => Err(match error.class() {
+                RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
+                _ => RequestError::bad_request(describe_rejection(&error)),
+            }),
+        }
+    })
+    .await
+}
+
 /// Parses the parameter `name` as coins. Clients print small floating-point numbers as `1e-05`.
 pub(super) fn parse_coins(name: &str, text: &str) -> Result<Amount, RequestError> {
     // A float is displayed without an exponent, in the fewest digits that identify it.
@@ -104,8 +107,7 @@ pub(super) fn parse_coins(name: &str, text: &str) -> Result<Amount, RequestError
         Ok(number) if number.is_normal() && text.contains(['e', 'E']) => number.to_string(),
         Ok(_) | Err(_) => text.to_owned(),
     };
-    let parsed = plain.parse();
-    parsed.map_err(|error| RequestError::bad_request(format!("Invalid {name}: {error}")))
+    plain.parse().map_err(|error| RequestError::bad_request(format!("Invalid {name}: {error}")))
 }
 
 /// Formats an amount as a JSON number of coins.
@@ -119,62 +121,84 @@ pub(super) async fn package(
     Query(limits): Query<Limits>,
     request: Request,
 ) -> ApiResult {
-    let body = body(&site, request).await?;
+    let body = read_body(&site, request).await?;
     site.blocking(move |site| {
-        let max_fee_rate = limits.max_fee_rate()?;
-        let list = serde_json::from_slice::<Vec<String>>(&body).ok();
-        let list = list.filter(|list| (1..=Policy::MAX_PACKAGE_COUNT).contains(&list.len()));
-        let list = list.ok_or_else(|| {
-            RequestError::bad_request(format!(
-                "Expected a JSON array of 1 to {} hexadecimal transactions.",
-                Policy::MAX_PACKAGE_COUNT
-            ))
-        })?;
-        let package = list.iter().map(|digits| decode(digits.as_bytes(), max_fee_rate));
-        let package = package.collect::<Result<Vec<_>, _>>()?;
-        let txids: Vec<Txid> = package.iter().map(|item| item.tx.txid()).collect();
-        if !Policy::is_child_with_parents(&package, &txids) {
-            return Err(RequestError::bad_request(
-                "package topology disallowed: expected independent parents, followed by their \
-                 child",
-            ));
-        }
-        if let Some(error) = Policy::package_error(&package, &txids) {
-            return Err(RequestError::bad_request(error));
-        }
+        let package = decode_package(&body, limits.max_fee_rate()?)?;
+        let txids: Vec<Txid> = package.iter().map(|submission| submission.tx.txid()).collect();
+        check_package(&package, &txids)?;
         let outcome = site.context.mempool.submit_package_blocking(package);
         confirm(site, &txids)?;
-        let results = txids.iter().zip(&outcome.answers).map(|(txid, result)| {
-            let described = match result {
-                Ok(accepted) => describe(accepted, &outcome),
-                Err(error) => json!({ "txid": txid, "error": reason(error) }),
-            };
-            (txid.to_string(), described)
-        });
-        let is_success = outcome.answers.iter().all(Result::is_ok);
-        json(json!({
-            "package_msg": if is_success { "success" } else { "transaction failed" },
-            "tx-results": results.collect::<Map<_, _>>(),
-            "replaced-transactions": outcome.replaced,
-        }))
+        json(describe_package(&txids, &outcome))
     })
     .await
 }
 
-fn describe(accepted: &Accepted, outcome: &PackageResult) -> Value {
+fn decode_package(
+    body: &[u8],
+    max_fee_rate: Option<u64>,
+) -> Result<Vec<TxSubmission>, RequestError> {
+    match serde_json::from_slice::<Vec<String>>(body) {
+        Ok(list) if (1..=Policy::MAX_PACKAGE_COUNT).contains(&list.len()) => {
+            list.iter().map(|digits| decode(digits.as_bytes(), max_fee_rate)).collect()
+        }
+        Ok(_) | Err(_) => Err(RequestError::bad_request(format!(
+            "Expected a JSON array of 1 to {} hexadecimal transactions.",
+            Policy::MAX_PACKAGE_COUNT
+        ))),
+    }
+}
+
+fn check_package(package: &[TxSubmission], txids: &[Txid]) -> Result<(), RequestError> {
+    if !Policy::is_child_with_parents(package, txids) {
+        return Err(RequestError::bad_request(
+            "package topology disallowed: expected independent parents, followed by their child",
+        ));
+    }
+    if let Some(error) = Policy::package_error(package, txids) {
+        return Err(RequestError::bad_request(error));
+    }
+    Ok(())
+}
+
+fn describe_package(txids: &[Txid], outcome: &PackageResult) -> Value {
+    let mut results = Map::new();
+    for (txid, result) in txids.iter().zip(&outcome.answers) {
+        let description = match result {
+            Ok(accepted) => describe_accepted(accepted, outcome),
+            Err(error) => json!({ "txid": txid, "error": describe_rejection(error) }),
+        };
+        results.insert(txid.to_string(), description);
+    }
+    let is_success = outcome.answers.iter().all(Result::is_ok);
+    json!({
+        "package_msg": if is_success { "success" } else { "transaction failed" },
+        "tx-results": results,
+        "replaced-transactions": outcome.replaced,
+    })
+}
+
+fn describe_accepted(accepted: &Accepted, outcome: &PackageResult) -> Value {
     let Accepted { txid, fee, size, .. } = *accepted;
     let mut fees = json!({ "base": coins(fee) });
-    let effective = match outcome.rate {
-        Some(rate) if outcome.together.contains(&txid) => Some((rate, outcome.together.clone())),
-        Some(_) | None if accepted.newly => {
-            Some((FeeRate::new(fee.units().into(), size), vec![txid]))
-        }
-        Some(_) | None => None,
-    };
-    if let Some((rate, includes)) = effective {
+    if let Some((rate, includes)) = effective_fee_rate(accepted, outcome) {
         let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
         fees["effective-feerate"] = json!(coins(rate));
         fees["effective-includes"] = json!(includes);
     }
     json!({ "txid": txid, "vsize": size, "fees": fees })
+}
+
+/// Returns the fee rate at which a transaction was accepted, and the transactions that this rate
+/// covers. Returns `None` if the transaction was already in the mempool.
+fn effective_fee_rate(
+    accepted: &Accepted,
+    outcome: &PackageResult,
+) -> Option<(FeeRate, Vec<Txid>)> {
+    let Accepted { txid, fee, size, newly } = *accepted;
+    if let Some(rate) = outcome.rate
+        && outcome.together.contains(&txid)
+    {
+        return Some((rate, outcome.together.clone()));
+    }
+    newly.then(|| (FeeRate::new(fee.units().into(), size), vec![txid]))
 }

@@ -14,6 +14,10 @@ use crate::spent::fee;
 /// Weight units per byte; no transaction has a witness (BIP141).
 pub(super) const WEIGHT_PER_BYTE: usize = 4;
 
+/// Length of an uncompressed public key, which is also the opcode that pushes it.
+const UNCOMPRESSED_KEY_LEN: u8 = 65;
+const OP_CHECKSIG: u8 = 0xac;
+
 /// Responds with JSON.
 pub(super) fn json(value: impl Serialize) -> ApiResult {
     Ok(Json(value).into_response())
@@ -44,9 +48,10 @@ impl Status {
 
     /// Returns the status of a transaction in `block`, or in no block.
     pub(super) fn of(block: Option<HeaderInfo>) -> Self {
-        block.map_or(Self::UNCONFIRMED, |info| {
-            Self::confirmed(info.height, info.hash, info.header.time)
-        })
+        match block {
+            Some(info) => Self::confirmed(info.height, info.hash, info.header.time),
+            None => Self::UNCONFIRMED,
+        }
     }
 
     pub(super) const fn confirmed(
@@ -94,23 +99,23 @@ struct Output {
 }
 
 impl TxJson {
-    /// `spent` has the output that each input spends, and `version` is the address version.
+    /// `spent` has the output that each input spends.
     pub(super) fn new(
         tx: &Transaction,
         spent: &[Option<TxOut>],
         status: Status,
-        version: u8,
+        address_version: u8,
     ) -> Self {
         let inputs = tx.inputs.iter().zip(spent).map(|(input, spent)| Input {
             txid: input.previous_output.txid,
             vout: input.previous_output.vout,
-            prevout: spent.as_ref().map(|output| Output::new(output, version)),
+            prevout: spent.as_ref().map(|output| Output::new(output, address_version)),
             scriptsig: hex::encode(input.script_sig.as_bytes()),
             scriptsig_asm: asm(input.script_sig.as_bytes()),
             is_coinbase: tx.is_coinbase(),
             sequence: input.sequence,
         });
-        let outputs = tx.outputs.iter().map(|output| Output::new(output, version));
+        let outputs = tx.outputs.iter().map(|output| Output::new(output, address_version));
         let size = tx.encoded_len();
         Self {
             txid: tx.txid(),
@@ -127,19 +132,25 @@ impl TxJson {
 }
 
 impl Output {
-    fn new(output: &TxOut, version: u8) -> Self {
+    fn new(output: &TxOut, address_version: u8) -> Self {
         let script = output.script_pubkey.as_bytes();
         let owner = output.script_pubkey.as_p2pkh();
+        let script_type = match script {
+            _ if owner.is_some() => "p2pkh",
+            // The regtest genesis block has such an output.
+            [UNCOMPRESSED_KEY_LEN, key @ .., OP_CHECKSIG]
+                if key.len() == usize::from(UNCOMPRESSED_KEY_LEN) =>
+            {
+                "p2pk"
+            }
+            _ => "unknown",
+        };
         Self {
             scriptpubkey: hex::encode(script),
             scriptpubkey_asm: asm(script),
-            scriptpubkey_type: match (owner, script) {
-                (Some(_), _) => "p2pkh",
-                // The output of the regtest genesis block: a key and `OP_CHECKSIG`.
-                (None, [65, key @ .., 0xac]) if key.len() == 65 => "p2pk",
-                (None, _) => "unknown",
-            },
-            scriptpubkey_address: owner.map(|owner| Address::new(owner, version).to_string()),
+            scriptpubkey_type: script_type,
+            scriptpubkey_address: owner
+                .map(|owner| Address::new(owner, address_version).to_string()),
             value: output.value.0,
         }
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use quarry_mempool::{FeeRate, MempoolInfo};
-use serde_json::{Map, json};
+use quarry_mempool::{FeeRate, MempoolInfo, Pool};
+use serde_json::{Map, Value, json};
 
 use super::ApiResult;
 use super::json::json;
@@ -21,11 +21,13 @@ const TARGETS: [u32; 28] = [
     504, 1008,
 ];
 
-/// Returns the mempool's statistics. Fails while the mempool would wrongly appear to lack
-/// transactions.
-fn loaded(site: &Site) -> Result<MempoolInfo, RequestError> {
-    let info = site.context.mempool.info_blocking();
-    info.filter(|info| info.is_loaded)
+/// Returns the mempool's statistics. Fails while the node starts or stops, because transactions
+/// would seem to be missing.
+fn require_loaded(site: &Site) -> Result<MempoolInfo, RequestError> {
+    site.context
+        .mempool
+        .info_blocking()
+        .filter(|info| info.is_loaded)
         .ok_or_else(|| RequestError::unavailable("The node is starting or stopping"))
 }
 
@@ -36,21 +38,30 @@ fn per_byte(rate: u64) -> f64 {
 
 pub(super) async fn summary(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
-        loaded(site)?;
-        let summary = site.context.mempool.query_blocking(|pool| {
-            let (mut bytes, mut fees) = (0, 0);
-            let entries = pool.ids().filter_map(|txid| pool.entry(&txid));
-            let bars = histogram(entries.map(|entry| {
-                bytes += entry.size;
-                fees += entry.fee.units();
-                let rate = FeeRate::new(entry.fee.units().into(), entry.size);
-                (rate.per_kilobyte(), entry.size)
-            }));
-            json!({ "count": pool.len(), "vsize": bytes, "total_fee": fees, "fee_histogram": bars })
-        });
+        require_loaded(site)?;
+        let summary = site.context.mempool.query_blocking(summarize);
         json(summary.ok_or_else(|| RequestError::unavailable("The node is stopping"))?)
     })
     .await
+}
+
+fn summarize(pool: &Pool) -> Value {
+    let mut bytes = 0;
+    let mut fees = 0;
+    // The totals are added up in the histogram's pass, because this runs on the mempool thread.
+    let rates = pool
+        .ids()
+        .filter_map(|txid| pool.entry(&txid))
+        .inspect(|entry| {
+            bytes += entry.size;
+            fees += entry.fee.units();
+        })
+        .map(|entry| {
+            let rate = FeeRate::new(entry.fee.units().into(), entry.size);
+            (rate.per_kilobyte(), entry.size)
+        });
+    let bars = histogram(rates);
+    json!({ "count": pool.len(), "vsize": bytes, "total_fee": fees, "fee_histogram": bars })
 }
 
 /// Groups `(sat/kvB, bytes)` pairs into bars of `(lowest sat/vB, bytes)`, highest rate first.
@@ -62,7 +73,10 @@ fn histogram(rates: impl Iterator<Item = (u64, u64)>) -> Vec<(f64, u64)> {
     let mut bars: Vec<(f64, u64)> = Vec::new();
     for (Reverse(rate), bytes) in by_rate {
         match bars.last_mut() {
-            Some(bar) if bar.1 < BAR_BYTES => *bar = (per_byte(rate), bar.1 + bytes),
+            Some((lowest_rate, bar_bytes)) if *bar_bytes < BAR_BYTES => {
+                *lowest_rate = per_byte(rate);
+                *bar_bytes += bytes;
+            }
             Some(_) | None => bars.push((per_byte(rate), bytes)),
         }
     }
@@ -71,7 +85,7 @@ fn histogram(rates: impl Iterator<Item = (u64, u64)>) -> Vec<(f64, u64)> {
 
 pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
-        loaded(site)?;
+        require_loaded(site)?;
         json(site.context.mempool.ids_blocking())
     })
     .await
@@ -79,7 +93,7 @@ pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
 
 pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
-        loaded(site)?;
+        require_loaded(site)?;
         json(site.mempool_log.current().recent())
     })
     .await
@@ -87,17 +101,17 @@ pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
 
 pub(super) async fn fee_estimates(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
-        let info = loaded(site)?;
+        let info = require_loaded(site)?;
         // Without an estimate there is no backlog, so the lowest estimate possible is enough.
         let lowest = info.min_fee_rate.max(info.incremental_fee);
         let block_size = site.reader().spec().max_block_size;
-        let mempool = &site.context.mempool;
-        let estimates = mempool.estimate_fees_blocking(TARGETS, block_size);
-        let estimates = TARGETS.iter().zip(estimates).map(|(target, estimate)| {
+        let estimates = site.context.mempool.estimate_fees_blocking(TARGETS, block_size);
+        let mut rates = Map::new();
+        for (target, estimate) in TARGETS.iter().zip(estimates) {
             let rate = estimate.map_or(lowest, |estimate| estimate.rate);
-            (target.to_string(), json!(per_byte(rate)))
-        });
-        json(estimates.collect::<Map<_, _>>())
+            rates.insert(target.to_string(), json!(per_byte(rate)));
+        }
+        json(rates)
     })
     .await
 }

@@ -23,41 +23,14 @@ use axum::{Extension, Router};
 
 use super::error::RequestError;
 use super::site::Site;
-use addresses::Kind;
+use addresses::IdKind;
 
 /// The result of an endpoint.
 type ApiResult = Result<axum::response::Response, RequestError>;
 
 /// Returns the routes, relative to `/api`.
 pub(super) fn routes() -> Router<Arc<Site>> {
-    let by_owner = |kind| {
-        Router::new()
-            .route("/{id}", get(addresses::summary))
-            .route("/{id}/txs", get(addresses::newest))
-            .route("/{id}/txs/chain", get(addresses::confirmed))
-            .route("/{id}/txs/chain/", get(addresses::confirmed))
-            .route("/{id}/txs/chain/{last_seen}", get(addresses::confirmed))
-            .route("/{id}/txs/mempool", get(addresses::unconfirmed))
-            .route("/{id}/utxo", get(addresses::utxos))
-            .layer(Extension(kind))
-    };
-    // As in electrs, an empty last segment is a parameter without a value: an optional one takes its
-    // default, and a required one is invalid.
-    let incomplete = get(async || {
-        RequestError::bad_request("The path ends in a slash, where a value is required.")
-    });
-    let required = [
-        "/tx/",
-        "/tx/{txid}/outspend/",
-        "/address/",
-        "/scripthash/",
-        "/block/",
-        "/block/{hash}/txid/",
-        "/block-height/",
-    ];
-    required
-        .into_iter()
-        .fold(Router::new(), |routes, path| routes.route(path, incomplete.clone()))
+    missing_value_routes()
         .route("/faucet", post(faucet::pay))
         .route("/tx", post(broadcast::transaction))
         .route("/txs/package", post(broadcast::package))
@@ -69,8 +42,8 @@ pub(super) fn routes() -> Router<Arc<Site>> {
         .route("/tx/{txid}/merkleblock-proof", get(transactions::merkle_block))
         .route("/tx/{txid}/outspend/{vout}", get(transactions::outspend))
         .route("/tx/{txid}/outspends", get(transactions::outspends))
-        .nest("/address", by_owner(Kind::Address))
-        .nest("/scripthash", by_owner(Kind::ScriptHash))
+        .nest("/address", script_routes(IdKind::Address))
+        .nest("/scripthash", script_routes(IdKind::ScriptHash))
         .route("/address-prefix/", get(addresses::with_prefix))
         .route("/address-prefix/{prefix}", get(addresses::with_prefix))
         .route("/block/{hash}", get(blocks::block))
@@ -97,4 +70,40 @@ pub(super) fn routes() -> Router<Arc<Site>> {
                 "Endpoint not found. This is the Esplora API; try /api/blocks/tip/height.",
             )
         })
+}
+
+/// Returns the routes that `/address` and `/scripthash` share.
+fn script_routes(kind: IdKind) -> Router<Arc<Site>> {
+    Router::new()
+        .route("/{id}", get(addresses::summary))
+        .route("/{id}/txs", get(addresses::newest))
+        .route("/{id}/txs/chain", get(addresses::confirmed))
+        .route("/{id}/txs/chain/", get(addresses::confirmed))
+        .route("/{id}/txs/chain/{last_seen}", get(addresses::confirmed))
+        .route("/{id}/txs/mempool", get(addresses::unconfirmed))
+        .route("/{id}/utxo", get(addresses::utxos))
+        .layer(Extension(kind))
+}
+
+/// Returns the routes that reject a path whose last segment is required but empty.
+///
+/// As in electrs, an empty last segment is a parameter without a value: an optional one takes its
+/// default, and a required one is invalid.
+fn missing_value_routes() -> Router<Arc<Site>> {
+    let reject = get(async || {
+        RequestError::bad_request("The path ends in a slash, where a value is required.")
+    });
+    let mut router = Router::new();
+    for path in [
+        "/tx/",
+        "/tx/{txid}/outspend/",
+        "/address/",
+        "/scripthash/",
+        "/block/",
+        "/block/{hash}/txid/",
+        "/block-height/",
+    ] {
+        router = router.route(path, reject.clone());
+    }
+    router
 }

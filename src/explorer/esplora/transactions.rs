@@ -16,40 +16,60 @@ use serde_json::json;
 
 use super::ApiResult;
 use super::json::{Status, json, text};
-use super::view::{View, read, read_with, select};
+use super::view::{View, read_tx, read_with, select};
 use crate::error::RequestError;
 use crate::site::Site;
+
+/// The block that confirms a transaction.
+struct ContainingBlock {
+    /// The transaction's position in the block.
+    position: TxPosition,
+    header: BlockHeader,
+    txids: Vec<Txid>,
+}
 
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        let (found, status) = view.find(&txid)?;
-        json(view.describe(found, status)?)
+    read_tx(&site, txid, move |view| {
+        let (indexed, status) = view.find(&txid)?;
+        json(view.describe(indexed, status)?)
     })
     .await
 }
 
 /// An unknown transaction is unconfirmed, as on Blockstream's server.
 pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| json(view.status(view.branch.position(&txid)?))).await
+    read_tx(&site, txid, move |view| {
+        let position = view.branch.position(&txid)?;
+        json(view.status(position))
+    })
+    .await
 }
 
 pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| text(hex::encode(view.find(&txid)?.0.tx.to_bytes()))).await
+    read_tx(&site, txid, move |view| {
+        let (indexed, _) = view.find(&txid)?;
+        text(hex::encode(indexed.tx.to_bytes()))
+    })
+    .await
 }
 
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    read(&site, Some(txid), move |view| Ok(view.find(&txid)?.0.tx.to_bytes().into_response())).await
+    read_tx(&site, txid, move |view| {
+        let (indexed, _) = view.find(&txid)?;
+        Ok(indexed.tx.to_bytes().into_response())
+    })
+    .await
 }
 
 pub(super) async fn merkle_proof(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        let (position, _, txids) = containing_block(view, &txid)?;
+    read_tx(&site, txid, move |view| {
+        let ContainingBlock { position, txids, .. } = containing_block(view, &txid)?;
         let merkle = merkle_branch(txids, position.index as usize);
         json(json!({ "block_height": position.height, "merkle": merkle, "pos": position.index }))
     })
@@ -60,26 +80,21 @@ pub(super) async fn merkle_block(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
 ) -> ApiResult {
-    read(&site, Some(txid), move |view| {
-        let (_, header, txids) = containing_block(view, &txid)?;
+    read_tx(&site, txid, move |view| {
+        let ContainingBlock { header, txids, .. } = containing_block(view, &txid)?;
         let proof = MerkleProof::new(header, &txids, |other| *other == txid);
         text(hex::encode(proof.to_bytes()))
     })
     .await
 }
 
-/// Returns a confirmed transaction's position, and the header and txids of its block.
-fn containing_block(
-    view: &View<'_>,
-    txid: &Txid,
-) -> Result<(TxPosition, BlockHeader, Vec<Txid>), RequestError> {
+fn containing_block(view: &View<'_>, txid: &Txid) -> Result<ContainingBlock, RequestError> {
     let missing =
         || RequestError::not_found(format!("Transaction {txid} is unknown or unconfirmed."));
     let position = view.branch.position(txid)?.ok_or_else(missing)?;
-    let block = view.site.reader().block(&position.block)?;
-    let block = block.ok_or_else(missing)?;
+    let block = view.site.reader().block(&position.block)?.ok_or_else(missing)?;
     let txids = block.transactions.iter().map(Transaction::txid).collect();
-    Ok((position, block.header, txids))
+    Ok(ContainingBlock { position, header: block.header, txids })
 }
 
 /// Returns the sibling of each node on the path from leaf `index` to the merkle root.
@@ -90,12 +105,14 @@ fn merkle_branch(mut level: Vec<Txid>, mut index: usize) -> Vec<Txid> {
             level.push(last);
         }
         branch.push(level[index ^ 1]);
-        let parent =
-            |pair: &[Txid]| sha256d([*pair[0].as_bytes(), *pair[1].as_bytes()].as_flattened());
-        level = level.chunks(2).map(parent).map(Txid::from_bytes).collect();
+        level = level.iter().tuples().map(|(left, right)| merkle_parent(left, right)).collect();
         index /= 2;
     }
     branch
+}
+
+fn merkle_parent(left: &Txid, right: &Txid) -> Txid {
+    Txid::from_bytes(sha256d([*left.as_bytes(), *right.as_bytes()].as_flattened()))
 }
 
 /// Whether an output is spent, and by which input.
@@ -118,41 +135,55 @@ pub(super) async fn outspend(
     State(site): State<Arc<Site>>,
     Path((txid, vout)): Path<(Txid, u32)>,
 ) -> ApiResult {
-    json(spends(&site, vec![OutPoint { txid, vout }]).await?.pop())
+    let mut outspends = find_outspends(&site, vec![OutPoint { txid, vout }]).await?;
+    json(outspends.pop())
 }
 
 pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
-    let (found, _) = read(&site, Some(txid), move |view| view.find(&txid)).await?;
-    let outpoints = (0..).take(found.tx.outputs.len());
-    let outpoints = outpoints.map(|vout| OutPoint { txid, vout }).collect();
-    json(spends(&site, outpoints).await?)
+    let (indexed, _) = read_tx(&site, txid, move |view| view.find(&txid)).await?;
+    let output_count = indexed.tx.outputs.len();
+    let outpoints = (0..).take(output_count).map(|vout| OutPoint { txid, vout }).collect();
+    json(find_outspends(&site, outpoints).await?)
 }
 
-async fn spends(site: &Arc<Site>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspend>, RequestError> {
-    let spent = outpoints.clone();
-    let spenders =
-        move |pool: &Pool| select(pool, spent.iter().filter_map(|it| pool.spender(it)).unique());
-    read_with(site, spenders, move |view| {
-        let mut unconfirmed = HashMap::new();
-        for (txid, tx) in &view.unconfirmed {
-            let inputs = (0..).zip(&tx.inputs);
-            unconfirmed.extend(inputs.map(|(vin, input)| (input.previous_output, (*txid, vin))));
+async fn find_outspends(
+    site: &Arc<Site>,
+    outpoints: Vec<OutPoint>,
+) -> Result<Vec<Outspend>, RequestError> {
+    let select_spenders = {
+        let outpoints = outpoints.clone();
+        move |pool: &Pool| {
+            let spenders = outpoints.iter().filter_map(|outpoint| pool.spender(outpoint));
+            select(pool, spenders.unique())
         }
-        let describe = |outpoint| {
-            let spender = match view.branch.spender(outpoint)? {
-                Some((txid, vin, position)) => Some((txid, vin, view.status(Some(position)))),
-                None => {
-                    unconfirmed.get(outpoint).map(|(txid, vin)| (*txid, *vin, Status::UNCONFIRMED))
-                }
-            };
-            Ok(Outspend {
-                spent: spender.is_some(),
-                spender: spender.map(|(txid, vin, status)| Spender { txid, vin, status }),
-            })
+    };
+    read_with(site, select_spenders, move |view| describe_outspends(view, &outpoints)).await
+}
+
+fn describe_outspends(
+    view: &View<'_>,
+    outpoints: &[OutPoint],
+) -> Result<Vec<Outspend>, RequestError> {
+    let mut unconfirmed = HashMap::new();
+    for (txid, tx) in &view.unconfirmed {
+        for (vin, input) in (0..).zip(&tx.inputs) {
+            unconfirmed.insert(input.previous_output, (*txid, vin));
+        }
+    }
+
+    let mut outspends = Vec::with_capacity(outpoints.len());
+    for outpoint in outpoints {
+        let spender = if let Some(spender) = view.branch.spender(outpoint)? {
+            let status = view.status(Some(spender.position));
+            Some(Spender { txid: spender.txid, vin: spender.vin, status })
+        } else if let Some(&(txid, vin)) = unconfirmed.get(outpoint) {
+            Some(Spender { txid, vin, status: Status::UNCONFIRMED })
+        } else {
+            None
         };
-        outpoints.iter().map(describe).collect()
-    })
-    .await
+        outspends.push(Outspend { spent: spender.is_some(), spender });
+    }
+    Ok(outspends)
 }
 
 #[cfg(test)]

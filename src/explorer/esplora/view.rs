@@ -16,7 +16,7 @@ use crate::spent::spent_outputs;
 
 /// Time that a request waits for the index and the mempool before it fails with 503.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How often it checks whether they are ready.
+/// Interval between a request's attempts to read the index and the mempool.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Mempool transactions, or what an endpoint needs of them.
@@ -28,92 +28,38 @@ pub(super) struct View<'a, T = Arc<Transaction>> {
     pub(super) branch: &'a Branch,
     /// The mempool transactions that the endpoint has selected.
     pub(super) unconfirmed: Unconfirmed<T>,
-    /// Whether the chain may have some of them, as it does if the mempool falls behind in a download.
+    /// Whether the chain may have confirmed some of `unconfirmed`. That happens if the mempool
+    /// falls behind during a block download.
     pub(super) is_mempool_behind: bool,
-}
-
-/// Returns those of `txids` that are in the mempool.
-pub(super) fn select(pool: &Pool, txids: impl IntoIterator<Item = Txid>) -> Unconfirmed {
-    let get = |txid| Some((txid, Arc::clone(pool.get(&txid)?)));
-    txids.into_iter().filter_map(get).collect()
-}
-
-/// [`read_with`] for an endpoint that needs at most one mempool transaction.
-pub(super) async fn read<T: Send + 'static>(
-    site: &Arc<Site>,
-    txid: Option<Txid>,
-    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
-) -> Result<T, RequestError> {
-    read_with(site, move |pool| select(pool, txid), work).await
-}
-
-/// Runs `work` with the chain, the index and the mempool's transactions `wanted` at one tip.
-/// Otherwise a transaction on its way between the mempool and a block could be missing from both,
-/// and a wallet would take it for evicted.
-pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
-    site: &Arc<Site>,
-    wanted: impl Fn(&Pool) -> Unconfirmed<U> + Clone + Send + 'static,
-    work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Clone + Send + 'static,
-) -> Result<T, RequestError> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let (wanted, work) = (wanted.clone(), work.clone());
-        let if_loaded = move |pool: &Pool| {
-            let valid_at = (!pool.needs_revalidation()).then(|| pool.tip());
-            pool.is_loaded().then(|| (wanted(pool), valid_at))
-        };
-        let mut reason = "The node is starting or stopping";
-        if let Some((Some((unconfirmed, valid_at)), chain)) =
-            site.context.mempool.query_with_view(if_loaded).await
-        {
-            let index = site.index.synced(Scope::ActiveChain, deadline).await?;
-            let is_mempool_behind = valid_at != Some(chain.tip().hash);
-            let done = site.blocking(move |site| {
-                let result = index.at(chain).transpose().map(|branch| {
-                    work(&View { site, branch: &branch?, unconfirmed, is_mempool_behind })
-                });
-                result.filter(|_| !index.store.is_corrupt()).transpose()
-            });
-            if let Some(result) = done.await? {
-                return Ok(result);
-            }
-            reason = "The index is being rebuilt";
-        }
-        if Instant::now() + POLL_INTERVAL >= deadline {
-            return Err(RequestError::unavailable(reason));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
 }
 
 impl View<'_> {
     /// Returns the status of a transaction at `position`, or of an unconfirmed one.
     pub(super) fn status(&self, position: Option<TxPosition>) -> Status {
-        Status::of(position.and_then(|at| self.site.reader().header_info(&at.block)))
+        Status::of(position.and_then(|position| self.site.reader().header_info(&position.block)))
     }
 
     /// Finds a transaction in the active chain or the mempool.
     pub(super) fn find(&self, txid: &Txid) -> Result<(IndexedTx, Status), RequestError> {
         let position = self.branch.position(txid)?;
-        let found = match position {
-            Some(_) => self.branch.store.transaction(txid)?,
-            None => {
-                let found = self.unconfirmed.iter().find(|it| it.0 == *txid);
-                found.map(|(_, tx)| unindexed(tx))
-            }
+        let indexed = if position.is_some() {
+            self.branch.store.transaction(txid)?
+        } else {
+            self.unconfirmed.iter().find(|(other, _)| other == txid).map(|(_, tx)| unindexed(tx))
         };
-        let found = found
-            .ok_or_else(|| RequestError::not_found(format!("Transaction {txid} not found.")))?;
-        Ok((found, self.status(position)))
+        let Some(indexed) = indexed else {
+            return Err(RequestError::not_found(format!("Transaction {txid} not found.")));
+        };
+        Ok((indexed, self.status(position)))
     }
 
     /// Describes a transaction, and looks up its spent outputs unless the index has them.
     pub(super) fn describe(
         &self,
-        found: IndexedTx,
+        indexed: IndexedTx,
         status: Status,
     ) -> Result<TxJson, RequestError> {
-        let IndexedTx { tx, spent } = found;
+        let IndexedTx { tx, spent } = indexed;
         let spent = if tx.is_coinbase() {
             vec![None]
         } else if spent.is_empty() {
@@ -124,6 +70,93 @@ impl View<'_> {
         let version = self.site.reader().spec().address_version;
         Ok(TxJson::new(&tx, &spent, status, version))
     }
+}
+
+/// The result of one attempt to read at a consistent tip.
+enum Attempt<T> {
+    Done(T),
+    /// The attempt may succeed later. The client gets this reason if time runs out.
+    Retry(&'static str),
+}
+
+/// Returns the mempool's transactions among `txids`.
+pub(super) fn select(pool: &Pool, txids: impl IntoIterator<Item = Txid>) -> Unconfirmed {
+    txids.into_iter().filter_map(|txid| pool.get(&txid).map(|tx| (txid, Arc::clone(tx)))).collect()
+}
+
+/// [`read_with`] for an endpoint that needs no mempool transaction.
+pub(super) async fn read_chain<T: Send + 'static>(
+    site: &Arc<Site>,
+    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
+    read_with(site, |_| Vec::new(), work).await
+}
+
+/// [`read_with`] for an endpoint that needs only the transaction `txid` from the mempool.
+pub(super) async fn read_tx<T: Send + 'static>(
+    site: &Arc<Site>,
+    txid: Txid,
+    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
+    read_with(site, move |pool| select(pool, [txid]), work).await
+}
+
+/// Runs `work` with the chain, the index and the mempool transactions that `selector` picks, all at
+/// one tip. Otherwise a transaction on its way between the mempool and a block could be missing
+/// from both, and a wallet would conclude that it was evicted.
+pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
+    site: &Arc<Site>,
+    selector: impl Fn(&Pool) -> Unconfirmed<U> + Clone + Send + 'static,
+    work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let reason = match try_read(site, selector.clone(), work.clone(), deadline).await? {
+            Attempt::Done(result) => return Ok(result),
+            Attempt::Retry(reason) => reason,
+        };
+        if Instant::now() + POLL_INTERVAL >= deadline {
+            return Err(RequestError::unavailable(reason));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn try_read<U: Send + 'static, T: Send + 'static>(
+    site: &Arc<Site>,
+    selector: impl Fn(&Pool) -> Unconfirmed<U> + Send + 'static,
+    work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Send + 'static,
+    deadline: Instant,
+) -> Result<Attempt<T>, RequestError> {
+    const REBUILDING: &str = "The index is being rebuilt";
+
+    let select_if_loaded = move |pool: &Pool| {
+        let validated_tip = if pool.needs_revalidation() { None } else { Some(pool.tip()) };
+        pool.is_loaded().then(|| (selector(pool), validated_tip))
+    };
+    let Some((Some((unconfirmed, validated_tip)), chain)) =
+        site.context.mempool.query_with_view(select_if_loaded).await
+    else {
+        return Ok(Attempt::Retry("The node is starting or stopping"));
+    };
+
+    let index = site.index.synced(Scope::ActiveChain, deadline).await?;
+    let is_mempool_behind = validated_tip != Some(chain.tip().hash);
+    site.blocking(move |site| {
+        let result = match index.at(chain) {
+            Ok(Some(branch)) => {
+                work(&View { site, branch: &branch, unconfirmed, is_mempool_behind })
+            }
+            Ok(None) => return Ok(Attempt::Retry(REBUILDING)),
+            Err(error) => Err(error.into()),
+        };
+        // Neither a result nor an error from a corrupt index is reported.
+        if index.store.is_corrupt() {
+            return Ok(Attempt::Retry(REBUILDING));
+        }
+        result.map(Attempt::Done)
+    })
+    .await
 }
 
 /// Wraps a transaction whose spent outputs have yet to be looked up.

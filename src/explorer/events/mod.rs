@@ -62,11 +62,20 @@ impl FromStr for EventId {
     }
 }
 
+impl EventId {
+    /// Returns the event's number if it belongs to the run `run`, and is not after `next_number`.
+    fn number_in(&self, run: u64, next_number: u64) -> Option<u64> {
+        let number = u64::try_from(self.number).ok()?;
+        let is_same_run = self.run.is_none_or(|client_run| client_run == run);
+        (is_same_run && number <= next_number).then_some(number)
+    }
+}
+
 /// One client's subscription to the event stream.
 struct Subscriber {
     site: Arc<Site>,
     events: EventReader,
-    /// Other clients get no addresses of peers.
+    /// Whether the client is on this machine. Remote clients do not get the addresses of peers.
     is_local: bool,
     _permit: OwnedSemaphorePermit,
 }
@@ -77,36 +86,39 @@ pub(super) async fn events(
     request: Request,
 ) -> Response {
     let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
-        return (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too many event stream subscribers; try again later\n",
-        )
-            .into_response();
+        let message = "too many event stream subscribers; try again later\n";
+        return (StatusCode::SERVICE_UNAVAILABLE, message).into_response();
     };
     let Ok(resume_at) = resume_at(&query, request.headers()) else {
         let message = "Last-Event-ID and from must be <run>-<number>\n";
         return (StatusCode::BAD_REQUEST, message).into_response();
     };
-    let log = site.context.chain.events();
-    let resumed = resume_at.as_ref().and_then(|id| {
-        let number = u64::try_from(id.number).ok()?;
-        let is_here = id.run.is_none_or(|run| run == site.run) && number <= log.next_number();
-        is_here.then(|| log.subscribe_from(number))
-    });
-    let (events, first) = match resumed {
-        Some(events) => (events, None),
-        None => {
-            let events = log.subscribe();
-            let first = resume_at.map_or_else(Message::default, |_| gap(None));
-            let latest = i128::from(events.position()) - 1;
-            (events, Some(Ok(first.id(event_id(&site, latest)))))
-        }
-    };
+
+    let (events, first_message) = subscribe(&site, resume_at);
     let subscriber =
         Subscriber { site, events, is_local: quarry_http::is_local(&request), _permit: permit };
-    Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
-        .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
-        .into_response()
+    let messages =
+        stream::iter(first_message.map(Ok)).chain(stream::unfold(subscriber, next_message));
+    Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response()
+}
+
+/// Subscribes to the node's events. Unless the stream resumes at `resume_at`, also returns its first
+/// message, which has the ID of the latest event.
+fn subscribe(site: &Site, resume_at: Option<EventId>) -> (EventReader, Option<Message>) {
+    let log = site.context.chain.events();
+    if let Some(id) = &resume_at
+        && let Some(number) = id.number_in(site.run, log.next_number())
+    {
+        return (log.subscribe_from(number), None);
+    }
+    let events = log.subscribe();
+    let message = if resume_at.is_some() {
+        event_message(StreamEvent::Gap { missed: None })
+    } else {
+        Message::default()
+    };
+    let latest = i128::from(events.position()) - 1;
+    (events, Some(message.id(event_id(site, latest))))
 }
 
 /// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
@@ -119,7 +131,9 @@ fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>
     query.from.as_deref().map(str::parse).transpose()
 }
 
-async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
+async fn next_message(
+    mut subscriber: Subscriber,
+) -> Option<(Result<Message, Infallible>, Subscriber)> {
     let entry = tokio::select! {
         () = subscriber.site.cancel.cancelled() => return None,
         entry = subscriber.events.next() => entry,
@@ -135,7 +149,7 @@ async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>
             }
             with_record(Message::default().id(id), &record)
         }
-        Err(Lagged { missed }) => gap(Some(missed)),
+        Err(Lagged { missed }) => event_message(StreamEvent::Gap { missed: Some(missed) }),
     };
     Some((Ok(message), subscriber))
 }
@@ -144,11 +158,9 @@ fn event_id(site: &Site, number: i128) -> String {
     format!("{:016x}-{number}", site.run)
 }
 
-fn gap(missed: Option<u64>) -> Message {
-    let record = StreamRecord {
-        event: StreamEvent::Gap { missed },
-        timestamp: timestamp(SystemTime::now()),
-    };
+/// Returns a message without an ID, for an event that happens now and is not in the node's log.
+fn event_message(event: StreamEvent) -> Message {
+    let record = StreamRecord { event, timestamp: timestamp(SystemTime::now()) };
     with_record(Message::default(), &record)
 }
 
@@ -158,8 +170,8 @@ fn with_record(message: Message, record: &StreamRecord) -> Message {
 
 /// Unix time in seconds, with microseconds.
 fn timestamp(time: SystemTime) -> f64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    since.as_micros() as f64 / 1e6
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    since_epoch.as_micros() as f64 / 1e6
 }
 
 fn describe_entry(entry: &Published) -> StreamRecord {
@@ -172,8 +184,8 @@ fn describe_entry(entry: &Published) -> StreamRecord {
 
 fn describe(event: &Event) -> StreamEvent {
     match event {
-        Event::Chain(event) => chain(event),
-        Event::Released(block) => connected(block),
+        Event::Chain(event) => describe_chain_event(event),
+        Event::Released(block) => block_connected(block),
         Event::BlockSeen(seen) => StreamEvent::BlockSeen {
             hash: seen.hash,
             parent: seen.parent,
@@ -199,7 +211,7 @@ fn describe(event: &Event) -> StreamEvent {
     }
 }
 
-const fn connected(block: &BlockSummary) -> StreamEvent {
+const fn block_connected(block: &BlockSummary) -> StreamEvent {
     StreamEvent::BlockConnected {
         hash: block.hash,
         height: block.height,
@@ -208,9 +220,11 @@ const fn connected(block: &BlockSummary) -> StreamEvent {
     }
 }
 
-fn chain(event: &ChainEvent) -> StreamEvent {
+fn describe_chain_event(event: &ChainEvent) -> StreamEvent {
     match *event {
-        ChainEvent::Connected { height, ref block } => connected(&BlockSummary::new(height, block)),
+        ChainEvent::Connected { height, ref block } => {
+            block_connected(&BlockSummary::new(height, block))
+        }
         ChainEvent::Disconnected { hash, height, .. } => {
             StreamEvent::BlockDisconnected { hash, height }
         }

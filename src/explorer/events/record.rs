@@ -114,7 +114,9 @@ impl StreamRecord {
     /// The text of the `data` line. JSON encoding escapes line breaks and peer-supplied text, so
     /// neither can break the framing of the stream.
     pub(super) fn data(&self) -> String {
-        let mut data = json!(self.event)[self.name()].take();
+        // Serde wraps a variant's fields in an object whose only key is the variant's name.
+        let mut tagged = json!(self.event);
+        let mut data = tagged[self.name()].take();
         data["timestamp"] = json!(self.timestamp);
         data.to_string()
     }

@@ -1,12 +1,18 @@
 //! [`Branch`]: the index as seen from one tip.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use itertools::Itertools;
 use quarry_chain::storage::{AddressEntry, AddressTotals, IndexStore, StorageError, TxPosition};
 use quarry_chain::{ChainReader, Tip};
-use quarry_core::primitives::{OutPoint, PubkeyHash, Transaction, TxOut, Txid};
+use quarry_core::primitives::{OutPoint, PubkeyHash, Txid};
+
+/// The input of a confirmed transaction that spends an output.
+pub(crate) struct ConfirmedSpender {
+    pub(crate) txid: Txid,
+    pub(crate) vin: u32,
+    pub(crate) position: TxPosition,
+}
 
 /// The index entries of `tip` and its ancestors. Later blocks and reorgs do not change the results.
 #[derive(Clone)]
@@ -31,17 +37,17 @@ impl Branch {
     /// Returns where a transaction is confirmed.
     pub(crate) fn position(&self, txid: &Txid) -> Result<Option<TxPosition>, StorageError> {
         let positions = self.store.positions(txid)?;
-        Ok(positions.into_iter().find(|at| self.contains(at)))
+        Ok(positions.into_iter().find(|position| self.contains(position)))
     }
 
-    /// Returns the confirmed transaction that spends an output, with its input index and position.
+    /// Returns the confirmed transaction that spends an output.
     pub(crate) fn spender(
         &self,
         outpoint: &OutPoint,
-    ) -> Result<Option<(Txid, u32, TxPosition)>, StorageError> {
+    ) -> Result<Option<ConfirmedSpender>, StorageError> {
         for (txid, vin) in self.store.spenders(outpoint)? {
             if let Some(position) = self.position(&txid)? {
-                return Ok(Some((txid, vin, position)));
+                return Ok(Some(ConfirmedSpender { txid, vin, position }));
             }
         }
         Ok(None)
@@ -55,12 +61,16 @@ impl Branch {
         before: Option<(u32, u32)>,
     ) -> impl Iterator<Item = Result<AddressEntry, StorageError>> + use<'_> {
         let before = before.unwrap_or((self.tip.height, u32::MAX));
-        let entries = self.store.history(owner, before);
-        entries.filter_ok(|entry| self.contains(&entry.position))
+        self.store.history(owner, before).filter_ok(|entry| self.contains(&entry.position))
+    }
+
+    /// Returns the totals of all confirmed transactions of an address.
+    pub(crate) fn totals(&self, owner: &PubkeyHash) -> Result<AddressTotals, StorageError> {
+        self.totals_before(owner, None)
     }
 
     /// Returns the totals of the transactions that [`Self::history`] lists, with a single seek.
-    pub(crate) fn totals(
+    pub(super) fn totals_before(
         &self,
         owner: &PubkeyHash,
         before: Option<(u32, u32)>,
@@ -68,36 +78,4 @@ impl Branch {
         let newest = self.history(owner, before).next().transpose()?;
         Ok(newest.map(|entry| entry.totals).unwrap_or_default())
     }
-}
-
-/// Adds a transaction that spends `spent` to the totals of each address that it involves, and
-/// returns those addresses.
-pub(super) fn add_transaction(
-    totals: &mut HashMap<PubkeyHash, AddressTotals>,
-    tx: &Transaction,
-    spent: &[TxOut],
-) -> Vec<PubkeyHash> {
-    let mut owners = Vec::new();
-    for (outputs, is_spent) in [(&tx.outputs[..], false), (spent, true)] {
-        for output in outputs {
-            let Some(owner) = output.script_pubkey.as_p2pkh() else {
-                continue;
-            };
-            let totals = totals.entry(owner).or_default();
-            let (count, sum) = if is_spent {
-                (&mut totals.spent_txo_count, &mut totals.spent_txo_sum)
-            } else {
-                (&mut totals.funded_txo_count, &mut totals.funded_txo_sum)
-            };
-            *count += 1;
-            *sum += u128::from(output.value.0);
-            owners.push(owner);
-        }
-    }
-    owners.sort_unstable();
-    owners.dedup();
-    for owner in &owners {
-        totals.entry(*owner).or_default().tx_count += 1;
-    }
-    owners
 }

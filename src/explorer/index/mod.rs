@@ -6,7 +6,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `service` | the background task, and waiting for it |
+//! | `service` | the background task, and the handle with which requests wait |
 //! | `builder` | turning blocks into index entries |
 //! | `branch` | reading the entries of one branch |
 

@@ -20,6 +20,8 @@ use crate::error::RequestError;
 
 /// How often the task checks whether requests have released a corrupt index.
 const RELEASE_POLL: Duration = Duration::from_millis(10);
+/// The value of [`Index::side_changes`] before any side branch has been indexed.
+const NO_SIDE_BRANCHES: u64 = u64::MAX;
 
 /// The blocks that a request needs in the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,11 +33,21 @@ pub(crate) enum Scope {
 /// The result of one pass over the chain.
 #[derive(Clone)]
 enum Outcome {
-    /// The index covers this tip. Only the task keeps the database open.
-    Complete(Weak<IndexStore>, Tip),
-    /// The shutdown, or a block that is missing, ended the pass.
+    /// The index covers `tip`. The reference is weak, so that only the task keeps the database open.
+    Complete {
+        store: Weak<IndexStore>,
+        tip: Tip,
+    },
+    /// The shutdown or a missing block ended the pass.
     Interrupted,
     Failed,
+}
+
+/// A finished pass over the chain.
+struct Pass {
+    /// The number of requests that preceded the start of the pass.
+    served: u64,
+    outcome: Outcome,
 }
 
 /// The explorer's index. Only [`Index::run`] writes it.
@@ -46,10 +58,10 @@ pub(crate) struct Index {
     /// The number of passes requested so far.
     requested: watch::Sender<u64>,
     wants_side_branches: AtomicBool,
-    /// The chain's count of side changes that the open index covers, or `u64::MAX`.
+    /// The value of [`ChainReader::side_changes`] that the open index covers.
     side_changes: AtomicU64,
-    /// The latest pass, and the number of requests that preceded its start.
-    finished: watch::Sender<(u64, Outcome)>,
+    /// The latest finished pass.
+    finished: watch::Sender<Pass>,
     /// The height being indexed, for progress messages.
     height: AtomicU32,
 }
@@ -67,16 +79,16 @@ impl Index {
             cancel,
             requested: watch::Sender::new(0),
             wants_side_branches: AtomicBool::new(false),
-            side_changes: AtomicU64::new(u64::MAX),
-            finished: watch::Sender::new((0, Outcome::Interrupted)),
+            side_changes: AtomicU64::new(NO_SIDE_BRANCHES),
+            finished: watch::Sender::new(Pass { served: 0, outcome: Outcome::Interrupted }),
             height: AtomicU32::new(0),
         }
     }
 
     /// Returns the index if it is open and covers the tip.
     pub(crate) fn current(&self) -> Option<Branch> {
-        let latest = self.branch_of(&self.finished.borrow().1);
-        latest.filter(|branch| branch.tip == self.reader.view().tip())
+        let branch = self.branch_of(&self.finished.borrow().outcome)?;
+        (branch.tip == self.reader.view().tip()).then_some(branch)
     }
 
     /// Waits until the index covers a tip that was active during this call.
@@ -86,25 +98,21 @@ impl Index {
         deadline: Instant,
     ) -> Result<Branch, RequestError> {
         let mut finished = self.finished.subscribe();
-        if let Some(branch) = self.current().filter(|_| scope == Scope::ActiveChain) {
+        if scope == Scope::ActiveChain
+            && let Some(branch) = self.current()
+        {
             return Ok(branch);
         }
         while Instant::now() < deadline {
-            let mut number = 0;
-            self.requested.send_modify(|requested| {
-                let wanted = scope == Scope::AllBranches;
-                self.wants_side_branches.fetch_or(wanted, Ordering::Relaxed);
-                *requested += 1;
-                number = *requested;
-            });
-            let pass = finished.wait_for(|(served, _)| *served >= number);
-            let Ok(Ok(pass)) = timeout_at(deadline, pass).await else {
+            let request = self.request_pass(scope);
+            let next_pass = finished.wait_for(|pass| pass.served >= request);
+            let Ok(Ok(pass)) = timeout_at(deadline, next_pass).await else {
                 break;
             };
-            if let Some(branch) = self.branch_of(&pass.1) {
+            if let Some(branch) = self.branch_of(&pass.outcome) {
                 return Ok(branch);
             }
-            if matches!(pass.1, Outcome::Failed) {
+            if matches!(pass.outcome, Outcome::Failed) {
                 return Err(RequestError::internal(&"the index is not available"));
             }
         }
@@ -115,15 +123,23 @@ impl Index {
         )))
     }
 
+    /// Requests a pass that covers `scope`, and returns the number of the request.
+    fn request_pass(&self, scope: Scope) -> u64 {
+        let mut number = 0;
+        self.requested.send_modify(|requested| {
+            self.wants_side_branches.fetch_or(scope == Scope::AllBranches, Ordering::Relaxed);
+            *requested += 1;
+            number = *requested;
+        });
+        number
+    }
+
     fn branch_of(&self, outcome: &Outcome) -> Option<Branch> {
-        let Outcome::Complete(store, tip) = outcome else {
+        let Outcome::Complete { store, tip } = outcome else {
             return None;
         };
-        Some(Branch {
-            store: store.upgrade().filter(|store| !store.is_corrupt())?,
-            tip: *tip,
-            reader: self.reader.clone(),
-        })
+        let store = store.upgrade().filter(|store| !store.is_corrupt())?;
+        Some(Branch { store, tip: *tip, reader: self.reader.clone() })
     }
 
     /// Makes a pass for each request and, once the index is open, for each new tip, until shutdown.
@@ -144,10 +160,13 @@ impl Index {
             tips.mark_unchanged();
             served = *requested.borrow();
             let index = Arc::clone(&self);
-            let pass = spawn_blocking(move || (index.pass(&mut store), store));
-            let outcome;
-            (outcome, store) = pass.await.unwrap_or((Outcome::Failed, None));
-            self.finished.send_replace((served, outcome));
+            let task = spawn_blocking(move || {
+                let outcome = index.pass(&mut store);
+                (outcome, store)
+            });
+            let (outcome, returned_store) = task.await.unwrap_or((Outcome::Failed, None));
+            store = returned_store;
+            self.finished.send_replace(Pass { served, outcome });
         }
         if store.is_some() {
             // Closing waits for RocksDB's background work. A failure loses nothing.
@@ -156,10 +175,12 @@ impl Index {
     }
 
     fn pass(&self, store: &mut Option<Arc<IndexStore>>) -> Outcome {
-        let side_branches = self.wants_side_branches.swap(false, Ordering::Relaxed);
-        let mut result = self.fill(store, side_branches);
+        let wants_side_branches = self.wants_side_branches.swap(false, Ordering::Relaxed);
+        let scope = if wants_side_branches { Scope::AllBranches } else { Scope::ActiveChain };
+        let mut result = self.fill(store, scope);
+        // If this attempt has revealed corruption, a second one rebuilds the index.
         if store.as_ref().is_some_and(|store| store.is_corrupt()) {
-            result = self.fill(store, side_branches);
+            result = self.fill(store, scope);
         }
         result.unwrap_or_else(|error| {
             log::error!(%error, "cannot update the explorer's index");
@@ -169,24 +190,35 @@ impl Index {
         })
     }
 
-    fn fill(
+    /// Returns the database in `slot`. Opens it if necessary, and replaces it if it is corrupt.
+    fn open<'a>(
         &self,
-        slot: &mut Option<Arc<IndexStore>>,
-        side_branches: bool,
-    ) -> Result<Outcome, StorageError> {
+        slot: &'a mut Option<Arc<IndexStore>>,
+    ) -> Result<&'a Arc<IndexStore>, StorageError> {
         if slot.as_ref().is_some_and(|store| store.is_corrupt()) {
             log::warn!("the explorer's index is corrupt; rebuilding it");
             close(slot);
-            self.dir.as_deref().map_or(Ok(()), IndexStore::delete)?;
-        }
-        let store = match slot {
-            Some(store) => store,
-            None => {
-                self.side_changes.store(u64::MAX, Ordering::Relaxed);
-                let id = self.reader.spec().chain_id();
-                slot.insert(Arc::new(IndexStore::open(self.dir.as_deref(), &id)?))
+            if let Some(dir) = &self.dir {
+                IndexStore::delete(dir)?;
             }
-        };
+        }
+        match slot {
+            Some(store) => Ok(store),
+            None => {
+                self.side_changes.store(NO_SIDE_BRANCHES, Ordering::Relaxed);
+                let store = IndexStore::open(self.dir.as_deref(), &self.reader.spec().chain_id())?;
+                Ok(slot.insert(Arc::new(store)))
+            }
+        }
+    }
+
+    /// Adds the blocks of `scope` that the index lacks.
+    fn fill(
+        &self,
+        slot: &mut Option<Arc<IndexStore>>,
+        scope: Scope,
+    ) -> Result<Outcome, StorageError> {
+        let store = self.open(slot)?;
         let view = self.reader.view();
         let branch = Branch { store: Arc::clone(store), tip: view.tip(), reader: view };
         let is_running = || !self.cancel.is_cancelled();
@@ -197,19 +229,27 @@ impl Index {
         if !index_branch(&branch, proceed)? {
             return Ok(Outcome::Interrupted);
         }
-        // A year leaves tens of thousands of stale blocks, too many to check for each page.
+
+        // A year leaves tens of thousands of stale blocks, too many to check for each page. So they
+        // are checked only after a side branch has changed.
         let changes = self.reader.side_changes();
-        if side_branches && self.side_changes.swap(changes, Ordering::Relaxed) != changes {
-            index_side_branches(&branch, is_running)?;
+        if scope == Scope::AllBranches {
+            let covered_changes = self.side_changes.swap(changes, Ordering::Relaxed);
+            if covered_changes != changes {
+                index_side_branches(&branch, is_running)?;
+            }
         }
-        Ok(Outcome::Complete(Arc::downgrade(store), branch.tip))
+        Ok(Outcome::Complete { store: Arc::downgrade(store), tip: branch.tip })
     }
 }
 
 /// Closes the database once the requests that are reading it have finished.
 fn close(slot: &mut Option<Arc<IndexStore>>) {
-    while let Some(Err(shared)) = slot.take().map(Arc::try_unwrap) {
-        *slot = Some(shared);
+    let Some(mut store) = slot.take() else {
+        return;
+    };
+    while let Err(shared) = Arc::try_unwrap(store) {
+        store = shared;
         std::thread::sleep(RELEASE_POLL);
     }
 }

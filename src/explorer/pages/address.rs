@@ -36,93 +36,20 @@ impl Before {
         let Some(text) = &self.before else {
             return Ok(None);
         };
-        let parts = text.split_once('.');
-        let cursor = parts.and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
-        let wrong =
-            || RequestError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.");
-        cursor.map(Some).ok_or_else(wrong)
+        if let Some((height, index)) = text.split_once('.')
+            && let Ok(height) = height.parse()
+            && let Ok(index) = index.parse()
+        {
+            return Ok(Some((height, index)));
+        }
+        Err(RequestError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX."))
     }
 }
 
-pub(super) async fn address(
-    State(site): State<Arc<Site>>,
-    Path(text): Path<String>,
-    Query(paging): Query<Before>,
-) -> Result<Html<String>, RequestError> {
-    let before = paging.cursor()?;
-    let address = site.parse_address(&text)?;
-    site.blocking(move |site| {
-        let owner = address.pubkey_hash();
-        let delta = site.context.mempool.address_delta_blocking(owner);
-        let reader = &site.reader().view();
-        let coins =
-            indexed_sum(site, reader, owner).map_or_else(|| reader.address_sum(&owner), Ok)?;
-        // Fetch one extra entry to detect whether there is another page.
-        let mut listed = reader.history_before(&owner, before, PAGE_SIZE + 1)?;
-        let has_more = listed.len() > PAGE_SIZE;
-        listed.truncate(PAGE_SIZE);
-        let rows = balance_changes(reader, owner, &listed)?;
-        let path = format!("/address/{address}");
-        let history = html! {
-            @if listed.is_empty() {
-                p.muted {
-                    @if before.is_some() { "No older transactions." } @else {
-                        "No confirmed transactions."
-                    }
-                }
-            }
-            @if !rows.is_empty() {
-                table {
-                    tr {
-                        th { "Height" }
-                        th.wide { "Time" }
-                        th { "Transaction" }
-                        th.number { "Amount" }
-                    }
-                    @for row in &rows {
-                        tr id={ "tx-" (row.txid) } {
-                            td { a href={ "/block/" (row.height) } { (row.height) } }
-                            td.wide { (utc(row.time)) }
-                            td { (tx_link(&row.txid)) }
-                            td.number {
-                                (row.sign()) (coins_text(row.received.abs_diff(row.spent)))
-                            }
-                        }
-                    }
-                }
-            }
-            @if before.is_some() || has_more {
-                nav.pages {
-                    @if before.is_some() {
-                        a href=(path) { "← newest" }
-                    }
-                    @if let Some((height, index, _)) = listed.last().filter(|_| has_more) {
-                        a href={ (path) "?before=" (height) "." (index) } { "older →" }
-                    }
-                }
-            }
-        };
-        let body = html! {
-            h1 {
-                "Address"
-                @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } }
-            }
-            section.card #summary { (summary(&address, coins, &delta)) }
-            (unconfirmed(&delta.txids))
-            (card("history", "Transactions", history))
-        };
-        Ok(layout::page(site, "Address", &body))
-    })
-    .await
-}
-
-/// Returns the number and the value of an address's coins without reading them, if the index is ready.
-fn indexed_sum(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Option<(usize, u128)> {
-    let branch = site.index.current()?.at(view.clone()).ok()??;
-    let totals = branch.totals(&owner, None).ok()?;
-    let count = totals.funded_txo_count.checked_sub(totals.spent_txo_count)?;
-    let units = totals.funded_txo_sum.checked_sub(totals.spent_txo_sum)?;
-    Some((usize::try_from(count).ok()?, units))
+/// An address's confirmed coins.
+struct Balance {
+    coins: usize,
+    satoshis: u128,
 }
 
 /// A confirmed transaction's effect on an address's balance, in satoshis.
@@ -141,7 +68,114 @@ impl BalanceChange {
     }
 }
 
-/// Computes each listed transaction's effect on `owner`.
+pub(super) async fn address(
+    State(site): State<Arc<Site>>,
+    Path(text): Path<String>,
+    Query(paging): Query<Before>,
+) -> Result<Html<String>, RequestError> {
+    let before = paging.cursor()?;
+    let address = site.parse_address(&text)?;
+    site.blocking(move |site| {
+        let owner = address.pubkey_hash();
+        let delta = site.context.mempool.address_delta_blocking(owner);
+        let reader = &site.reader().view();
+        let balance = balance(site, reader, owner)?;
+        let history = history(reader, &address, before)?;
+        let body = html! {
+            h1 {
+                "Address"
+                @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } }
+            }
+            section.card #summary { (summary(&address, &balance, &delta)) }
+            (unconfirmed(&delta.txids))
+            (card("history", "Transactions", history))
+        };
+        Ok(layout::page(site, "Address", &body))
+    })
+    .await
+}
+
+fn balance(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Result<Balance, RequestError> {
+    if let Some(balance) = indexed_balance(site, view, owner) {
+        return Ok(balance);
+    }
+    let (coins, satoshis) = view.address_sum(&owner)?;
+    Ok(Balance { coins, satoshis })
+}
+
+/// Returns an address's balance without reading its coins, if the index is ready.
+fn indexed_balance(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Option<Balance> {
+    let Ok(Some(branch)) = site.index.current()?.at(view.clone()) else {
+        return None;
+    };
+    let totals = branch.totals(&owner).ok()?;
+    let coins = totals.funded_txo_count.checked_sub(totals.spent_txo_count)?;
+    let satoshis = totals.funded_txo_sum.checked_sub(totals.spent_txo_sum)?;
+    Some(Balance { coins: usize::try_from(coins).ok()?, satoshis })
+}
+
+/// Renders one page of an address's confirmed transactions, and the links to other pages.
+fn history(
+    reader: &ChainReader,
+    address: &Address,
+    before: Option<(u32, u32)>,
+) -> Result<Markup, RequestError> {
+    let owner = address.pubkey_hash();
+    // Fetch one extra entry to detect whether there is another page.
+    let mut listed = reader.history_before(&owner, before, PAGE_SIZE + 1)?;
+    let has_more = listed.len() > PAGE_SIZE;
+    listed.truncate(PAGE_SIZE);
+    let older_cursor = if has_more { listed.last() } else { None };
+
+    let rows = balance_changes(reader, owner, &listed)?;
+    let path = format!("/address/{address}");
+    Ok(html! {
+        @if listed.is_empty() {
+            p.muted {
+                @if before.is_some() {
+                    "No older transactions."
+                } @else {
+                    "No confirmed transactions."
+                }
+            }
+        }
+        @if !rows.is_empty() { (history_table(&rows)) }
+        @if before.is_some() || has_more {
+            nav.pages {
+                @if before.is_some() {
+                    a href=(path) { "← newest" }
+                }
+                @if let Some((height, index, _)) = older_cursor {
+                    a href={ (path) "?before=" (height) "." (index) } { "older →" }
+                }
+            }
+        }
+    })
+}
+
+fn history_table(rows: &[BalanceChange]) -> Markup {
+    html! {
+        table {
+            tr {
+                th { "Height" }
+                th.wide { "Time" }
+                th { "Transaction" }
+                th.number { "Amount" }
+            }
+            @for row in rows {
+                tr id={ "tx-" (row.txid) } {
+                    td { a href={ "/block/" (row.height) } { (row.height) } }
+                    td.wide { (utc(row.time)) }
+                    td { (tx_link(&row.txid)) }
+                    td.number { (row.sign()) (coins_text(row.received.abs_diff(row.spent))) }
+                }
+            }
+        }
+    }
+}
+
+/// Computes each listed transaction's effect on `owner`. An entry of `listed` has the height, the
+/// index in the block and the txid.
 fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,
@@ -149,7 +183,7 @@ fn balance_changes(
 ) -> Result<Vec<BalanceChange>, RequestError> {
     let mut balance_changes = Vec::with_capacity(listed.len());
     // Entries of the same block are adjacent, so each block is read once.
-    for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {
+    for rows in listed.chunk_by(|(height, ..), (next_height, ..)| height == next_height) {
         let (height, ..) = rows[0];
         let Some(hash) = reader.hash_at(height) else {
             continue;
@@ -163,29 +197,37 @@ fn balance_changes(
             let Some(tx) = tx.filter(|tx| tx.txid() == *txid) else {
                 continue;
             };
-            let outputs = tx.outputs.iter();
-            let ours = outputs.filter(|output| output.script_pubkey.as_p2pkh() == Some(owner));
-            let spent = with_undo.spent_by(index).iter();
-            let spent = spent.filter(|coin| coin.pubkey_hash == owner);
+            let received = tx
+                .outputs
+                .iter()
+                .filter(|output| output.script_pubkey.as_p2pkh() == Some(owner))
+                .map(|output| u128::from(output.value.0))
+                .sum();
+            let spent = with_undo
+                .spent_by(index)
+                .iter()
+                .filter(|coin| coin.pubkey_hash == owner)
+                .map(|coin| u128::from(coin.value.units()))
+                .sum();
             balance_changes.push(BalanceChange {
                 height: *height,
                 time: with_undo.block.header.time,
                 txid: *txid,
-                received: ours.map(|output| u128::from(output.value.0)).sum(),
-                spent: spent.map(|coin| u128::from(coin.value.units())).sum(),
+                received,
+                spent,
             });
         }
     }
     Ok(balance_changes)
 }
 
-fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
+fn summary(address: &Address, balance: &Balance, delta: &AddressDelta) -> Markup {
     html! {
         dl.facts {
             dt { "Address" } dd.mono { (address) }
             dt { "Public key hash" } dd.mono { (address.pubkey_hash()) }
             dt { "Balance" }
-            dd { (coins_text(units)) " in " (count(coins, "unspent output")) }
+            dd { (coins_text(balance.satoshis)) " in " (count(balance.coins, "unspent output")) }
             @if delta.received > 0 {
                 dt { "Unconfirmed received" } dd { (coins_text(delta.received)) }
             }
@@ -212,8 +254,8 @@ fn unconfirmed(txids: &[Txid]) -> Markup {
 
 /// Formats satoshis as a decimal coin amount. Takes a `u128` because mempool totals can exceed the
 /// `Amount` range: coins that move twice count twice.
-fn coins_text(units: u128) -> String {
+fn coins_text(satoshis: u128) -> String {
     let coin = u128::from(COIN);
-    let text = format!("{}.{:08}", units / coin, units % coin);
+    let text = format!("{}.{:08}", satoshis / coin, satoshis % coin);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }

@@ -11,14 +11,24 @@ use crate::site::Site;
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
+struct Asset {
+    path: &'static str,
+    content_type: &'static str,
+    text: &'static str,
+}
+
+/// Embeds the file at `$path` in the `assets` directory.
 macro_rules! asset {
-    ($path:literal, $kind:expr) => {
-        ($path, $kind, include_str!(concat!("../assets", $path)))
+    ($path:literal, $content_type:expr) => {
+        Asset {
+            path: $path,
+            content_type: $content_type,
+            text: include_str!(concat!("../assets", $path)),
+        }
     };
 }
 
-/// Each asset's path, content type and text.
-const ASSETS: [(&str, &str, &str); 7] = [
+const ASSETS: [Asset; 7] = [
     asset!("/style.css", CSS),
     asset!("/live.js", SCRIPT),
     asset!("/icon.svg", "image/svg+xml"),
@@ -29,11 +39,12 @@ const ASSETS: [(&str, &str, &str); 7] = [
 ];
 
 pub(super) fn routes() -> Router<Arc<Site>> {
-    let assets = ASSETS.into_iter();
-    assets.fold(Router::new(), |router, (path, kind, text)| {
-        router.route(
-            path,
-            get(move |headers: HeaderMap| async move { quarry_http::asset(&headers, kind, text) }),
-        )
-    })
+    let mut router = Router::new();
+    for Asset { path, content_type, text } in ASSETS {
+        let serve = move |headers: HeaderMap| async move {
+            quarry_http::asset(&headers, content_type, text)
+        };
+        router = router.route(path, get(serve));
+    }
+    router
 }

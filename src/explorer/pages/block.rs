@@ -11,8 +11,8 @@ use quarry_core::util::format::{count, tail};
 
 use super::bytes::{Annotated, Role};
 use super::layout::{
-    self, BlockState, Paging, address_link, block_link, card, short_block_link, short_link, shown,
-    tx_link, value,
+    self, BlockState, Paging, address_link, block_link, card, format_value, input_excerpt,
+    short_block_link, short_link, tx_link,
 };
 use crate::error::RequestError;
 use crate::format::{difficulty, readable, utc};
@@ -22,6 +22,8 @@ use crate::site::Site;
 const PAGE_SIZE: usize = 50;
 /// Maximum number of rival blocks listed.
 const MAX_RIVALS: usize = 20;
+/// Maximum number of outputs listed for each transaction.
+const MAX_OUTPUTS: usize = 3;
 
 pub(super) async fn block(
     State(site): State<Arc<Site>>,
@@ -55,8 +57,8 @@ pub(super) async fn block(
 fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
     // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
-        let found = reader.hash_at(height).and_then(|hash| reader.header_info(&hash));
-        return found.ok_or_else(|| {
+        let info = reader.hash_at(height).and_then(|hash| reader.header_info(&hash));
+        return info.ok_or_else(|| {
             RequestError::not_found(format!(
                 "No block at height {height}; the tip is at height {}.",
                 reader.tip().height
@@ -66,7 +68,7 @@ fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
     let hash = id.parse().map_err(|_| {
         RequestError::bad_request(format!(
             "Invalid block '{}': expected a height or a hash of 64 hexadecimal digits.",
-            shown(id)
+            input_excerpt(id)
         ))
     })?;
     reader
@@ -76,10 +78,11 @@ fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
 
 fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
     let HeaderInfo { header, height, .. } = info;
-    let next = height
-        .checked_add(1)
-        .filter(|_| info.in_active_chain)
-        .and_then(|next| reader.hash_at(next));
+    let next = if info.in_active_chain {
+        height.checked_add(1).and_then(|next_height| reader.hash_at(next_height))
+    } else {
+        None
+    };
     let coinbase = block.and_then(|block| block.transactions.first()?.inputs.first());
     html! {
         section.card #summary {
@@ -119,10 +122,15 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
 fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Result<Markup, RequestError> {
     let mut hashes: Vec<_> = reader.hash_at(info.height).into_iter().collect();
     for header in reader.side_headers(info.height..info.height + 1)?.take(MAX_RIVALS + 1) {
-        hashes.push(header?.1);
+        let (_, hash) = header?;
+        hashes.push(hash);
     }
-    let others = hashes.iter().filter(|hash| **hash != info.hash).take(MAX_RIVALS);
-    let rivals: Vec<_> = others.filter_map(|hash| reader.header_info(hash)).collect();
+    let rivals: Vec<_> = hashes
+        .iter()
+        .filter(|hash| **hash != info.hash)
+        .take(MAX_RIVALS)
+        .filter_map(|hash| reader.header_info(hash))
+        .collect();
     Ok(html! {
         @if !rivals.is_empty() {
             (card("rivals", "Rival blocks at this height", html! {
@@ -153,33 +161,33 @@ fn proof_of_work(info: &HeaderInfo) -> Markup {
     let Ok(target) = info.header.bits.to_target() else {
         return html! {};
     };
-    let numbers = [info.hash.to_string(), hex::encode(target.to_be_bytes())];
-    let mut pairs = numbers[0].chars().zip(numbers[1].chars()).enumerate();
-    let deciding = pairs.find(|(_, (hash, target))| hash != target);
-    let digits = |number: &str| match deciding {
-        Some((at, _)) => {
-            html! { span.muted { (number[..at]) } mark { (number[at..=at]) } (number[at + 1..]) }
-        }
-        None => html! { (number) },
-    };
+    let hash_hex = info.hash.to_string();
+    let target_hex = hex::encode(target.to_be_bytes());
+    let deciding = hash_hex.chars().zip(target_hex.chars()).position(|(left, right)| left != right);
+
+    // The compact form has a length in bytes, followed by the target's three leading bytes.
     let bits = info.header.bits.0;
+    let mantissa = bits & 0x00ff_ffff;
+    let exponent = i64::from(bits >> 24) - 3;
+
     let body = html! {
         p {
             "The hash is the double SHA-256 of the 80 header bytes. Read as a number, it must \
              not exceed the target. "
-            @if let Some((at, (hash, target))) = deciding {
-                "The two first differ at digit " (at + 1) ", where "
-                strong { (hash) " < " (target) } ", so the hash meets the target."
+            @if let Some(index) = deciding {
+                "The two first differ at digit " (index + 1) ", where "
+                strong { (hash_hex[index..=index]) " < " (target_hex[index..=index]) }
+                ", so the hash meets the target."
             }
         }
         dl.facts {
-            dt { "Hash" } dd.mono { (digits(&numbers[0])) }
-            dt { "Target" } dd.mono { (digits(&numbers[1])) }
+            dt { "Hash" } dd.mono { (mark_digit(&hash_hex, deciding)) }
+            dt { "Target" } dd.mono { (mark_digit(&target_hex, deciding)) }
             dt { "Bits" }
             dd {
                 span.mono { (info.header.bits) } ", which encodes the target "
-                span.mono { (format!("{:#08x}", bits & 0x00ff_ffff)) } " × 256"
-                sup { (i64::from(bits >> 24) - 3) }
+                span.mono { (format!("{mantissa:#08x}")) } " × 256"
+                sup { (exponent) }
             }
             dt { "Difficulty" } dd { (difficulty(target.difficulty())) }
             dt { "Chance" }
@@ -190,12 +198,20 @@ fn proof_of_work(info: &HeaderInfo) -> Markup {
     card("proof-of-work", "Proof of work", body)
 }
 
+/// Highlights the digit at `index`, and dims the digits before it.
+fn mark_digit(digits: &str, index: Option<usize>) -> Markup {
+    let Some(index) = index else {
+        return html! { (digits) };
+    };
+    html! { span.muted { (digits[..index]) } mark { (digits[index..=index]) } (digits[index + 1..]) }
+}
+
 fn header_bytes(header: &BlockHeader) -> Markup {
     let bytes = header.to_array();
     let mut fields = Annotated::new(&bytes);
-    let short = |hash: String| format!("…{}", tail(&hash));
+    let previous = format!("…{}", tail(&header.prev_block.to_string()));
     fields.field(4, Role::Number, "Version", format!("{:#010x}", header.version));
-    fields.field(32, Role::Hash, "Previous block", short(header.prev_block.to_string()));
+    fields.field(32, Role::Hash, "Previous block", previous);
     fields.field(32, Role::Structure, "Merkle root", "Commits to all transactions");
     fields.field(4, Role::Number, "Time", utc(header.time));
     fields.field(4, Role::Hash, "Bits", format!("{}, the target in compact form", header.bits));
@@ -217,7 +233,7 @@ fn transactions(
             @for tx in listed {
                 tr {
                     td {
-                        (link(info, &tx.txid()))
+                        (transaction_link(info, &tx.txid()))
                         @if tx.is_coinbase() { " " span.badge { "coinbase" } }
                     }
                     td { (first_outputs(site, tx)) }
@@ -230,7 +246,7 @@ fn transactions(
 
 /// Links to a transaction of this block. For a side-branch block the link includes the block hash,
 /// so that it works before the index is built.
-fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
+fn transaction_link(info: &HeaderInfo, txid: &Txid) -> Markup {
     if info.in_active_chain {
         tx_link(txid)
     } else {
@@ -240,19 +256,18 @@ fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
 
 /// Renders a transaction's first few outputs; the transaction page lists more.
 fn first_outputs(site: &Site, tx: &Transaction) -> Markup {
-    const SHOWN: usize = 3;
     html! {
-        @for output in tx.outputs.iter().take(SHOWN) {
+        @for output in tx.outputs.iter().take(MAX_OUTPUTS) {
             div.pair {
                 @match output.script_pubkey.as_p2pkh() {
                     Some(hash) => (address_link(site, hash)),
                     None => span.muted { "non-P2PKH script" },
                 }
-                span.amount { (value(output.value)) }
+                span.amount { (format_value(output.value)) }
             }
         }
-        @if tx.outputs.len() > SHOWN {
-            span.muted { "and " (tx.outputs.len() - SHOWN) " more" }
+        @if tx.outputs.len() > MAX_OUTPUTS {
+            span.muted { "and " (tx.outputs.len() - MAX_OUTPUTS) " more" }
         }
     }
 }

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
-use quarry_chain::HeaderInfo;
 use serde::Deserialize;
 
 use super::layout::{self, address_link, short_block_link};
 use crate::error::RequestError;
 use crate::format::age;
-use crate::miners::{Miner, miner_of};
+use crate::miners::miner_of;
 use crate::site::Site;
 
 /// Blocks per page.
@@ -30,12 +29,14 @@ pub(super) async fn blocks(
 ) -> Result<Html<String>, RequestError> {
     site.blocking(move |site| {
         let tip = site.reader().tip().height;
-        let highest = before.unwrap_or(u32::MAX).checked_sub(1);
-        let highest = highest
-            .ok_or_else(|| {
-                RequestError::not_found("There are no blocks before the genesis block.")
-            })?
-            .min(tip);
+        let highest = match before {
+            Some(0) => {
+                let message = "There are no blocks before the genesis block.";
+                return Err(RequestError::not_found(message));
+            }
+            Some(before) => tip.min(before - 1),
+            None => tip,
+        };
         let body = html! {
             h1 { "Blocks" }
             section.card #blocks {
@@ -46,7 +47,7 @@ pub(super) async fn blocks(
                             "← newer"
                         }
                     }
-                    (older(highest, PAGE_SIZE))
+                    (older_link(highest, PAGE_SIZE))
                 }
             }
         };
@@ -57,7 +58,7 @@ pub(super) async fn blocks(
 
 /// Renders the link to the page after `count` blocks from `highest` down, if there are older
 /// blocks.
-pub(super) fn older(highest: u32, count: u32) -> Markup {
+pub(super) fn older_link(highest: u32, count: u32) -> Markup {
     html! {
         @if let Some(last) = highest.checked_sub(count) {
             a href={ "/blocks?before=" (last + 1) } { "older →" }
@@ -69,11 +70,12 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
 pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
     let reader = site.reader();
     let lowest = (highest + 1).saturating_sub(count);
-    let infos =
-        (lowest..=highest).rev().filter_map(|height| reader.header_info(&reader.hash_at(height)?));
-    let blocks: Vec<(HeaderInfo, Option<Miner>)> = infos
-        .map(|info| Ok((info, miner_of(site, info.hash)?)))
-        .collect::<Result<_, RequestError>>()?;
+    let mut blocks = Vec::new();
+    for height in (lowest..=highest).rev() {
+        if let Some(info) = reader.hash_at(height).and_then(|hash| reader.header_info(&hash)) {
+            blocks.push((info, miner_of(site, info.hash)?));
+        }
+    }
     Ok(html! {
         table {
             tr {
@@ -85,11 +87,13 @@ pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, Requ
             }
             @for (block, miner) in &blocks {
                 tr id={ "block-" (block.hash) } {
-                    @let address = miner.as_ref().map(|it| &it.address);
-                    @let is_own = miner.as_ref().is_some_and(|it| it.is_own);
+                    @let address = miner.as_ref().map(|miner| &miner.address);
+                    @let is_own = miner.as_ref().is_some_and(|miner| miner.is_own);
                     td.short data-miner=[address] data-own[is_own] {
                         (block.height)
-                        @if is_own { " " span.badge title="Pays this node's mining address" { "yours" } }
+                        @if is_own {
+                            " " span.badge title="Pays this node's mining address" { "yours" }
+                        }
                     }
                     td { (short_block_link(&block.hash)) }
                     td.wide { @if let Some(miner) = miner { (address_link(site, miner.hash)) } }

@@ -41,9 +41,10 @@ struct Field<'a> {
 
 impl Field<'_> {
     fn digits(&self) -> String {
-        match self.bytes.split_at_checked(MAX_FIELD_BYTES) {
-            Some((shown, [_, ..])) => hex::encode(shown) + "…",
-            Some(_) | None => hex::encode(self.bytes),
+        if self.bytes.len() > MAX_FIELD_BYTES {
+            hex::encode(&self.bytes[..MAX_FIELD_BYTES]) + "…"
+        } else {
+            hex::encode(self.bytes)
         }
     }
 }
@@ -68,7 +69,10 @@ impl<'a> Annotated<'a> {
         name: impl Display,
         meaning: impl Display,
     ) {
-        let Some((bytes @ [_, ..], rest)) = self.rest.split_at_checked(length) else {
+        if length == 0 {
+            return;
+        }
+        let Some((bytes, rest)) = self.rest.split_at_checked(length) else {
             return;
         };
         self.fields.push(Field {
@@ -101,7 +105,10 @@ impl<'a> Annotated<'a> {
                     }
                 }
             }
-            p.muted { "Numbers are little-endian. Block hashes and transaction IDs are displayed with their bytes reversed." }
+            p.muted {
+                "Numbers are little-endian. Block hashes and transaction IDs are displayed with \
+                 their bytes reversed."
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Bar charts of the difficulty and the interval of the latest blocks.
 
+use itertools::Itertools;
 use maud::{Markup, html};
 use quarry_chain::ChainReader;
 use quarry_core::primitives::BlockHeader;
@@ -8,40 +9,63 @@ use quarry_core::util::format::{count, duration};
 use super::layout::card;
 use crate::format::difficulty;
 
+/// Number of blocks in each chart.
 const BLOCKS: usize = 120;
+/// The least and the most that the interval chart spans, in target spacings. Without the upper
+/// limit, one night without mining would flatten all other bars.
+const MIN_SPACINGS: f64 = 2.0;
+const MAX_SPACINGS: f64 = 12.0;
 
 pub(super) fn charts(reader: &ChainReader) -> Markup {
+    // The oldest header gets no bar. It only starts the first interval.
     let headers = reader.recent_headers(BLOCKS + 1);
     let [first, .., last] = &headers[..] else {
         return html! {};
     };
-    let of_header =
-        |header: &BlockHeader| header.bits.to_target().map_or(0.0, |it| it.difficulty());
-    let difficulties: Vec<_> = headers[1..].iter().map(of_header).collect();
-    let intervals: Vec<_> = headers
-        .windows(2)
-        .map(|pair| f64::from(pair[1].time.saturating_sub(pair[0].time)))
-        .collect();
+
+    let difficulties: Vec<_> = headers[1..].iter().map(difficulty_of).collect();
+    let hardest = maximum(&difficulties);
+    let target_line = None;
+    let difficulty_chart = html! {
+        (bars(&difficulties, hardest, target_line, difficulty))
+        p.muted { "Latest " (difficulty(difficulty_of(last))) ", highest " (difficulty(hardest)) }
+    };
+
+    let intervals: Vec<_> =
+        headers.iter().tuple_windows().map(|(parent, child)| interval(parent, child)).collect();
     let spacing = f64::from(reader.spec().target_spacing);
-    let mean = f64::from(last.time.saturating_sub(first.time)) / intervals.len() as f64;
-    let highest = |values: &[f64]| values.iter().copied().fold(0.0, f64::max);
-    let (hardest, longest) = (highest(&difficulties), highest(&intervals));
-    // One night without mining must not flatten all other bars.
-    let top = longest.clamp(2.0 * spacing, 12.0 * spacing);
+    let mean = interval(first, last) / intervals.len() as f64;
+    let longest = maximum(&intervals);
+    let top = longest.clamp(MIN_SPACINGS * spacing, MAX_SPACINGS * spacing);
     let seconds = |value: f64| duration(value as u64);
+    let interval_chart = html! {
+        (bars(&intervals, top, Some(spacing), seconds))
+        p.muted {
+            "Mean " (format!("{mean:.1} s")) ", longest " (seconds(longest))
+            ". The line is the target of " (seconds(spacing)) "."
+        }
+    };
+
     let title = |name: &str| format!("{name}, last {}", count(intervals.len(), "block"));
     html! {
         div.charts #charts {
-            (card("difficulty", &title("Difficulty"), html! {
-                (bars(&difficulties, hardest, None, difficulty))
-                p.muted { "Latest " (difficulty(of_header(last))) ", highest " (difficulty(hardest)) }
-            }))
-            (card("intervals", &title("Block interval"), html! {
-                (bars(&intervals, top, Some(spacing), seconds))
-                p.muted { "Mean " (format!("{mean:.1} s")) ", longest " (seconds(longest)) ". The line is the target of " (seconds(spacing)) "." }
-            }))
+            (card("difficulty", &title("Difficulty"), difficulty_chart))
+            (card("intervals", &title("Block interval"), interval_chart))
         }
     }
+}
+
+fn difficulty_of(header: &BlockHeader) -> f64 {
+    header.bits.to_target().map_or(0.0, |target| target.difficulty())
+}
+
+/// Returns the seconds between two headers, or 0 if their timestamps are out of order.
+fn interval(earlier: &BlockHeader, later: &BlockHeader) -> f64 {
+    f64::from(later.time.saturating_sub(earlier.time))
+}
+
+fn maximum(values: &[f64]) -> f64 {
+    values.iter().copied().fold(0.0, f64::max)
 }
 
 /// Draws `values` from 0 to `top`, with the latest on the right, and a line at `target`.

@@ -22,30 +22,37 @@ pub(super) struct Order {
 }
 
 pub(super) async fn form(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
-    let order = Order { amount: faucet::configured(&site)?.cap.to_string(), ..Order::default() };
-    render(&site, &order, None)
+    let cap = faucet::configured(&site)?.cap;
+    let order = Order { amount: cap.to_string(), ..Order::default() };
+    let error = None;
+    render(&site, &order, error)
 }
 
-/// Pays, and leads to the transaction, so that a reload does not pay again.
+/// Pays, and redirects to the transaction, so that a reload does not pay again.
 pub(super) async fn submit(
     State(site): State<Arc<Site>>,
     request: Request,
 ) -> Result<Response, RequestError> {
     faucet::configured(&site)?;
     let client = faucet::admit(&site, &request)?;
-    let order = serde_urlencoded::from_bytes(&body::read(request).await?)
+    let body = body::read(request).await?;
+    let order = serde_urlencoded::from_bytes(&body)
         .map_err(|error| RequestError::bad_request(format!("Invalid form: {error}.")))?;
-    Ok(match pay(&site, client, &order).await {
-        Ok(txid) => Redirect::to(&format!("/tx/{txid}")).into_response(),
-        Err(error) => (error.status, render(&site, &order, Some(&error.message))?).into_response(),
-    })
+    match pay(&site, client, &order).await {
+        Ok(txid) => Ok(Redirect::to(&format!("/tx/{txid}")).into_response()),
+        Err(error) => {
+            let page = render(&site, &order, Some(&error.message))?;
+            Ok((error.status, page).into_response())
+        }
+    }
 }
 
 async fn pay(site: &Arc<Site>, client: Client, order: &Order) -> Result<Txid, RequestError> {
-    let amount = input::clean(&order.amount).parse::<Amount>();
-    let amount =
-        amount.map_err(|error| RequestError::bad_request(format!("Invalid amount: {error}")))?;
-    Ok(faucet::pay(site, client, &order.address, amount).await?.txid)
+    let amount = input::clean(&order.amount)
+        .parse::<Amount>()
+        .map_err(|error| RequestError::bad_request(format!("Invalid amount: {error}")))?;
+    let paid = faucet::pay(site, client, &order.address, amount).await?;
+    Ok(paid.txid)
 }
 
 fn render(site: &Site, order: &Order, error: Option<&str>) -> Result<Html<String>, RequestError> {

@@ -9,6 +9,7 @@ use quarry_chain::Tip;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format::{age, bytes, count, hash_rate};
 use quarry_core::util::units::format_duration;
+use quarry_miner::{AutoMining, MinerHandle, MinerStatus};
 use quarry_network::Condition;
 
 use super::block_tree::block_tree;
@@ -21,9 +22,9 @@ use crate::regtest;
 use crate::site::Site;
 
 /// Number of recent blocks listed.
-const RECENT: u32 = 15;
+const RECENT_BLOCKS: u32 = 15;
 /// Number of transactions listed of each kind: unconfirmed, dropped and removed.
-const LISTED: usize = 10;
+const MAX_LISTED: usize = 10;
 
 pub(super) async fn home(
     State(site): State<Arc<Site>>,
@@ -34,15 +35,12 @@ pub(super) async fn home(
         let reader = site.reader();
         let tip = reader.tip();
         let latest = html! {
-            (blocks::list(site, tip.height, RECENT)?)
-            nav.pages { (blocks::older(tip.height, RECENT)) }
+            (blocks::list(site, tip.height, RECENT_BLOCKS)?)
+            nav.pages { (blocks::older_link(tip.height, RECENT_BLOCKS)) }
         };
         let body = html! {
             h1.visually-hidden { "Overview" }
-            @for it in site.context.network.iter().flat_map(|it| it.conditions(reader)) {
-                @let is_shown = is_local || Condition::is_public(&it.name);
-                p.notice { (it.name) ": " @if is_shown { (it) } @else { "see `quarry status`" } }
-            }
+            (conditions(site, is_local))
             (tiles(site, &tip))
             (card("block-tree", "Block tree", block_tree(site)))
             div.columns #lists {
@@ -58,40 +56,68 @@ pub(super) async fn home(
     .await
 }
 
-fn tiles(site: &Site, tip: &Tip) -> Markup {
-    let tile = |name: &str, value: String, note: String| {
-        html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
+/// Renders a notice for each condition of the node. A remote viewer sees only the name of a
+/// condition whose text is not public.
+fn conditions(site: &Site, is_local: bool) -> Markup {
+    let Some(network) = &site.context.network else {
+        return html! {};
     };
+    html! {
+        @for condition in network.conditions(site.reader()) {
+            p.notice {
+                (condition.name) ": "
+                @if is_local || Condition::is_public(&condition.name) {
+                    (condition)
+                } @else {
+                    "see `quarry status`"
+                }
+            }
+        }
+    }
+}
+
+fn tiles(site: &Site, tip: &Tip) -> Markup {
     let auto = regtest::auto_mining(site);
-    let timed = auto.block_time.map(format_duration);
     html! {
         dl.tiles #status {
             (tile("Height", tip.height.to_string(), age(tip.header.time, unix_now())))
             @if let Some(mempool) = site.context.mempool.info_blocking() {
                 (tile("Mempool", mempool.count.to_string(), bytes(mempool.bytes)))
             }
-            @if let Some(network) = site.network() {
+            @if let Some(network) = site.network_status() {
                 (tile("Peers", network.peers.to_string(), format!("{} inbound", network.inbound)))
             }
             @if auto.automine {
                 (tile("Automine", "on".to_owned(), "a block per transaction".to_owned()))
             }
-            @if let Some(time) = &timed {
-                (tile("Block time", time.clone(), "mined on a timer".to_owned()))
+            @if let Some(time) = auto.block_time {
+                (tile("Block time", format_duration(time), "mined on a timer".to_owned()))
             }
-            // Beside automatic blocks, an idle miner would suggest that nothing is mined.
-            @let miner = site.context.miner.as_ref().map(|miner| miner.status());
-            @if let Some(miner) = miner.filter(|miner| miner.running || !(auto.automine || timed.is_some())) {
-                @let rate = if miner.running { hash_rate(miner.hash_rate) } else { "idle".to_owned() };
-                (tile("Miner", rate, format!("{} found", count(miner.blocks_found, "block"))))
+            @if let Some(miner) = &site.context.miner {
+                (miner_tile(&miner.status(), auto))
             }
         }
     }
 }
 
+fn miner_tile(miner: &MinerStatus, auto: AutoMining) -> Markup {
+    // Beside automatic blocks, an idle miner would suggest that nothing is mined.
+    let mines_automatically = auto.automine || auto.block_time.is_some();
+    if mines_automatically && !miner.running {
+        return html! {};
+    }
+    let rate = if miner.running { hash_rate(miner.hash_rate) } else { "idle".to_owned() };
+    tile("Miner", rate, format!("{} found", count(miner.blocks_found, "block")))
+}
+
+fn tile(name: &str, value: String, note: String) -> Markup {
+    html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
+}
+
 fn node(site: &Site, tip: &Tip) -> Markup {
     let spec = site.reader().spec();
-    let target = tip.header.bits.to_target();
+    let tip_difficulty = tip.header.bits.to_target().map_or(0.0, |target| target.difficulty());
+    let miner = site.context.miner.as_ref().map(MinerHandle::status);
     let body = html! {
         dl.facts {
             dt { "Name" } dd { (site.node_name()) }
@@ -102,8 +128,8 @@ fn node(site: &Site, tip: &Tip) -> Markup {
             dt { "Chain ID" } dd.mono { (spec.chain_id()) }
             dt { "Tip" } dd { (block_link(&tip.hash)) }
             dt { "Tip time" } dd { (utc(tip.header.time)) }
-            dt { "Difficulty" } dd { (difficulty(target.map_or(0.0, |target| target.difficulty()))) }
-            @if let Some(miner) = site.context.miner.as_ref().map(|miner| miner.status()).filter(|miner| miner.running) {
+            dt { "Difficulty" } dd { (difficulty(tip_difficulty)) }
+            @if let Some(miner) = miner.filter(|miner| miner.running) {
                 dt { "Mining on" } dd { (count(miner.threads, "thread")) }
             }
             @if let Some(stratum) = &site.context.stratum {
@@ -111,11 +137,15 @@ fn node(site: &Site, tip: &Tip) -> Markup {
                 dt { "External miners" }
                 dd {
                     (stratum.active_workers) " (" (hash_rate(stratum.hash_rate)) "), "
-                    (count(stratum.accepted, "share")) ", " (count(stratum.blocks_found, "block")) " found"
+                    (count(stratum.accepted, "share")) ", "
+                    (count(stratum.blocks_found, "block")) " found"
                 }
             }
             dt { "For programs" }
-            dd { a href="/api/blocks" { "Esplora API" } " under /api, " a href="/metrics" { "metrics" } }
+            dd {
+                a href="/api/blocks" { "Esplora API" } " under /api, "
+                a href="/metrics" { "metrics" }
+            }
         }
     };
     card("node", "This node", body)
@@ -123,8 +153,11 @@ fn node(site: &Site, tip: &Tip) -> Markup {
 
 fn mempool(site: &Site) -> Markup {
     let mempool = &site.context.mempool;
-    let txids = mempool.first_ids_blocking(LISTED).into_iter();
-    let entries: Vec<_> = txids.filter_map(|txid| mempool.entry_blocking(txid)).collect();
+    let entries: Vec<_> = mempool
+        .first_ids_blocking(MAX_LISTED)
+        .into_iter()
+        .filter_map(|txid| mempool.entry_blocking(txid))
+        .collect();
     let body = html! {
         @if entries.is_empty() {
             p.muted { "The mempool is empty." }
@@ -135,9 +168,7 @@ fn mempool(site: &Site) -> Markup {
                     tr {
                         td {
                             (tx_link(&entry.txid))
-                            @if regtest::is_held(site, &entry.txid) {
-                                " " span.badge.warn title="Automatic blocks leave it out; quarry mine 1 confirms it" { "held" }
-                            }
+                            @if regtest::is_held(site, &entry.txid) { " " (held_badge()) }
                         }
                         td.number { (entry.size) }
                         td.number { (entry.fee) }
@@ -149,28 +180,37 @@ fn mempool(site: &Site) -> Markup {
     card("mempool", "Mempool: next to be mined", body)
 }
 
+fn held_badge() -> Markup {
+    let hint = "Automatic blocks leave it out; quarry mine 1 confirms it";
+    html! { span.badge.warn title=(hint) { "held" } }
+}
+
 /// Lists the transactions that the regtest tool `reorg` dropped and that have not come back.
 fn dropped(site: &Site) -> Result<Markup, RequestError> {
-    let dropped = regtest::tools(site).map(|tools| tools.dropped(LISTED + 1));
-    let dropped = dropped.transpose()?.unwrap_or_default();
+    let dropped = match regtest::tools(site) {
+        // One extra entry shows whether there are more.
+        Some(tools) => tools.dropped(MAX_LISTED + 1)?,
+        None => Vec::new(),
+    };
     Ok(html! {
         @if !dropped.is_empty() {
             (card("dropped", "Dropped by reorg", html! {
                 table {
-                    @for txid in dropped.iter().take(LISTED) {
+                    @for txid in dropped.iter().take(MAX_LISTED) {
                         tr { td { (tx_link(txid)) } td.number { span.badge.bad { "dropped" } } }
                     }
                 }
-                @if dropped.len() > LISTED {
-                    p.muted { "Only the latest " (LISTED) " are listed." }
+                @if dropped.len() > MAX_LISTED {
+                    p.muted { "Only the latest " (MAX_LISTED) " are listed." }
                 }
             }))
         }
     })
 }
 
+/// Lists the latest transactions that left the mempool, unless a block has confirmed them since.
 fn removed(site: &Site) -> Result<Markup, RequestError> {
-    let latest: Vec<_> = site.mempool_log.current().removed().take(LISTED).cloned().collect();
+    let latest: Vec<_> = site.mempool_log.current().removed().take(MAX_LISTED).cloned().collect();
     let mut removed = Vec::new();
     for candidate in latest {
         if site.reader().transaction(&candidate.txid)?.is_none() {
@@ -182,7 +222,10 @@ fn removed(site: &Site) -> Result<Markup, RequestError> {
             (card("removed", "Replaced or dropped", html! {
                 table {
                     @for removed in removed {
-                        tr { td { (tx_link(&removed.txid)) } td.number { span.badge.warn { (removal_label(removed.reason)) } } }
+                        tr {
+                            td { (tx_link(&removed.txid)) }
+                            td.number { span.badge.warn { (removal_label(removed.reason)) } }
+                        }
                     }
                 }
             }))

@@ -6,7 +6,7 @@ use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
 use quarry_chain::HeaderInfo;
 use quarry_core::keys::Address;
-use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
+use quarry_core::primitives::{BlockHash, PubkeyHash, Txid, UncheckedAmount};
 use quarry_core::util::format::tail;
 use quarry_core::util::input::{escape_controls, excerpt};
 use quarry_core::util::units::format_duration;
@@ -47,7 +47,8 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                         @if site.context.faucet.is_some() { a href="/faucet" { "Faucet" } }
                     }
                     form action="/search" role="search" {
-                        input type="search" name="q" aria-label="Search" autocomplete="off" spellcheck="false"
+                        input type="search" name="q" aria-label="Search" autocomplete="off"
+                            spellcheck="false"
                             placeholder="Height, address, hash or part of a hash";
                     }
                 }
@@ -113,8 +114,8 @@ impl Paging {
                 }
             }
         };
-        let listed = items.chunks(page_size).nth(page - 1);
-        Ok((listed.unwrap_or_default(), links))
+        let listed = items.chunks(page_size).nth(page - 1).unwrap_or_default();
+        Ok((listed, links))
     }
 }
 
@@ -158,11 +159,14 @@ pub(super) enum BlockState {
 
 impl BlockState {
     pub(super) const fn of(info: &HeaderInfo) -> Self {
-        match info.tx_count {
-            _ if info.in_active_chain => Self::Active,
-            _ if info.is_invalid => Self::Invalid,
-            Some(_) => Self::Stale,
-            None => Self::Pending,
+        if info.in_active_chain {
+            Self::Active
+        } else if info.is_invalid {
+            Self::Invalid
+        } else if info.tx_count.is_some() {
+            Self::Stale
+        } else {
+            Self::Pending
         }
     }
 
@@ -176,21 +180,26 @@ impl BlockState {
     }
 
     pub(super) fn badge(self) -> Markup {
-        html! {
-            span.badge.good[self == Self::Active].warn[self == Self::Stale].bad[self == Self::Invalid] { (self.label()) }
+        let label = self.label();
+        match self {
+            Self::Active => html! { span.badge.good { (label) } },
+            Self::Stale => html! { span.badge.warn { (label) } },
+            Self::Pending => html! { span.badge { (label) } },
+            Self::Invalid => html! { span.badge.bad { (label) } },
         }
     }
 }
 
 /// Formats an output value. Blocks that were never connected may contain out-of-range values, which
 /// are shown in satoshis.
-pub(super) fn value(value: UncheckedAmount) -> String {
-    value
-        .check()
-        .map_or_else(|_| format!("{} satoshis", value.0), |amount: Amount| amount.to_string())
+pub(super) fn format_value(value: UncheckedAmount) -> String {
+    match value.check() {
+        Ok(amount) => amount.to_string(),
+        Err(_) => format!("{} satoshis", value.0),
+    }
 }
 
 /// Truncates user input for display in an error message.
-pub(super) fn shown(text: &str) -> String {
+pub(super) fn input_excerpt(text: &str) -> String {
     escape_controls(&excerpt(text))
 }

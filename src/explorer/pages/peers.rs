@@ -20,8 +20,12 @@ pub(super) async fn peers(State(site): State<Arc<Site>>, request: Request) -> Ht
     peers.sort_by_key(|peer| peer.number);
     let list = html! {
         @if peers.is_empty() {
-            // The cause can quote an address.
-            p.muted { "No peer is connected" @if let Some(cause) = cause.filter(|_| is_local) { ": " (cause) } "." }
+            p.muted {
+                "No peer is connected"
+                // The cause can contain a peer's address.
+                @if let Some(cause) = cause.filter(|_| is_local) { ": " (cause) }
+                "."
+            }
         } @else {
             (table(&peers, is_local))
             @if !is_local {

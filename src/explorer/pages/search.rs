@@ -1,6 +1,8 @@
 //! `/search?q=`: finds a height, an address, or a block or transaction by all or part of its hash.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use axum::extract::{Query, State};
@@ -13,13 +15,17 @@ use quarry_core::util::input;
 use serde::Deserialize;
 
 use super::index_of;
-use super::layout::{self, block_link, card, shown};
+use super::layout::{self, block_link, card, input_excerpt};
 use crate::error::RequestError;
 use crate::index::Branch;
 use crate::site::Site;
 
 /// Minimum number of consecutive digits of a shortened hash: as many as the block tree shows.
 const MIN_DIGITS: usize = 4;
+/// Number of hexadecimal digits of a whole hash.
+const HASH_DIGITS: usize = 64;
+/// An invalid search of such a length is probably a mistyped address, and is reported as one.
+const ADDRESS_LENGTHS: RangeInclusive<usize> = 25..=62;
 /// Maximum number of hashes read from each index.
 const MAX_CANDIDATES: usize = 1_000;
 /// Maximum number of blocks, and of transactions, listed.
@@ -46,15 +52,14 @@ impl Pattern {
             Some((head, tail)) => vec![(head, tail.trim_start_matches('.'))],
             None => vec![("", text), (text, "")],
         };
-        let is_valid = |(head, tail): &(&str, &str)| {
-            (MIN_DIGITS..64).contains(&head.len().max(tail.len()))
-                && head.chars().chain(tail.chars()).all(|c| c.is_ascii_hexdigit())
-        };
-        let patterns = parts
-            .into_iter()
-            .filter(is_valid)
-            .map(|(head, tail)| Self { head: head.to_owned(), tail: tail.to_owned() });
-        patterns.collect()
+        parts.into_iter().filter_map(|(head, tail)| Self::new(head, tail)).collect()
+    }
+
+    /// Returns `None` unless both ends are hexadecimal, and the longer one has a usable length.
+    fn new(head: &str, tail: &str) -> Option<Self> {
+        let has_usable_length = (MIN_DIGITS..HASH_DIGITS).contains(&head.len().max(tail.len()));
+        let is_hex = head.chars().chain(tail.chars()).all(|digit| digit.is_ascii_hexdigit());
+        (has_usable_length && is_hex).then(|| Self { head: head.to_owned(), tail: tail.to_owned() })
     }
 
     fn matches(&self, hash: &impl ToString) -> bool {
@@ -65,11 +70,13 @@ impl Pattern {
     /// Returns the whole bytes of one end. The tail is preferred, because block hashes start with
     /// zeros.
     fn part(&self) -> HashPart {
-        let bytes = |digits: &str| hex::decode(digits).unwrap_or_default();
+        let decode = |digits: &str| hex::decode(digits).unwrap_or_default();
         if self.tail.len() >= MIN_DIGITS {
-            HashPart::Tail(bytes(&self.tail[self.tail.len() % 2..]))
+            let start = self.tail.len() % 2;
+            HashPart::Tail(decode(&self.tail[start..]))
         } else {
-            HashPart::Head(bytes(&self.head[..self.head.len() / 2 * 2]))
+            let end = self.head.len() - self.head.len() % 2;
+            HashPart::Head(decode(&self.head[..end]))
         }
     }
 }
@@ -87,38 +94,28 @@ pub(super) async fn search(
         Ok(address) => return Ok(redirect(&format!("/address/{address}"))),
         Err(error) => error,
     };
+
     let height = text.trim_start_matches('#').replace(',', "").parse::<u32>().ok();
-    let to_height = |height| redirect(&format!("/block/{height}"));
     // Leading zeros mark the digits as part of a hash.
     let is_padded = text.len() >= MIN_DIGITS && text.starts_with('0');
-    if let Some(height) =
-        height.filter(|height| !is_padded && *height <= site.reader().tip().height)
+    if let Some(height) = height
+        && !is_padded
+        && height <= site.reader().tip().height
     {
-        return Ok(to_height(height));
+        return Ok(redirect_to_height(height));
     }
-    let lower = text.to_ascii_lowercase();
-    let digits = lower.strip_prefix("0x").unwrap_or(&lower);
-    // An outpoint, `TXID:INDEX`, leads to its transaction.
-    let digits = digits.split_once(':').map_or(digits, |(txid, _)| txid);
+
+    let lowercase = text.to_ascii_lowercase();
+    let digits = hash_digits(&lowercase);
     if let Ok(hash) = digits.parse::<BlockHash>() {
         let is_block = site.reader().header_info(&hash).is_some();
         let kind = if is_block { "block" } else { "tx" };
         return Ok(redirect(&format!("/{kind}/{hash}")));
     }
+
     let patterns = Pattern::parse(digits);
     if patterns.is_empty() {
-        return height.map(to_height).ok_or_else(|| {
-            let is_like_address = (25..=62).contains(&text.len());
-            RequestError::bad_request(if is_like_address {
-                format!("{}.", input::escape_controls(&address_error.to_string()))
-            } else {
-                format!(
-                    "Invalid search '{}': expected a height, an address of this network, or a \
-                     hash or at least {MIN_DIGITS} of its first or last digits.",
-                    shown(&text)
-                )
-            })
-        });
+        return height.map(redirect_to_height).ok_or_else(|| invalid_search(&text, &address_error));
     }
     let index = index_of(&site).await;
     site.blocking(move |site| {
@@ -126,20 +123,47 @@ pub(super) async fn search(
         match (&blocks[..], &txids[..]) {
             ([hash], []) => Ok(redirect(&format!("/block/{hash}"))),
             ([], [txid]) => Ok(redirect(&format!("/tx/{txid}"))),
-            ([], []) => index.and_then(|_| {
-                height.map(to_height).ok_or_else(|| {
-                    let text = shown(&text);
-                    RequestError::not_found(format!("No block or transaction matches '{text}'."))
-                })
-            }),
+            ([], []) => {
+                // Without the index the search was incomplete, so report why it is missing.
+                index?;
+                height.map(redirect_to_height).ok_or_else(|| no_match(&text))
+            }
             _ => Ok(choices(site, &blocks, &txids)),
         }
     })
     .await
 }
 
+/// Strips a `0x` prefix, and the index of an outpoint `TXID:INDEX`.
+fn hash_digits(text: &str) -> &str {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    digits.split_once(':').map_or(digits, |(txid, _)| txid)
+}
+
 fn redirect(path: &str) -> Response {
     Redirect::to(path).into_response()
+}
+
+fn redirect_to_height(height: u32) -> Response {
+    redirect(&format!("/block/{height}"))
+}
+
+fn invalid_search(text: &str, address_error: &impl Display) -> RequestError {
+    let message = if ADDRESS_LENGTHS.contains(&text.len()) {
+        format!("{}.", input::escape_controls(&address_error.to_string()))
+    } else {
+        format!(
+            "Invalid search '{}': expected a height, an address of this network, or a hash or at \
+             least {MIN_DIGITS} of its first or last digits.",
+            input_excerpt(text)
+        )
+    };
+    RequestError::bad_request(message)
+}
+
+fn no_match(text: &str) -> RequestError {
+    let text = input_excerpt(text);
+    RequestError::not_found(format!("No block or transaction matches '{text}'."))
 }
 
 /// Returns the blocks and the transactions that match any of the patterns.
@@ -150,7 +174,8 @@ fn find(
 ) -> Result<(Vec<BlockHash>, Vec<Txid>), RequestError> {
     let reader = site.reader();
     let is_known = |hash: &BlockHash| reader.header_info(hash).is_some();
-    let (mut blocks, mut txids) = (BTreeSet::new(), BTreeSet::new());
+    let mut blocks = BTreeSet::new();
+    let mut txids = BTreeSet::new();
     for pattern in patterns {
         let part = pattern.part();
         let candidates = match (&part, index) {
@@ -160,25 +185,31 @@ fn find(
             }
             (HashPart::Head(_), None) => Vec::new(),
         };
-        blocks
-            .extend(candidates.into_iter().filter(|hash| pattern.matches(hash) && is_known(hash)));
+        for hash in candidates {
+            if pattern.matches(&hash) && is_known(&hash) {
+                blocks.insert(hash);
+            }
+        }
+
         let log = site.mempool_log.current();
         txids.extend(log.txids().filter(|txid| part.is_in(txid) && pattern.matches(txid)));
         drop(log);
+
         let Some(Branch { store, .. }) = index else {
             continue;
         };
         for txid in store.txids_with(&part, MAX_CANDIDATES)? {
             if pattern.matches(&txid)
-                && store.positions(&txid)?.iter().any(|at| is_known(&at.block))
+                && store.positions(&txid)?.iter().any(|position| is_known(&position.block))
             {
                 txids.insert(txid);
             }
         }
     }
-    Ok((Vec::from_iter(blocks), Vec::from_iter(txids)))
+    Ok((blocks.into_iter().collect(), txids.into_iter().collect()))
 }
 
+/// Renders the page that lists several matches.
 fn choices(site: &Site, blocks: &[BlockHash], txids: &[Txid]) -> Response {
     let list = html! {
         dl.facts {

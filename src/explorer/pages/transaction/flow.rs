@@ -3,83 +3,94 @@
 use maud::{Markup, html};
 use quarry_core::primitives::{TxOut, UncheckedAmount};
 
-use super::lookup::{Found, Spend};
-use super::{LISTED, rest};
+use super::lookup::{Spend, TxDetails};
+use super::{MAX_LISTED, unlisted_note};
 use crate::format::readable;
-use crate::pages::layout::{address_link, tx_link, value};
+use crate::pages::layout::{address_link, format_value, tx_link};
 use crate::site::Site;
 
-/// Distance between the rows of inputs and outputs, in pixels. `style.css` has the same.
+/// Distance between the rows of inputs and outputs, in pixels. Must match `style.css`.
 const ROW_PITCH: usize = 66;
-/// The middle of the first row.
+/// Distance from the top to the middle of the first row.
 const ROW_MIDDLE: f64 = 29.0;
 /// Width of the diagram between the rows.
 const WIDTH: f64 = 160.0;
 /// Thickness of the band that carries the whole value.
-const TRUNK: f64 = 36.0;
+const TRUNK_THICKNESS: f64 = 36.0;
 /// Minimum thickness of a band, so that a small fee stays visible.
-const THINNEST: f64 = 1.5;
+const MIN_THICKNESS: f64 = 1.5;
 
-pub(super) fn render(site: &Site, found: &Found, spends: &[Spend]) -> Markup {
-    let tx = &found.tx;
-    let satoshis = |output: &TxOut| output.value.0 as f64;
-    let paid: f64 = tx.outputs.iter().map(satoshis).sum();
-    let fee = found.fee().map(|fee| fee as f64);
-    let total = (paid + fee.unwrap_or(0.0)).max(1.0);
-    // A coinbase, or an input of unknown value, gets an equal part.
-    let equal_part = total / tx.inputs.len() as f64;
-    let inputs = found.spent.iter().take(LISTED);
-    let inputs: Vec<f64> =
-        inputs.map(|spent| spent.as_ref().map_or(equal_part, satoshis)).collect();
-    let outputs: Vec<f64> = tx.outputs.iter().take(LISTED).map(satoshis).chain(fee).collect();
-    let coin = |output: &TxOut| {
-        html! {
-            div.pair {
-                @match output.script_pubkey.as_p2pkh() {
-                    Some(hash) => (address_link(site, hash)),
-                    None => span.muted { "non-P2PKH script" },
-                }
-                strong.amount { (value(output.value)) }
-            }
-        }
-    };
+/// One half of the diagram.
+#[derive(Clone, Copy)]
+enum Side {
+    Inputs,
+    /// With `has_fee`, the last row is the fee.
+    Outputs {
+        has_fee: bool,
+    },
+}
+
+pub(super) fn render(site: &Site, details: &TxDetails, spends: &[Spend]) -> Markup {
     html! {
         div.flow {
-            div.inputs {
-                @for (input, spent) in tx.inputs.iter().zip(&found.spent).take(LISTED) {
-                    div.coin {
-                        @if tx.is_coinbase() {
-                            div.pair { span { "Coinbase: subsidy and fees" } }
-                            div.muted.mono { (readable(input.script_sig.as_bytes())) }
-                        } @else {
-                            @match spent {
-                                Some(spent) => (coin(spent)),
-                                None => div.muted { "unknown coin" },
-                            }
-                            div.muted {
-                                "output " (input.previous_output.vout) " of "
-                                (tx_link(&input.previous_output.txid))
-                            }
-                        }
+            div.inputs { (input_rows(site, details)) }
+            (diagram(details))
+            div.outputs { (output_rows(site, details, spends)) }
+        }
+    }
+}
+
+fn input_rows(site: &Site, details: &TxDetails) -> Markup {
+    let tx = &details.tx;
+    html! {
+        @for (input, spent) in tx.inputs.iter().zip(&details.spent).take(MAX_LISTED) {
+            div.coin {
+                @if tx.is_coinbase() {
+                    div.pair { span { "Coinbase: subsidy and fees" } }
+                    div.muted.mono { (readable(input.script_sig.as_bytes())) }
+                } @else {
+                    @match spent {
+                        Some(spent) => (coin(site, spent)),
+                        None => div.muted { "unknown coin" },
+                    }
+                    div.muted {
+                        "output " (input.previous_output.vout) " of "
+                        (tx_link(&input.previous_output.txid))
                     }
                 }
-                (rest(tx.inputs.len()))
             }
-            (diagram(&inputs, &outputs, total, fee.is_some()))
-            div.outputs {
-                @for (index, (output, spend)) in tx.outputs.iter().zip(spends).enumerate() {
-                    div.coin {
-                        (coin(output)) div.muted { "output " (index) ": " (describe(spend)) }
-                    }
-                }
-                @if let Some(fee) = found.fee() {
-                    div.coin.fee {
-                        div.pair { span { "Fee" } strong.amount { (value(UncheckedAmount(fee))) } }
-                        div.muted { "inputs minus outputs, paid to the miner" }
-                    }
-                }
-                (rest(tx.outputs.len()))
+        }
+        (unlisted_note(tx.inputs.len()))
+    }
+}
+
+fn output_rows(site: &Site, details: &TxDetails, spends: &[Spend]) -> Markup {
+    let tx = &details.tx;
+    html! {
+        @for (index, (output, spend)) in tx.outputs.iter().zip(spends).enumerate() {
+            div.coin {
+                (coin(site, output)) div.muted { "output " (index) ": " (describe(spend)) }
             }
+        }
+        @if let Some(fee) = details.fee() {
+            div.coin.fee {
+                div.pair { span { "Fee" } strong.amount { (format_value(UncheckedAmount(fee))) } }
+                div.muted { "inputs minus outputs, paid to the miner" }
+            }
+        }
+        (unlisted_note(tx.outputs.len()))
+    }
+}
+
+/// Renders an output's address and value.
+fn coin(site: &Site, output: &TxOut) -> Markup {
+    html! {
+        div.pair {
+            @match output.script_pubkey.as_p2pkh() {
+                Some(hash) => (address_link(site, hash)),
+                None => span.muted { "non-P2PKH script" },
+            }
+            strong.amount { (format_value(output.value)) }
         }
     }
 }
@@ -97,35 +108,65 @@ fn describe(spend: &Spend) -> Markup {
     }
 }
 
-/// Draws a band from each input row to the middle, and from there to each output row. Its thickness
-/// is its share of `total`. With `has_fee`, the last output is the fee.
-fn diagram(inputs: &[f64], outputs: &[f64], total: f64, has_fee: bool) -> Markup {
+/// Draws a band from each input row to the middle, and from there to each output row.
+fn diagram(details: &TxDetails) -> Markup {
+    let tx = &details.tx;
+    let satoshis = |output: &TxOut| output.value.0 as f64;
+    let paid: f64 = tx.outputs.iter().map(satoshis).sum();
+    let fee = details.fee().map(|fee| fee as f64);
+    let total = (paid + fee.unwrap_or(0.0)).max(1.0);
+
+    // A coinbase, or an input of unknown value, gets an equal part.
+    let equal_part = total / tx.inputs.len() as f64;
+    let inputs: Vec<f64> = details
+        .spent
+        .iter()
+        .take(MAX_LISTED)
+        .map(|spent| spent.as_ref().map_or(equal_part, satoshis))
+        .collect();
+    let outputs: Vec<f64> = tx.outputs.iter().take(MAX_LISTED).map(satoshis).chain(fee).collect();
+
     let shorter_rows = inputs.len().min(outputs.len());
     let centre = ROW_MIDDLE + (shorter_rows.saturating_sub(1) * ROW_PITCH) as f64 / 2.0;
-    let bands = |values: &[f64], edge: f64, has_fee: bool| {
-        let (middle, mut top) = (WIDTH / 2.0, centre - TRUNK / 2.0);
-        let bend = middle.midpoint(edge);
-        let paths = values.iter().enumerate().map(|(row, value)| {
-            let share = (value / total).min(1.0) * TRUNK;
-            let thickness = share.max(THINNEST);
-            let outer = (row * ROW_PITCH) as f64 + ROW_MIDDLE - thickness / 2.0;
-            let inner = top.min(centre + TRUNK / 2.0 - thickness);
-            top += share;
-            let (outer_end, inner_end) = (outer + thickness, inner + thickness);
-            let path = format!(
-                "M{edge} {outer:.1}C{bend} {outer:.1} {bend} {inner:.1} {middle} {inner:.1}\
-                 V{inner_end:.1}\
-                 C{bend} {inner_end:.1} {bend} {outer_end:.1} {edge} {outer_end:.1}Z"
-            );
-            html! { path.fee[has_fee && row + 1 == values.len()] d=(path) {} }
-        });
-        html! { @for path in paths { (path) } }
-    };
     let height = inputs.len().max(outputs.len()) * ROW_PITCH;
     html! {
         svg width=(WIDTH) height=(height) aria-hidden="true" {
-            (bands(inputs, 0.0, false))
-            (bands(outputs, WIDTH, has_fee))
+            (bands(Side::Inputs, &inputs, total, centre))
+            (bands(Side::Outputs { has_fee: fee.is_some() }, &outputs, total, centre))
         }
     }
+}
+
+/// Draws a band from each row of one side to the trunk, whose middle is at the height `centre`. The
+/// thickness of a band is its value's share of `total`.
+fn bands(side: Side, values: &[f64], total: f64, centre: f64) -> Markup {
+    let (edge, has_fee) = match side {
+        Side::Inputs => (0.0, false),
+        Side::Outputs { has_fee } => (WIDTH, has_fee),
+    };
+    let middle = WIDTH / 2.0;
+    let bend = middle.midpoint(edge);
+    let trunk_bottom = centre + TRUNK_THICKNESS / 2.0;
+
+    let mut next_top = centre - TRUNK_THICKNESS / 2.0;
+    let mut paths = Vec::with_capacity(values.len());
+    for (row, value) in values.iter().enumerate() {
+        let share = (value / total).min(1.0) * TRUNK_THICKNESS;
+        let thickness = share.max(MIN_THICKNESS);
+        // The band's upper border is at `outer` beside its row, and at `inner` in the trunk.
+        let outer = (row * ROW_PITCH) as f64 + ROW_MIDDLE - thickness / 2.0;
+        let inner = next_top.min(trunk_bottom - thickness);
+        let outer_end = outer + thickness;
+        let inner_end = inner + thickness;
+        next_top += share;
+
+        let outline = format!(
+            "M{edge} {outer:.1}C{bend} {outer:.1} {bend} {inner:.1} {middle} {inner:.1}\
+             V{inner_end:.1}\
+             C{bend} {inner_end:.1} {bend} {outer_end:.1} {edge} {outer_end:.1}Z"
+        );
+        let is_fee = has_fee && row + 1 == values.len();
+        paths.push(html! { path.fee[is_fee] d=(outline) {} });
+    }
+    html! { @for path in paths { (path) } }
 }

@@ -5,19 +5,20 @@ use std::collections::HashSet;
 use std::iter;
 use std::sync::Arc;
 
+use itertools::izip;
 use quarry_chain::HeaderInfo;
 use quarry_chain::storage::StorageError;
 use quarry_core::primitives::{BlockHash, OutPoint, Transaction, TxOut, Txid};
 use quarry_mempool::RemovalReason;
 
-use super::LISTED;
+use super::MAX_LISTED;
 use crate::index::{Branch, output_of};
 use crate::regtest;
 use crate::site::Site;
 use crate::spent::{BlockWithUndo, fee, spent_outputs};
 
 /// Maximum number of rivals, and of side-branch blocks, listed for a transaction.
-const MAX_LISTED: usize = 20;
+const MAX_RELATED: usize = 20;
 
 /// Where a transaction is now.
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +35,7 @@ pub(super) enum Status {
 }
 
 /// A transaction and what the node knows about it.
-pub(super) struct Found {
+pub(super) struct TxDetails {
     pub(super) txid: Txid,
     pub(super) tx: Transaction,
     pub(super) status: Status,
@@ -44,7 +45,7 @@ pub(super) struct Found {
     pub(super) spent: Vec<Option<TxOut>>,
 }
 
-impl Found {
+impl TxDetails {
     pub(super) const fn is_confirmed(&self) -> bool {
         matches!(self.status, Status::Confirmed(_))
     }
@@ -55,9 +56,9 @@ impl Found {
     }
 }
 
-/// A transaction that spends `coin`, as another one does.
+/// A conflicting transaction, and a coin that both transactions spend.
 pub(super) struct Rival {
-    pub(super) found: Found,
+    pub(super) details: TxDetails,
     pub(super) coin: OutPoint,
 }
 
@@ -75,6 +76,15 @@ pub(super) enum Spend {
     Unconfirmed(Txid),
 }
 
+/// A transaction of the active chain.
+struct Confirmed {
+    tx: Transaction,
+    block: HeaderInfo,
+    /// The outputs that it spends. `None` for a coinbase, or if the block has just been
+    /// disconnected.
+    spent: Option<Vec<TxOut>>,
+}
+
 /// The sources of a transaction page. Without the index, side branches are not searched.
 pub(super) struct Lookup<'a> {
     pub(super) site: &'a Site,
@@ -87,27 +97,32 @@ impl Lookup<'_> {
         &self,
         txid: Txid,
         hint: Option<BlockHash>,
-    ) -> Result<Option<Found>, StorageError> {
+    ) -> Result<Option<TxDetails>, StorageError> {
         let (side_blocks, stale) = self.on_side_branches(&txid, hint)?;
-        let (tx, status, spent) = if let Some(tx) = self.site.context.mempool.get_blocking(txid) {
-            ((*tx).clone(), Status::Unconfirmed, None)
-        } else if let Some((tx, block, spent)) = self.confirmed(&txid)? {
-            (tx, Status::Confirmed(block), spent)
+        let mut spent_from_undo = None;
+        let (tx, status) = if let Some(tx) = self.site.context.mempool.get_blocking(txid) {
+            ((*tx).clone(), Status::Unconfirmed)
+        } else if let Some(Confirmed { tx, block, spent }) = self.confirmed(&txid)? {
+            spent_from_undo = spent;
+            (tx, Status::Confirmed(block))
         } else if let Some(tx) = self.dropped(txid, stale.as_ref()) {
-            (tx, Status::Dropped, None)
+            (tx, Status::Dropped)
         } else if let Some(removed) = self.site.mempool_log.current().find_removed(&txid) {
-            ((*removed.tx).clone(), Status::Removed(removed.reason), None)
+            ((*removed.tx).clone(), Status::Removed(removed.reason))
         } else if let Some(tx) = stale {
-            (tx, Status::Stale, None)
+            (tx, Status::Stale)
         } else {
             return Ok(None);
         };
-        let spent = match spent {
-            _ if tx.is_coinbase() => vec![None],
-            Some(spent) => spent.into_iter().map(Some).collect(),
-            None => spent_outputs(self.site, self.index, &tx)?,
+
+        let spent = if tx.is_coinbase() {
+            vec![None]
+        } else if let Some(spent) = spent_from_undo {
+            spent.into_iter().map(Some).collect()
+        } else {
+            spent_outputs(self.site, self.index, &tx)?
         };
-        Ok(Some(Found { txid, tx, status, side_blocks, spent }))
+        Ok(Some(TxDetails { txid, tx, status, side_blocks, spent }))
     }
 
     /// Returns a transaction that `reorg` dropped. `stale` is its copy on a side branch, if any.
@@ -115,25 +130,24 @@ impl Lookup<'_> {
         if !regtest::tools(self.site)?.ever_dropped().contains(&txid) {
             return None;
         }
-        stale.cloned().or_else(|| {
-            let mut named = self.site.context.mempool.dropped_blocking().into_iter();
-            named.find(|tx| tx.txid() == txid).map(Arc::unwrap_or_clone)
-        })
+        if let Some(tx) = stale {
+            return Some(tx.clone());
+        }
+        let dropped = self.site.context.mempool.dropped_blocking();
+        dropped.into_iter().find(|tx| tx.txid() == txid).map(Arc::unwrap_or_clone)
     }
 
-    /// Returns a confirmed transaction, its block and its spent outputs. Those are missing if the
-    /// block has just been disconnected.
     fn confirmed(&self, txid: &Txid) -> Result<Option<Confirmed>, StorageError> {
         let reader = self.site.reader();
-        let Some(found) = reader.transaction(txid)? else {
+        let Some(location) = reader.transaction(txid)? else {
             return Ok(None);
         };
-        let spent = BlockWithUndo::read(reader, &found.block)?.and_then(|block| {
-            let coins = block.spent_by(found.index as usize);
+        let spent = BlockWithUndo::read(reader, &location.block)?.and_then(|block| {
+            let coins = block.spent_by(location.index as usize);
             (!coins.is_empty()).then(|| coins.iter().map(output_of).collect())
         });
-        let block = reader.header_info(&found.block);
-        Ok(block.map(|block| (found.tx, block, spent)))
+        let block = reader.header_info(&location.block);
+        Ok(block.map(|block| Confirmed { tx: location.tx, block, spent }))
     }
 
     /// Returns the side-branch blocks that contain a transaction, and the transaction if any does.
@@ -143,80 +157,110 @@ impl Lookup<'_> {
         hint: Option<BlockHash>,
     ) -> Result<(Vec<HeaderInfo>, Option<Transaction>), StorageError> {
         let reader = self.site.reader();
-        let (hashes, tx) = match (self.index, hint) {
-            (Some(Branch { store, .. }), _) => (
-                store.positions(txid)?.iter().map(|at| at.block).collect(),
-                store.transaction(txid)?.map(|found| found.tx),
-            ),
-            (None, Some(hash)) => {
-                let mut all = reader.block(&hash)?.into_iter().flat_map(|block| block.transactions);
-                (vec![hash], all.find(|tx| tx.txid() == *txid))
-            }
-            (None, None) => (Vec::new(), None),
+        let (hashes, tx) = if let Some(Branch { store, .. }) = self.index {
+            let hashes = store.positions(txid)?.iter().map(|position| position.block).collect();
+            (hashes, store.transaction(txid)?.map(|indexed| indexed.tx))
+        } else if let Some(hash) = hint
+            && let Some(block) = reader.block(&hash)?
+        {
+            (vec![hash], block.transactions.into_iter().find(|tx| tx.txid() == *txid))
+        } else {
+            (Vec::new(), None)
         };
-        let blocks = hashes.iter().filter_map(|hash| reader.header_info(hash));
-        let blocks = blocks.filter(|block| tx.is_some() && !block.in_active_chain);
-        let blocks: Vec<_> = blocks.take(MAX_LISTED).collect();
-        let tx = tx.filter(|_| !blocks.is_empty());
-        Ok((blocks, tx))
+        let Some(tx) = tx else {
+            return Ok((Vec::new(), None));
+        };
+
+        let blocks: Vec<_> = hashes
+            .iter()
+            .filter_map(|hash| reader.header_info(hash))
+            .filter(|block| !block.in_active_chain)
+            .take(MAX_RELATED)
+            .collect();
+        let stale = (!blocks.is_empty()).then_some(tx);
+        Ok((blocks, stale))
     }
 
-    /// Returns the other transactions that spend a coin of `found`: those in blocks first, then
+    /// Returns the other transactions that spend a coin of `details`: those in blocks first, then
     /// those in the mempool, and then those removed from it.
-    pub(super) fn rivals(&self, found: &Found) -> Result<Vec<Rival>, StorageError> {
-        let coins_of =
-            |tx: &Transaction| Vec::from_iter(tx.inputs.iter().map(|input| input.previous_output));
-        let coins = coins_of(&found.tx);
-        let mut candidates = Vec::new();
-        if let Some(index) = self.index {
-            for coin in &coins {
-                let spenders = index.store.spenders(coin)?;
-                candidates.extend(spenders.into_iter().map(|(txid, _)| (txid, *coin)));
-            }
-        }
-        let unconfirmed = self.site.context.mempool.spenders_blocking(coins.clone());
-        let unconfirmed = unconfirmed.into_iter().zip(&coins);
-        candidates.extend(unconfirmed.filter_map(|(txid, coin)| Some((txid?, *coin))));
-        let coins: HashSet<OutPoint> = coins.into_iter().collect();
-        for removed in self.site.mempool_log.current().removed() {
-            let shared = coins_of(&removed.tx).into_iter().find(|coin| coins.contains(coin));
-            candidates.extend(shared.map(|coin| (removed.txid, coin)));
-        }
-
-        let mut seen = HashSet::from([found.txid]);
+    pub(super) fn rivals(&self, details: &TxDetails) -> Result<Vec<Rival>, StorageError> {
+        let mut candidates = self.spenders_of_inputs(&details.tx)?;
+        let mut seen = HashSet::from([details.txid]);
         candidates.retain(|(txid, _)| seen.insert(*txid));
+
+        let block_hint = None;
         let mut rivals = Vec::new();
-        for (txid, coin) in candidates.into_iter().take(MAX_LISTED) {
-            rivals.extend(self.find(txid, None)?.map(|found| Rival { found, coin }));
+        for (txid, coin) in candidates.into_iter().take(MAX_RELATED) {
+            if let Some(details) = self.find(txid, block_hint)? {
+                rivals.push(Rival { details, coin });
+            }
         }
         Ok(rivals)
     }
 
+    /// Returns the known spenders of the coins that `tx` spends, each with such a coin. The list can
+    /// contain duplicates, and `tx` itself.
+    fn spenders_of_inputs(&self, tx: &Transaction) -> Result<Vec<(Txid, OutPoint)>, StorageError> {
+        let coins: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
+        let mut spenders = Vec::new();
+        if let Some(index) = self.index {
+            for coin in &coins {
+                for (txid, _) in index.store.spenders(coin)? {
+                    spenders.push((txid, *coin));
+                }
+            }
+        }
+
+        let unconfirmed = self.site.context.mempool.spenders_blocking(coins.clone());
+        for (spender, coin) in unconfirmed.into_iter().zip(&coins) {
+            if let Some(txid) = spender {
+                spenders.push((txid, *coin));
+            }
+        }
+
+        let coins: HashSet<OutPoint> = coins.into_iter().collect();
+        for removed in self.site.mempool_log.current().removed() {
+            let inputs = &removed.tx.inputs;
+            if let Some(input) = inputs.iter().find(|input| coins.contains(&input.previous_output))
+            {
+                spenders.push((removed.txid, input.previous_output));
+            }
+        }
+        Ok(spenders)
+    }
+
     /// Returns the spend status of each listed output.
-    pub(super) fn spends(&self, found: &Found) -> Result<Vec<Spend>, StorageError> {
-        let Found { txid, tx, status, .. } = found;
-        let listed = (0..).zip(tx.outputs.iter().take(LISTED));
-        let outpoints: Vec<_> = listed.map(|(vout, _)| OutPoint { txid: *txid, vout }).collect();
+    pub(super) fn spends(&self, details: &TxDetails) -> Result<Vec<Spend>, StorageError> {
+        let TxDetails { txid, tx, status, .. } = details;
+        let listed = tx.outputs.len().min(MAX_LISTED);
+        let outpoints: Vec<_> =
+            (0..).take(listed).map(|vout| OutPoint { txid: *txid, vout }).collect();
         let coins = self.site.reader().coins(&outpoints)?;
         let spenders = self.site.context.mempool.spenders_blocking(outpoints.clone());
         // A stopped mempool returns an empty list, so pad it with `None`.
         let spenders = spenders.into_iter().chain(iter::repeat(None));
-        let outputs = itertools::izip!(&tx.outputs, &outpoints, coins, spenders);
-        let spends = outputs.map(|(output, outpoint, coin, spender)| {
-            Ok(match (status, spender) {
+
+        let mut spends = Vec::with_capacity(listed);
+        for (output, outpoint, coin, spender) in izip!(&tx.outputs, &outpoints, coins, spenders) {
+            let spend = match (status, spender) {
                 (Status::Removed(_) | Status::Dropped | Status::Stale, _) => Spend::Void,
                 (_, Some(spender)) => Spend::Unconfirmed(spender),
                 _ if output.script_pubkey.as_p2pkh().is_none() => Spend::Unspendable,
                 (Status::Confirmed(_), None) if coin.is_none() => {
-                    let spender = self.index.map(|index| index.spender(outpoint)).transpose()?;
-                    Spend::Confirmed(spender.flatten().map(|(txid, ..)| txid))
+                    Spend::Confirmed(self.confirmed_spender(outpoint)?)
                 }
                 (Status::Confirmed(_) | Status::Unconfirmed, None) => Spend::Unspent,
-            })
-        });
-        spends.collect()
+            };
+            spends.push(spend);
+        }
+        Ok(spends)
+    }
+
+    /// Returns the confirmed transaction that spends an output, if the index knows it.
+    fn confirmed_spender(&self, outpoint: &OutPoint) -> Result<Option<Txid>, StorageError> {
+        let Some(index) = self.index else {
+            return Ok(None);
+        };
+        Ok(index.spender(outpoint)?.map(|spender| spender.txid))
     }
 }
-
-/// A transaction, its block and the outputs that it spends.
-type Confirmed = (Transaction, HeaderInfo, Option<Vec<TxOut>>);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::response::Html;
-use lookup::{Found, Lookup, Rival, Status};
+use lookup::{Lookup, Rival, Status, TxDetails};
 use maud::{Markup, html};
 use quarry_core::primitives::{BlockHash, Encode, Txid, UncheckedAmount};
 use quarry_core::util::format::count;
@@ -17,13 +17,15 @@ use quarry_mempool::RemovalReason;
 use serde::Deserialize;
 
 use super::index_of;
-use super::layout::{self, BlockState, card, short_block_link, shown, tx_link, value};
+use super::layout::{
+    self, BlockState, card, format_value, input_excerpt, short_block_link, tx_link,
+};
 use crate::error::RequestError;
 use crate::regtest;
 use crate::site::Site;
 
 /// Maximum number of inputs, and of outputs, listed. The largest transactions have thousands.
-const LISTED: usize = 200;
+const MAX_LISTED: usize = 200;
 
 /// `?block=HASH`: a side-branch block that contains the transaction.
 #[derive(Debug, Deserialize)]
@@ -39,32 +41,33 @@ pub(super) async fn transaction(
     let txid: Txid = txid.parse().map_err(|_| {
         RequestError::bad_request(format!(
             "Invalid transaction ID '{}': expected 64 hexadecimal digits.",
-            shown(&txid)
+            input_excerpt(&txid)
         ))
     })?;
     let index = index_of(&site).await;
     site.blocking(move |site| {
         let lookup = Lookup { site, index: index.as_ref().ok() };
-        let Some(found) = lookup.find(txid, block)? else {
+        let Some(details) = lookup.find(txid, block)? else {
             let missing = RequestError::not_found(format!("Transaction {txid} not found."));
+            // Without the index the search was incomplete, so report why it is missing.
             return Err(index.err().unwrap_or(missing));
         };
-        let rivals = lookup.rivals(&found)?;
-        let has_lost = rivals.iter().any(|rival| rival.found.is_confirmed());
+        let rivals = lookup.rivals(&details)?;
+        let has_confirmed_rival = rivals.iter().any(|rival| rival.details.is_confirmed());
         let body = html! {
-            h1 { "Transaction " (badge(&found.status, has_lost)) }
+            h1 { "Transaction " (badge(&details.status, has_confirmed_rival)) }
             @if let Err(error) = &index {
                 p.notice #incomplete {
                     "Rivals and spending transactions are not shown. " (error.message)
                 }
             }
-            @if !has_lost { (reorg_notice(site, &found)) }
-            (summary(&found, site.reader().tip().height))
-            (conflicts(&found, &rivals))
-            @let spends = lookup.spends(&found)?;
-            (card("flow", "Inputs and outputs", flow::render(site, &found, &spends)))
-            (card("scripts", "Scripts and signatures", scripts::render(&found)))
-            (card("bytes", "Raw bytes", serialization::render(site, &found.tx)))
+            @if !has_confirmed_rival { (reorg_notice(site, &details)) }
+            (summary(&details, site.reader().tip().height))
+            (conflicts(&details, &rivals))
+            @let spends = lookup.spends(&details)?;
+            (card("flow", "Inputs and outputs", flow::render(site, &details, &spends)))
+            (card("scripts", "Scripts and signatures", scripts::render(&details)))
+            (card("bytes", "Raw bytes", serialization::render(site, &details.tx)))
         };
         Ok(layout::page(site, "Transaction", &body))
     })
@@ -83,13 +86,14 @@ pub(super) const fn removal_label(reason: RemovalReason) -> &'static str {
     }
 }
 
-/// `has_lost` says that a rival of the transaction is confirmed.
-fn badge(status: &Status, has_lost: bool) -> Markup {
+fn badge(status: &Status, has_confirmed_rival: bool) -> Markup {
     let (tone, label) = match status {
         Status::Confirmed(_) => ("good", "confirmed"),
         Status::Unconfirmed => ("warn", "unconfirmed"),
         Status::Removed(RemovalReason::Replaced) => ("bad", "replaced"),
-        Status::Removed(_) | Status::Dropped | Status::Stale if has_lost => ("bad", "double-spent"),
+        Status::Removed(_) | Status::Dropped | Status::Stale if has_confirmed_rival => {
+            ("bad", "double-spent")
+        }
         Status::Removed(reason) => ("bad", removal_label(*reason)),
         Status::Dropped => ("bad", "dropped"),
         Status::Stale => ("bad", "stale"),
@@ -98,16 +102,16 @@ fn badge(status: &Status, has_lost: bool) -> Markup {
 }
 
 /// Explains what `reorg` did to a transaction, and how to confirm it again.
-fn reorg_notice(site: &Site, found: &Found) -> Markup {
-    let is_held = regtest::is_held(site, &found.txid);
+fn reorg_notice(site: &Site, details: &TxDetails) -> Markup {
+    let is_held = regtest::is_held(site, &details.txid);
     html! {
-        @if matches!(found.status, Status::Dropped) {
+        @if matches!(details.status, Status::Dropped) {
             p.notice #dropped {
                 code { "quarry reorg" } " dropped this transaction, or one that it spends from. "
                 "Once the coins that it spends exist, you can submit it again: pass its "
                 a href="#bytes" { "raw bytes" } " to " code { "sendrawtransaction" } "."
             }
-        } @else if is_held && matches!(found.status, Status::Unconfirmed) {
+        } @else if is_held && matches!(details.status, Status::Unconfirmed) {
             p.notice #held {
                 code { "quarry reorg" }
                 " returned this transaction, or one that it spends from, to the mempool. "
@@ -117,17 +121,17 @@ fn reorg_notice(site: &Site, found: &Found) -> Markup {
     }
 }
 
-fn fee_of(found: &Found) -> Option<String> {
-    found.fee().map(|fee| value(UncheckedAmount(fee)))
+fn format_fee(fee: u64) -> String {
+    format_value(UncheckedAmount(fee))
 }
 
-fn summary(found: &Found, tip_height: u32) -> Markup {
-    let size = found.tx.encoded_len();
+fn summary(details: &TxDetails, tip_height: u32) -> Markup {
+    let size = details.tx.encoded_len();
     html! {
         section.card #summary {
             dl.facts {
-                dt { "Transaction ID" } dd.mono { (found.txid) }
-                @match &found.status {
+                dt { "Transaction ID" } dd.mono { (details.txid) }
+                @match &details.status {
                     Status::Confirmed(block) => {
                         @let confirmations =
                             tip_height.saturating_sub(block.height).saturating_add(1);
@@ -144,26 +148,26 @@ fn summary(found: &Found, tip_height: u32) -> Markup {
                         dt { "Status" } dd { "in neither the active chain nor the mempool" }
                     },
                 }
-                @for block in &found.side_blocks {
+                @for block in &details.side_blocks {
                     dt { "Side branch" }
                     dd {
                         (block.height) " " (short_block_link(&block.hash)) " "
                         (BlockState::of(block).badge())
                     }
                 }
-                @if let (Some(fee), Some(text)) = (found.fee(), fee_of(found)) {
-                    dt { "Fee" } dd { (text) }
+                @if let Some(fee) = details.fee() {
+                    dt { "Fee" } dd { (format_fee(fee)) }
                     dt { "Fee rate" } dd { (format!("{:.2}", fee as f64 / size as f64)) " sat/vB" }
                 }
                 dt { "Size" } dd { (size) " bytes" }
-                dt { "Version" } dd { (found.tx.version) }
-                dt { "Lock time" } dd { (found.tx.lock_time) }
+                dt { "Version" } dd { (details.tx.version) }
+                dt { "Lock time" } dd { (details.tx.lock_time) }
             }
         }
     }
 }
 
-fn conflicts(found: &Found, rivals: &[Rival]) -> Markup {
+fn conflicts(details: &TxDetails, rivals: &[Rival]) -> Markup {
     let table = html! {
         p { "These spend a coin that this transaction spends too, so a chain can contain only \
             one of them." }
@@ -171,12 +175,12 @@ fn conflicts(found: &Found, rivals: &[Rival]) -> Markup {
             tr {
                 th { "Transaction" } th { "Status" } th.wide { "Shared coin" } th.number { "Fee" }
             }
-            @for Rival { found: rival, coin } in rivals {
+            @for Rival { details: rival, coin } in rivals {
                 tr {
                     td { (tx_link(&rival.txid)) }
-                    td { (badge(&rival.status, found.is_confirmed())) }
+                    td { (badge(&rival.status, details.is_confirmed())) }
                     td.wide { (tx_link(&coin.txid)) span.mono { ":" (coin.vout) } }
-                    td.number { (fee_of(rival).unwrap_or_default()) }
+                    td.number { @if let Some(fee) = rival.fee() { (format_fee(fee)) } }
                 }
             }
         }
@@ -185,10 +189,10 @@ fn conflicts(found: &Found, rivals: &[Rival]) -> Markup {
 }
 
 /// Says how many of `count` inputs or outputs are not listed.
-fn rest(count: usize) -> Markup {
+fn unlisted_note(count: usize) -> Markup {
     html! {
-        @if count > LISTED {
-            p.muted { "and " (count - LISTED) " more" }
+        @if count > MAX_LISTED {
+            p.muted { "and " (count - MAX_LISTED) " more" }
         }
     }
 }

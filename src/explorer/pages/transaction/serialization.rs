@@ -7,10 +7,10 @@ use quarry_core::primitives::{
 };
 use quarry_core::util::format::{count, tail};
 
-use super::LISTED;
+use super::MAX_LISTED;
 use crate::format::{readable, utc};
 use crate::pages::bytes::{Annotated, Role};
-use crate::pages::layout::value;
+use crate::pages::layout::format_value;
 use crate::regtest;
 use crate::site::Site;
 
@@ -21,11 +21,11 @@ pub(super) fn render(site: &Site, tx: &Transaction) -> Markup {
     let bytes = tx.to_bytes();
     let mut fields = Annotated::new(&bytes);
     fields.field(4, Role::Number, "Version", tx.version);
-    list(&mut fields, "Input", &tx.inputs, |fields, name, item| {
-        input(fields, name, item, tx.is_coinbase());
+    annotate_list(&mut fields, "Input", &tx.inputs, |fields, name, input| {
+        annotate_input(fields, name, input, tx.is_coinbase());
     });
-    list(&mut fields, "Output", &tx.outputs, |fields, name, item| {
-        output(fields, name, item, site);
+    annotate_list(&mut fields, "Output", &tx.outputs, |fields, name, output| {
+        annotate_output(fields, name, output, site);
     });
     let lock_time = match tx.lock_time {
         0 => "None".to_owned(),
@@ -40,7 +40,7 @@ pub(super) fn render(site: &Site, tx: &Transaction) -> Markup {
 }
 
 /// Annotates a count and the listed items. The other items share one field.
-fn list<T: Encode>(
+fn annotate_list<T: Encode>(
     fields: &mut Annotated<'_>,
     noun: &str,
     items: &[T],
@@ -48,16 +48,16 @@ fn list<T: Encode>(
 ) {
     let length = items.len();
     fields.field(compact_size_len(length), Role::Structure, format!("{noun} count"), length);
-    let (listed, others) = items.split_at(length.min(LISTED));
+    let (listed, others) = items.split_at(length.min(MAX_LISTED));
     for (index, item) in listed.iter().enumerate() {
         annotate(fields, &format!("{noun} {index}"), item);
     }
     let bytes = others.iter().map(Encode::encoded_len).sum();
     let meaning = format!("{} more", others.len());
-    fields.field(bytes, Role::Structure, format!("{noun}s from {LISTED}"), meaning);
+    fields.field(bytes, Role::Structure, format!("{noun}s from {MAX_LISTED}"), meaning);
 }
 
-fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool) {
+fn annotate_input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool) {
     let coin = input.previous_output;
     let (txid, vout) = if is_coinbase {
         ("None: a coinbase spends no coin".to_owned(), "None".to_owned())
@@ -67,7 +67,7 @@ fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool
     fields.field(32, Role::Hash, format!("{name}: previous txid"), txid);
     fields.field(4, Role::Number, "Previous output", vout);
     let script = &input.script_sig;
-    script_length(fields, script);
+    annotate_script_length(fields, script);
     match parse_script_sig(script) {
         Ok((signature, _)) if !is_coinbase => {
             let length = signature.to_der().len();
@@ -88,13 +88,14 @@ fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool
     fields.field(4, Role::Number, "Sequence", sequence);
 }
 
-fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
-    let amount = format!("{} satoshis = {}", output.value.0, value(output.value));
+fn annotate_output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
+    let amount = format!("{} satoshis = {}", output.value.0, format_value(output.value));
     fields.field(8, Role::Number, format!("{name}: value"), amount);
     let script = &output.script_pubkey;
-    script_length(fields, script);
+    annotate_script_length(fields, script);
     let Some(hash) = script.as_p2pkh() else {
-        return fields.field(script.len(), Role::Hash, "Script", "Not P2PKH");
+        fields.field(script.len(), Role::Hash, "Script", "Not P2PKH");
+        return;
     };
     fields.field(3, Role::Structure, "Opcodes", "OP_DUP OP_HASH160, push 20 bytes");
     let address = Address::new(hash, site.reader().spec().address_version);
@@ -106,7 +107,7 @@ fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
     fields.field(2, Role::Structure, "Opcodes", "OP_EQUALVERIFY OP_CHECKSIG");
 }
 
-fn script_length(fields: &mut Annotated<'_>, script: &Script) {
+fn annotate_script_length(fields: &mut Annotated<'_>, script: &Script) {
     let length = script.len();
     fields.field(compact_size_len(length), Role::Structure, "Script length", count(length, "byte"));
 }
