@@ -1,4 +1,4 @@
-//! Collects what the operator of a node wants to know: peers, blocks, own payments and reorgs.
+//! Collects what the operator of a node wants to know: peers, blocks, wallet payments and reorgs.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use quarry_chain::ChainHandle;
 use quarry_chain::events::{ChainEvent, Event, EventReader};
 use quarry_core::primitives::{Amount, Block, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::format;
-use quarry_network::NetworkHandle;
+use quarry_network::{NetworkHandle, PeerInfo};
 use quarry_wallet::service::WalletService;
 use quarry_wallet::service::fate::PaymentEvent;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -15,8 +15,9 @@ use tokio::sync::broadcast::{Receiver, Sender};
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
-use super::event_logger::Notice;
+use super::event_logger::ReorgNotice;
 
+/// Something that has happened at a node and concerns its operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Activity {
@@ -37,6 +38,7 @@ pub enum Activity {
     Skipped,
 }
 
+/// A chain reorganisation, and what it has cost the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct Reorg {
@@ -48,23 +50,29 @@ pub struct Reorg {
     pub lost: Vec<(Txid, Amount)>,
 }
 
-/// Follows a node from its creation on. It needs a multi-threaded runtime.
+/// The event streams that [`ActivityWatch::poll`] reads.
+struct Subscriptions {
+    node_events: EventReader,
+    payments: Receiver<Vec<PaymentEvent>>,
+}
+
+/// Reports a node's activity, from the creation of the watch on. It needs a multi-threaded runtime.
 pub struct ActivityWatch {
     chain: ChainHandle,
     wallets: WalletService,
     network: NetworkHandle,
     payout: Option<PubkeyHash>,
-    /// A subscription keeps blocks in memory until it reads them, so only a terminal has one.
-    events: Option<(EventReader, Receiver<Vec<PaymentEvent>>)>,
-    notices: Receiver<Notice>,
+    /// `None` unless a terminal polls the watch, because unread events keep their blocks in memory.
+    subscriptions: Option<Subscriptions>,
+    notices: Receiver<ReorgNotice>,
     /// Keeps the channel of `notices` open.
-    _notice_sender: Sender<Notice>,
+    _notice_sender: Sender<ReorgNotice>,
     /// The names of the connected peers, by peer ID.
     peers: BTreeMap<String, String>,
     /// The latest block that this node has mined.
-    mined: Option<BlockHash>,
+    last_mined: Option<BlockHash>,
     /// The blocks whose rewards the operator has lost in reorgs, unless they have returned.
-    lost: HashSet<BlockHash>,
+    lost_blocks: HashSet<BlockHash>,
 }
 
 impl ActivityWatch {
@@ -72,14 +80,17 @@ impl ActivityWatch {
         chain: ChainHandle,
         wallets: WalletService,
         network: NetworkHandle,
-        notices: Sender<Notice>,
+        notices: Sender<ReorgNotice>,
         payout: Option<PubkeyHash>,
         is_polled: bool,
     ) -> Self {
-        // Without a terminal, this releases the events that wait for their first subscriber.
+        // The wallets retain their events for the first subscriber. Subscribing even without a
+        // terminal releases those events.
         let payments = wallets.subscribe();
+        let subscriptions =
+            is_polled.then(|| Subscriptions { node_events: chain.subscribe(), payments });
         Self {
-            events: is_polled.then(|| (chain.subscribe(), payments)),
+            subscriptions,
             notices: notices.subscribe(),
             _notice_sender: notices,
             chain,
@@ -87,14 +98,14 @@ impl ActivityWatch {
             network,
             payout,
             peers: BTreeMap::new(),
-            mined: None,
-            lost: HashSet::new(),
+            last_mined: None,
+            lost_blocks: HashSet::new(),
         }
     }
 
     /// Returns how many of the rewards that [`Self::poll`] has reported as lost are still lost.
     pub fn lost_rewards(&self) -> usize {
-        self.lost.len()
+        self.lost_blocks.len()
     }
 
     /// Waits for a reorg. Returns `None` once the node stops.
@@ -102,28 +113,33 @@ impl ActivityWatch {
         loop {
             // The channel stays open while `self` exists, so an error means skipped reorgs.
             if let Ok(notice) = stop.run_until_cancelled(self.notices.recv()).await? {
-                return block_in_place(|| self.reorg(notice.fork_height, notice.old_tip, stop));
+                return block_in_place(|| {
+                    self.describe_reorg(notice.fork_height, notice.old_tip, stop)
+                });
             }
         }
     }
 
     /// Returns what has happened since the last call.
     pub async fn poll(&mut self, stop: &CancellationToken) -> Vec<Activity> {
-        let mut found = Vec::new();
-        block_in_place(|| self.read_events(&mut found, stop));
-        // Only now, so that a later change of the peers leaves an event for `wait`.
-        [self.peer_changes().await, found].concat()
+        let events = block_in_place(|| self.read_events(stop));
+        // The peers are listed after the events are read, so that a later change of the peers leaves
+        // an unread event, which ends `wait`.
+        let mut activities = self.peer_changes().await;
+        activities.extend(events);
+        activities
     }
 
     /// Waits until [`Self::poll`] may find something.
     pub async fn wait(&mut self) {
-        let Some((reader, payments)) = &mut self.events else {
+        let Some(Subscriptions { node_events, payments }) = &mut self.subscriptions else {
             return std::future::pending().await;
         };
+        // Wait on a second receiver, so that the payment that ends the wait stays unread.
         let mut later_payments = payments.resubscribe();
         if payments.is_empty() {
             tokio::select! {
-                () = reader.readable() => {}
+                () = node_events.readable() => {}
                 _ = later_payments.recv() => {}
             }
         }
@@ -131,80 +147,99 @@ impl ActivityWatch {
 
     async fn peer_changes(&mut self) -> Vec<Activity> {
         let peers = self.network.peers().await.into_iter().map(|peer| {
-            let end = format::peer_id(&peer.peer_id);
-            // The multiaddr starts with /ip4/IP or /ip6/IP.
-            let at = peer.address.split('/').nth(2).unwrap_or_default();
-            let name = format!("{end} at {at}");
+            let name = peer_name(&peer);
             (peer.peer_id, name)
         });
         let before = std::mem::replace(&mut self.peers, peers.collect());
-        let mut found = Vec::new();
-        for (with, without, has_joined) in
-            [(&before, &self.peers, false), (&self.peers, &before, true)]
-        {
-            let changed = with.iter().filter(|(id, _)| !without.contains_key(*id));
-            found
-                .extend(changed.map(|(_, name)| Activity::Peer { name: name.clone(), has_joined }));
+
+        let mut activities = Vec::new();
+        for (id, name) in &before {
+            if !self.peers.contains_key(id) {
+                activities.push(Activity::Peer { name: name.clone(), has_joined: false });
+            }
         }
-        found
+        for (id, name) in &self.peers {
+            if !before.contains_key(id) {
+                activities.push(Activity::Peer { name: name.clone(), has_joined: true });
+            }
+        }
+        activities
     }
 
-    fn read_events(&mut self, found: &mut Vec<Activity>, stop: &CancellationToken) {
-        let Some((reader, wallet_events)) = &mut self.events else {
-            return;
+    fn read_events(&mut self, stop: &CancellationToken) -> Vec<Activity> {
+        let Some(Subscriptions { node_events, payments }) = &mut self.subscriptions else {
+            return Vec::new();
         };
-        // These are read first and listed last, so that a payment follows its block.
-        let mut payments = Vec::new();
-        loop {
-            match wallet_events.try_recv() {
-                Ok(events) => payments.extend(events.into_iter().map(Activity::Payment)),
-                Err(TryRecvError::Lagged(_)) => payments.push(Activity::Skipped),
-                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
-            }
-        }
+        // Payments are read first and listed last, so that a payment follows its block.
+        let payments = read_payments(payments);
+
         let end = self.chain.events().next_number();
-        let mut mined: HashSet<_> = self.mined.into_iter().collect();
-        let mut events: Vec<Arc<Event>> = Vec::new();
-        while reader.position() < end
-            && let Some(published) = reader.try_next()
+        let mut activities = Vec::new();
+        let mut mined: HashSet<_> = self.last_mined.into_iter().collect();
+        let mut events = Vec::new();
+        while node_events.position() < end
+            && let Some(next) = node_events.try_next()
         {
-            match published.map(|it| it.event) {
-                Ok(event) => match *event {
-                    Event::BlockSeen(seen) if seen.mined => {
-                        mined.insert(*self.mined.insert(seen.hash));
-                    }
-                    _ => events.push(event),
-                },
-                Err(_) => found.push(Activity::Skipped),
+            let Ok(published) = next else {
+                activities.push(Activity::Skipped);
+                continue;
+            };
+            match *published.event {
+                Event::BlockSeen(seen) if seen.mined => {
+                    self.last_mined = Some(seen.hash);
+                    mined.insert(seen.hash);
+                }
+                _ => events.push(published.event),
             }
         }
-        // One call for all events, because each call locks the wallets.
+
+        activities.extend(self.describe_chain_events(&events, &mined, stop));
+        activities.extend(payments);
+        activities
+    }
+
+    /// Describes the connected blocks and the reorgs among `events`. `mined` has the blocks that this
+    /// node has mined.
+    fn describe_chain_events(
+        &mut self,
+        events: &[Arc<Event>],
+        mined: &HashSet<BlockHash>,
+        stop: &CancellationToken,
+    ) -> Vec<Activity> {
         let blocks = events.iter().filter_map(|event| match &**event {
             Event::Chain(ChainEvent::Connected { block, .. }) => Some(&**block.block()),
             _ => None,
         });
-        let owned = self.owned(blocks);
-        for event in &events {
+        // One call for all blocks, because each call locks the wallets.
+        let addresses = self.operator_addresses(blocks);
+
+        let mut activities = Vec::new();
+        for event in events {
             match &**event {
                 Event::Chain(ChainEvent::Connected { height, block }) => {
-                    self.lost.remove(&block.hash());
-                    found.push(Activity::Block {
+                    self.lost_blocks.remove(&block.hash());
+                    activities.push(Activity::Block {
                         height: *height,
                         is_mined_here: mined.contains(&block.hash()),
-                        reward: reward(block.block(), &owned),
+                        reward: reward(block.block(), &addresses),
                     });
                 }
                 Event::Chain(ChainEvent::Reorg { fork_height, old_tip, .. }) => {
-                    found.extend(self.reorg(*fork_height, *old_tip, stop).map(Activity::Reorg));
+                    if let Some(reorg) = self.describe_reorg(*fork_height, *old_tip, stop) {
+                        activities.push(Activity::Reorg(reorg));
+                    }
                 }
                 _ => {}
             }
         }
-        found.extend(payments);
+        activities
     }
 
     /// Returns the operator's addresses among those that the blocks reward.
-    fn owned<'a>(&self, blocks: impl IntoIterator<Item = &'a Block>) -> HashSet<PubkeyHash> {
+    fn operator_addresses<'a>(
+        &self,
+        blocks: impl IntoIterator<Item = &'a Block>,
+    ) -> HashSet<PubkeyHash> {
         let coin_type = self.chain.reader().spec().coin_type;
         let paid = blocks.into_iter().flat_map(payouts).map(|(hash, _)| hash).collect();
         let mut owned = self.wallets.owned(coin_type, &paid);
@@ -213,38 +248,86 @@ impl ActivityWatch {
     }
 
     /// Reads the disconnected blocks. Returns `None` if the node stops or its database fails.
-    fn reorg(
+    fn describe_reorg(
         &mut self,
         fork_height: u32,
         old_tip: BlockHash,
         stop: &CancellationToken,
     ) -> Option<Reorg> {
-        let reader = self.chain.reader();
-        let old = reader.header_info(&old_tip)?;
+        let old = self.chain.reader().header_info(&old_tip)?;
         let disconnected = old.height - fork_height;
         let has_addresses = self.payout.is_some() || !self.wallets.names().is_empty();
-        let (mut hash, mut lost) = (old_tip, Vec::new());
-        for _ in (0..disconnected).take_while(|_| has_addresses) {
-            let block = reader.block(&hash).ok()?.filter(|_| !stop.is_cancelled())?;
+        let lost = if has_addresses {
+            self.find_lost_rewards(old_tip, disconnected, stop)?
+        } else {
+            Vec::new()
+        };
+        Some(Reorg { fork_height, disconnected, is_invalidated: old.is_invalid, lost })
+    }
+
+    /// Returns the operator's rewards that the active chain lacks, in the `count` blocks up to
+    /// `old_tip`.
+    fn find_lost_rewards(
+        &mut self,
+        old_tip: BlockHash,
+        count: u32,
+        stop: &CancellationToken,
+    ) -> Option<Vec<(Txid, Amount)>> {
+        let reader = self.chain.reader();
+        let mut hash = old_tip;
+        let mut lost = Vec::new();
+        for _ in 0..count {
+            let block = reader.block(&hash).ok().flatten()?;
+            if stop.is_cancelled() {
+                return None;
+            }
             let txid = block.transactions.first()?.txid();
-            let amount = reward(&block, &self.owned([&block]));
+            let amount = reward(&block, &self.operator_addresses([&block]));
             if amount > Amount::ZERO && reader.transaction(&txid).ok()?.is_none() {
                 lost.push((txid, amount));
-                self.lost.extend(self.events.is_some().then_some(hash));
+                // Only a watch that is polled sees the block return.
+                if self.subscriptions.is_some() {
+                    self.lost_blocks.insert(hash);
+                }
             }
             hash = block.header.prev_block;
         }
-        Some(Reorg { fork_height, disconnected, is_invalidated: old.is_invalid, lost })
+        Some(lost)
+    }
+}
+
+/// Names a peer by the end of its ID and its IP address.
+fn peer_name(peer: &PeerInfo) -> String {
+    let short_id = format::peer_id(&peer.peer_id);
+    // The multiaddr starts with /ip4/IP or /ip6/IP.
+    let ip = peer.address.split('/').nth(2).unwrap_or_default();
+    format!("{short_id} at {ip}")
+}
+
+/// Reads the wallets' pending events.
+fn read_payments(receiver: &mut Receiver<Vec<PaymentEvent>>) -> Vec<Activity> {
+    let mut payments = Vec::new();
+    loop {
+        match receiver.try_recv() {
+            Ok(events) => payments.extend(events.into_iter().map(Activity::Payment)),
+            Err(TryRecvError::Lagged(_)) => payments.push(Activity::Skipped),
+            Err(TryRecvError::Empty | TryRecvError::Closed) => return payments,
+        }
     }
 }
 
 /// The outputs of a block's coinbase.
 fn payouts(block: &Block) -> impl Iterator<Item = (PubkeyHash, Amount)> {
-    let outputs = block.transactions.iter().take(1).flat_map(|tx| &tx.outputs);
-    outputs.filter_map(|it| it.script_pubkey.as_p2pkh().zip(it.value.check().ok()))
+    let coinbase_outputs = block.transactions.iter().take(1).flat_map(|tx| &tx.outputs);
+    coinbase_outputs.filter_map(|output| {
+        let recipient = output.script_pubkey.as_p2pkh()?;
+        let value = output.value.check().ok()?;
+        Some((recipient, value))
+    })
 }
 
-fn reward(block: &Block, owned: &HashSet<PubkeyHash>) -> Amount {
-    let paid = payouts(block).filter(|(hash, _)| owned.contains(hash));
+/// Returns what a block's coinbase pays to `addresses`.
+fn reward(block: &Block, addresses: &HashSet<PubkeyHash>) -> Amount {
+    let paid = payouts(block).filter(|(hash, _)| addresses.contains(hash));
     Amount::checked_sum(paid.map(|(_, value)| value)).unwrap_or(Amount::MAX)
 }

@@ -12,6 +12,12 @@ use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, Decode, DecodeError};
 
+/// The key of an obfuscated block file. It repeats from the start of the file.
+pub type XorKey = [u8; 8];
+
+/// The key that changes nothing.
+const PLAIN: XorKey = [0; 8];
+
 /// Size of the smallest possible block: header, transaction count and a 60-byte coinbase.
 const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
 
@@ -31,18 +37,18 @@ pub enum BlockFileError {
         expected: String,
     },
     /// The record's length is outside the valid range of block sizes.
-    #[error("byte {offset}: invalid block size {found}, expected {MIN_BLOCK_LEN} to {most} bytes")]
+    #[error("byte {offset}: invalid block size {found}, expected {MIN_BLOCK_LEN} to {max} bytes")]
     Length {
         /// Byte offset of the record.
         offset: u64,
         /// The length in the record header.
         found: u32,
         /// The network's maximum block size.
-        most: u32,
+        max: u32,
     },
     /// The file ends inside a record.
     #[error("byte {offset}: the record is truncated")]
-    CutOff {
+    Truncated {
         /// Byte offset of the record.
         offset: u64,
     },
@@ -75,12 +81,6 @@ pub fn write_record(out: &mut impl Write, magic: [u8; 4], block: &[u8]) -> io::R
     out.write_all(block)
 }
 
-/// The key of an obfuscated block file. It repeats from the start of the file.
-pub type XorKey = [u8; 8];
-
-/// The key that changes nothing.
-const PLAIN: XorKey = [0; 8];
-
 /// Reads `xor.dat` in the directory of the block file `path`. Without one, the key changes nothing.
 pub fn xor_key_beside(path: &Path) -> io::Result<XorKey> {
     let file = path.with_file_name("xor.dat");
@@ -96,15 +96,15 @@ pub fn xor_key_beside(path: &Path) -> io::Result<XorKey> {
 pub struct BlockFileReader<R> {
     input: R,
     magic: [u8; 4],
-    most: u32,
+    max_block_size: u32,
     offset: u64,
     key: XorKey,
 }
 
 impl<R: BufRead> BlockFileReader<R> {
     /// Creates a reader for the network with the given magic and maximum block size.
-    pub const fn new(input: R, magic: [u8; 4], longest_block: u32) -> Self {
-        Self { input, magic, most: longest_block, offset: 0, key: PLAIN }
+    pub const fn new(input: R, magic: [u8; 4], max_block_size: u32) -> Self {
+        Self { input, magic, max_block_size, offset: 0, key: PLAIN }
     }
 
     /// Reads a file that is obfuscated with `key`, whose input is positioned at `offset`.
@@ -112,7 +112,7 @@ impl<R: BufRead> BlockFileReader<R> {
         Self { offset, key, ..self }
     }
 
-    /// Returns the key in use, which is dropped if the file starts with a plain record.
+    /// Returns the key in use. It becomes all zeros if the file starts with a plain record.
     pub const fn key(&self) -> XorKey {
         self.key
     }
@@ -153,8 +153,8 @@ impl<R: BufRead> BlockFileReader<R> {
         let mut length = [0; 4];
         self.read(&mut length, offset)?;
         let length = u32::from_le_bytes(length);
-        if !(MIN_BLOCK_LEN..=self.most).contains(&length) {
-            return Err(BlockFileError::Length { offset, found: length, most: self.most });
+        if !(MIN_BLOCK_LEN..=self.max_block_size).contains(&length) {
+            return Err(BlockFileError::Length { offset, found: length, max: self.max_block_size });
         }
         let mut bytes = vec![0; usize::try_from(length).expect("a length of at most 4 MB fits")];
         self.read(&mut bytes, offset)?;
@@ -170,46 +170,56 @@ impl<R: BufRead> BlockFileReader<R> {
         let mut window = Vec::with_capacity(self.magic.len());
         let mut offset = self.offset;
         loop {
-            while window.len() < self.magic.len() {
-                let buffer = self.input.fill_buf();
-                let buffer = buffer.map_err(|source| BlockFileError::Io { offset, source })?;
-                let Some(byte) = buffer.first() else { break };
-                window.push(*byte);
-                self.input.consume(1);
-                self.offset += 1;
+            self.fill_window(&mut window)
+                .map_err(|source| BlockFileError::Io { offset, source })?;
+            if window.is_empty() {
+                return Ok(None);
             }
             if offset == 0 && window == self.magic {
                 self.key = PLAIN;
             }
-            let mut plain = [0; 4];
-            let plain = &mut plain[..window.len()];
+
+            let mut buffer = [0; 4];
+            let plain = &mut buffer[..window.len()];
             plain.copy_from_slice(&window);
             self.unmask(plain, offset);
             if *plain == self.magic {
                 return Ok(Some(offset));
             }
-            match (window.first(), plain.first()) {
-                (None, _) => return Ok(None),
-                (Some(0), _) | (_, Some(0)) => drop(window.drain(..1)),
-                _ if window.len() < self.magic.len() => {
-                    return Err(BlockFileError::CutOff { offset });
-                }
-                _ => {
-                    return Err(BlockFileError::Magic {
-                        offset,
-                        found: hex::encode(plain),
-                        expected: hex::encode(self.magic),
-                    });
-                }
+
+            // The zeros of a gap may be obfuscated or not.
+            let is_gap = window[0] == 0 || plain[0] == 0;
+            if is_gap {
+                window.remove(0);
+                offset += 1;
+            } else if window.len() < self.magic.len() {
+                return Err(BlockFileError::Truncated { offset });
+            } else {
+                return Err(BlockFileError::Magic {
+                    offset,
+                    found: hex::encode(plain),
+                    expected: hex::encode(self.magic),
+                });
             }
-            offset += 1;
         }
+    }
+
+    /// Reads bytes into `window` until it is as long as the magic, or the file ends.
+    fn fill_window(&mut self, window: &mut Vec<u8>) -> io::Result<()> {
+        while window.len() < self.magic.len()
+            && let Some(&byte) = self.input.fill_buf()?.first()
+        {
+            window.push(byte);
+            self.input.consume(1);
+            self.offset += 1;
+        }
+        Ok(())
     }
 
     /// Fills `bytes` with the next part of the record at `offset`.
     fn read(&mut self, bytes: &mut [u8], offset: u64) -> Result<(), BlockFileError> {
         self.input.read_exact(bytes).map_err(|source| match source.kind() {
-            io::ErrorKind::UnexpectedEof => BlockFileError::CutOff { offset },
+            io::ErrorKind::UnexpectedEof => BlockFileError::Truncated { offset },
             _ => BlockFileError::Io { offset, source },
         })?;
         self.unmask(bytes, self.offset);
@@ -219,9 +229,12 @@ impl<R: BufRead> BlockFileReader<R> {
 
     /// Removes the obfuscation from `bytes`, which were read at `position`.
     fn unmask(&self, bytes: &mut [u8], position: u64) {
-        if self.key != PLAIN {
-            let key = self.key.iter().cycle().skip((position % 8) as usize);
-            bytes.iter_mut().zip(key).for_each(|(byte, key)| *byte ^= key);
+        if self.key == PLAIN {
+            return;
+        }
+        let key_start = (position % self.key.len() as u64) as usize;
+        for (byte, mask) in bytes.iter_mut().zip(self.key.iter().cycle().skip(key_start)) {
+            *byte ^= mask;
         }
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! The task only reads the event log. If it lags, log lines are lost but the node is unaffected.
 
-use std::time::Duration;
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
 
 use quarry_chain::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
 use quarry_core::primitives::BlockHash;
-use quarry_core::util::{LogLimiter, TokenBucket, log};
+use quarry_core::util::{LogLimiter, TokenBucket, log, millis};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
@@ -17,13 +18,15 @@ pub(super) const NOTICE_CAPACITY: usize = 64;
 /// peers control the rate of both.
 const LINES_PER_HOUR: u32 = 600;
 
-/// Connected and disconnected blocks that are logged in a row, and the time in which that allowance
-/// returns. A download or a deep reorg has more, and logs its progress or result instead.
-const BLOCK_LINES: (u64, Duration) = (1_000, Duration::from_secs(100));
+/// Maximum number of connected and disconnected blocks logged in a burst. A download or a deep reorg
+/// has more, and logs its progress or result instead.
+const BLOCK_LINES: u64 = 1_000;
+/// The time in which the allowance of [`BLOCK_LINES`] refills.
+const BLOCK_LINES_PERIOD: Duration = Duration::from_secs(100);
 
 /// Notifies the terminal UI of a reorg, without a subscription that would keep blocks in memory.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Notice {
+pub(super) struct ReorgNotice {
     /// Height of the last common block.
     pub(super) fork_height: u32,
     pub(super) old_tip: BlockHash,
@@ -32,10 +35,10 @@ pub(super) struct Notice {
 /// Logs events until `cancel` is cancelled.
 pub(super) async fn report(
     mut events: EventReader,
-    notices: broadcast::Sender<Notice>,
+    notices: broadcast::Sender<ReorgNotice>,
     cancel: CancellationToken,
-) -> Result<(), std::convert::Infallible> {
-    let started = std::time::Instant::now();
+) -> Result<(), Infallible> {
+    let started = Instant::now();
     let mut budgets = Budgets::new();
     let mut last_mined = None;
     loop {
@@ -43,10 +46,10 @@ pub(super) async fn report(
             () = cancel.cancelled() => return Ok(()),
             published = events.next() => published,
         };
-        match published.as_ref().map(|it| &*it.event) {
+        match published.as_ref().map(|published| &*published.event) {
             Ok(Event::BlockSeen(seen)) if seen.mined => last_mined = Some(seen.hash),
             Ok(event) => {
-                let now = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+                let now = millis(started.elapsed());
                 if budgets.allow(event, now) {
                     log_event(event, last_mined, &notices);
                 }
@@ -68,10 +71,11 @@ impl Budgets {
         Self {
             peers: LogLimiter::new("peer connections", LINES_PER_HOUR),
             rejected: LogLimiter::new("rejected blocks", LINES_PER_HOUR),
-            blocks: TokenBucket::new(BLOCK_LINES.0, BLOCK_LINES.1),
+            blocks: TokenBucket::new(BLOCK_LINES, BLOCK_LINES_PERIOD),
         }
     }
 
+    /// Returns whether `event` may be logged at the time `now`, in milliseconds.
     fn allow(&mut self, event: &Event, now: u64) -> bool {
         match event {
             Event::Peer(_) => self.peers.allows(now),
@@ -84,7 +88,11 @@ impl Budgets {
     }
 }
 
-fn log_event(event: &Event, last_mined: Option<BlockHash>, notices: &broadcast::Sender<Notice>) {
+fn log_event(
+    event: &Event,
+    last_mined: Option<BlockHash>,
+    notices: &broadcast::Sender<ReorgNotice>,
+) {
     match event {
         Event::Chain(event) => log_chain_event(event, last_mined, notices),
         Event::Mempool(MempoolEvent::Added { txid, fee, local, .. }) => {
@@ -106,11 +114,13 @@ fn log_event(event: &Event, last_mined: Option<BlockHash>, notices: &broadcast::
 fn log_chain_event(
     event: &ChainEvent,
     last_mined: Option<BlockHash>,
-    notices: &broadcast::Sender<Notice>,
+    notices: &broadcast::Sender<ReorgNotice>,
 ) {
     match event {
         ChainEvent::Connected { height, block } => {
-            let (hash, transactions) = (block.hash(), block.txids().len());
+            let hash = block.hash();
+            let transactions = block.txids().len();
+            // `None` omits the field from the line.
             let mined = (last_mined == Some(hash)).then_some(true);
             log::info!(height, %hash, transactions, mined, "block connected");
         }
@@ -120,7 +130,7 @@ fn log_chain_event(
         ChainEvent::Reorg { fork_height, old_tip, new_tip, disconnected, connected, .. } => {
             tracing::warn!(target: "reorg", fork_height, %old_tip, %new_tip, disconnected, connected, "REORG");
             // Sending fails if no terminal UI has subscribed, which is fine.
-            let _ = notices.send(Notice { fork_height: *fork_height, old_tip: *old_tip });
+            let _ = notices.send(ReorgNotice { fork_height: *fork_height, old_tip: *old_tip });
         }
         ChainEvent::TipChanged { hash, height } => log::debug!(height, %hash, "tip changed"),
         ChainEvent::HeadersAdvanced { height } => log::debug!(height, "headers advanced"),

@@ -24,23 +24,25 @@ pub(super) fn start(config: &Config, services: Arc<RpcContext>) -> Option<Arc<Fa
     };
     let wallet = move |recipient, amount| {
         let context = services.wallet_context();
-        send(&context, &services.wallet, &name, recipient, amount).map_err(unpaid)
+        send(&context, &services.wallet, &name, recipient, amount).map_err(unpaid_reason)
     };
     let faucet = Faucet::new(cap, Box::new(wallet), Box::new(balance));
     Some(Arc::new(faucet))
 }
 
+/// Returns what the wallet `name` can spend now, or `None` if that is unknown.
 fn spendable(context: &WalletContext, wallets: &WalletService, name: &str) -> Option<Amount> {
     let read = |wallet: &LoadedWallet| {
         wallet.with_synced(context, |open| open.tx_store.balances().trusted)
     };
     match wallets.with_any(Some(name), read).flatten() {
         Ok(balance) => Some(balance),
-        Err(error) => matches!(unpaid(error), Unpaid::Empty).then_some(Amount::ZERO),
+        Err(error) => matches!(unpaid_reason(error), Unpaid::Empty).then_some(Amount::ZERO),
     }
 }
 
-/// Pays as `send` does. It does not load the wallet, which would change the wallet that RPC calls reach.
+/// Pays as the command `send` does. It does not load the wallet, because that would change which
+/// wallet RPC calls reach.
 fn send(
     context: &WalletContext,
     wallets: &WalletService,
@@ -61,7 +63,7 @@ fn send(
     Ok(receipt.txid)
 }
 
-fn unpaid(error: Error) -> Unpaid {
+fn unpaid_reason(error: Error) -> Unpaid {
     match error {
         Error::Payment(PaymentError::NotEnoughFunds { .. })
         | Error::Wallet(WalletError::NotFound { .. }) => Unpaid::Empty,

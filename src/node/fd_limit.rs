@@ -7,9 +7,9 @@ use quarry_chain::storage::raise_fd_limit;
 
 /// Desired limit: enough for the database and for every server at its maximum number of
 /// connections.
-const WANTED: u64 = 1024;
+const DESIRED: u64 = 1024;
 /// Desired limit with the Stratum server, which may have hundreds of clients.
-const WANTED_WITH_MINERS: u64 = 2048;
+const DESIRED_WITH_STRATUM: u64 = 2048;
 /// Descriptors reserved for the databases, peers and HTTP servers. Stratum may use the rest.
 const RESERVED: u64 = 792;
 /// Minimum limit: enough for the database, the peers and a few clients.
@@ -33,9 +33,9 @@ impl FdLimit {
     ///
     /// # Errors
     /// [`TooFewFiles`] if the resulting limit is below the minimum.
-    pub(super) fn raise(serves_miners: bool) -> Result<Self, TooFewFiles> {
-        let wanted = if serves_miners { WANTED_WITH_MINERS } else { WANTED };
-        Self::check(raise_fd_limit(wanted))
+    pub(super) fn raise(has_stratum: bool) -> Result<Self, TooFewFiles> {
+        let desired = if has_stratum { DESIRED_WITH_STRATUM } else { DESIRED };
+        Self::check(raise_fd_limit(desired))
     }
 
     fn check(limit: u64) -> Result<Self, TooFewFiles> {
@@ -45,8 +45,8 @@ impl FdLimit {
     /// Returns the connection budget of the Stratum server: the unreserved descriptors, but at
     /// least an eighth of the limit. The server also has its own maximum.
     pub(super) fn miners(self) -> usize {
-        let left = self.0.saturating_sub(RESERVED);
-        usize::try_from(left).unwrap_or(usize::MAX).max(self.connections())
+        let unreserved = self.0.saturating_sub(RESERVED);
+        usize::try_from(unreserved).unwrap_or(usize::MAX).max(self.connections())
     }
 
     /// Returns the connection budget of each HTTP server, and of inbound peers: an eighth of the

@@ -16,8 +16,10 @@ use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 /// Returns all test accounts, in order. Only regtest has any.
 pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
     static ACCOUNTS: LazyLock<Vec<PubkeyHash>> = LazyLock::new(|| {
-        let keys = test_keys(Branch::External, MAX_TEST_ACCOUNTS).into_iter();
-        keys.map(|key| key.public_key().pubkey_hash()).collect()
+        test_keys(Branch::External, MAX_TEST_ACCOUNTS)
+            .into_iter()
+            .map(|key| key.public_key().pubkey_hash())
+            .collect()
     });
     if spec.is_regtest() { ACCOUNTS.clone() } else { Vec::new() }
 }
@@ -28,6 +30,7 @@ pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
 /// Reading the chain or mining failed, or the block subsidy has run out.
 pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result<()> {
     let reader = chain.reader();
+    // Each recipient, and the number of blocks to mine to it.
     let mut payouts = Vec::new();
     for account in test_accounts(reader.spec()).into_iter().take(count as usize) {
         if spendable(reader, &account)? == Amount::ZERO {
@@ -37,6 +40,7 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     if payouts.is_empty() {
         return Ok(());
     }
+
     let spec = reader.spec();
     let rewards: u32 = payouts.iter().map(|(_, blocks)| blocks).sum();
     if spec.subsidy_at(reader.tip().height.saturating_add(rewards)) == Amount::ZERO {
@@ -44,13 +48,17 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
             "the block subsidy of this chain has run out; use --ephemeral or another --datadir",
         ));
     }
+
     payouts.push((faucet_payout(), spec.coinbase_maturity));
-    let mut more = rewards + spec.coinbase_maturity;
-    for (payout, count) in payouts {
-        more -= count;
-        let wanted = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
-        let mined = generate_blocking(chain, None, &wanted, clock, &AtomicBool::new(false));
-        if mined.map_err(io::Error::other)?.len() < count as usize {
+    let never_cancelled = AtomicBool::new(false);
+    let mempool = None;
+    let mut remaining = rewards + spec.coinbase_maturity;
+    for (payout, blocks) in payouts {
+        remaining -= blocks;
+        let options = GenerateOptions { more: remaining, ..GenerateOptions::new(payout, blocks) };
+        let mined = generate_blocking(chain, mempool, &options, clock, &never_cancelled)
+            .map_err(io::Error::other)?;
+        if mined.len() < blocks as usize {
             return Err(io::Error::other(
                 "the chain's timestamps are too far ahead to mine more blocks",
             ));
@@ -61,12 +69,13 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
 
 /// Returns the value of an address's confirmed and mature coins.
 pub(super) fn spendable(reader: &ChainReader, hash: &PubkeyHash) -> io::Result<Amount> {
-    let (tip, maturity) = (reader.tip().height, reader.spec().coinbase_maturity);
+    let tip = reader.tip().height;
+    let maturity = reader.spec().coinbase_maturity;
     let is_mature = |coin: &Coin| !coin.is_coinbase || tip.saturating_sub(coin.height) >= maturity;
     let total = itertools::process_results(reader.each_address_coin(hash), |coins| {
         let coins = coins.map(|(_, coin)| coin).filter(is_mature);
         Amount::checked_sum(coins.map(|coin| coin.value))
-    });
-    let total = total.map_err(io::Error::other)?;
+    })
+    .map_err(io::Error::other)?;
     total.ok_or_else(|| io::Error::other("an address holds more than the supply"))
 }

@@ -1,6 +1,6 @@
 //! The state that outlives the restart with which a running node restores a snapshot.
 //!
-//! Its sockets and HTTP connections stay open, and requests wait for the restored state.
+//! The node's sockets and HTTP connections stay open, and requests wait for the restored state.
 //! `node.json` and the cookie stay valid.
 
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use super::datadir::NetworkDir;
 use super::servers::Servers;
 
 /// The settings that RPC calls can change while the node runs.
-pub(super) struct Adjustable {
+pub(super) struct RuntimeSettings {
     /// The clock, which `setmocktime` may have set.
     pub(super) time: SettableClock,
     pub(super) controls: Controls,
     pub(super) hash_rate: Option<HashRate>,
     pub(super) auto_mining: AutoMining,
-    /// In sat/kvB.
+    /// The fixed fee estimate in sat/kvB, if one is set.
     pub(super) fee_estimate: Option<u64>,
     /// The wallets to load, besides those that every start loads.
     pub(super) wallets: Vec<String>,
@@ -29,7 +29,7 @@ pub(super) struct Adjustable {
     pub(super) unloaded_wallets: Vec<String>,
 }
 
-impl Adjustable {
+impl RuntimeSettings {
     /// Returns the values for a node's first start.
     pub(super) fn initial(config: &Config) -> Self {
         Self {
@@ -45,13 +45,13 @@ impl Adjustable {
 }
 
 /// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
-pub(super) struct Published {
+pub(super) struct PublishedFiles {
     pub(super) dir: NetworkDir,
     pub(super) node_file: NodeFile,
     pub(super) cookie: Arc<Cookie>,
 }
 
-impl Drop for Published {
+impl Drop for PublishedFiles {
     fn drop(&mut self) {
         self.node_file.remove(self.dir.path());
         self.cookie.remove();
@@ -59,13 +59,13 @@ impl Drop for Published {
 }
 
 /// The part of a stopped node that its clients can see.
-pub(super) struct Presence {
+pub(super) struct Frontend {
     pub(super) servers: Servers,
-    pub(super) published: Published,
+    pub(super) published: PublishedFiles,
 }
 
 /// Everything that a node passes to its next start.
 pub struct Handover {
-    pub(super) presence: Presence,
-    pub(super) adjustable: Adjustable,
+    pub(super) frontend: Frontend,
+    pub(super) runtime_settings: RuntimeSettings,
 }

@@ -11,6 +11,7 @@
 //! | `servers`, `p2p_ports` | the sockets and HTTP connections, which outlive that restart |
 //! | `mock_time` | the clock of a regtest chain that is dated in the future |
 //! | `mining` | pauses mining during sync |
+//! | `faucet` | connects the explorer's faucet to a wallet |
 //! | `funding` | coins for the test accounts on regtest |
 //! | `event_logger`, `telemetry` | logging of node events; log setup |
 //! | `activity` | peers, blocks, payments and reorgs, as they concern the operator |
@@ -47,23 +48,20 @@ mod tasks;
 mod telemetry;
 
 pub use activity::{Activity, ActivityWatch, Reorg};
-pub use block_file::{BlockFileError, BlockFileReader, write_record};
-pub use block_file::{XorKey, xor_key_beside};
-pub use config::Config;
+pub use block_file::{BlockFileError, BlockFileReader, XorKey, write_record, xor_key_beside};
 pub use config::mining_request::MiningRequest;
 pub use config::ports::{ListenAt, Service};
 pub use config::settings::NodeSettings;
 pub use config::small_file::read_small_file;
-pub use config::{Endpoints, StratumSettings};
+pub use config::{Config, Endpoints, StratumSettings};
 pub use database_error::is_database_failure;
-pub use datadir::chain_choice;
 pub use datadir::ephemeral::Ephemeral;
 pub use datadir::lock::Occupant;
 pub use datadir::offline::{OfflineChain, PendingBlock, RevalidateError, Submitted};
 pub use datadir::offline_wallets::OfflineWallets;
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
-pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
+pub use datadir::{ChainChoiceError, DataDir, NetworkDir, chain_choice};
 pub use doctor::{DATADIR_FACT, DoctorReport, Level, PlannedStart, examine, other_owner};
 pub use handover::Handover;
 pub use quarry_chain::storage::raise_fd_limit;

@@ -35,31 +35,35 @@ pub(super) async fn gate(
 ) -> Result<(), Infallible> {
     let StopOnDrop(miner) = &miner;
     let mines = miner.status().payout.is_some();
-    if mines || stratum.is_some() {
-        let mut status = network.status();
-        // A node's share of an experiment must not depend on its connections.
-        let is_in_lab =
-            miner.requested_hash_rate().is_some() && network.controls().allowed.is_some();
-        let mut works = None;
-        loop {
-            let sync = network.sync_progress(&chain);
-            let may_work = !sync.pauses_mining() && (is_in_lab || !sync.connecting);
-            if works != Some(may_work) {
-                if mines {
-                    miner.set_enabled(may_work);
-                }
-                if let Some(stratum) = &stratum {
-                    stratum.set_enabled(may_work);
-                }
-                works = Some(may_work);
+    if !mines && stratum.is_none() {
+        cancel.cancelled().await;
+        return Ok(());
+    }
+
+    let mut status = network.status();
+    // A node in a lab does not wait for its peers, because its share of an experiment must not
+    // depend on its connections.
+    let is_in_lab = miner.requested_hash_rate().is_some() && network.controls().allowed.is_some();
+    let mut was_enabled = None;
+    loop {
+        let sync = network.sync_progress(&chain);
+        let waits_for_peers = sync.connecting && !is_in_lab;
+        let is_enabled = !sync.pauses_mining() && !waits_for_peers;
+        if was_enabled != Some(is_enabled) {
+            if mines {
+                miner.set_enabled(is_enabled);
             }
-            tokio::select! {
-                () = cancel.cancelled() => break,
-                changed = status.changed() => if changed.is_err() {
-                    break;
-                },
-                () = sleep(PAUSE_POLL), if !may_work => {}
+            if let Some(stratum) = &stratum {
+                stratum.set_enabled(is_enabled);
             }
+            was_enabled = Some(is_enabled);
+        }
+        tokio::select! {
+            () = cancel.cancelled() => break,
+            changed = status.changed() => if changed.is_err() {
+                break;
+            },
+            () = sleep(PAUSE_POLL), if !is_enabled => {}
         }
     }
     cancel.cancelled().await;

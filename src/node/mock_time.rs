@@ -10,8 +10,9 @@ use quarry_chain::{ChainReader, SettableClock};
 pub(super) fn resume(clock: &SettableClock, chain: &ChainReader) -> Option<u32> {
     let spec = chain.spec();
     let median = chain.parent_context().median_time_past;
-    let latest = clock.clock()().saturating_add(spec.max_future_drift.into());
-    if !spec.is_regtest() || u64::from(median) < latest {
+    let now = clock.clock();
+    let latest_allowed = now().saturating_add(spec.max_future_drift.into());
+    if !spec.is_regtest() || u64::from(median) < latest_allowed {
         return None;
     }
     let time = chain.tip().header.time.max(median);

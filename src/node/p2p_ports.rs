@@ -7,7 +7,7 @@
 
 use std::io;
 use std::iter;
-use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 
 use quarry_core::os::interfaces::{CAN_RESERVE_PORTS, is_ipv6_preferred};
@@ -23,49 +23,62 @@ pub(super) struct P2pPorts {
     /// The primary address comes first.
     pub(super) addresses: Vec<SocketAddr>,
     /// The default port, if it was busy.
-    pub(super) instead_of: Option<u16>,
+    pub(super) busy_default: Option<u16>,
     _reservations: Vec<TcpSocket>,
 }
 
 impl P2pPorts {
     pub(super) fn reserve(config: &Config) -> Result<Self, StartError> {
         let listen = with_defaults(&config.listen);
-        let (first, others) = (listen[0], &listen[1..]);
+        let (&first, others) = listen.split_first().expect("there is at least one address");
         // Check the other addresses before binding any, because 0.0.0.0 and [::] conflict.
         for other in others {
-            if let Some(port @ 1..) = other.port.or(first.port) {
-                let shared = SocketAddr::from(([0, 0, 0, 0], port));
+            if let Some(port) = other.port.or(first.port)
+                && port != 0
+            {
+                let shared = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
                 quarry_network::check_free(other.resolve_secondary(shared), config.quic)?;
             }
         }
+
         let is_busy = |address| is_port_busy(&listen, config.quic, address);
         let bound = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
         let primary = bound.address;
         if config.quic {
-            UdpSocket::bind(primary).map_err(failure(primary))?;
+            UdpSocket::bind(primary).map_err(listen_error(primary))?;
         }
+
         // The listener stays until the reservations exist, so that the port is never free.
-        let _listener = share(bound.listener).map_err(failure(primary))?;
-        let (mut addresses, mut reservations) = (Vec::new(), Vec::new());
+        let _listener = share(bound.listener).map_err(listen_error(primary))?;
+        let mut addresses = Vec::new();
+        let mut reservations = Vec::new();
         let others = others.iter().map(|other| other.resolve_secondary(primary));
         for address in iter::once(primary).chain(others) {
-            let socket = reserve(address).map_err(failure(address))?;
-            addresses.push(socket.local_addr().map_err(failure(address))?);
-            reservations.extend(CAN_RESERVE_PORTS.then_some(socket));
+            let socket = reserve(address).map_err(listen_error(address))?;
+            addresses.push(socket.local_addr().map_err(listen_error(address))?);
+            if CAN_RESERVE_PORTS {
+                reservations.push(socket);
+            }
         }
-        Ok(Self { addresses, instead_of: bound.instead_of, _reservations: reservations })
+        Ok(Self { addresses, busy_default: bound.busy_default, _reservations: reservations })
+    }
+
+    pub(super) fn primary_address(&self) -> SocketAddr {
+        self.addresses[0]
     }
 }
 
-/// Returns at least one address. Unless an IP is configured, it adds IPv6 where that is the
-/// machine's way to its network. Elsewhere, peers on the LAN would connect from public IPv6
+/// Returns the configured addresses, or the default address if there are none.
+///
+/// Unless an IP is configured, IPv6 is added on a machine that reaches its network over IPv6. It is
+/// not added on other machines, because peers on the LAN would then connect from public IPv6
 /// addresses, and get the limits of peers on the Internet.
 fn with_defaults(configured: &[ListenAt]) -> Vec<ListenAt> {
     let mut listen = configured.to_vec();
     if listen.is_empty() {
         listen.push(ListenAt::default());
     }
-    let has_ip = listen.iter().any(|at| at.ip.is_some());
+    let has_ip = listen.iter().any(|address| address.ip.is_some());
     if !has_ip && is_ipv6_preferred() {
         listen.push(ListenAt { ip: Some(Ipv6Addr::UNSPECIFIED.into()), port: None });
     }
@@ -92,7 +105,7 @@ fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-fn failure(address: SocketAddr) -> impl Fn(io::Error) -> NetworkError {
+fn listen_error(address: SocketAddr) -> impl Fn(io::Error) -> NetworkError {
     move |error| match error.kind() {
         io::ErrorKind::AddrInUse => NetworkError::PortBusy { address: address.to_string() },
         _ => NetworkError::Listen { address: address.to_string(), reason: error.to_string() },
@@ -102,8 +115,11 @@ fn failure(address: SocketAddr) -> impl Fn(io::Error) -> NetworkError {
 /// Returns true if the port of the primary P2P address `first` is in use: on that address, on any
 /// further `listen` address that shares the port, or on UDP if `quic` is enabled.
 fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
-    let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
-    let sharing = sharing.map(|other| other.resolve_secondary(first));
+    let sharing = listen
+        .iter()
+        .skip(1)
+        .filter(|other| other.port.is_none())
+        .map(|other| other.resolve_secondary(first));
     iter::once(first).chain(sharing).any(|address| {
         let checked = quarry_network::check_free(address, quic);
         matches!(checked, Err(NetworkError::PortBusy { .. }))

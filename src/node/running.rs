@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::activity::ActivityWatch;
 use super::config::Endpoints;
-use super::event_logger::Notice;
+use super::event_logger::ReorgNotice;
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence, Published};
+use super::handover::{Frontend, Handover, PublishedFiles, RuntimeSettings};
 use super::servers::Servers;
 use super::tasks::{TaskError, TaskExit, Tasks};
 
@@ -36,7 +36,7 @@ const UNEXPECTED_EXIT: &str = "it exited unexpectedly";
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// A task returned an error, panicked or exited unexpectedly.
-    #[error("the node stopped because its task '{task}' failed: {}", reason(.cause))]
+    #[error("the node stopped because its task '{task}' failed: {}", describe_cause(.cause))]
     Task {
         /// The task's name.
         task: &'static str,
@@ -54,8 +54,17 @@ pub enum NodeError {
     },
 }
 
-fn reason(cause: &Option<TaskError>) -> String {
+fn describe_cause(cause: &Option<TaskError>) -> String {
     cause.as_ref().map_or(UNEXPECTED_EXIT.to_owned(), TaskError::to_string)
+}
+
+/// Why a node begins to shut down.
+enum StopReason {
+    /// The stop token was cancelled.
+    Requested,
+    /// The node restarts to restore a snapshot.
+    Restore,
+    Failed(NodeError),
 }
 
 /// Handles to the components of a started node.
@@ -64,7 +73,7 @@ pub(super) struct Parts {
     pub(super) servers: Servers,
     pub(super) restart: Restart,
     /// Removes `node.json` and the RPC cookie when dropped.
-    pub(super) published: Published,
+    pub(super) published: PublishedFiles,
 }
 
 /// A running node. It runs until [`RunningNode::supervise`] returns.
@@ -97,7 +106,7 @@ pub struct NodeView {
     pub(super) network: NetworkHandle,
     pub(super) miner: MinerHandle,
     pub(super) stratum: Option<StratumHandle>,
-    pub(super) notices: broadcast::Sender<Notice>,
+    pub(super) notices: broadcast::Sender<ReorgNotice>,
     pub(super) wallets: WalletService,
     pub(super) time: SettableClock,
 }
@@ -132,7 +141,8 @@ impl NodeView {
 
     /// Returns the mock time, if one is set.
     pub fn mock_time(&self) -> Option<u64> {
-        Some(self.time.mock_time()).filter(|time| *time != 0)
+        let time = self.time.mock_time();
+        (time != 0).then_some(time)
     }
 
     /// Returns the handle of the P2P network.
@@ -140,8 +150,8 @@ impl NodeView {
         &self.network
     }
 
-    /// Starts to follow the node for the owner of its wallets and of `payout`. Unless it
-    /// `is_polled`, the watch reports only reorgs.
+    /// Starts to watch the node's activity for its operator, who owns the wallets and `payout`.
+    /// Unless `is_polled` is set, the watch reports only reorgs.
     pub fn watch_activity(&self, payout: Option<PubkeyHash>, is_polled: bool) -> ActivityWatch {
         ActivityWatch::new(
             self.chain.clone(),
@@ -191,31 +201,17 @@ impl RunningNode {
     ///
     /// If the node stopped to restore a snapshot, returns the state with which to start it again.
     pub async fn supervise(mut self) -> Result<Option<Handover>, NodeError> {
-        let cancel = self.cancel.clone();
-        let (restart, servers) = (&self.parts.restart, &self.parts.servers);
-        let ready_to_restart = async {
-            restart.requested().await;
-            if timeout(DRAIN_TIMEOUT, servers.drained()).await.is_err() {
-                log::warn!("the restore cancels the requests that are still running");
+        let (is_restarting, mut failure) = match self.wait_for_stop().await {
+            StopReason::Requested => (false, None),
+            StopReason::Restore => (true, None),
+            StopReason::Failed(error) => {
+                log::error!(%error, "stopping");
+                (false, Some(error))
             }
         };
-        let mut is_restarting = false;
-        let mut failure = tokio::select! {
-            // Check cancellation first, so that a task exiting on request is not mistaken for a
-            // failure.
-            biased;
-            () = cancel.cancelled() => None,
-            ended = self.tasks.next() => ended.and_then(|ended| failure_of(ended, cancel.is_cancelled())),
-            () = ready_to_restart => {
-                is_restarting = true;
-                None
-            }
-        };
-        if let Some(error) = &failure {
-            log::error!(%error, "stopping");
-        }
-        cancel.cancel();
-        let adjustable = is_restarting.then(|| self.adjustable());
+
+        self.cancel.cancel();
+        let runtime_settings = is_restarting.then(|| self.runtime_settings());
         self.parts.view.chain.begin_shutdown();
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let shut_down = self.shut_down(is_restarting, &mut failure);
@@ -230,24 +226,48 @@ impl RunningNode {
         if let Some(error) = failure {
             return Err(error);
         }
-        let Some(adjustable) = adjustable else {
+
+        let Some(runtime_settings) = runtime_settings else {
             log::info!("node stopped");
             return Ok(None);
         };
-        // Only now, so that the old state never sees the saved time.
+        // The clock is set only after the shutdown, so that the old state never sees the snapshot's
+        // time.
         if let ClockChange::Set(time) = self.parts.restart.clock() {
-            adjustable.time.set(time);
+            runtime_settings.time.set(time);
         }
-        let presence = Presence { servers: self.parts.servers, published: self.parts.published };
-        Ok(Some(Handover { presence, adjustable }))
+        let frontend = Frontend { servers: self.parts.servers, published: self.parts.published };
+        Ok(Some(Handover { frontend, runtime_settings }))
     }
 
-    fn adjustable(&self) -> Adjustable {
+    async fn wait_for_stop(&mut self) -> StopReason {
+        let Parts { restart, servers, .. } = &self.parts;
+        let ready_to_restart = async {
+            restart.requested().await;
+            if timeout(DRAIN_TIMEOUT, servers.drained()).await.is_err() {
+                log::warn!("the restore cancels the requests that are still running");
+            }
+        };
+        tokio::select! {
+            // Check cancellation first, so that a task exiting on request is not mistaken for a
+            // failure.
+            biased;
+            () = self.cancel.cancelled() => StopReason::Requested,
+            exit = self.tasks.next() => {
+                let is_stopping = self.cancel.is_cancelled();
+                let failure = exit.and_then(|exit| failure_of(exit, is_stopping));
+                failure.map_or(StopReason::Requested, StopReason::Failed)
+            }
+            () = ready_to_restart => StopReason::Restore,
+        }
+    }
+
+    fn runtime_settings(&self) -> RuntimeSettings {
         let view = &self.parts.view;
         let wallets = view.wallets.names();
         let mut unloaded_wallets = view.wallets.names_on_disk().unwrap_or_default();
         unloaded_wallets.retain(|name| !wallets.contains(name));
-        Adjustable {
+        RuntimeSettings {
             time: view.time.clone(),
             controls: view.network.controls(),
             hash_rate: view.miner.requested_hash_rate(),
@@ -266,8 +286,8 @@ impl RunningNode {
         } else {
             self.parts.servers.close().await;
         }
-        let is_user = |name: &&str| !matches!(*name, "chain" | "mempool");
-        while self.tasks.running().iter().any(is_user) {
+        let is_dependent = |name: &&str| !matches!(*name, "chain" | "mempool");
+        while self.tasks.running().iter().any(is_dependent) {
             self.join_next(failure).await;
         }
         self.parts.view.mempool.stop().await;
@@ -278,8 +298,10 @@ impl RunningNode {
     }
 
     async fn join_next(&mut self, failure: &mut Option<NodeError>) {
-        let ended = self.tasks.next().await;
-        if let Some(error) = ended.and_then(|ended| failure_of(ended, true)) {
+        let is_stopping = true;
+        if let Some(exit) = self.tasks.next().await
+            && let Some(error) = failure_of(exit, is_stopping)
+        {
             log::error!(%error, "a task failed during shutdown");
             // A task that exited without an error may only be a symptom. Prefer a later error,
             // which is the likely cause.
@@ -291,10 +313,13 @@ impl RunningNode {
 }
 
 /// Converts a task's exit into a node failure. An exit without an error is also a failure, unless
-/// the node is `stopping`.
-fn failure_of(ended: TaskExit, stopping: bool) -> Option<NodeError> {
-    let (task, cause) = (ended.name, ended.result.err());
-    (cause.is_some() || !stopping).then_some(NodeError::Task { task, cause })
+/// the node `is_stopping`.
+fn failure_of(exit: TaskExit, is_stopping: bool) -> Option<NodeError> {
+    match exit.result {
+        Ok(()) if is_stopping => None,
+        Ok(()) => Some(NodeError::Task { task: exit.name, cause: None }),
+        Err(error) => Some(NodeError::Task { task: exit.name, cause: Some(error) }),
+    }
 }
 
 #[cfg(test)]
@@ -369,7 +394,7 @@ mod tests {
             let NodeError::Task { task, cause } = &error else {
                 panic!("{error}");
             };
-            let reason = reason(cause);
+            let reason = describe_cause(cause);
             assert_eq!((*task, reason.as_str()), ("miner", "it exited unexpectedly"));
         });
     }
@@ -397,7 +422,7 @@ mod tests {
             let NodeError::Task { task, cause } = &error else {
                 panic!("{error}");
             };
-            let reason = reason(cause);
+            let reason = describe_cause(cause);
             assert_eq!(*task, name, "{reason}");
             assert!(reason.contains("panicked"), "{name}: {reason}");
         }

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::ports::{self, Bound, Service};
 use super::config::{Config, Endpoints, StratumSettings};
 use super::p2p_ports::P2pPorts;
-use super::start_error::{StartError, system};
+use super::start_error::{StartError, system_error};
 
 /// The sockets of all services, before any server uses them.
 pub(super) struct Sockets {
@@ -26,7 +26,9 @@ impl Sockets {
         // A default port must not take a port that is explicitly configured for a service bound
         // later.
         let is_configured = |address| config.is_configured(address);
-        let bind = |service, at| ports::bind_unless(service, at, config.port_offset, is_configured);
+        let bind = |service, listen| {
+            ports::bind_unless(service, listen, config.port_offset, is_configured)
+        };
         let bind_stratum = |stratum: StratumSettings| bind(Service::Stratum, stratum.listen);
         Ok(Self {
             rpc: bind(Service::Rpc, config.rpc_listen)?,
@@ -35,9 +37,29 @@ impl Sockets {
             p2p: P2pPorts::reserve(config)?,
         })
     }
+
+    fn endpoints(&self) -> Endpoints {
+        let busy_defaults = [
+            (Service::P2p, self.p2p.busy_default),
+            (Service::Rpc, self.rpc.busy_default),
+            (Service::Explorer, self.explorer.busy_default),
+            (Service::Stratum, self.stratum.as_ref().and_then(|bound| bound.busy_default)),
+        ];
+        Endpoints {
+            p2p: self.p2p.primary_address(),
+            rpc: self.rpc.address,
+            explorer: self.explorer.address,
+            stratum: self.stratum.as_ref().map(|bound| bound.address),
+            stepped_over: busy_defaults
+                .into_iter()
+                .filter_map(|(service, port)| port.map(|port| (service, port)))
+                .collect(),
+        }
+    }
 }
 
-/// Dropping this closes all sockets and connections.
+/// The HTTP servers, and the sockets of the other services. Dropping this closes all sockets and
+/// connections.
 pub(super) struct Servers {
     pub(super) rpc: Server,
     pub(super) explorer: Server,
@@ -50,25 +72,12 @@ pub(super) struct Servers {
 impl Servers {
     /// Binds all ports. HTTP requests wait until their application is installed.
     pub(super) fn bind(config: &Config, connections: usize) -> Result<Self, StartError> {
-        let Sockets { rpc, explorer, stratum, p2p } = Sockets::bind(config)?;
-        let busy_defaults = [
-            (Service::P2p, p2p.instead_of),
-            (Service::Rpc, rpc.instead_of),
-            (Service::Explorer, explorer.instead_of),
-            (Service::Stratum, stratum.as_ref().and_then(|it| it.instead_of)),
-        ];
-        let endpoints = Endpoints {
-            p2p: p2p.addresses[0],
-            rpc: rpc.address,
-            explorer: explorer.address,
-            stratum: stratum.as_ref().map(|port| port.address),
-            stepped_over: busy_defaults
-                .into_iter()
-                .filter_map(|(service, port)| Some((service, port?)))
-                .collect(),
-        };
-        let rpc = TcpListener::from_std(rpc.listener).map_err(system("the RPC"))?;
-        let explorer = TcpListener::from_std(explorer.listener).map_err(system("the explorer"))?;
+        let sockets = Sockets::bind(config)?;
+        let endpoints = sockets.endpoints();
+        let Sockets { rpc, explorer, stratum, p2p } = sockets;
+        let rpc = TcpListener::from_std(rpc.listener).map_err(system_error("the RPC"))?;
+        let explorer =
+            TcpListener::from_std(explorer.listener).map_err(system_error("the explorer"))?;
         let connections = Some(connections);
         Ok(Self {
             rpc: Server::start(|app, stop| {
@@ -91,7 +100,7 @@ impl Servers {
 
     /// Returns a listener for the Stratum server, if that is enabled.
     pub(super) fn stratum_listener(&self) -> io::Result<Option<TcpListener>> {
-        let listen = |port: &Bound| TcpListener::from_std(port.listener.try_clone()?);
+        let listen = |bound: &Bound| TcpListener::from_std(bound.listener.try_clone()?);
         self.stratum.as_ref().map(listen).transpose()
     }
 
@@ -105,7 +114,8 @@ impl Servers {
         &self,
         cancel: CancellationToken,
     ) -> impl Future<Output = Result<(), Infallible>> + use<> {
-        let (rpc, explorer) = (self.rpc.clone(), self.explorer.clone());
+        let rpc = self.rpc.clone();
+        let explorer = self.explorer.clone();
         async move {
             tokio::select! {
                 () = cancel.cancelled() => {}

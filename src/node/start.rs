@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use quarry_chain::{ChainHandle, ChainOptions, SettableClock};
+use quarry_chain::{ChainHandle, ChainOptions, ChainWriter, SettableClock};
 use quarry_core::util::log;
 use quarry_explorer::ExplorerContext;
 use quarry_mempool::{MempoolHandle, Policy};
@@ -28,17 +28,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::{Config, Endpoints};
 use super::datadir::open;
-use super::event_logger::{self, NOTICE_CAPACITY, Notice};
+use super::event_logger::{self, NOTICE_CAPACITY, ReorgNotice};
 use super::faucet;
 use super::fd_limit::FdLimit;
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence, Published};
+use super::handover::{Frontend, Handover, PublishedFiles, RuntimeSettings};
+use super::memory_limit;
 use super::mining;
 use super::mock_time;
 use super::running::{NodeView, Parts, RunningNode};
 use super::servers::Servers;
 use super::start_checks::check_start;
-use super::start_error::{StartError, system};
+use super::start_error::{StartError, system_error};
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 
@@ -62,36 +63,22 @@ pub async fn start(
 ) -> Result<RunningNode, StartError> {
     let started = Instant::now();
     log::debug!(directory = %config.network_dir().path().display(), "starting the node");
-    super::memory_limit::warn_if_low();
-    let files = FdLimit::raise(config.stratum.is_some())?;
-    let (presence, adjustable) = match handover {
-        Some(handover) => (Some(handover.presence), handover.adjustable),
-        None => (None, Adjustable::initial(config)),
+    memory_limit::warn_if_low();
+    let fd_limit = FdLimit::raise(config.stratum.is_some())?;
+    let (frontend, runtime_settings) = match handover {
+        Some(handover) => (Some(handover.frontend), handover.runtime_settings),
+        None => (None, RuntimeSettings::initial(config)),
     };
-    let time = adjustable.time.clone();
-    let (chain, writer) = {
-        let config = config.clone();
-        let is_restart = presence.is_some();
-        let options = ChainOptions { clock: time.clock(), ..ChainOptions::default() };
-        let ended = stop.clone();
-        let open = move || {
-            if !is_restart {
-                check_start(&config)?;
-            }
-            let dir = config.network_dir();
-            open::open_when_free(&dir, &config.spec, &options, &ended).map_err(StartError::from)
-        };
-        tokio::select! {
-            opened = blocking(open) => opened.map_err(system("the chain"))??,
-            () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
-        }
-    };
+
+    let time = runtime_settings.time.clone();
+    let is_restart = frontend.is_some();
+    let (chain, writer) = open_chain(config, is_restart, &time, &stop).await?;
     let mut starting = Starting {
         config,
         started,
         tasks: Tasks::default(),
         cancel: stop,
-        files,
+        fd_limit,
         time,
         chain,
         mempool: None,
@@ -102,12 +89,37 @@ pub async fn start(
         let _ = failure.changed().await;
         move || writer.join()
     });
-    match starting.start_components(adjustable, presence).await {
+
+    match starting.start_components(runtime_settings, frontend).await {
         Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
         Err(error) => {
             starting.abandon().await;
             Err(error)
         }
+    }
+}
+
+/// Opens the chain database on a blocking thread. Except on a restart, the startup checks
+/// run first.
+async fn open_chain(
+    config: &Config,
+    is_restart: bool,
+    time: &SettableClock,
+    stop: &CancellationToken,
+) -> Result<(ChainHandle, ChainWriter), StartError> {
+    let config = config.clone();
+    let options = ChainOptions { clock: time.clock(), ..ChainOptions::default() };
+    let thread_stop = stop.clone();
+    let open = move || {
+        if !is_restart {
+            check_start(&config)?;
+        }
+        let dir = config.network_dir();
+        open::open_when_free(&dir, &config.spec, &options, &thread_stop).map_err(StartError::from)
+    };
+    tokio::select! {
+        opened = blocking(open) => opened.map_err(system_error("the chain"))?,
+        () = after_cancel(stop, OPEN_CANCEL_TIMEOUT) => Err(StartError::Stopped),
     }
 }
 
@@ -117,7 +129,7 @@ struct Starting<'a> {
     started: Instant,
     tasks: Tasks,
     cancel: CancellationToken,
-    files: FdLimit,
+    fd_limit: FdLimit,
     time: SettableClock,
     chain: ChainHandle,
     /// Set once the mempool runs, so that a failed start can stop it.
@@ -125,17 +137,17 @@ struct Starting<'a> {
 }
 
 impl Starting<'_> {
-    /// Starts everything but the chain. A `presence` is given on the restart after a restore.
+    /// Starts everything but the chain. A `frontend` is given on the restart after a restore.
     async fn start_components(
         &mut self,
-        adjustable: Adjustable,
-        presence: Option<Presence>,
+        runtime_settings: RuntimeSettings,
+        frontend: Option<Frontend>,
     ) -> Result<Parts, StartError> {
         self.check_cancelled()?;
-        let is_restart = presence.is_some();
-        let (servers, published) = match presence {
+        let is_restart = frontend.is_some();
+        let (servers, published) = match frontend {
             Some(old) => (old.servers, Some(old.published)),
-            None => (Servers::bind(self.config, self.files.connections())?, None),
+            None => (Servers::bind(self.config, self.fd_limit.connections())?, None),
         };
         let users = self.rpc_users()?;
         if !is_restart {
@@ -143,11 +155,11 @@ impl Starting<'_> {
             if let Some(warning) = self.config.spec.half_life_warning() {
                 log::warn!("{warning}");
             }
-            // Before any request is handled, so that no client sees the accounts without coins.
+            // Fund the accounts before any request is handled, so that no client sees them empty.
             self.fund_test_accounts().await?;
         }
 
-        let mempool = self.start_mempool(adjustable.fee_estimate)?;
+        let mempool = self.start_mempool(runtime_settings.fee_estimate)?;
         if is_restart {
             // The first call after a restore must see the whole restored mempool.
             self.wait_until_loaded(&mempool).await?;
@@ -156,14 +168,19 @@ impl Starting<'_> {
 
         self.check_cancelled()?;
         let listen = servers.p2p.addresses.clone();
-        let network = self.start_network(listen, &adjustable.controls, &mempool)?;
+        let network = self.start_network(listen, &runtime_settings.controls, &mempool)?;
 
         self.check_cancelled()?;
-        let miner = self.start_miner(&adjustable, &mempool)?;
+        let miner = self.start_miner(&runtime_settings, &mempool)?;
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = self.start_stratum(&servers, &mempool)?;
-        let (chain, cancel) = (self.chain.reader().clone(), self.cancel.clone());
-        let gate = mining::gate(stop_miner, stratum.clone(), network.clone(), chain, cancel);
+        let gate = mining::gate(
+            stop_miner,
+            stratum.clone(),
+            network.clone(),
+            self.chain.reader().clone(),
+            self.cancel.clone(),
+        );
         self.tasks.spawn("mining gate", gate);
 
         let view = NodeView {
@@ -173,7 +190,7 @@ impl Starting<'_> {
             miner,
             stratum,
             notices,
-            wallets: self.open_wallets(adjustable).await?,
+            wallets: self.open_wallets(runtime_settings).await?,
             time: self.time.clone(),
         };
 
@@ -183,7 +200,8 @@ impl Starting<'_> {
             Some(published) => Arc::clone(&published.cookie),
             None => Arc::new(Cookie::create(dir.path())?),
         };
-        let (endpoints, restart) = (&servers.endpoints, servers.restart());
+        let endpoints = &servers.endpoints;
+        let restart = servers.restart();
         let context = self.rpc_context(&view, endpoints, &restart);
         self.start_wallet_sync(Arc::clone(&context));
         let rpc = self.rpc_router(Arc::clone(&context), &cookie, users);
@@ -191,12 +209,12 @@ impl Starting<'_> {
         self.serve_http(&servers, rpc, explorer);
 
         let node_file = node_file(self.config, endpoints, &view.network);
-        node_file.write(dir.path()).map_err(system("node.json"))?;
+        node_file.write(dir.path()).map_err(system_error("node.json"))?;
         Ok(Parts {
             view,
             servers,
             restart,
-            published: published.unwrap_or_else(|| Published { dir, node_file, cookie }),
+            published: published.unwrap_or_else(|| PublishedFiles { dir, node_file, cookie }),
         })
     }
 
@@ -208,7 +226,7 @@ impl Starting<'_> {
     /// Returns the users that the RPC server accepts besides the cookie.
     fn rpc_users(&self) -> Result<Vec<RpcUser>, StartError> {
         let mut users = self.config.rpc_users.clone();
-        users.extend(self.config.password_user().map_err(system("the RPC"))?);
+        users.extend(self.config.password_user().map_err(system_error("the RPC"))?);
         Ok(users)
     }
 
@@ -227,9 +245,10 @@ impl Starting<'_> {
         if count == 0 {
             return Ok(());
         }
-        let (chain, clock) = (self.chain.clone(), self.time.clock());
+        let chain = self.chain.clone();
+        let clock = self.time.clock();
         let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
-        funded.flatten().map_err(system("with funded accounts"))
+        funded.flatten().map_err(system_error("with funded accounts"))
     }
 
     /// Starts the mempool, which loads its saved transactions in the background.
@@ -240,7 +259,7 @@ impl Starting<'_> {
             self.time.clock(),
             self.config.network_dir().mempool_file(),
         )
-        .map_err(system("the mempool"))?;
+        .map_err(system_error("the mempool"))?;
         mempool.set_fixed_fee_estimate(fee_estimate);
         self.mempool = Some(mempool.clone());
         self.tasks.spawn_join("mempool", async move {
@@ -258,8 +277,8 @@ impl Starting<'_> {
         Ok(())
     }
 
-    /// Starts logging node events. Returns the channel on which they are also published.
-    fn start_event_logger(&mut self) -> broadcast::Sender<Notice> {
+    /// Starts logging node events. Returns the channel on which the logger announces reorgs.
+    fn start_event_logger(&mut self) -> broadcast::Sender<ReorgNotice> {
         let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
         let reporter =
             event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
@@ -276,12 +295,16 @@ impl Starting<'_> {
     ) -> Result<NetworkHandle, StartError> {
         let configured = self.config.network(listen);
         let settings = quarry_network::Config {
-            inbound_slots: configured.inbound_slots.min(self.files.connections()),
+            inbound_slots: configured.inbound_slots.min(self.fd_limit.connections()),
             controls: controls.clone(),
             ..configured
         };
-        let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
-        let (handle, task) = quarry_network::start(settings, chain, mempool.clone(), cancel)?;
+        let (handle, task) = quarry_network::start(
+            settings,
+            self.chain.clone(),
+            mempool.clone(),
+            self.cancel.clone(),
+        )?;
         self.tasks.spawn("network", async move { task.await?.map_err(TaskError::from) });
         Ok(handle)
     }
@@ -289,7 +312,7 @@ impl Starting<'_> {
     /// Starts the CPU miner, paused.
     fn start_miner(
         &mut self,
-        adjustable: &Adjustable,
+        runtime_settings: &RuntimeSettings,
         mempool: &MempoolHandle,
     ) -> Result<MinerHandle, StartError> {
         let settings = MinerConfig {
@@ -304,13 +327,13 @@ impl Starting<'_> {
         };
         let (miner, mut task) =
             quarry_miner::spawn(settings, self.chain.clone(), mempool.clone(), self.time.clock())
-                .map_err(system("the miner"))?;
+                .map_err(system_error("the miner"))?;
         self.tasks.spawn_join("miner", async move {
             task.ended().await;
             move || task.join()
         });
-        miner.set_hash_rate(adjustable.hash_rate);
-        miner.set_auto_mining(adjustable.auto_mining);
+        miner.set_hash_rate(runtime_settings.hash_rate);
+        miner.set_auto_mining(runtime_settings.auto_mining);
         Ok(miner)
     }
 
@@ -320,8 +343,8 @@ impl Starting<'_> {
         servers: &Servers,
         mempool: &MempoolHandle,
     ) -> Result<Option<StratumHandle>, StartError> {
-        let listener = servers.stratum_listener();
-        let Some(listener) = listener.map_err(system("the Stratum server"))? else {
+        let listener = servers.stratum_listener().map_err(system_error("the Stratum server"))?;
+        let Some(listener) = listener else {
             return Ok(None);
         };
         let settings = StratumConfig {
@@ -329,7 +352,7 @@ impl Starting<'_> {
                 address_version: self.config.spec.address_version,
                 node: self.config.stratum.and_then(|stratum| stratum.payout),
             },
-            connections: self.files.miners(),
+            connections: self.fd_limit.miners(),
         };
         let (stratum, task) = quarry_miner::serve_stratum(
             listener,
@@ -339,19 +362,23 @@ impl Starting<'_> {
             self.time.clock(),
             self.cancel.clone(),
         )
-        .map_err(system("the Stratum server"))?;
+        .map_err(system_error("the Stratum server"))?;
         self.tasks.spawn("stratum", task);
         // `mining::gate` enables it together with the CPU miner.
         stratum.set_enabled(false);
         Ok(Some(stratum))
     }
 
-    async fn open_wallets(&mut self, adjustable: Adjustable) -> Result<WalletService, StartError> {
+    async fn open_wallets(
+        &mut self,
+        runtime_settings: RuntimeSettings,
+    ) -> Result<WalletService, StartError> {
         let wallets =
             WalletService::new(self.config.datadir.path()).with_max_tx_fee(self.config.max_tx_fee);
-        let loading = wallets.clone();
-        let load = move || load_wallets(&loading, &adjustable);
-        blocking(load).await.map_err(system("the wallets"))?;
+        let service = wallets.clone();
+        blocking(move || load_wallets(&service, &runtime_settings))
+            .await
+            .map_err(system_error("the wallets"))?;
         Ok(wallets)
     }
 
@@ -369,7 +396,7 @@ impl Starting<'_> {
             network: Some(view.network.clone()),
             expects_peers: self.config.expects_peers(),
             wallet: view.wallets.clone(),
-            long_polls: LongPolls::new(Some(self.files.connections())),
+            long_polls: LongPolls::new(Some(self.fd_limit.connections())),
             stop: self.cancel.clone(),
             clock: self.time.clock(),
             started: self.started,
@@ -445,14 +472,14 @@ impl Starting<'_> {
     /// Stops the components started so far.
     async fn abandon(&mut self) {
         self.cancel.cancel();
-        let ending = async {
+        let shutdown = async {
             if let Some(mempool) = &self.mempool {
                 mempool.stop().await;
             }
             self.chain.stop().await;
             while self.tasks.next().await.is_some() {}
         };
-        if timeout(ABORT_TIMEOUT, ending).await.is_err() {
+        if timeout(ABORT_TIMEOUT, shutdown).await.is_err() {
             log::warn!(
                 tasks = self.tasks.running().join(", "),
                 "abandoned tasks that did not exit in time"
@@ -463,7 +490,7 @@ impl Starting<'_> {
 
 /// Loads the startup wallets, or after a restore those that were loaded before it. A node works
 /// without them, so failures are only logged.
-fn load_wallets(service: &WalletService, before: &Adjustable) {
+fn load_wallets(service: &WalletService, before: &RuntimeSettings) {
     service.load_startup_wallets();
     for name in &before.unloaded_wallets {
         // This fails only for a wallet that is not loaded.

@@ -39,6 +39,7 @@ pub enum StartError {
     Stopped,
 }
 
-pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
+/// Returns a function that wraps an OS error from starting the component `what`.
+pub(super) fn system_error(what: &'static str) -> impl Fn(io::Error) -> StartError {
     move |source| StartError::System { what, source }
 }

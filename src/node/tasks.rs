@@ -3,6 +3,7 @@
 //! The node shuts down if any task returns an error, panics or exits early. [`Tasks::next`] reports
 //! each exit with the task's name.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::error::Error;
 use std::future::Future;
@@ -59,7 +60,7 @@ impl Tasks {
         self.supervise(name, Box::pin(task));
     }
 
-    /// Without the box, tokio's task code is compiled again for each task.
+    /// Spawns a boxed task. Without the box, tokio's task code would be compiled again for each task.
     fn supervise(&mut self, name: &'static str, task: BoxFuture<'static, Result<(), TaskError>>) {
         let id = self.set.spawn(task).id();
         self.names.insert(id, name);
@@ -120,10 +121,14 @@ fn describe(error: JoinError) -> String {
 }
 
 /// Extracts the message from a panic payload.
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "no message".to_owned())
+fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    if let Some(text) = panic.downcast_ref::<&str>() {
+        text
+    } else if let Some(text) = panic.downcast_ref::<String>() {
+        text
+    } else {
+        "no message"
+    }
 }
 
 #[cfg(test)]

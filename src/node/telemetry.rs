@@ -21,7 +21,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// gossipsub when a block received by gossip is not republished, and yamux when a connection is
 /// lost before it is closed. mDNS logs an error for every packet on an interface without multicast,
 /// which the network reports once. Request-response warns whenever a slow link delays a few streams.
-const QUIET: [&str; 8] = [
+const QUIET_DIRECTIVES: [&str; 8] = [
     "libp2p=warn",
     "libp2p_gossipsub=error",
     "libp2p_gossipsub::protocol=warn",
@@ -50,9 +50,10 @@ impl GossipLogLimit {
 
 impl<S: Subscriber> Layer<S> for GossipLogLimit {
     fn event_enabled(&self, event: &Event<'_>, _: layer::Context<'_, S>) -> bool {
-        let source = (event.metadata().target(), *event.metadata().level());
-        source != ("libp2p_gossipsub::protocol", Level::WARN)
-            || lock(&self.lines).try_acquire(self.started.elapsed(), 1)
+        let metadata = event.metadata();
+        let is_limited =
+            metadata.target() == "libp2p_gossipsub::protocol" && *metadata.level() == Level::WARN;
+        !is_limited || lock(&self.lines).try_acquire(self.started.elapsed(), 1)
     }
 }
 
@@ -93,38 +94,41 @@ pub enum TelemetryError {
     },
     /// A global subscriber is already installed.
     #[error("logging is already initialized")]
-    Twice,
+    AlreadyInitialized,
 }
 
 /// The process-wide log filter and its reload handle.
 static FILTER: OnceLock<Filter> = OnceLock::new();
 
+/// Replaces the filter of the installed subscriber.
+type ReloadFilter = Box<dyn Fn(EnvFilter) + Send + Sync>;
+
 struct Filter {
     /// The directives configured at startup.
     directives: String,
     /// Modules for which debug logging was enabled at runtime.
-    debugged: Mutex<BTreeSet<&'static str>>,
-    replace: Box<dyn Fn(EnvFilter) + Send + Sync>,
+    debug_modules: Mutex<BTreeSet<&'static str>>,
+    reload: ReloadFilter,
 }
 
 /// Enables debug logging for a top-level module such as `network`, or restores its startup level.
-pub(super) fn set_debug(part: &'static str, debug: bool) {
+pub(super) fn set_debug(module: &'static str, debug: bool) {
     let Some(filter) = FILTER.get() else {
         return;
     };
-    let mut debugged = lock(&filter.debugged);
+    let mut debug_modules = lock(&filter.debug_modules);
     if debug {
-        debugged.insert(part)
+        debug_modules.insert(module);
     } else {
-        debugged.remove(part)
-    };
+        debug_modules.remove(module);
+    }
     let mut directives = filter.directives.clone();
-    for part in &*debugged {
-        directives += &format!(",quarry::{part}=debug");
+    for module in &*debug_modules {
+        directives += &format!(",quarry::{module}=debug");
     }
     // This cannot fail: the startup directives parsed, and only module names were appended.
-    if let Ok(new) = EnvFilter::try_new(directives) {
-        (filter.replace)(new);
+    if let Ok(env_filter) = EnvFilter::try_new(directives) {
+        (filter.reload)(env_filter);
     }
 }
 
@@ -138,19 +142,19 @@ pub fn check_log_level(level: &str) -> Result<(), TelemetryError> {
 
 /// Returns the filter for a level or a list of filter directives, and the text of that filter.
 fn parse_level(level: &str) -> Result<(EnvFilter, String), TelemetryError> {
-    let bad = |reason: String| TelemetryError::Level { text: level.to_owned(), reason };
+    let invalid = |reason: String| TelemetryError::Level { text: level.to_owned(), reason };
     // A typo such as "inof" would parse as a module name and silence all logging.
-    let plain = !level.contains(['=', ',']);
-    if plain && level.parse::<tracing::level_filters::LevelFilter>().is_err() {
-        return Err(bad("unknown level".to_owned()));
+    let is_bare_level = !level.contains(['=', ',']);
+    if is_bare_level && level.parse::<tracing::level_filters::LevelFilter>().is_err() {
+        return Err(invalid("unknown level".to_owned()));
     }
-    let quiet = QUIET.join(",");
+    let quiet = QUIET_DIRECTIVES.join(",");
     // The last directive for a target wins, so the user's directives come last.
     let directives = match level {
         "debug" | "trace" => level.to_owned(),
         _ => format!("{quiet},{level}"),
     };
-    let filter = EnvFilter::try_new(&directives).map_err(|error| bad(error.to_string()))?;
+    let filter = EnvFilter::try_new(&directives).map_err(|error| invalid(error.to_string()))?;
     Ok((filter, directives))
 }
 
@@ -174,27 +178,24 @@ pub fn init(
         .log_internal_errors(false)
         .with_ansi(colours);
     // Reloading fails only if the subscriber has been dropped, so its error is ignored.
-    let (done, replace): (_, Box<dyn Fn(EnvFilter) + Send + Sync>) = match format {
+    let reload: ReloadFilter;
+    let installed = match format {
         LogFormat::Text => {
             let builder =
                 builder.fmt_fields(EscapedFields).with_target(false).with_filter_reloading();
             let handle = builder.reload_handle();
-            (
-                builder.finish().with(GossipLogLimit::new()).try_init(),
-                Box::new(move |filter| drop(handle.reload(filter))),
-            )
+            reload = Box::new(move |filter| drop(handle.reload(filter)));
+            builder.finish().with(GossipLogLimit::new()).try_init()
         }
         LogFormat::Json => {
             let builder = builder.json().flatten_event(true).with_filter_reloading();
             let handle = builder.reload_handle();
-            (
-                builder.finish().with(GossipLogLimit::new()).try_init(),
-                Box::new(move |filter| drop(handle.reload(filter))),
-            )
+            reload = Box::new(move |filter| drop(handle.reload(filter)));
+            builder.finish().with(GossipLogLimit::new()).try_init()
         }
     };
-    done.map_err(|_| TelemetryError::Twice)?;
+    installed.map_err(|_| TelemetryError::AlreadyInitialized)?;
     // `FILTER` is still unset, because a second initialization would have failed above.
-    let _ = FILTER.set(Filter { directives, debugged: Mutex::default(), replace });
+    let _ = FILTER.set(Filter { directives, debug_modules: Mutex::default(), reload });
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! What the command line itself says about mining.
 //!
-//! The settings file and the variables serve all networks, and may be much older than a join. Only a
-//! flag therefore asks a guest of a paced network to mine.
+//! The configuration file and the environment variables apply to all networks, and may have been set
+//! long before the node joined this one. So only a flag makes a guest of a paced network mine.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};

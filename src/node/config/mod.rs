@@ -7,7 +7,7 @@ pub(super) mod small_file;
 mod values;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ports::{ListenAt, Service};
@@ -52,7 +52,7 @@ pub struct Config {
     pub external_addresses: Vec<String>,
     /// Makes the router forward the P2P port.
     pub upnp: bool,
-    /// What the node's conditions need to know.
+    /// Facts about the installation that the node's conditions and its guests depend on.
     pub installation: Installation,
     /// Manual peers, to which the node stays connected.
     pub peers: Vec<String>,
@@ -196,8 +196,9 @@ impl Config {
         match (&self.rpc_user, self.rpc_password.as_deref()) {
             (None, None) => Ok(None),
             (Some(name), Some(password)) if !password.is_empty() => {
-                let user = RpcUser::with_public_password(name, password);
-                user.map(Some).map_err(|error| io::Error::other(format!("--rpc-user: {error}")))
+                let user = RpcUser::with_public_password(name, password)
+                    .map_err(|error| io::Error::other(format!("--rpc-user: {error}")))?;
+                Ok(Some(user))
             }
             _ => Err(io::Error::other(
                 "give both --rpc-user and a non-empty --rpc-password, or neither",
@@ -208,14 +209,10 @@ impl Config {
     /// Returns true if `address` conflicts with a port that was explicitly configured for any
     /// service.
     pub(crate) fn is_configured(&self, address: SocketAddr) -> bool {
-        let others = [self.rpc_listen, self.explorer_listen];
+        let http = [self.rpc_listen, self.explorer_listen];
         let stratum = self.stratum.map(|stratum| stratum.listen);
-        let mut addresses = self.listen.iter().copied().chain(others).chain(stratum);
-        addresses.any(|at| {
-            let ip = at.ip.filter(|ip| !ip.is_unspecified());
-            let is_same = ip.is_none_or(|ip| ip == address.ip() || address.ip().is_unspecified());
-            at.port == Some(address.port()) && is_same
-        })
+        let mut configured = self.listen.iter().copied().chain(http).chain(stratum);
+        configured.any(|listen| listen.conflicts_with(address))
     }
 }
 
@@ -258,8 +255,8 @@ impl Endpoints {
     /// loopback.
     pub fn local(socket: SocketAddr) -> SocketAddr {
         let ip = match socket {
-            SocketAddr::V4(v4) if v4.ip().is_unspecified() => std::net::Ipv4Addr::LOCALHOST.into(),
-            SocketAddr::V6(v6) if v6.ip().is_unspecified() => std::net::Ipv6Addr::LOCALHOST.into(),
+            SocketAddr::V4(v4) if v4.ip().is_unspecified() => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(v6) if v6.ip().is_unspecified() => Ipv6Addr::LOCALHOST.into(),
             other => other.ip(),
         };
         SocketAddr::new(ip, socket.port())

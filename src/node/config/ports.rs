@@ -6,18 +6,13 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::str::FromStr;
 
-use quarry_core::util::input;
-use quarry_core::util::input::excerpt;
+use quarry_core::util::input::{self, excerpt};
 use serde::{Deserialize, Deserializer};
 
 use super::values;
 
 /// Number of higher ports to try if a default port is busy.
-const STEPS: u16 = 100;
-
-/// Default ports for P2P, RPC, explorer and Stratum. A service never falls back to another
-/// service's default.
-const DEFAULT_PORTS: [u16; 4] = [7667, 7668, 7669, 3333];
+const FALLBACK_PORTS: u16 = 100;
 
 /// One of the node's listening services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +28,8 @@ pub enum Service {
 }
 
 impl Service {
+    const ALL: [Self; 4] = [Self::P2p, Self::Rpc, Self::Explorer, Self::Stratum];
+
     /// Returns the service's name for messages.
     pub const fn name(self) -> &'static str {
         match self {
@@ -55,10 +52,10 @@ impl Service {
 
     const fn default_port(self) -> u16 {
         match self {
-            Self::P2p => DEFAULT_PORTS[0],
-            Self::Rpc => DEFAULT_PORTS[1],
-            Self::Explorer => DEFAULT_PORTS[2],
-            Self::Stratum => DEFAULT_PORTS[3],
+            Self::P2p => 7667,
+            Self::Rpc => 7668,
+            Self::Explorer => 7669,
+            Self::Stratum => 3333,
         }
     }
 
@@ -94,6 +91,13 @@ impl ListenAt {
         let ip = self.ip.unwrap_or(Service::P2p.default_ip());
         SocketAddr::new(ip, self.port.unwrap_or(first.port()))
     }
+
+    /// Returns true if this names the port of `address`, and the two IPs may overlap.
+    pub(super) fn conflicts_with(self, address: SocketAddr) -> bool {
+        let is_overlapping =
+            |ip: IpAddr| ip == address.ip() || ip.is_unspecified() || address.ip().is_unspecified();
+        self.port == Some(address.port()) && self.ip.is_none_or(is_overlapping)
+    }
 }
 
 impl FromStr for ListenAt {
@@ -104,8 +108,8 @@ impl FromStr for ListenAt {
         let (host, port) = text.split_once(':').unwrap_or((text, ""));
         let is_localhost = host.eq_ignore_ascii_case("localhost");
         let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-        let (ip, port) = if let Ok(whole) = text.parse::<SocketAddr>() {
-            (Some(whole.ip()), Some(whole.port()))
+        let (ip, port) = if let Ok(address) = text.parse::<SocketAddr>() {
+            (Some(address.ip()), Some(address.port()))
         } else if is_localhost && host == text {
             (Some(loopback), None)
         } else if is_localhost && let Ok(port) = port.parse() {
@@ -191,11 +195,11 @@ pub enum PortError {
 #[derive(Debug)]
 pub(crate) struct Bound {
     /// The listening socket.
-    pub listener: TcpListener,
+    pub(crate) listener: TcpListener,
     /// The socket's local address.
-    pub address: SocketAddr,
+    pub(crate) address: SocketAddr,
     /// The default port, if it was busy and a fallback port was bound instead.
-    pub(crate) instead_of: Option<u16>,
+    pub(crate) busy_default: Option<u16>,
 }
 
 /// Binds the TCP listener of a service. Without an explicit port, it also skips ports for which
@@ -206,30 +210,37 @@ pub(crate) struct Bound {
 /// [`PortError`], which names the port and the flag that changes it.
 pub(crate) fn bind_unless(
     service: Service,
-    at: ListenAt,
+    listen: ListenAt,
     offset: u16,
     is_busy: impl Fn(SocketAddr) -> bool,
 ) -> Result<Bound, PortError> {
-    let (name, flag) = (service.name(), service.flag());
-    let ip = match (service, at.ip.unwrap_or(service.default_ip())) {
-        // libp2p needs a socket for each family.
-        (Service::P2p, ip) => ip,
-        (_, ip) => quarry_core::os::pod::listen_ip(ip),
-    };
-    let failed = |address, source| PortError::Other { service: name, address, flag, source };
-    if let Some(port) = at.port {
-        let address = SocketAddr::new(ip, port);
-        return try_bind(address, None).map_err(|source| match source.kind() {
-            io::ErrorKind::AddrInUse => PortError::Busy { service: name, address, flag },
-            _ => failed(address, source),
-        });
+    let ip = listen.ip.unwrap_or(service.default_ip());
+    // libp2p needs a socket for each family.
+    let ip = if service == Service::P2p { ip } else { quarry_core::os::pod::listen_ip(ip) };
+    match listen.port {
+        Some(port) => {
+            let address = SocketAddr::new(ip, port);
+            try_bind(address).map_err(|source| bind_error(service, address, source))
+        }
+        None => bind_default(service, ip, offset, is_busy),
     }
+}
+
+/// Binds the service's default port, or else the next free one.
+fn bind_default(
+    service: Service,
+    ip: IpAddr,
+    offset: u16,
+    is_busy: impl Fn(SocketAddr) -> bool,
+) -> Result<Bound, PortError> {
     let default = service.default_port();
     let first = default.checked_add(offset).ok_or(PortError::Offset { offset, default })?;
-    let last = first.saturating_add(STEPS);
-    let others = DEFAULT_PORTS.map(|port| port.saturating_add(offset));
+    let last = first.saturating_add(FALLBACK_PORTS);
+    let all_defaults = Service::ALL.map(|other| other.default_port().saturating_add(offset));
     for port in first..=last {
-        if port != first && others.contains(&port) {
+        // A service never falls back to another service's default.
+        let is_fallback = port != first;
+        if is_fallback && all_defaults.contains(&port) {
             continue;
         }
         let address = SocketAddr::new(ip, port);
@@ -237,20 +248,28 @@ pub(crate) fn bind_unless(
         if is_busy(address) {
             continue;
         }
-        match try_bind(address, (port != first).then_some(first)) {
+        match try_bind(address) {
+            Ok(bound) => return Ok(Bound { busy_default: is_fallback.then_some(first), ..bound }),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(source) => return Err(failed(address, source)),
-            Ok(bound) => return Ok(bound),
+            Err(error) => return Err(bind_error(service, address, error)),
         }
     }
-    Err(PortError::NoneFree { service: name, first, last, flag })
+    Err(PortError::NoneFree { service: service.name(), first, last, flag: service.flag() })
 }
 
-fn try_bind(address: SocketAddr, instead_of: Option<u16>) -> io::Result<Bound> {
+fn bind_error(service: Service, address: SocketAddr, source: io::Error) -> PortError {
+    let flag = service.flag();
+    match source.kind() {
+        io::ErrorKind::AddrInUse => PortError::Busy { service: service.name(), address, flag },
+        _ => PortError::Other { service: service.name(), address, flag, source },
+    }
+}
+
+fn try_bind(address: SocketAddr) -> io::Result<Bound> {
     let listener = TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
-    Ok(Bound { listener, address, instead_of })
+    Ok(Bound { listener, address, busy_default: None })
 }
 
 #[cfg(test)]
@@ -291,7 +310,7 @@ mod tests {
         let offset = 31_000;
         let first = bind(Service::Rpc, ListenAt::default(), offset).unwrap();
         let second = bind(Service::Rpc, ListenAt::default(), offset).unwrap();
-        assert_eq!(second.instead_of, Some(7668 + offset));
+        assert_eq!(second.busy_default, Some(7668 + offset));
         assert!(second.address.port() > first.address.port());
         assert_ne!(second.address.port(), 7669 + offset);
         assert!(matches!(
@@ -308,7 +327,7 @@ mod tests {
         let at = ListenAt { ip: Some(Ipv4Addr::LOCALHOST.into()), port: None };
         let is_busy = |address: SocketAddr| address.port() == first;
         let bound = bind_unless(Service::P2p, at, offset, is_busy).unwrap();
-        assert_eq!(bound.instead_of, Some(first));
+        assert_eq!(bound.busy_default, Some(first));
         // The next two ports are the defaults of RPC and explorer, and are skipped.
         assert!(bound.address.port() >= first + 3);
     }

@@ -238,7 +238,7 @@ pub enum SettingsError {
     },
     /// The file is not valid TOML, or has an unknown key or an invalid value.
     #[error("invalid configuration file {}: {reason}", .path.display())]
-    Wrong {
+    Invalid {
         /// The configuration file.
         path: PathBuf,
         /// The parser's message, with the line.
@@ -258,13 +258,7 @@ impl NodeSettings {
     /// Like [`Self::read`], but skips the lines that are invalid on their own. Returns `None` if
     /// the line `chain` is invalid, because a command would then address another node.
     pub fn read_valid_lines(path: &Path) -> Option<Self> {
-        let parse = |text: &str| {
-            text.lines().try_fold(Self::default(), |all, line| match parse(line) {
-                Err(reason) if line.trim_start().starts_with("chain") => Err(reason),
-                one => Ok(all.or(one.unwrap_or_default())),
-            })
-        };
-        Self::read_with(path, parse).ok()
+        Self::read_with(path, parse_valid_lines).ok()
     }
 
     fn read_with(
@@ -274,17 +268,25 @@ impl NodeSettings {
         let text = read_small_file(path)
             .map_err(|source| SettingsError::Unreadable { path: path.to_owned(), source })?;
         let mut settings = parse(&text)
-            .map_err(|reason| SettingsError::Wrong { path: path.to_owned(), reason })?;
-        let path = path::absolute(path).unwrap_or_else(|_| path.to_owned());
+            .map_err(|reason| SettingsError::Invalid { path: path.to_owned(), reason })?;
         settings.chain.take_if(|chain| input::clean(chain).is_empty());
-        let base = path.with_file_name("");
-        let beside = |file: &Path| base.join(input::expand_home(file, &base));
-        settings.network_key_file = settings.network_key_file.as_deref().map(beside);
-        settings.chain = settings.chain.map(|chain| match chain_choice(&chain, &base) {
-            name if name == "dev" || name == "regtest" => name,
-            file => base.join(file).to_string_lossy().into_owned(),
-        });
+        let absolute = path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        settings.resolve_paths(&absolute.with_file_name(""));
         Ok(settings)
+    }
+
+    /// Resolves relative paths against the directory `base`.
+    fn resolve_paths(&mut self, base: &Path) {
+        if let Some(file) = &mut self.network_key_file {
+            *file = base.join(input::expand_home(file, base));
+        }
+        if let Some(chain) = &mut self.chain {
+            let choice = chain_choice(chain, base);
+            *chain = match choice.as_str() {
+                "dev" | "regtest" => choice,
+                file => base.join(file).to_string_lossy().into_owned(),
+            };
+        }
     }
 
     /// Fills the unset fields of `self` from `other`, which is not the command line.
@@ -340,13 +342,13 @@ impl NodeSettings {
 
     /// Returns the number of test accounts to fund.
     pub fn test_accounts(&self) -> u32 {
-        self.fund.map_or(0, |count| count.0)
+        self.fund.map_or(0, |AccountCount(count)| count)
     }
 
     /// Returns when the node mines blocks by itself, apart from the CPU miner.
     pub(crate) fn auto_mining(&self) -> AutoMining {
         AutoMining {
-            block_time: self.block_time.and_then(|time| time.0),
+            block_time: self.block_time.and_then(|BlockTime(interval)| interval),
             automine: self.automine.unwrap_or(false),
             payout: None,
         }
@@ -374,10 +376,26 @@ impl NodeSettings {
 /// Parses the text of a configuration file.
 fn parse(text: &str) -> Result<NodeSettings, String> {
     let describe = |error| input::toml_error(text, &error);
-    let quotes = "; a key may appear once, and text needs quotes, as in peer = \"192.0.2.7:7667\"";
-    let document = DeTable::parse(text).map_err(|error| describe(error) + quotes)?;
+    let syntax_hint =
+        "; a key may appear once, and text needs quotes, as in peer = \"192.0.2.7:7667\"";
+    let document = DeTable::parse(text).map_err(|error| describe(error) + syntax_hint)?;
     check_keys(text, document.get_ref())?;
     NodeSettings::deserialize(toml::de::Deserializer::from(document)).map_err(describe)
+}
+
+/// Parses each line of a configuration file separately, and skips the invalid ones. Fails only if the
+/// line `chain` is invalid.
+fn parse_valid_lines(text: &str) -> Result<NodeSettings, String> {
+    let mut settings = NodeSettings::default();
+    for line in text.lines() {
+        let from_line = match parse(line) {
+            Ok(from_line) => from_line,
+            Err(reason) if line.trim_start().starts_with("chain") => return Err(reason),
+            Err(_) => NodeSettings::default(),
+        };
+        settings = settings.or(from_line);
+    }
+    Ok(settings)
 }
 
 /// Rejects an unknown key with a short hint. Serde's own message would list every key.
@@ -385,8 +403,8 @@ fn check_keys(text: &str, document: &DeTable<'_>) -> Result<(), String> {
     let command = NodeSettings::augment_args(clap::Command::new("up"));
     let flags = command.get_arguments().filter_map(clap::Arg::get_long);
     let known: Vec<&str> = flags.chain(GLOBAL_KEYS).collect();
-    let mut keys = document.keys();
-    match keys.find(|key| !known.contains(&&**key.get_ref())) {
+    let is_known = |key: &str| known.contains(&key);
+    match document.keys().find(|key| !is_known(key.get_ref())) {
         None => Ok(()),
         Some(key) => Err(format!(
             "{}: unknown key; keys are the flags of `quarry up` without the leading dashes, such \

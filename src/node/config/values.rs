@@ -17,8 +17,7 @@ use toml::Value;
 
 /// Parses a flag's value, ignoring the spaces and quotation marks around it.
 pub(super) fn cleaned<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
-    let parsed = input::clean(text).parse::<T>();
-    parsed.map_err(|error| error.to_string())
+    input::clean(text).parse::<T>().map_err(|error| error.to_string())
 }
 
 /// Returns a string or a number as it would be typed after a flag.
@@ -61,12 +60,16 @@ pub(super) fn list<'de, const DELIMITER: char, D: Deserializer<'de>, T: FromStr<
     let mut list = Vec::new();
     for value in values {
         let text = as_typed::<D::Error>(value)?;
-        let entries = text.split(DELIMITER).map(input::clean);
-        for entry in entries.filter(|entry| !entry.is_empty()) {
+        for entry in split_entries(&text, DELIMITER) {
             list.push(cleaned(entry).map_err(D::Error::custom)?);
         }
     }
     Ok(Some(list))
+}
+
+/// Splits a list into its cleaned entries, and skips the empty ones.
+fn split_entries(text: &str, delimiter: char) -> impl Iterator<Item = &str> {
+    text.split(delimiter).map(input::clean).filter(|entry| !entry.is_empty())
 }
 
 pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
@@ -113,6 +116,7 @@ enum Texts {
     Many(Vec<String>),
 }
 
+/// Reads one string or an array of strings, and splits each at commas.
 pub(super) fn texts<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Vec<String>>, D::Error> {
@@ -120,8 +124,7 @@ pub(super) fn texts<'de, D: Deserializer<'de>>(
         Texts::One(text) => vec![text],
         Texts::Many(texts) => texts,
     };
-    let entries = texts.iter().flat_map(|text| text.split(','));
-    let entries = entries.map(input::clean).filter(|entry| !entry.is_empty());
+    let entries = texts.iter().flat_map(|text| split_entries(text, ','));
     Ok(Some(entries.map(str::to_owned).collect()))
 }
 
@@ -133,10 +136,12 @@ impl FromStr for AccountCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let count = text.parse().ok().filter(|count| *count <= MAX_TEST_ACCOUNTS);
-        count
-            .map(Self)
-            .ok_or_else(|| format!("expected a number of accounts from 0 to {MAX_TEST_ACCOUNTS}"))
+        match text.parse() {
+            Ok(count) if count <= MAX_TEST_ACCOUNTS => Ok(Self(count)),
+            Ok(_) | Err(_) => {
+                Err(format!("expected a number of accounts from 0 to {MAX_TEST_ACCOUNTS}"))
+            }
+        }
     }
 }
 
@@ -152,11 +157,11 @@ impl FromStr for BlockTime {
             Duration::ZERO => Ok(Self(None)),
             time if AutoMining::BLOCK_TIMES.contains(&time) => Ok(Self(Some(time))),
             _ => {
-                let (least, most) = AutoMining::BLOCK_TIMES.into_inner();
+                let (shortest, longest) = AutoMining::BLOCK_TIMES.into_inner();
                 Err(format!(
                     "expected 0, or {} to {}",
-                    format_duration(least),
-                    format_duration(most)
+                    format_duration(shortest),
+                    format_duration(longest)
                 ))
             }
         }

@@ -14,7 +14,7 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::{create_private_dir_all, skip_syncs_in};
 
 use super::erase::is_directory;
-use super::{DataDir, NetworkDir};
+use super::{DataDir, NetworkDir, readable_entries};
 use crate::config::small_file::read_small_file;
 
 /// The extension that follows the network's name. No network name contains a dot.
@@ -44,20 +44,17 @@ impl DataDir {
         is_locked(self.ephemeral(spec).path())
     }
 
-    /// If the ephemeral node of network `spec` has died, says so, with the reason and the log.
+    /// Returns a message with the reason and the log, if the ephemeral node of network `spec` has
+    /// died.
     pub fn ephemeral_death(&self, spec: &ChainSpec) -> Option<String> {
         let dir = self.ephemeral(spec);
-        // In this order, because a node that stops deletes the directory before it unlocks it.
+        // Check the lock first, because a node that stops deletes the directory before it unlocks it.
         if is_locked(dir.path()) || !is_directory(dir.path()) {
             return None;
         }
-        let reason = read_small_file(&dir.path().join(FAILURE_FILE)).ok();
-        let reason = reason.filter(|reason| !reason.is_empty());
-        let mut text = format!(
-            "the ephemeral node of network '{}' has died: {}",
-            spec.name,
-            reason.as_deref().unwrap_or("it was killed or it crashed")
-        );
+        let recorded = read_small_file(&dir.path().join(FAILURE_FILE)).unwrap_or_default();
+        let reason = if recorded.is_empty() { "it was killed or it crashed" } else { &recorded };
+        let mut text = format!("the ephemeral node of network '{}' has died: {reason}", spec.name);
         let log = dir.network(spec).log_file();
         if log.exists() {
             text += &format!("\nsee its log, {}", log.display());
@@ -67,12 +64,13 @@ impl DataDir {
 
     /// Lists the entries that may be network directories, including those of ephemeral nodes.
     pub fn networks(&self) -> impl Iterator<Item = NetworkDir> {
-        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        entries.map(|entry| entry.path()).map(|path| match path.file_stem() {
-            Some(name) if path.extension() == Some(EXTENSION.as_ref()) && is_locked(&path) => {
-                NetworkDir(path.join(name))
+        readable_entries(&self.0).map(|entry| {
+            let path = entry.path();
+            let is_ephemeral = path.extension() == Some(EXTENSION.as_ref());
+            match path.file_stem() {
+                Some(name) if is_ephemeral && is_locked(&path) => NetworkDir(path.join(name)),
+                _ => NetworkDir(path),
             }
-            _ => NetworkDir(path),
         })
     }
 }
@@ -97,9 +95,10 @@ impl Ephemeral {
     fn open(selected: &DataDir, spec: &ChainSpec) -> io::Result<Self> {
         let dir = selected.ephemeral(spec);
         let path = dir.path().to_owned();
-        let missing = path.ancestors().skip(1).take_while(|dir| !dir.exists());
-        let created = missing.map(Path::to_owned).collect();
-        Ok(Self { _lock: lock(&path)?, log: dir.network(spec).log_file(), path, created })
+        let created =
+            path.ancestors().skip(1).take_while(|dir| !dir.exists()).map(Path::to_owned).collect();
+        let lock = lock(&path)?;
+        Ok(Self { path, log: dir.network(spec).log_file(), created, _lock: lock })
     }
 
     /// Creates and locks the directory that [`DataDir::ephemeral`] returns, and empties it of
@@ -130,16 +129,22 @@ impl Ephemeral {
     pub fn clear(selected: &DataDir, spec: &ChainSpec) -> io::Result<Option<PathBuf>> {
         let ephemeral = Self::open(selected, spec)?;
         let log = ephemeral.keep_log();
-        ephemeral.delete().map(|()| log)
+        ephemeral.delete()?;
+        Ok(log)
     }
 
     /// Moves the log out of the directory, unless it is empty, and returns its new path. It
     /// replaces the log that was kept before.
     pub fn keep_log(&self) -> Option<PathBuf> {
-        let found = self.log.symlink_metadata().ok()?;
-        let kept = self.path.with_extension(format!("{EXTENSION}.log"));
-        let is_own = found.is_file() && self.log.parent().is_some_and(is_directory);
-        (is_own && found.len() > 0 && fs::rename(&self.log, &kept).is_ok()).then_some(kept)
+        let metadata = self.log.symlink_metadata().ok()?;
+        // A log behind a symbolic link may be one of the user's files.
+        let is_plain_file = metadata.is_file() && self.log.parent().is_some_and(is_directory);
+        if !is_plain_file || metadata.len() == 0 {
+            return None;
+        }
+        let target = self.path.with_extension(format!("{EXTENSION}.log"));
+        fs::rename(&self.log, &target).ok()?;
+        Some(target)
     }
 
     /// Leaves the directory in place, so that later commands fail and report `reason`.

@@ -34,8 +34,8 @@ const NETWORK_ENTRIES: [&str; 14] = [
 impl DataDir {
     /// Returns true if the directory has a valid chain spec, which only Quarry writes.
     pub fn has_own_spec(&self) -> bool {
-        let spec = self.spec_file().symlink_metadata();
-        spec.is_ok_and(|spec| spec.is_file()) && self.chain(None).is_ok()
+        let is_file = self.spec_file().symlink_metadata().is_ok_and(|metadata| metadata.is_file());
+        is_file && self.default_chain().is_ok()
     }
 
     /// Deletes the chains that `is_selected` accepts, and returns true if no chain remains. `extra`
@@ -53,32 +53,35 @@ impl DataDir {
             is_directory(network.path()) && (is_corrupt_chain() || network.stored_spec().is_ok())
         };
         let networks = entries(self.path())?.into_iter().map(NetworkDir);
-        let (selected, kept): (Vec<_>, Vec<_>) = networks.filter(is_chain).partition(is_selected);
+        let (selected, remaining): (Vec<_>, Vec<_>) =
+            networks.filter(is_chain).partition(is_selected);
         for network in &selected {
             erase_network(network, extra)?;
         }
-        Ok(kept.is_empty())
+        Ok(remaining.is_empty())
     }
 
     /// Deletes the wallets, which all chains of the directory share.
     pub fn erase_wallets(&self) -> io::Result<()> {
-        let named = wallets_dir(self.path());
-        let mut wallets = files_of_wallet(&self.wallet_file());
-        let in_named = entries(&named)?;
-        wallets.extend(in_named.iter().flat_map(|path| files_of_wallet(path)));
-        if self.has_own_spec() {
-            wallets.push(self.path().join("startup-wallets.json"));
+        let named_dir = wallets_dir(self.path());
+        let mut files = files_of_wallet(&self.wallet_file());
+        for wallet in entries(&named_dir)? {
+            files.extend(files_of_wallet(&wallet));
         }
-        wallets.iter().try_for_each(|path| remove(path))?;
-        remove_if_empty(&named);
+        if self.has_own_spec() {
+            files.push(self.path().join("startup-wallets.json"));
+        }
+        for file in &files {
+            remove(file)?;
+        }
+        remove_if_empty(&named_dir);
         Ok(())
     }
 }
 
 fn erase_network(network: &NetworkDir, extra: &[&str]) -> io::Result<()> {
     for path in entries(network.path())? {
-        let name = path.file_name().and_then(|name| name.to_str());
-        let name = name.unwrap_or_default();
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if NETWORK_ENTRIES.contains(&name)
             || extra.contains(&name)
             || name.starts_with(BACKUP_PREFIX)
@@ -94,7 +97,7 @@ fn erase_network(network: &NetworkDir, extra: &[&str]) -> io::Result<()> {
 
 /// Returns true for a directory, and false for a link to one.
 pub(super) fn is_directory(path: &Path) -> bool {
-    path.symlink_metadata().is_ok_and(|found| found.is_dir())
+    path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir())
 }
 
 /// Lists a directory. A link or a file has no entries.
@@ -105,6 +108,7 @@ fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
     fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
 }
 
+/// Removes a file, a link or a directory with its contents, if it exists.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     let removed = if is_directory(path) { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {

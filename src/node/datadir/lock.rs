@@ -24,9 +24,12 @@ pub(crate) struct DatabaseLock {
 impl DatabaseLock {
     /// Locks the database in `path`. Returns `None` if another process holds the lock.
     pub(crate) fn acquire(path: &Path) -> io::Result<Option<Self>> {
-        let mut options = File::options();
-        options.read(true).write(true).create(true).truncate(false);
-        let file = options.open(path.join("LOCK"))?;
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path.join("LOCK"))?;
         match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Some(Self { _file: file })),
             Err(Errno::ACCESS | Errno::AGAIN) => Ok(None),
@@ -49,16 +52,23 @@ impl NetworkDir {
     pub fn occupant(&self) -> Option<Occupant> {
         let holder = self.lock_holder_pid();
         let is_locked = locks::is_held(&self.database().join("LOCK"));
-        let is_holder = |pid: &u32| is_locked && holder.is_none_or(|it| it == *pid);
+        if let Some(pid) = self.recorded_pid()
+            && is_locked
+            && holder.is_none_or(|holder| holder == pid)
+        {
+            return Some(Occupant::Node(pid));
+        }
         // A node releases the lock while it restores a snapshot, and has another ID in a container.
-        let responding = || Some(Client::find(self.path()).ok()?.node().pid);
-        let node = self.recorded_pid().filter(is_holder).or_else(responding);
-        node.map(Occupant::Node).or(is_locked.then_some(Occupant::Process))
+        // In both cases it still responds to RPC requests.
+        if let Ok(client) = Client::find(self.path()) {
+            return Some(Occupant::Node(client.node().pid));
+        }
+        is_locked.then_some(Occupant::Process)
     }
 
     /// Returns the process ID in `node.json`. That process may no longer be running.
     pub(crate) fn recorded_pid(&self) -> Option<u32> {
-        Some(NodeFile::read(self.path()).ok()??.pid)
+        NodeFile::read(self.path()).ok().flatten().map(|node| node.pid)
     }
 }
 

@@ -32,6 +32,7 @@ pub(super) mod reindex;
 mod reset;
 mod restore;
 
+use std::fs::{self, DirEntry};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -134,9 +135,12 @@ impl DataDir {
     /// name.
     pub(crate) fn custom_networks(&self) -> Vec<NetworkDir> {
         let is_built_in = |path: &Path| path.ends_with("dev") || path.ends_with("regtest");
-        let is_custom = |it: &NetworkDir| it.0.parent() == Some(&self.0) && !is_built_in(&it.0);
-        let chains = self.networks().filter(|it| is_custom(it) && it.has_chain());
-        chains.sorted_by(|a, b| a.0.cmp(&b.0)).collect()
+        // The network directory of an ephemeral node is one level deeper.
+        let is_custom = |path: &Path| path.parent() == Some(self.path()) && !is_built_in(path);
+        self.networks()
+            .filter(|network| is_custom(network.path()) && network.has_chain())
+            .sorted_by(|left, right| left.path().cmp(right.path()))
+            .collect()
     }
 
     /// Loads the chain spec selected by `choice`: `dev`, `regtest`, a spec file or a database
@@ -150,10 +154,20 @@ impl DataDir {
             Some("regtest") => Ok(ChainSpec::regtest()),
             Some(file) if Path::new(file).exists() => read_spec(Path::new(file)),
             Some(other) => Err(ChainChoiceError::Unknown(other.to_owned())),
-            None if self.spec_file().exists() => read_spec(&self.spec_file()),
-            None => Ok(ChainSpec::dev()),
+            None => self.default_chain(),
         }
     }
+
+    /// Loads `network.toml` if it exists, and returns the spec of `dev` otherwise.
+    fn default_chain(&self) -> Result<ChainSpec, ChainChoiceError> {
+        let file = self.spec_file();
+        if file.exists() { read_spec(&file) } else { Ok(ChainSpec::dev()) }
+    }
+}
+
+/// Iterates over a directory, and ignores all errors. An unreadable directory has no entries.
+pub(crate) fn readable_entries(dir: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
 /// Normalises a typed value of `--chain`: the name of a built-in network in any case, or a path.
@@ -225,12 +239,13 @@ impl NetworkDir {
         lock_holder(&self.database())
     }
 
-    /// Returns the directories that a link or a mount may put on different disks.
+    /// Returns the database's directory, this directory and the data directory. A link or a mount
+    /// may put them on different disks.
     pub fn storage_dirs(&self) -> Vec<PathBuf> {
         self.database().ancestors().take(3).map(Path::to_owned).collect()
     }
 
-    /// Fails if the database is behind a broken link, which would pass for a missing chain.
+    /// Fails if the database is behind a broken link, which would look like a missing chain.
     pub fn check_links(&self) -> io::Result<()> {
         check_links(&self.database())
     }

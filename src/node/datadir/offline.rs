@@ -80,12 +80,12 @@ impl OfflineChain {
     pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
         let time = SettableClock::default();
         let options = ChainOptions { clock: time.clock(), ..ChainOptions::default() };
-        let open = open::open(dir, spec, options)?;
-        mock_time::resume(&time, open.0.reader());
-        Ok(Self { open: Some(open), time })
+        let (chain, writer) = open::open(dir, spec, options)?;
+        mock_time::resume(&time, chain.reader());
+        Ok(Self { open: Some((chain, writer)), time })
     }
 
-    /// Returns the mock time that a chain from the future needs, or 0 for the system clock.
+    /// Returns the mock time of a chain that is dated in the future, or 0 for the system clock.
     pub fn mock_time(&self) -> u64 {
         self.time.mock_time()
     }
@@ -183,20 +183,20 @@ impl OfflineChain {
         count: u32,
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
-        self.mine_with(None, payout, count, more)
+        self.mine_with_mempool(None, payout, count, more)
     }
 
-    pub(super) fn mine_with(
+    pub(super) fn mine_with_mempool(
         &self,
         mempool: Option<&MempoolHandle>,
         payout: PubkeyHash,
         count: u32,
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
-        let never = AtomicBool::new(false);
+        let never_cancelled = AtomicBool::new(false);
         let clock = self.time.clock();
-        let wanted = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
-        quarry_miner::generate_blocking(self.chain(), mempool, &wanted, &clock, &never)
+        let options = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
+        quarry_miner::generate_blocking(self.chain(), mempool, &options, &clock, &never_cancelled)
     }
 
     /// Flushes and closes the database.
@@ -204,10 +204,10 @@ impl OfflineChain {
     /// # Errors
     /// The database error that stopped the chain writer or occurred during the flush.
     pub fn close(mut self) -> Result<(), StorageError> {
-        self.shut()
+        self.stop_writer()
     }
 
-    fn shut(&mut self) -> Result<(), StorageError> {
+    fn stop_writer(&mut self) -> Result<(), StorageError> {
         let Some((chain, writer)) = self.open.take() else {
             return Ok(());
         };
@@ -220,6 +220,6 @@ impl OfflineChain {
 impl Drop for OfflineChain {
     fn drop(&mut self) {
         // A caller that drops the chain without closing it is already returning another error.
-        let _ = self.shut();
+        let _ = self.stop_writer();
     }
 }

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
 use quarry_mempool::{MempoolHandle, MempoolTask};
-use quarry_miner::GenerateError;
-use quarry_miner::GenerateOptions;
+use quarry_miner::{GenerateError, GenerateOptions, generate_blocking};
 use quarry_rpc::{InProcess, RpcContext, RpcError};
 use quarry_wallet::service::WalletService;
 use serde_json::Value;
@@ -19,6 +18,8 @@ use super::offline::OfflineChain;
 
 /// Interval between checks whether the saved mempool has been loaded.
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The fee delta, in satoshis, that moves a transaction to the front of the next block.
+const PRIORITY_FEE_DELTA: i64 = (MAX_MONEY / 1000).cast_signed();
 
 /// Wallets that this process has opened. Like [`OfflineChain`], they keep a node from starting.
 pub struct OfflineWallets {
@@ -29,24 +30,31 @@ pub struct OfflineWallets {
 }
 
 /// Stops the mempool when dropped.
-struct MempoolThread(MempoolHandle, Option<MempoolTask>);
+struct MempoolThread {
+    handle: MempoolHandle,
+    /// `None` once the thread has been joined.
+    task: Option<MempoolTask>,
+}
 
 impl Drop for MempoolThread {
     fn drop(&mut self) {
-        self.0.stop_blocking();
-        // A database error has already failed the call that met it.
-        let _ = self.1.take().map(MempoolTask::join);
+        self.handle.stop_blocking();
+        if let Some(task) = self.task.take() {
+            // A database error has already been returned by the call in which it occurred.
+            let _ = task.join();
+        }
     }
 }
 
 impl OfflineWallets {
     /// Starts the services that wallets need. No transaction may pay more than `max_tx_fee`.
     pub fn open(chain: OfflineChain, datadir: &DataDir, max_tx_fee: Amount) -> io::Result<Self> {
-        let (handle, clock) = (chain.chain().clone(), chain.time.clock());
+        let handle = chain.chain().clone();
+        let clock = chain.time.clock();
         let network = datadir.network(handle.reader().spec());
         let (mempool, task) =
             quarry_mempool::spawn_read_only(handle.clone(), clock.clone(), network.mempool_file())?;
-        let thread = MempoolThread(mempool.clone(), Some(task));
+        let thread = MempoolThread { handle: mempool.clone(), task: Some(task) };
         while mempool.info_blocking().is_some_and(|info| !info.is_loaded) {
             sleep(LOAD_POLL_INTERVAL);
         }
@@ -68,7 +76,7 @@ impl OfflineWallets {
 
     /// Whether the mempool has a transaction.
     fn has_pending(&self) -> bool {
-        self.mempool.0.info_blocking().is_some_and(|info| info.count > 0)
+        self.mempool.handle.info_blocking().is_some_and(|info| info.count > 0)
     }
 
     /// Like [`OfflineChain::mine`], but the blocks include the mempool's transactions.
@@ -78,8 +86,8 @@ impl OfflineWallets {
         count: u32,
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
-        let mempool = Some(&self.mempool.0).filter(|_| self.has_pending());
-        self.chain.mine_with(mempool, payout, count, more)
+        let mempool = self.has_pending().then_some(&self.mempool.handle);
+        self.chain.mine_with_mempool(mempool, payout, count, more)
     }
 
     /// Closes the wallets and the mempool.
@@ -97,23 +105,19 @@ impl OfflineWallets {
     ) -> Result<Option<BlockHash>, GenerateError> {
         let RpcContext { chain, mempool, clock, .. } = &*self.rpc.context;
         for txid in txids {
-            // The saved mempool may fill a block. Without the priority, only more blocks are needed.
-            let _ = mempool.prioritise_blocking(*txid, (MAX_MONEY / 1000).cast_signed());
+            // The saved mempool may fill a block. If this fails, the only cost is more blocks.
+            let _ = mempool.prioritise_blocking(*txid, PRIORITY_FEE_DELTA);
         }
+
+        let one_block = GenerateOptions::new(payout, 1);
         let mut last = None;
-        // A chain of unconfirmed ancestors that needs more blocks is left to a node.
-        for _ in txids {
-            if txids.iter().all(|it| mempool.get_blocking(*it).is_none()) {
+        // Mine at most one block per transaction. A chain of unconfirmed ancestors that needs more
+        // blocks is left to a node.
+        for _ in 0..txids.len() {
+            if txids.iter().all(|txid| mempool.get_blocking(*txid).is_none()) {
                 break;
             }
-            last = quarry_miner::generate_blocking(
-                chain,
-                Some(mempool),
-                &GenerateOptions::new(payout, 1),
-                clock,
-                cancel,
-            )?
-            .pop();
+            last = generate_blocking(chain, Some(mempool), &one_block, clock, cancel)?.pop();
         }
         Ok(last)
     }

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has the database open.
-    #[error("the data directory {} is in use by {}", .path.display(), user(.pid))]
+    #[error("the data directory {} is in use by {}", .path.display(), describe_holder(.pid))]
     InUse {
         /// The network directory.
         path: PathBuf,
@@ -33,7 +33,7 @@ pub enum OpenError {
     },
     /// The network directory cannot be created.
     #[error("cannot create directory {}: {source}", .path.display())]
-    Folder {
+    CreateDirectory {
         /// The network directory.
         path: PathBuf,
         /// The I/O error.
@@ -54,7 +54,7 @@ pub enum OpenError {
     Chain(#[source] ChainError),
 }
 
-fn user(pid: &Option<u32>) -> String {
+fn describe_holder(pid: &Option<u32>) -> String {
     match pid {
         Some(pid) => {
             format!("a running node (process {pid}): stop it first, or choose another --datadir")
@@ -75,16 +75,16 @@ pub(crate) fn open_when_free(
 ) -> Result<(ChainHandle, ChainWriter), OpenError> {
     let start = Instant::now();
     loop {
-        match open(dir, spec, options.clone()) {
-            Err(OpenError::InUse { .. })
-                if start.elapsed() < LOCK_TIMEOUT
-                    && !stop.is_cancelled()
-                    && (dir.snapshots().is_restoring() || Client::find(dir.path()).is_err()) =>
-            {
-                sleep(POLL_INTERVAL);
-            }
-            other => return other,
+        let result = open(dir, spec, options.clone());
+        let is_in_use = matches!(result, Err(OpenError::InUse { .. }));
+        if !is_in_use || start.elapsed() >= LOCK_TIMEOUT || stop.is_cancelled() {
+            return result;
         }
+        let is_held_by_node = !dir.snapshots().is_restoring() && Client::find(dir.path()).is_ok();
+        if is_held_by_node {
+            return result;
+        }
+        sleep(POLL_INTERVAL);
     }
 }
 
@@ -94,42 +94,41 @@ pub(crate) fn open(
     spec: &ChainSpec,
     options: ChainOptions,
 ) -> Result<(ChainHandle, ChainWriter), OpenError> {
-    dir.create().map_err(|source| OpenError::Folder { path: dir.path().to_owned(), source })?;
-    check_unfinished(dir)?;
-    let _no_restore = dir.finish_restore(spec)?;
+    dir.create()
+        .map_err(|source| OpenError::CreateDirectory { path: dir.path().to_owned(), source })?;
+    check_no_reindex(dir)?;
+    let _restore_lock = dir.finish_restore(spec)?;
     if dir.has_lost_database() {
         return Err(OpenError::LostDatabase(dir.database()));
     }
-    let opened =
-        quarry_chain::open(&dir.database(), spec.clone(), options).map_err(
-            |error| match error {
-                ChainError::Storage(StorageError::InUse(_)) => in_use(dir),
-                other => OpenError::Chain(other),
-            },
-        )?;
+
+    let (chain, writer) = match quarry_chain::open(&dir.database(), spec.clone(), options) {
+        Ok(opened) => opened,
+        Err(ChainError::Storage(StorageError::InUse(_))) => return Err(in_use(dir)),
+        Err(error) => return Err(OpenError::Chain(error)),
+    };
+
     // A reindex may have started and been killed since the first check.
-    if let Err(error) = check_unfinished(dir) {
-        let (chain, writer) = opened;
+    if let Err(error) = check_no_reindex(dir) {
         chain.stop_blocking();
         drop(chain);
         // The unfinished reindex is the error to report, so ignore any error from closing.
         let _ = writer.join();
         return Err(error);
     }
-    Ok(opened)
+    Ok((chain, writer))
 }
 
+/// Returns the error for a database that another process has open.
 pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
-    OpenError::InUse {
-        path: dir.path().to_owned(),
-        pid: match dir.occupant() {
-            Some(Occupant::Node(pid)) => Some(pid),
-            _ => None,
-        },
-    }
+    let pid = match dir.occupant() {
+        Some(Occupant::Node(pid)) => Some(pid),
+        Some(Occupant::Process) | None => None,
+    };
+    OpenError::InUse { path: dir.path().to_owned(), pid }
 }
 
-pub(crate) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+pub(crate) fn check_no_reindex(dir: &NetworkDir) -> Result<(), OpenError> {
     if dir.has_unfinished_reindex() {
         Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
     } else {

@@ -18,14 +18,15 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use quarry_chain::storage::{StorageError, mentions_disk_failure};
 use quarry_chain::{ChainError, Outcome, ReindexError, Reindexed};
 use quarry_core::consensus::ChainSpec;
 
-use super::NetworkDir;
 use super::lock::{DatabaseLock, lock_holder};
+use super::{NetworkDir, readable_entries};
 
 /// Name prefix of old databases that were kept after a reindex. A number follows it.
 pub(crate) const BACKUP_PREFIX: &str = "db.damaged-";
@@ -34,7 +35,7 @@ pub(crate) const BACKUP_PREFIX: &str = "db.damaged-";
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
     /// Another process has the database open.
-    #[error("the data directory {} is in use by {}: stop it first", .path.display(), process(.pid))]
+    #[error("the data directory {} is in use by {}: stop it first", .path.display(), describe_holder(.pid))]
     InUse {
         /// The network directory.
         path: PathBuf,
@@ -84,7 +85,7 @@ fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-fn process(pid: &Option<u32>) -> String {
+fn describe_holder(pid: &Option<u32>) -> String {
     pid.map_or_else(|| "another quarry process".to_owned(), |pid| format!("process {pid}"))
 }
 
@@ -127,8 +128,7 @@ impl NetworkDir {
 
     /// Returns the number and path of the highest-numbered `db.damaged-N`.
     fn last_backup(&self) -> Option<(u64, PathBuf)> {
-        let files = fs::read_dir(self.path()).into_iter().flatten().flatten();
-        let numbers = files.filter_map(|file| {
+        let numbers = readable_entries(self.path()).filter_map(|file| {
             let name = file.file_name().into_string().ok()?;
             // A number too large for `u32` was not created by a reindex, so it is ignored.
             let number: u32 = name.strip_prefix(BACKUP_PREFIX)?.parse().ok()?;
@@ -155,8 +155,7 @@ impl NetworkDir {
 /// Returns true if the directory has SST or WAL files. A manifest alone does not count, because a
 /// process killed while creating a database leaves one.
 fn has_data_files(dir: &Path) -> bool {
-    let files = fs::read_dir(dir).into_iter().flatten().flatten();
-    files.map(|file| file.file_name()).any(|name| {
+    readable_entries(dir).map(|file| file.file_name()).any(|name| {
         let name = name.to_string_lossy();
         name.ends_with(".sst") || name.ends_with(".log")
     })
@@ -173,7 +172,8 @@ pub fn reindex(
     salvage: bool,
     progress: &mut quarry_chain::Progress<'_>,
 ) -> Result<Rebuilt, RebuildError> {
-    let (old, new) = (dir.database(), dir.rebuild());
+    let old = dir.database();
+    let new = dir.rebuild();
     dir.finish_restore(spec).map_err(io::Error::other).map_err(io_error(&old))?;
     if !old.exists() {
         return finish_swap(dir);
@@ -184,7 +184,8 @@ pub fn reindex(
     // Held until this function returns. The lock follows its file when the directory is renamed.
     let _lock = lock(dir)?;
     check_space(dir, &new)?;
-    let had_begun = new.exists();
+
+    let is_resumed = new.exists();
     // This directory keeps nodes from starting, even if this process is killed.
     fs::create_dir_all(&new).map_err(io_error(&new))?;
     let built = build(dir, spec, salvage, progress);
@@ -194,8 +195,9 @@ pub fn reindex(
     let reindexed = match built {
         Ok(reindexed) => reindexed,
         Err(error) => {
-            let is_source = !matches!(error, RebuildError::Target(_) | RebuildError::Io { .. });
-            if !had_begun && is_source {
+            let is_source_error =
+                !matches!(error, RebuildError::Target(_) | RebuildError::Io { .. });
+            if !is_resumed && is_source_error {
                 // Nothing was copied, so remove the marker directory and leave the old database
                 // usable.
                 remove_all(&new)?;
@@ -203,37 +205,51 @@ pub fn reindex(
             return Err(error);
         }
     };
-    let aside = dir.next_backup_path();
-    match fs::rename(&old, &aside) {
+
+    let backup = swap(dir)?;
+    let keeps_backup = salvage || !reindexed.is_complete();
+    if !keeps_backup {
+        remove_all(&backup)?;
+    }
+    Ok(Rebuilt { reindexed: Some(reindexed), kept: keeps_backup.then_some(backup) })
+}
+
+/// Replaces the old database with the new one. Returns the path to which the old one was moved.
+fn swap(dir: &NetworkDir) -> Result<PathBuf, RebuildError> {
+    let old = dir.database();
+    let backup = dir.next_backup_path();
+    match fs::rename(&old, &backup) {
+        Ok(()) => {}
         // Only an attempt shows that overlayfs cannot rename a directory of a lower layer. No later
         // attempt would succeed, so the old database must stay usable.
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            remove_all(&new)?;
+            remove_all(&dir.rebuild())?;
             return Err(RebuildError::Fixed(old));
         }
-        renamed => renamed.map_err(io_error(&old))?,
+        Err(source) => return Err(RebuildError::Io { path: old, source }),
     }
-    fs::rename(&new, &old).map_err(io_error(&new))?;
-    sync(dir.path())?;
-    let keep = salvage || !reindexed.is_complete();
-    if !keep {
-        remove_all(&aside)?;
-    }
-    Ok(Rebuilt { reindexed: Some(reindexed), kept: keep.then_some(aside) })
+    activate_rebuild(dir)?;
+    Ok(backup)
 }
 
 /// Completes a swap that was interrupted between its two renames. The old database is kept, because
 /// it is no longer known whether all of its blocks were recovered.
 fn finish_swap(dir: &NetworkDir) -> Result<Rebuilt, RebuildError> {
-    let (old, new) = (dir.database(), dir.rebuild());
-    if !new.exists() {
+    if !dir.rebuild().exists() {
         return Err(RebuildError::NoChain(dir.path().to_owned()));
     }
-    fs::rename(&new, &old).map_err(io_error(&new))?;
-    sync(dir.path())?;
+    activate_rebuild(dir)?;
     Ok(Rebuilt { reindexed: None, kept: dir.last_backup().map(|(_, path)| path) })
 }
 
+/// Durably renames the new database to the path of the active one.
+fn activate_rebuild(dir: &NetworkDir) -> Result<(), RebuildError> {
+    let new = dir.rebuild();
+    fs::rename(&new, dir.database()).map_err(io_error(&new))?;
+    sync(dir.path())
+}
+
+/// Builds the new database from the blocks of the old one.
 fn build(
     dir: &NetworkDir,
     spec: &ChainSpec,
@@ -267,11 +283,11 @@ fn build(
             Err(RebuildError::Io { path: target, source: io::ErrorKind::Interrupted.into() })
         }
         Err(ReindexError::Source(ChainError::Storage(StorageError::Database(error)))) => {
-            Err(if salvage {
-                RebuildError::NothingLeft(error.to_string())
+            if salvage {
+                Err(RebuildError::NothingLeft(error.to_string()))
             } else {
-                RebuildError::Unopenable(error.to_string())
-            })
+                Err(RebuildError::Unopenable(error.to_string()))
+            }
         }
         Err(ReindexError::Target(ChainError::Storage(StorageError::InUse(_)))) => {
             Err(RebuildError::InUse {
@@ -294,7 +310,7 @@ fn link_files(from: &Path, to: &Path) -> Result<PathBuf, RebuildError> {
         let Some(name) = path.file_name().filter(|name| *name != "LOCK") else {
             continue;
         };
-        let is_table = path.extension().is_some_and(|ending| ending == "sst");
+        let is_table = path.extension().is_some_and(|extension| extension == "sst");
         let target = to.join(name);
         let linked = is_table && fs::hard_link(&path, &target).is_ok();
         if !linked && path.is_file() {
@@ -306,7 +322,6 @@ fn link_files(from: &Path, to: &Path) -> Result<PathBuf, RebuildError> {
 
 /// Returns true if `path` is a symbolic link or a mount point, which a rename cannot replace.
 fn is_link_or_mount(path: &Path) -> io::Result<bool> {
-    use std::os::unix::fs::MetadataExt;
     let is_link = fs::symlink_metadata(path)?.is_symlink();
     Ok(is_link || fs::metadata(path)?.dev() != fs::metadata(parent(path))?.dev())
 }
@@ -317,12 +332,12 @@ fn lock(dir: &NetworkDir) -> Result<DatabaseLock, RebuildError> {
     lock.ok_or_else(|| RebuildError::InUse { path: dir.path().to_owned(), pid: lock_holder(&path) })
 }
 
-/// Checks that there is disk space to complete a second database, of which the directory `begun`
+/// Checks that there is disk space to complete a second database, of which the directory `partial`
 /// may already hold a part.
-pub(crate) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildError> {
+pub(crate) fn check_space(dir: &NetworkDir, partial: &Path) -> Result<(), RebuildError> {
     let path = dir.path();
     let free = fs4::available_space(path).map_err(io_error(path))?;
-    let needed = dir_size(&dir.database()).saturating_sub(dir_size(begun));
+    let needed = dir_size(&dir.database()).saturating_sub(dir_size(partial));
     if needed <= free {
         Ok(())
     } else {
@@ -333,8 +348,10 @@ pub(crate) fn check_space(dir: &NetworkDir, begun: &Path) -> Result<(), RebuildE
 /// Returns the total size in bytes of the files in a directory, without recursing. Returns 0 if it
 /// is unreadable.
 pub(crate) fn dir_size(path: &Path) -> u64 {
-    let files = fs::read_dir(path).into_iter().flatten().flatten();
-    files.filter_map(|file| file.metadata().ok()).map(|found| found.len()).sum()
+    readable_entries(path)
+        .filter_map(|file| file.metadata().ok())
+        .map(|metadata| metadata.len())
+        .sum()
 }
 
 pub(crate) fn remove_all(path: &Path) -> Result<(), RebuildError> {

@@ -17,28 +17,34 @@ use super::offline::OfflineChain;
 use super::open::in_use;
 
 impl DataDir {
-    /// Opens one wallet after the other.
+    /// Iterates over the wallets on disk. Each is opened only when the iterator reaches it.
     fn wallets(&self) -> io::Result<impl Iterator<Item = Result<Wallet, Box<dyn Error>>>> {
         let service = WalletService::new(self.path());
         let names = service.names_on_disk()?.into_iter();
-        Ok(names.map(move |name| Ok(Wallet::open(service.path_of(&name)?)?)))
+        Ok(names.map(move |name| {
+            let path = service.path_of(&name)?;
+            Ok(Wallet::open(path)?)
+        }))
     }
 
-    /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes of
-    /// the explorer and the wallets are rebuilt at their next use. The wallets abandon their payments, or
-    /// forget them with their IDs.
+    /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes
+    /// of the explorer and the wallets are rebuilt at their next use. The wallets abandon their
+    /// payments. With `forgets_ids`, they also delete the payments and their idempotency keys.
     pub fn reset_chain(&self, spec: &ChainSpec, forgets_ids: bool) -> Result<(), Box<dyn Error>> {
         let network = self.network(spec);
         let database = network.database();
-        if network.stored_spec().is_ok_and(|it| it.chain_id() != spec.chain_id()) {
+        if network.stored_spec().is_ok_and(|stored| stored.chain_id() != spec.chain_id()) {
             return Err(
                 format!("{} belongs to another network of that name", database.display()).into()
             );
         }
-        let no_restore = network.finish_restore(spec)?;
+
+        let restore_lock = network.finish_restore(spec)?;
         create_private_dir_all(&database)?;
-        let lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
-        // The new chain can have the same rewards, with which the wallets would pay everything again.
+        let database_lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
+
+        // The new chain can repeat the rewards of the old one. The wallets would then broadcast their
+        // old payments again, unless those are abandoned.
         let chain = spec.chain_id();
         for wallet in self.wallets()? {
             match wallet {
@@ -46,6 +52,7 @@ impl DataDir {
                 Err(error) => log::warn!(%error, "cannot abandon the payments of a wallet"),
             }
         }
+
         for path in [
             network.mempool_file(),
             network.path().join("fees.dat"),
@@ -56,12 +63,15 @@ impl DataDir {
         }
         // RocksDB removes only its own files.
         storage::destroy(&database)?;
-        drop((lock, no_restore));
+        drop(database_lock);
+        drop(restore_lock);
+
         let genesis = OfflineChain::open(&network, spec)?;
         // This comes last, so that an interruption cannot leave the payments without their IDs.
         if forgets_ids {
+            let backup = None;
             for mut wallet in self.wallets()?.flatten() {
-                wallet.roll_back(&chain, None, true)?;
+                wallet.roll_back(&chain, backup, forgets_ids)?;
             }
         }
         Ok(genesis.close()?)

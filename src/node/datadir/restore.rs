@@ -8,7 +8,7 @@ use quarry_wallet::snapshot::{Lock, Snapshot, SnapshotError};
 
 use super::NetworkDir;
 use super::lock::DatabaseLock;
-use super::open::{OpenError, check_unfinished, in_use};
+use super::open::{OpenError, check_no_reindex, in_use};
 
 impl NetworkDir {
     /// Restores a snapshot without opening the current database, which may be corrupt.
@@ -20,7 +20,7 @@ impl NetworkDir {
     ) -> Result<Snapshot, Box<dyn Error>> {
         let snapshots = self.snapshots();
         let lock = snapshots.lock()?;
-        check_unfinished(self)?;
+        check_no_reindex(self)?;
         // Check before committing, or a restore that is reported as failed would happen later.
         if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
             return Err(in_use(self).into());
@@ -38,14 +38,18 @@ impl NetworkDir {
     /// Finishes a pending restore. No other can begin while the returned lock is held.
     pub(super) fn finish_restore(&self, spec: &ChainSpec) -> Result<Lock, OpenError> {
         let snapshots = self.snapshots();
-        let finish = |lock| snapshots.finish_restore(&lock, spec).map(|()| lock);
-        snapshots.lock().and_then(finish).map_err(|error| self.unfinished_restore(error))
+        let lock = snapshots.lock().map_err(|error| self.unfinished_restore(error))?;
+        if let Err(error) = snapshots.finish_restore(&lock, spec) {
+            // Release the lock first, because finding the database's holder may send an RPC request.
+            drop(lock);
+            return Err(self.unfinished_restore(error));
+        }
+        Ok(lock)
     }
 
     /// Fails if a pending restore cannot be finished from its snapshot. Changes nothing.
     pub(crate) fn check_restore(&self, spec: &ChainSpec) -> Result<(), OpenError> {
-        let checked = self.snapshots().check_pending(spec);
-        checked.map_err(|error| self.unfinished_restore(error))
+        self.snapshots().check_pending(spec).map_err(|error| self.unfinished_restore(error))
     }
 
     fn unfinished_restore(&self, error: SnapshotError) -> OpenError {

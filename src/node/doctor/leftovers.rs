@@ -1,87 +1,88 @@
 //! Finds temporary files and databases that interrupted operations left in a data directory.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::files::is_temp_path;
 use quarry_wallet::wallets_dir;
 
-use super::{DoctorReport, shell_word};
+use super::{CommandLine, DoctorReport, shell_word};
 use crate::datadir::reindex::{BACKUP_PREFIX, dir_size};
-use crate::datadir::{DataDir, NetworkDir};
+use crate::datadir::{DataDir, NetworkDir, readable_entries};
 
 /// Reports leftover temporary files in the top level of the data directory and in the directory of
 /// named wallets.
-pub(super) fn check_datadir(found: &mut DoctorReport, path: &Path) {
-    unfinished_files(found, path);
-    unfinished_files(found, &wallets_dir(path));
+pub(super) fn check_datadir(report: &mut DoctorReport, path: &Path) {
+    report_unfinished_files(report, path);
+    report_unfinished_files(report, &wallets_dir(path));
 }
 
 /// Reports an ephemeral node of network `spec` that has died.
 pub(super) fn check_ephemeral(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &DataDir,
     spec: &ChainSpec,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) {
     if let Some(death) = dir.ephemeral_death(spec) {
         let why = "commands for this network fail until the fix has deleted its data; the fix reports the death a last time";
-        found.problem(death, why, Some(quarry("stop")));
+        report.problem(death, why, Some(quarry("stop")));
     }
 }
 
 /// Checks a network directory for temporary files and extra databases.
-pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
+pub(super) fn check_network_dir(report: &mut DoctorReport, dir: &NetworkDir) {
     // A running node may be writing a temporary file right now.
-    if !found.is_used {
-        unfinished_files(found, dir.path());
+    if !report.is_used {
+        report_unfinished_files(report, dir.path());
     }
-    leftover_databases(found, dir);
-    if !found.is_used && dir.snapshots().is_restoring() {
+    report_leftover_databases(report, dir);
+    if !report.is_used && dir.snapshots().is_restoring() {
         let why = "the database may look damaged until a command opens the chain, which finishes the restore";
-        found.note("the restore of a snapshot was interrupted", why, None);
+        report.note("the restore of a snapshot was interrupted", why, None);
     }
 }
 
 /// Lists a directory in sorted order. An unreadable directory yields an empty list.
 pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    let mut paths: Vec<PathBuf> = readable_entries(dir).map(|entry| entry.path()).collect();
     paths.sort();
     paths
 }
 
 /// Reports the temporary files of interrupted atomic writes.
-fn unfinished_files(found: &mut DoctorReport, dir: &Path) {
+fn report_unfinished_files(report: &mut DoctorReport, dir: &Path) {
     for path in entries(dir) {
         if is_temp_path(&path) {
             let what = format!("{} is left over from an interrupted write", path.display());
             let why = "this temporary file is never read; the original file is intact";
-            found.note(what, why, Some(format!("rm {}", shell_word(&path))));
+            report.note(what, why, Some(format!("rm {}", shell_word(&path))));
         }
     }
 }
 
 /// Reports backup and scratch databases next to the active one.
-fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
+fn report_leftover_databases(report: &mut DoctorReport, dir: &NetworkDir) {
     for path in entries(dir.path()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_temporary = path == dir.salvage() || path == dir.scratch();
         let why = if name.starts_with(BACKUP_PREFIX) {
             "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
-        } else if (path == dir.salvage() || path == dir.scratch()) && !found.is_used {
+        } else if is_temporary && !report.is_used {
             "an interrupted command left this temporary database; the node does not need it"
         } else {
             continue;
         };
         let kib = dir_size(&path) >> 10;
         let what = format!("{} uses {kib} KiB", path.display());
-        found.note(what, why, Some(format!("rm -r {}", shell_word(&path))));
+        report.note(what, why, Some(format!("rm -r {}", shell_word(&path))));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use quarry_core::os::files::temp_path;
 
     use super::super::{PlannedStart, examine};

@@ -14,6 +14,7 @@ pub use start::PlannedStart;
 use std::fs;
 use std::io;
 use std::iter;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use quarry_chain::storage::StorageError;
@@ -34,6 +35,13 @@ use crate::datadir::{DataDir, NetworkDir};
 pub const DATADIR_FACT: &str = "Data folder";
 
 const UNUSABLE: &str = "the chain is unusable until this is fixed; wallets are not affected";
+
+/// The bits of a file mode that allow the group, and all other users, to write.
+const GROUP_WRITE: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+
+/// Expands a subcommand, such as `up`, to a full command line for the examined data directory.
+type CommandLine<'a> = &'a dyn Fn(&str) -> String;
 
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,8 +83,7 @@ pub struct DoctorReport {
 impl DoctorReport {
     /// Returns true if no finding is a problem.
     pub fn is_healthy(&self) -> bool {
-        let mut findings = self.findings.iter();
-        findings.all(|finding| finding.level == Level::Note)
+        self.findings.iter().all(|finding| finding.level == Level::Note)
     }
 
     fn problem(&mut self, what: impl Into<String>, why: &str, fix: Option<String>) {
@@ -105,126 +112,155 @@ pub fn examine(
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
 ) -> DoctorReport {
-    let mut found = DoctorReport::default();
+    let mut report = DoctorReport::default();
     let path = dir.path();
-    found.facts.push((DATADIR_FACT, path.display().to_string()));
+    report.facts.push((DATADIR_FACT, path.display().to_string()));
     let chain = dir.chain(choice);
-    if let Ok(Err(error)) = chain.as_ref().map(|spec| dir.network(spec).check_links()) {
-        found.problem(error.to_string(), "the chain cannot be opened", None);
-        return found;
+    if let Ok(spec) = &chain
+        && let Err(error) = dir.network(spec).check_links()
+    {
+        report.problem(error.to_string(), "the chain cannot be opened", None);
+        return report;
     }
+
     match fs::metadata(path) {
-        Ok(it) if it.is_dir() => check_mode(&mut found, path, &it),
+        Ok(metadata) if metadata.is_dir() => check_mode(&mut report, path, &metadata),
         Ok(_) => {
             let why = "it cannot be used as a data directory: choose another --datadir";
-            found.problem(format!("{} is not a directory", path.display()), why, None);
-            return found;
+            report.problem(format!("{} is not a directory", path.display()), why, None);
+            return report;
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let what = format!("{} does not exist yet; is the path correct?", path.display());
-            found.note(
-                what,
-                "the first command that needs the data directory creates it",
-                Some(quarry("up")),
-            );
-            start::report_settings_file(&mut found, start);
-            start::report_wallet(&mut found, start);
+            let why = "the first command that needs the data directory creates it";
+            report.note(what, why, Some(quarry("up")));
+            start::report_settings_file(&mut report, start);
+            start::report_wallet(&mut report, start);
             match chain {
-                Ok(spec) => start::check(&mut found, dir, &spec, start, quarry),
-                Err(error) => chain_spec::unknown(&mut found, dir, choice, &error, quarry),
+                Ok(spec) => start::check(&mut report, dir, &spec, start, quarry),
+                Err(error) => {
+                    chain_spec::report_unloadable(&mut report, dir, choice, &error, quarry)
+                }
             }
-            return found;
+            return report;
         }
         Err(error) => {
             let what = format!("{} cannot be read: {error}", path.display());
-            found.problem(
-                what,
-                "no command can work without access: run quarry as the directory's owner",
-                None,
-            );
-            return found;
+            let why = "no command can work without access: run quarry as the directory's owner";
+            report.problem(what, why, None);
+            return report;
         }
     }
-    let dirs = chain.as_ref().map(|spec| dir.network(spec).storage_dirs());
-    let has_usable_disks = check_disks(&mut found, &dirs.unwrap_or_else(|_| vec![path.to_owned()]));
-    if !has_usable_disks || !permissions::is_allowed(&mut found, dir, &quarry("doctor")) {
-        return found;
+
+    let storage_dirs = match &chain {
+        Ok(spec) => dir.network(spec).storage_dirs(),
+        Err(_) => vec![path.to_owned()],
+    };
+    let has_usable_disks = check_disks(&mut report, &storage_dirs);
+    if !has_usable_disks || !permissions::check_access(&mut report, dir, &quarry("doctor")) {
+        return report;
     }
-    start::report_settings_file(&mut found, start);
-    // The check of all wallets has the fix for a wallet that is missing or does not open.
-    if wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry) {
-        start::report_wallet(&mut found, start);
+
+    start::report_settings_file(&mut report, start);
+    // `check_all` itself reports a wallet that is missing or does not open, with a fix.
+    let is_wallet_usable = wallet::check_all(&mut report, dir, wallet, chain.as_ref().ok(), quarry);
+    if is_wallet_usable {
+        start::report_wallet(&mut report, start);
     }
-    optional_files::check_datadir(&mut found, path);
-    leftovers::check_datadir(&mut found, path);
+    optional_files::check_datadir(&mut report, path);
+    leftovers::check_datadir(&mut report, path);
+
     match chain {
         Ok(spec) => {
-            leftovers::check_ephemeral(&mut found, dir, &spec, quarry);
-            start::check(&mut found, dir, &spec, start, quarry);
-            let network = dir.network(&spec);
-            if choice.is_none() && !network.path().exists() {
-                chain_spec::forgotten(&mut found, dir, quarry);
-            }
-            if choice.is_some() || !chain_spec::contradicts_chain(&mut found, dir, &spec, quarry) {
-                check_network(&mut found, &network, &spec, quarry, progress);
-            }
+            leftovers::check_ephemeral(&mut report, dir, &spec, quarry);
+            start::check(&mut report, dir, &spec, start, quarry);
+            check_chain(&mut report, dir, choice, &spec, quarry, progress);
         }
-        Err(error) => chain_spec::unknown(&mut found, dir, choice, &error, quarry),
+        Err(error) => chain_spec::report_unloadable(&mut report, dir, choice, &error, quarry),
     }
-    found
+    report
 }
 
-fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
-    use std::os::unix::fs::PermissionsExt;
+/// Checks the selected chain. Without a `--chain` value, first checks that `network.toml` matches
+/// the stored chains.
+fn check_chain(
+    report: &mut DoctorReport,
+    dir: &DataDir,
+    choice: Option<&str>,
+    spec: &ChainSpec,
+    quarry: CommandLine<'_>,
+    progress: &mut dyn FnMut(&str),
+) {
+    let network = dir.network(spec);
+    if choice.is_none() {
+        if !network.path().exists() {
+            chain_spec::report_hidden_chains(report, dir, quarry);
+        }
+        if chain_spec::contradicts_chain(report, dir, spec, quarry) {
+            return;
+        }
+    }
+    check_network(report, &network, spec, quarry, progress);
+}
 
-    let mode = it.permissions().mode() & 0o777;
-    let forbidden = if quarry_core::os::pod::is_fs_group_dir(it) { 0o002 } else { 0o022 };
+/// Reports a data directory that other users can write.
+fn check_mode(report: &mut DoctorReport, path: &Path, metadata: &fs::Metadata) {
+    let mode = metadata.permissions().mode() & 0o777;
+    // Kubernetes gives the pod's `fsGroup` write access whenever the pod starts.
+    let forbidden = if quarry_core::os::pod::is_fs_group_dir(metadata) {
+        OTHERS_WRITE
+    } else {
+        GROUP_WRITE | OTHERS_WRITE
+    };
     if mode & forbidden != 0 {
         let what = format!("{} is writable by other users (mode {mode:03o})", path.display());
         let why = "they could replace the wallet or the chain database; if its file system has fixed modes, as exFAT does, move it elsewhere instead";
-        found.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
+        report.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
     }
 }
 
 /// Checks the disks of `dirs`. Returns false if no node can run on them.
-fn check_disks(found: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
-    if let Some((free, low)) = Condition::of_disks(dirs) {
-        found.facts.push(("Free space", format!("{} MiB", free >> 20)));
-        if let Some(low) = low {
-            found.problem(&low.name, &low.to_string(), None);
+fn check_disks(report: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
+    if let Some((free_bytes, low_space)) = Condition::of_disks(dirs) {
+        report.facts.push(("Free space", format!("{} MiB", free_bytes >> 20)));
+        if let Some(condition) = low_space {
+            report.problem(&condition.name, &condition.to_string(), None);
         }
     }
-    let mut errors = dirs.iter().filter_map(|dir| sync_dir(dir).err());
-    let Some(error) = errors.find(|it| it.kind() == io::ErrorKind::Unsupported) else {
+    let unsupported = dirs
+        .iter()
+        .filter_map(|dir| sync_dir(dir).err())
+        .find(|error| error.kind() == io::ErrorKind::Unsupported);
+    let Some(error) = unsupported else {
         return true;
     };
-    found.problem(error.to_string(), "the node cannot store a chain there", None);
+    report.problem(error.to_string(), "the node cannot store a chain there", None);
     false
 }
 
 fn check_network(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &NetworkDir,
     spec: &ChainSpec,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
     progress: &mut dyn FnMut(&str),
 ) {
     let id = spec.chain_id();
-    found.facts.push(("Network", format!("{} (chain id {})", spec.name, id.short())));
+    report.facts.push(("Network", format!("{} (chain id {})", spec.name, id.short())));
     if !dir.path().exists() {
         let what = format!("no chain for network '{}' yet", spec.name);
-        found.note(what, "the node creates it on first start", Some(quarry("up")));
+        report.note(what, "the node creates it on first start", Some(quarry("up")));
         return;
     }
-    found.is_used = check_node(found, dir);
-    optional_files::check_network_dir(found, dir);
-    leftovers::check_network_dir(found, dir);
-    check_database(found, dir, spec, quarry, progress);
+    report.is_used = check_node(report, dir);
+    optional_files::check_network_dir(report, dir);
+    leftovers::check_network_dir(report, dir);
+    check_database(report, dir, spec, quarry, progress);
 }
 
 /// Reports whether a node is running. Returns true if a node or any other process is using the
 /// database.
-fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
+fn check_node(report: &mut DoctorReport, dir: &NetworkDir) -> bool {
     let occupant = dir.occupant();
     let state = match (occupant, dir.lock_holder_pid()) {
         (Some(Occupant::Node(pid)), _) => {
@@ -234,17 +270,19 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
         (Some(_), None) => "a process in another container has the database open".to_owned(),
         (None, _) => "not running".to_owned(),
     };
-    found.facts.push(("Node", state));
-    let info = |client: Client| {
+    report.facts.push(("Node", state));
+
+    let info = Client::find(dir.path()).and_then(|client| {
         client.get::<GetBlockchainInfo>("getblockchaininfo", serde_json::json!([]))
-    };
-    match Client::find(dir.path()).and_then(info) {
+    });
+    match info {
         Ok(info) => {
-            found.facts.push(("Sync", info.sync.to_string()));
-            // The disks have been measured here, where too little space is a problem.
-            let conditions = info.conditions.iter();
-            for it in conditions.filter(|it| it.name != Condition::LOW_DISK_SPACE) {
-                found.note(&it.name, &it.to_string(), None);
+            report.facts.push(("Sync", info.sync.to_string()));
+            for condition in &info.conditions {
+                // `check_disks` reports low disk space, as a problem and not as a note.
+                if condition.name != Condition::LOW_DISK_SPACE {
+                    report.note(&condition.name, &condition.to_string(), None);
+                }
             }
         }
         Err(ClientError::NotRunning(_)) => {}
@@ -252,38 +290,39 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
             let what = format!("cannot read {}: {source}", path.display());
             let why =
                 "commands use this file to find the running node; if one is running, restart it";
-            found.note(what, why, Some(format!("rm {}", shell_word(&path))));
+            report.note(what, why, Some(format!("rm {}", shell_word(&path))));
         }
-        Err(ClientError::Stale { .. }) if occupant.is_none() => found.note(
-            format!(
-                "{} and .cookie are left over from a node that was killed{}",
-                dir.node_file().display(),
-                dir.recorded_pid().map_or_else(String::new, |pid| format!(" (process {pid})"))
-            ),
-            "commands ignore these files, and the node replaces them at its next start",
-            None,
-        ),
+        Err(ClientError::Stale { .. }) if occupant.is_none() => {
+            let process =
+                dir.recorded_pid().map(|pid| format!(" (process {pid})")).unwrap_or_default();
+            let what = format!(
+                "{} and .cookie are left over from a node that was killed{process}",
+                dir.node_file().display()
+            );
+            let why = "commands ignore these files, and the node replaces them at its next start";
+            report.note(what, why, None);
+        }
         Err(error) => {
             let why = "a process that has the database open may be starting, stopping or suspended, or in another container";
             let remove = occupant.is_none().then(|| format!("rm {}", shell_word(&dir.node_file())));
-            found.note(error.to_string(), why, remove);
+            report.note(error.to_string(), why, remove);
         }
     }
     occupant.is_some()
 }
 
 fn check_database(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &NetworkDir,
     spec: &ChainSpec,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
     progress: &mut dyn FnMut(&str),
 ) {
     let path = dir.database();
     if !path.join("CURRENT").exists() {
-        // The checks of a start have reported a database that is lost or being rebuilt.
+        // `start::check` has already reported a database that is lost or being rebuilt.
         if !dir.has_chain() {
-            found.note(
+            report.note(
                 "there is no database yet",
                 "the node creates it on first start",
                 Some(quarry("up")),
@@ -291,37 +330,43 @@ fn check_database(
         }
         return;
     }
-    let inspection = match inspect(&path, spec, !found.is_used, &mut |column| progress(column)) {
+
+    let read_all = !report.is_used;
+    let inspection = match inspect(&path, spec, read_all, &mut |column| progress(column)) {
         Ok(Some(inspection)) => inspection,
         Ok(None) => {
             let why = "the process creating the database is still running or was killed; the next command completes it";
-            found.note("the database has no block yet", why, Some(quarry("up")));
+            report.note("the database has no block yet", why, Some(quarry("up")));
             return;
         }
-        Err(error) if found.is_used => {
+        Err(error) if report.is_used => {
             let what = format!("cannot inspect the database while it is in use: {error}");
-            found.note(what, "stop the node for a complete check", Some(quarry("stop")));
+            report.note(what, "stop the node for a complete check", Some(quarry("stop")));
             return;
         }
         Err(error) => {
             let fix = fix_for(&error, dir, spec, quarry);
-            found.problem(error.to_string(), UNUSABLE, fix);
+            report.problem(error.to_string(), UNUSABLE, fix);
             return;
         }
     };
-    found.has_chain = true;
+
+    report.has_chain = true;
     if let Some(stats) = &inspection.stats {
-        found.facts.push(("Chain", format!("height {}, tip {}", stats.height, stats.tip)));
-        let total = Amount::from_units(stats.total)
-            .map_or_else(|_| format!("{} satoshis", stats.total), |total| total.to_string());
-        found.facts.push(("Coins", format!("{} UTXOs, total value {total}", stats.coins)));
+        report.facts.push(("Chain", format!("height {}, tip {}", stats.height, stats.tip)));
+        let total = match Amount::from_units(stats.total) {
+            Ok(total) => total.to_string(),
+            Err(_) => format!("{} satoshis", stats.total),
+        };
+        report.facts.push(("Coins", format!("{} UTXOs, total value {total}", stats.coins)));
     }
-    let rows: u64 = inspection.columns.iter().map(|(_, scan)| scan.rows).sum();
     if !inspection.columns.is_empty() {
-        found.facts.push(("Database", format!("{rows} entries read")));
+        let entries: u64 = inspection.columns.iter().map(|(_, scan)| scan.rows).sum();
+        report.facts.push(("Database", format!("{entries} entries read")));
     }
+
     if let Some(what) = &inspection.contradiction {
-        found.problem(what.clone(), UNUSABLE, Some(quarry("reindex")));
+        report.problem(what.clone(), UNUSABLE, Some(quarry("reindex")));
     }
     let unreadable = inspection.unreadable().filter_map(|(column, scan)| {
         let error = scan.first_error.as_deref().unwrap_or_default();
@@ -329,12 +374,12 @@ fn check_database(
         let is_new = inspection.contradiction.as_deref() != Some(error);
         is_new.then(|| format!("part of column family '{column}' is unreadable: {error}"))
     });
-    let miscounted = inspection.miscounted().map(|(column, rows, expected)| {
-        format!("column family '{column}' has {rows} entries, expected {expected}")
+    let miscounted = inspection.miscounted().map(|(column, entries, expected)| {
+        format!("column family '{column}' has {entries} entries, expected {expected}")
     });
     for what in unreadable.chain(miscounted) {
         let why = "the node stops when it reads the corrupt data; after a reindex, lost blocks are downloaded from peers";
-        found.problem(what, why, Some(quarry("reindex")));
+        report.problem(what, why, Some(quarry("reindex")));
     }
 }
 
@@ -343,7 +388,7 @@ fn fix_for(
     error: &ChainError,
     dir: &NetworkDir,
     spec: &ChainSpec,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) -> Option<String> {
     match error {
         ChainError::Storage(StorageError::Database(_)) => {
@@ -358,8 +403,9 @@ fn fix_for(
         // Another version of Quarry defined this built-in network differently, so the chain must
         // start over.
         ChainError::OtherNetwork { .. } if chain_spec::is_built_in(spec) => {
-            let (path, backup_path) = (dir.database(), dir.next_backup_path());
-            Some(format!("mv {} {}", shell_word(&path), shell_word(&backup_path)))
+            let database = shell_word(&dir.database());
+            let backup = shell_word(&dir.next_backup_path());
+            Some(format!("mv {database} {backup}"))
         }
         // No repair applies. For example, the data is intact but the user selected another chain
         // spec.
@@ -370,15 +416,17 @@ fn fix_for(
 /// Returns an unused name, next to `path`, to which a corrupt file can be moved. Earlier backups
 /// are never overwritten, because one may hold the only copy of a key.
 fn backup_path(path: &Path) -> PathBuf {
-    let named = |ending: String| {
+    let with_suffix = |suffix: String| {
         let mut name = path.as_os_str().to_owned();
-        name.push(ending);
+        name.push(suffix);
         PathBuf::from(name)
     };
-    let others = (2_u32..).map(|number| format!(".damaged-{number}"));
-    let mut names = iter::once(".damaged".to_owned()).chain(others).map(named);
-    let free = names.find(|name| fs::symlink_metadata(name).is_err());
-    free.expect("an unused suffix always exists")
+    let numbered = (2_u32..).map(|number| format!(".damaged-{number}"));
+    iter::once(".damaged".to_owned())
+        .chain(numbered)
+        .map(with_suffix)
+        .find(|candidate| fs::symlink_metadata(candidate).is_err())
+        .expect("an unused suffix always exists")
 }
 
 fn move_aside_command(path: &Path) -> String {

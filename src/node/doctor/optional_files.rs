@@ -10,31 +10,31 @@ use super::{DoctorReport, move_aside_command};
 use crate::datadir::NetworkDir;
 
 /// Checks the list of wallets to load at startup.
-pub(super) fn check_datadir(found: &mut DoctorReport, dir: &Path) {
+pub(super) fn check_datadir(report: &mut DoctorReport, dir: &Path) {
     if let Err((path, error)) = check_startup_wallets(dir) {
         let what = error.to_string();
         let why = "named wallets are not loaded at startup, and none can be added to the list";
-        found.note(what, why, Some(move_aside_command(&path)));
+        report.note(what, why, Some(move_aside_command(&path)));
     }
 }
 
 /// Checks the peers file, the saved mempool and the fee estimates.
-pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
+pub(super) fn check_network_dir(report: &mut DoctorReport, dir: &NetworkDir) {
     let peers = quarry_network::Config::new(dir.path(), Vec::new()).peers_file;
     if let Err(error) = check_peers_file(&peers) {
         let what = format!("{} is corrupt: {error}", peers.display());
         let why = "the node starts a new file: it must rediscover its peers, and its bans are lost";
-        found.note(what, why, Some(move_aside_command(&peers)));
+        report.note(what, why, Some(move_aside_command(&peers)));
     }
-    let waiting = dir.mempool_file();
-    for (path, damage) in corrupt_files(&waiting) {
-        let why = if path == waiting {
+    let mempool_file = dir.mempool_file();
+    for (path, error) in corrupt_files(&mempool_file) {
+        let why = if path == mempool_file {
             "the node loads only the transactions before the corruption, and rewrites the file at shutdown"
         } else {
             "the node restarts fee estimation from scratch"
         };
-        let what = format!("cannot fully load {}: {damage}", path.display());
-        found.note(what, why, Some(move_aside_command(&path)));
+        let what = format!("cannot fully load {}: {error}", path.display());
+        report.note(what, why, Some(move_aside_command(&path)));
     }
 }
 

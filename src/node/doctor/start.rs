@@ -8,19 +8,19 @@ use quarry_chain::{ChainError, inspect};
 use quarry_core::consensus::ChainSpec;
 use quarry_network::NetworkError;
 
-use super::{DoctorReport, UNUSABLE, move_aside_command, shell_word};
+use super::{CommandLine, DoctorReport, UNUSABLE, move_aside_command, shell_word};
 use crate::config::Config;
 use crate::config::settings::NodeSettings;
 use crate::datadir::lock::lock_holder;
 use crate::datadir::open::OpenError;
 use crate::datadir::{DataDir, NetworkDir};
 use crate::servers::Sockets;
-use crate::start_checks::refusals;
+use crate::start_checks::start_errors;
 use crate::start_error::StartError;
 
 const DOES_NOT_START: &str = "the node does not start until this is corrected";
 
-/// What the command `up` has made of its settings, before it would start a node.
+/// The result of the checks with which the command `up` resolves its settings.
 #[derive(Debug, Default)]
 pub struct PlannedStart {
     /// Why the configuration file cannot be loaded.
@@ -33,35 +33,35 @@ pub struct PlannedStart {
     pub config: Option<Config>,
 }
 
-pub(super) fn report_settings_file(found: &mut DoctorReport, start: &PlannedStart) {
+pub(super) fn report_settings_file(report: &mut DoctorReport, start: &PlannedStart) {
     if let Some(error) = &start.settings_error {
         let why = "the node and most commands fail until you correct this file, or the --config that names it";
-        found.problem(error, why, None);
+        report.problem(error, why, None);
     }
 }
 
-pub(super) fn report_wallet(found: &mut DoctorReport, start: &PlannedStart) {
+pub(super) fn report_wallet(report: &mut DoctorReport, start: &PlannedStart) {
     if let Some(error) = &start.wallet_refusal {
         let why = "the block rewards go to this wallet, so the node starts only with --no-mine or --mining-address";
-        found.problem(error, why, None);
+        report.problem(error, why, None);
     }
 }
 
 /// Reports what stops a node of the network `spec`, apart from the contents of its database.
 pub(super) fn check(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &DataDir,
     spec: &ChainSpec,
     start: &PlannedStart,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) {
     if let Some(error) = &start.refusal {
-        found.problem(error, DOES_NOT_START, None);
+        report.problem(error, DOES_NOT_START, None);
     }
     let defaults = Config::new(dir.clone(), spec.clone(), NodeSettings::default());
     let config = start.config.as_ref().unwrap_or(&defaults);
-    for error in refusals(config).into_iter().chain(port_error(config)) {
-        report(found, &error, config, quarry);
+    for error in start_errors(config).into_iter().chain(port_error(config)) {
+        report_start_error(report, &error, config, quarry);
     }
 }
 
@@ -72,24 +72,24 @@ fn port_error(config: &Config) -> Option<StartError> {
         return None;
     }
     // All networks share the settings, so any node of this data directory may hold these ports.
-    let mut networks = config.datadir.networks();
-    if networks.any(|network| network.occupant().is_some()) {
+    if config.datadir.networks().any(|network| network.occupant().is_some()) {
         return None;
     }
     Sockets::bind(config).err()
 }
 
-fn report(
-    found: &mut DoctorReport,
+fn report_start_error(
+    report: &mut DoctorReport,
     error: &StartError,
     config: &Config,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) {
     let (why, fix) = match error {
         StartError::Open(OpenError::UnfinishedReindex(_)) => {
-            return report_reindex(found, &config.network_dir(), &config.spec, quarry);
+            report_reindex(report, &config.network_dir(), &config.spec, quarry);
+            return;
         }
-        StartError::Open(OpenError::Folder { .. }) if found.is_read_only => return,
+        StartError::Open(OpenError::CreateDirectory { .. }) if report.is_read_only => return,
         StartError::Open(OpenError::LostDatabase(_)) => {
             (UNUSABLE, Some(quarry("reindex --salvage")))
         }
@@ -110,42 +110,38 @@ fn report(
         }
         _ => (DOES_NOT_START, None),
     };
-    found.problem(error.to_string(), why, fix);
+    report.problem(error.to_string(), why, fix);
 }
 
 fn report_reindex(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &NetworkDir,
     spec: &ChainSpec,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) {
     // While a reindex prepares the old database, the new one has no lock yet.
     let holder = lock_holder(&dir.rebuild()).or_else(|| lock_holder(&dir.database()));
-    match holder {
-        Some(pid) => found.note(
-            format!("process {pid} is reindexing this chain"),
-            "the chain is unusable until the reindex finishes",
-            None,
-        ),
-        None if !dir.database().exists() => found.problem(
-            format!(
-                "a reindex was interrupted before {} replaced the old database",
-                dir.rebuild().display()
-            ),
-            "the new database is complete, but the chain is unusable until it is renamed",
-            Some(quarry("reindex")),
-        ),
-        None => found.problem(
-            "a reindex was interrupted",
-            "the chain is unusable until the reindex finishes; it resumes where it stopped",
-            Some(quarry(if is_broken(dir, spec) { "reindex --salvage" } else { "reindex" })),
-        ),
+    if let Some(pid) = holder {
+        let why = "the chain is unusable until the reindex finishes";
+        report.note(format!("process {pid} is reindexing this chain"), why, None);
+    } else if !dir.database().exists() {
+        let what = format!(
+            "a reindex was interrupted before {} replaced the old database",
+            dir.rebuild().display()
+        );
+        let why = "the new database is complete, but the chain is unusable until it is renamed";
+        report.problem(what, why, Some(quarry("reindex")));
+    } else {
+        let why = "the chain is unusable until the reindex finishes; it resumes where it stopped";
+        let command = if is_unopenable(dir, spec) { "reindex --salvage" } else { "reindex" };
+        report.problem("a reindex was interrupted", why, Some(quarry(command)));
     }
 }
 
 /// Returns true if RocksDB cannot open the database.
-fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
-    let found = inspect(&dir.database(), spec, false, &mut |_| {});
-    let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
-    dir.has_lost_database() || found.is_err_and(is_unopenable)
+fn is_unopenable(dir: &NetworkDir, spec: &ChainSpec) -> bool {
+    let read_all = false;
+    let inspection = inspect(&dir.database(), spec, read_all, &mut |_| {});
+    dir.has_lost_database()
+        || matches!(inspection, Err(ChainError::Storage(StorageError::Database(_))))
 }

@@ -8,98 +8,125 @@ use quarry_core::consensus::ChainSpec;
 use quarry_wallet::{Wallet, WalletError, check_mounts, three_files, wallet_name, wallets_dir};
 
 use super::leftovers::entries;
-use super::{DoctorReport, backup_path, move_aside_command, shell_word};
+use super::{CommandLine, DoctorReport, backup_path, move_aside_command, shell_word};
 use crate::datadir::DataDir;
 
 /// The commands that restore a wallet under its name, where it keeps its journal.
-struct Restore {
-    phrase: String,
-    backup: String,
+struct RestoreCommands {
+    from_phrase: String,
+    from_backup: String,
 }
 
-/// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
+/// Checks the default wallet and all named wallets, without decrypting them. `selected` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded. Returns false if it reports
 /// that the selected wallet is missing or does not open.
 pub(super) fn check_all(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &DataDir,
-    asked: Option<&str>,
+    selected: Option<&str>,
     spec: Option<&ChainSpec>,
-    quarry: &dyn Fn(&str) -> String,
+    quarry: CommandLine<'_>,
 ) -> bool {
-    let from_backup =
-        |name: &str| quarry(&format!("rpc restorewallet {} BACKUP", shell_word(Path::new(name))));
-    let file = dir.wallet_file();
-    let mut is_default_broken = false;
-    match Wallet::open(&file) {
-        Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
-        opened => {
-            let restore = Restore { phrase: quarry("restore-wallet"), backup: from_backup("") };
-            let protection = check_wallet(found, dir, opened, &file, spec, &restore);
-            is_default_broken = protection.is_none();
-            if let Some(protection) = protection {
-                let fact = format!("{}, {protection}", file.display());
-                found.facts.push(("Wallet", fact));
-            }
-        }
-    }
-    let of_wallet = |name: &str, command: &str| {
-        let name = shell_word(Path::new(name));
-        quarry(&format!("--wallet {name} {command}"))
-    };
+    let is_default_usable = check_default(report, dir, spec, quarry);
+
     let files = entries(&wallets_dir(dir.path()));
-    let named = files.iter().filter_map(|file| Some((wallet_name(file)?, file)));
-    let named: Vec<_> = named.collect();
+    let named: Vec<_> =
+        files.iter().filter_map(|file| wallet_name(file).map(|name| (name, file))).collect();
     let mut healthy = Vec::new();
     for (name, file) in &named {
-        let restore =
-            Restore { phrase: of_wallet(name, "restore-wallet"), backup: from_backup(name) };
-        let protection = check_wallet(found, dir, Wallet::open(file), file, spec, &restore);
-        healthy.extend(protection.map(|protection| (name, protection)));
+        let restore = RestoreCommands {
+            from_phrase: wallet_command(name, "restore-wallet", quarry),
+            from_backup: restore_backup_command(name, quarry),
+        };
+        if let Some(protection) =
+            check_wallet(report, dir, Wallet::open(file), file, spec, &restore)
+        {
+            healthy.push((name, protection));
+        }
     }
     if !healthy.is_empty() {
-        let listed = healthy.iter();
-        let mut listed = listed.map(|(name, protection)| format!("{name} ({protection})"));
-        found.facts.push(("Wallets", listed.join(", ")));
+        let list =
+            healthy.iter().map(|(name, protection)| format!("{name} ({protection})")).join(", ");
+        report.facts.push(("Wallets", list));
     }
-    let Some(asked) = asked.filter(|asked| !asked.is_empty()) else {
-        return !is_default_broken;
+
+    let Some(selected) = selected.filter(|name| !name.is_empty()) else {
+        return is_default_usable;
     };
-    if named.iter().all(|(name, _)| name != asked) {
-        let what = format!("wallet '{asked}' does not exist");
+    if named.iter().all(|(name, _)| name != selected) {
+        let what = format!("wallet '{selected}' does not exist");
         let why = "it was selected with --wallet; to recover a lost wallet from its recovery phrase, use `restore-wallet` instead of `create-wallet`";
-        found.problem(what, why, Some(of_wallet(asked, "create-wallet")));
+        report.problem(what, why, Some(wallet_command(selected, "create-wallet", quarry)));
     }
-    healthy.iter().any(|(name, _)| *name == asked)
+    healthy.iter().any(|(name, _)| *name == selected)
 }
 
-/// Reports problems with the wallet in `file` and its journal.
-/// If the wallet opens, returns a description of its
-/// encryption status.
+/// Checks the default wallet. Returns false if it exists but does not open.
+fn check_default(
+    report: &mut DoctorReport,
+    dir: &DataDir,
+    spec: Option<&ChainSpec>,
+    quarry: CommandLine<'_>,
+) -> bool {
+    let file = dir.wallet_file();
+    let opened = Wallet::open(&file);
+    if matches!(opened, Err(WalletError::NotFound { .. })) {
+        report.facts.push(("Wallet", "none".to_owned()));
+        return true;
+    }
+    let restore = RestoreCommands {
+        from_phrase: quarry("restore-wallet"),
+        from_backup: restore_backup_command("", quarry),
+    };
+    let Some(protection) = check_wallet(report, dir, opened, &file, spec, &restore) else {
+        return false;
+    };
+    report.facts.push(("Wallet", format!("{}, {protection}", file.display())));
+    true
+}
+
+/// Returns the command line that runs `command` on the wallet `name`.
+fn wallet_command(name: &str, command: &str, quarry: CommandLine<'_>) -> String {
+    quarry(&format!("--wallet {} {command}", shell_word(Path::new(name))))
+}
+
+/// Returns the command line that restores a backup as the wallet `name`. The default wallet's name
+/// is empty.
+fn restore_backup_command(name: &str, quarry: CommandLine<'_>) -> String {
+    quarry(&format!("rpc restorewallet {} BACKUP", shell_word(Path::new(name))))
+}
+
+/// Reports problems with the wallet in `file` and its journal. If the wallet opens, returns a
+/// description of its encryption status.
 fn check_wallet(
-    found: &mut DoctorReport,
+    report: &mut DoctorReport,
     dir: &DataDir,
     opened: Result<Wallet, WalletError>,
     file: &Path,
     spec: Option<&ChainSpec>,
-    restore: &Restore,
+    restore: &RestoreCommands,
 ) -> Option<&'static str> {
-    let wallet = match opened.and_then(|it| check_mounts(file).map(|()| it)) {
+    let wallet = match opened.and_then(|wallet| check_mounts(file).map(|()| wallet)) {
         Ok(wallet) => wallet,
         Err(error) => {
             let (why, fix) = fix_for(&error, file, restore);
-            found.problem(error.to_string(), &why, fix);
+            report.problem(error.to_string(), &why, fix);
             return None;
         }
     };
+
     if wallet.is_encrypted() {
         for copy in wallet.clear_copies(dir.path()) {
-            let (copy, file) = (copy.display(), file.display());
-            let what = format!("{copy} has the recovery phrase of {file} in clear text");
+            let what = format!(
+                "{} has the recovery phrase of {} in clear text",
+                copy.display(),
+                file.display()
+            );
             let why = "the passphrase does not protect the wallet; set it again with `wallet passphrase`, which removes the keys from snapshots, and move any other copy out of the data directory";
-            found.problem(what, why, None);
+            report.problem(what, why, None);
         }
     }
+
     let lines = wallet.corrupt_journal_lines();
     if lines > 0 {
         let what = format!(
@@ -107,8 +134,9 @@ fn check_wallet(
             file.display()
         );
         let why = "unconfirmed transactions recorded only in those lines may be lost, and a recently generated address may be generated again; do not delete the file: its other lines are still needed";
-        found.note(what, why, None);
+        report.note(what, why, None);
     }
+
     let coin_types = wallet.coin_types();
     if let Some(spec) = spec
         && !coin_types.is_empty()
@@ -116,36 +144,40 @@ fn check_wallet(
     {
         let what = format!("{} has no address for network '{}'", file.display(), spec.name);
         let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
-        found.note(what, why, None);
+        report.note(what, why, None);
     }
     Some(if wallet.is_encrypted() { "encrypted" } else { "without passphrase" })
 }
 
 /// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
 /// be the wallet's journal or history rather than `wallet`.
-fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Option<String>) {
+fn fix_for(
+    error: &WalletError,
+    wallet: &Path,
+    restore: &RestoreCommands,
+) -> (String, Option<String>) {
     // A copy usually has the wrong mode on all its files.
-    let files = three_files(wallet).into_iter().filter(|it| it.is_file());
-    let close = Some(format!("chmod 600 {}", files.map(|it| shell_word(&it)).join(" ")));
-    let replace = |target: &Path, source: &str| {
-        let (aside, file) = (move_aside_command(target), shell_word(target));
-        format!("{aside} && cp {source} {file} && chmod 600 {file}")
-    };
+    let files = three_files(wallet)
+        .into_iter()
+        .filter(|file| file.is_file())
+        .map(|file| shell_word(&file))
+        .join(" ");
+    let chmod = Some(format!("chmod 600 {files}"));
     let (why, fix) = match error {
         WalletError::WrongMode { path, .. } if path == wallet => (
             "any user who can read the file can spend its coins; if its file system has fixed modes, as exFAT does, move the data directory instead",
-            close,
+            chmod,
         ),
         WalletError::WrongMode { .. } => (
             "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
-            close,
+            chmod,
         ),
         WalletError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
-            ("the wallet cannot be opened unless this file is accessible", close)
+            ("the wallet cannot be opened unless this file is accessible", chmod)
         }
         WalletError::Symlink { path } if path.is_file() => (
             "a wallet's files must be regular files; the fix replaces the link with a copy of its target",
-            Some(replace(path, &shell_word(&backup_path(path)))),
+            Some(replace_link_command(path)),
         ),
         WalletError::NotAFile { path } if path != wallet => (
             "the wallet does not open while something else has the name of this file",
@@ -160,12 +192,23 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &Restore) -> (String, Op
         _ => {
             let why = format!(
                 "the wallet cannot be used; if you have a backup, move only this file away, start the node, and run `{}`; otherwise the recovery phrase restores everything except imported keys",
-                restore.backup
+                restore.from_backup
             );
-            return (why, Some(format!("{} && {}", move_aside_command(wallet), restore.phrase)));
+            return (
+                why,
+                Some(format!("{} && {}", move_aside_command(wallet), restore.from_phrase)),
+            );
         }
     };
     (why.to_owned(), fix)
+}
+
+/// Returns a command that moves a symbolic link aside, and copies the link's target to its path.
+fn replace_link_command(link: &Path) -> String {
+    let move_aside = move_aside_command(link);
+    let moved_link = shell_word(&backup_path(link));
+    let file = shell_word(link);
+    format!("{move_aside} && cp {moved_link} {file} && chmod 600 {file}")
 }
 
 #[cfg(test)]
