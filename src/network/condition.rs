@@ -13,14 +13,17 @@ use serde::{Deserialize, Serialize};
 
 use super::sync::progress::{SyncProgress, SyncStage};
 
-/// The free bytes below which the node could soon fail to write.
-const LITTLE_SPACE: u64 = 256 << 20;
-/// The blocks whose median interval shows that miners have left. One long night does not.
+/// Free disk space below which the node could soon fail to write.
+const MIN_FREE_BYTES: u64 = 256 << 20;
+/// Number of recent block intervals whose median shows that miners have left. A single long gap,
+/// such as a night without miners, does not change the median.
 const RECENT_BLOCKS: usize = 7;
-/// The target spacings above which that median, or the age of the tip, is slow. With a steady hash
-/// rate, either happens about once in 5,000 blocks.
-const SLOW_MEDIAN: u64 = 3;
-const SLOW_TIP: u64 = 9;
+/// Blocks are slow if that median exceeds this many target spacings. With a steady hash rate, this
+/// happens about once in 5,000 blocks.
+const SLOW_MEDIAN_SPACINGS: u64 = 3;
+/// Blocks are also slow if the age of the tip exceeds this many target spacings, which is about as
+/// rare.
+const SLOW_TIP_SPACINGS: u64 = 9;
 
 pub(super) const UNDELIVERED_REMEDY: &str = "connect a peer that delivers it";
 
@@ -68,8 +71,8 @@ impl Condition {
         self
     }
 
-    /// Whether the condition can keep the node from following its peers' best chain. A chain that
-    /// is undelivered does not count, because a slow link also delays one that then arrives.
+    /// Whether the condition can keep the node from following its peers' best chain. An undelivered
+    /// chain does not count, because it may only be delayed by a slow link.
     pub fn is_blocking(&self) -> bool {
         matches!(
             &*self.name,
@@ -89,11 +92,16 @@ impl Condition {
         )
     }
 
-    /// Whether `list` has this condition, perhaps with other figures.
-    pub fn is_in(&self, list: &[Self]) -> bool {
-        let is_same = |it: &Self| self.topic.is_some() || it.remedy == self.remedy;
-        let key = |it: &Self| (it.topic, it.is_ordinary);
-        list.iter().any(|it| it.name == self.name && key(it) == key(self) && is_same(it))
+    /// Whether `conditions` contains this condition, perhaps with other details in its cause.
+    pub fn is_in(&self, conditions: &[Self]) -> bool {
+        conditions.iter().any(|other| self.is_same_as(other))
+    }
+
+    fn is_same_as(&self, other: &Self) -> bool {
+        self.name == other.name
+            && self.topic == other.topic
+            && self.is_ordinary == other.is_ordinary
+            && (self.topic.is_some() || self.remedy == other.remedy)
     }
 
     /// Formats the condition for a terminal, where a command gets a line of its own.
@@ -102,9 +110,8 @@ impl Condition {
         format!("{}: {}\n  {remedy}", self.name, self.cause)
     }
 
-    /// The condition of a node whose chain is partial.
+    /// The condition of a node that has not finished syncing.
     pub fn behind(sync: SyncProgress) -> Option<Self> {
-        let (height, target) = (sync.height, sync.target);
         let remedy = match sync.state {
             SyncStage::Synced => return None,
             SyncStage::BelowMinimumWork => {
@@ -115,51 +122,67 @@ impl Condition {
             SyncStage::Stalled => "connect a peer that delivers the other blocks",
             _ => "wait; mining and payments resume when the download ends",
         };
-        let cause = match height < target {
-            true => format!("the chain is downloaded only up to block {height} of {target}"),
-            false => "a chain with more work is not downloaded yet".to_owned(),
+        let SyncProgress { height, target, .. } = sync;
+        let cause = if height < target {
+            format!("the chain is downloaded only up to block {height} of {target}")
+        } else {
+            "a chain with more work is not downloaded yet".to_owned()
         };
         Some(Self::new(Self::BEHIND, cause, remedy).ordinary())
     }
 
-    /// The condition of a node that goes on without a better chain.
+    /// The condition of a node that continues on its chain, because no peer delivers a better one.
     pub fn undelivered(sync: SyncProgress) -> Option<Self> {
+        if !sync.undelivered {
+            return None;
+        }
         let cause = "a chain with more work exists, which no peer delivers";
-        let remedy = UNDELIVERED_REMEDY;
-        let is_undelivered = sync.undelivered;
-        is_undelivered.then(|| Self::new(Self::UNDELIVERED, cause, remedy).ordinary())
+        Some(Self::new(Self::UNDELIVERED, cause, UNDELIVERED_REMEDY).ordinary())
     }
 
     /// The condition of a network with too little hash rate. The tip counts as at most `uptime`
-    /// old, because it is old after every night without a node.
+    /// seconds old, because it is always old after a night in which no node ran.
     pub(super) fn slow_blocks(chain: &ChainReader, now: u64, uptime: u64) -> Option<Self> {
         let spec = chain.spec();
-        let Retarget::Exponential { .. } = spec.retarget else {
+        if !matches!(spec.retarget, Retarget::Exponential { .. }) {
             return None;
-        };
-        let (headers, spacing) = (chain.recent_headers(RECENT_BLOCKS + 1), spec.target_spacing);
-        let times = headers.iter().map(|header| u64::from(header.time));
-        let age = now.saturating_sub(times.clone().next_back()?);
-        let intervals = times.tuple_windows().map(|(a, b)| b.saturating_sub(a));
-        let median = intervals.sorted().nth_back(RECENT_BLOCKS / 2);
-        let is_late = age.min(uptime) > SLOW_TIP * u64::from(spacing);
-        let time = median.filter(|it| *it > SLOW_MEDIAN * u64::from(spacing));
-        let (time, spacing) = (time.max(is_late.then_some(age))?, spacing.into());
-        let (time, spacing) = (duration(time), duration(spacing));
-        let cause = format!("blocks are slow ({time} instead of {spacing})");
+        }
+        let spacing = u64::from(spec.target_spacing);
+        let headers = chain.recent_headers(RECENT_BLOCKS + 1);
+
+        let tip_age = now.saturating_sub(headers.last()?.time.into());
+        let is_tip_late = tip_age.min(uptime) > SLOW_TIP_SPACINGS * spacing;
+        let slow_tip_age = is_tip_late.then_some(tip_age);
+
+        let median_interval = headers
+            .iter()
+            .map(|header| u64::from(header.time))
+            .tuple_windows()
+            .map(|(earlier, later)| later.saturating_sub(earlier))
+            .sorted()
+            .nth_back(RECENT_BLOCKS / 2);
+        let slow_median = median_interval.filter(|median| *median > SLOW_MEDIAN_SPACINGS * spacing);
+
+        // If both are slow, report the longer time.
+        let actual = duration(slow_median.max(slow_tip_age)?);
+        let expected = duration(spacing);
+        let cause = format!("blocks are slow ({actual} instead of {expected})");
         let remedy = "the difficulty falls with each slow block, down to its minimum";
         Some(Self::new(Self::SLOW_BLOCKS, cause, remedy).ordinary())
     }
 
-    /// Returns the free bytes of the fullest disk among those of `dirs`, and its condition.
+    /// Returns the free bytes of the fullest disk that holds one of `dirs`, and a condition if that
+    /// disk is almost full.
     pub fn of_disks(dirs: &[PathBuf]) -> Option<(u64, Option<Self>)> {
-        let measure = |dir| Some((fs4::available_space(dir).ok()?, dir));
-        let (free, dir) = dirs.iter().filter_map(measure).min()?;
-        let (mib, dir) = (free >> 20, dir.display());
-        let cause = format!("only {mib} MiB of disk space is free for {dir}");
+        let (free_bytes, dir) =
+            dirs.iter().filter_map(|dir| Some((fs4::available_space(dir).ok()?, dir))).min()?;
+        if free_bytes >= MIN_FREE_BYTES {
+            return Some((free_bytes, None));
+        }
+        let free_mib = free_bytes >> 20;
+        let cause = format!("only {free_mib} MiB of disk space is free for {}", dir.display());
         let remedy = "free some space, because the node stops when the disk is full";
-        let low = Self::new(Self::LOW_DISK_SPACE, cause, remedy);
-        Some((free, (free < LITTLE_SPACE).then_some(low)))
+        Some((free_bytes, Some(Self::new(Self::LOW_DISK_SPACE, cause, remedy))))
     }
 }
 

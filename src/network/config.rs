@@ -10,12 +10,13 @@ use super::condition::Condition;
 use super::controls::Controls;
 use super::limits::MAX_INBOUND;
 
-/// What the node's conditions and its guests need to know about its installation.
+/// How the node is installed and started. Conditions quote this in their remedies, and joining
+/// nodes learn whether the network is paced.
 #[derive(Debug, Clone, Default)]
 pub struct Installation {
     /// The flags that select this node on the command line, each after a space.
     pub flags: String,
-    /// The command that runs another network's node in place of this one, before ` --join`.
+    /// The command that replaces this node with a node of another network, without its ` --join`.
     pub up_command: Option<String>,
     /// The directories in which the node stores its data.
     pub directories: Vec<PathBuf>,
@@ -45,7 +46,7 @@ pub struct Config {
     pub external: Vec<String>,
     /// Make the router forward the listen port, with UPnP.
     pub upnp: bool,
-    /// What the node's conditions and its guests need to know about its installation.
+    /// How the node is installed and started.
     pub installation: Installation,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
@@ -68,7 +69,7 @@ pub struct Config {
     pub minimum_work: Work,
     /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
     pub agent: String,
-    /// The allowed peers and link shapes, which are in effect before the first connection.
+    /// The allowed peers and link shapes. They take effect before the first connection.
     pub controls: Controls,
 }
 

@@ -14,8 +14,8 @@ use quarry_mempool::MempoolHandle;
 use tokio::task::JoinSet;
 
 use super::behaviour::Behaviour;
-use super::limits::MISBEHAVIOR_LOG;
-use super::peers::{Misbehavior, Peer, PeerTable, Rejection};
+use super::limits::{LogQuota, MISBEHAVIOR_LOG};
+use super::peers::{Misbehavior, PeerTable, Rejection};
 use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Topics;
 use super::req_resp::{Envelope, HEADER_BYTES, ResponseMeter, Version};
@@ -33,9 +33,17 @@ pub(crate) enum Outgoing {
     /// Missing transactions of a compact block.
     BlockTransactions(ReconstructionId),
     Mempool(PeerKey),
-    /// The transactions that we lack of a page, and the cursor of the following page.
+    /// Missing transactions of a mempool page, with the cursor of the following page.
     MempoolTransactions(PeerKey, Option<MempoolCursor>),
     Addresses,
+}
+
+/// Identifies an outbound request. Each behaviour numbers its requests separately.
+#[derive(PartialEq, Eq, Hash)]
+struct RequestKey {
+    protocol: Protocol,
+    version: Version,
+    id: OutboundRequestId,
 }
 
 /// An outbound request in flight.
@@ -85,9 +93,16 @@ impl NetworkId {
 pub(crate) struct Startup {
     /// Whether the node has configured peers, or is a replica of the Compose file.
     pub(crate) is_joining: bool,
+    /// Whether the node has configured peers, or has had peers before.
     pub(crate) expects_peers: bool,
-    /// When a peer of the network to join last rejected us.
-    pub(crate) rejection: Option<(Duration, Rejection)>,
+    pub(crate) last_rejection: Option<StartupRejection>,
+}
+
+/// A rejection by a peer of the network that the node is about to join.
+#[derive(Debug)]
+pub(crate) struct StartupRejection {
+    pub(crate) rejected_at: Duration,
+    pub(crate) rejection: Rejection,
 }
 
 /// The swarm, the connected peers and the node's other services, passed to each component call.
@@ -109,8 +124,7 @@ pub(crate) struct Context {
     /// Limits the log lines that any remote peer can trigger.
     log_limiters: HashMap<String, LogLimiter>,
     clock: Clock,
-    /// Outbound requests in flight. Each behaviour numbers its own.
-    outgoing: HashMap<(Protocol, Version, OutboundRequestId), OpenRequest>,
+    open_requests: HashMap<RequestKey, OpenRequest>,
     effects: VecDeque<Effect>,
 }
 
@@ -139,7 +153,7 @@ impl Context {
             startup: None,
             log_limiters: HashMap::new(),
             clock: Clock::start(),
-            outgoing: HashMap::new(),
+            open_requests: HashMap::new(),
             effects: VecDeque::new(),
         }
     }
@@ -159,11 +173,11 @@ impl Context {
         self.swarm.behaviour().gate.is_allowed(peer)
     }
 
-    /// Whether we or the operator chose this peer, or it is on the LAN. Anyone can become one of the
-    /// other peers, any number of times.
+    /// Whether we or the operator chose this peer, or it is on the LAN. Other peers are untrusted,
+    /// because an attacker can create any number of them.
     pub(crate) fn is_trusted(&self, id: &PeerId) -> bool {
-        let is_chosen = |peer: &Peer| peer.manual || peer.is_outbound_or_local();
-        self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
+        self.peers.get(id).is_some_and(|peer| peer.is_manual || peer.is_outbound_or_local())
+            || self.is_allowed(id)
     }
 
     /// Makes a status exchange with a peer due after `delay`, at the latest.
@@ -175,14 +189,21 @@ impl Context {
     }
 
     /// Whether the rate limit allows another log line about a misbehaving peer.
-    pub(crate) fn may_log(&mut self) -> bool {
-        self.may_log_about("", MISBEHAVIOR_LOG)
+    pub(crate) fn may_log_misbehavior(&mut self) -> bool {
+        self.may_log(MISBEHAVIOR_LOG)
     }
 
-    /// The same for another subject, of which each `name` has a quota of its own.
-    pub(crate) fn may_log_about(&mut self, name: &str, quota: (&'static str, u32)) -> bool {
-        let limiter = self.log_limiters.entry([quota.0, name].concat());
-        let limiter = limiter.or_insert_with(|| LogLimiter::new(quota.0, quota.1));
+    /// Whether `quota` allows another log line.
+    pub(crate) fn may_log(&mut self, quota: LogQuota) -> bool {
+        self.may_log_about("", quota)
+    }
+
+    /// Whether `quota` allows another log line about `name`. Each name is counted separately.
+    pub(crate) fn may_log_about(&mut self, name: &str, quota: LogQuota) -> bool {
+        let limiter = self
+            .log_limiters
+            .entry([quota.subject, name].concat())
+            .or_insert_with(|| LogLimiter::new(quota.subject, quota.lines_per_hour));
         limiter.allows(millis(self.clock.now()))
     }
 
@@ -207,13 +228,14 @@ impl Context {
         self.send_envelope(peer, Envelope::new(request, Version::V1), purpose);
     }
 
-    /// Like [`Self::send_request`], in any version of the protocol.
+    /// Sends a request to a connected peer, in the protocol version that `envelope` names.
     pub(crate) fn send_envelope(&mut self, peer: PeerId, envelope: Envelope, purpose: Outgoing) {
-        let (protocol, version) = (envelope.request.protocol(), envelope.version);
+        let protocol = envelope.request.protocol();
+        let version = envelope.version;
         if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.sent += 1;
+            peer.messages_sent += 1;
         }
-        let open = OpenRequest {
+        let request = OpenRequest {
             peer,
             purpose,
             meter: ResponseMeter::new(self.now(), envelope.response_bytes.clone()),
@@ -224,30 +246,34 @@ impl Context {
             Version::V2 => &mut behaviour.hinted_blocks,
         };
         let id = behaviour.send_request(&peer, Ok(envelope));
-        self.outgoing.insert((protocol, version, id), open);
+        self.open_requests.insert(RequestKey { protocol, version, id }, request);
     }
 
     /// Whether a request to a peer awaits its response.
     pub(crate) fn has_open_requests(&self) -> bool {
-        !self.outgoing.is_empty()
+        !self.open_requests.is_empty()
     }
 
-    /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
-    /// because a slow response keeps other peers from being tried.
+    /// Returns the requests whose responses are arriving in time, and the totals for sync requests.
+    /// Only trusted peers count, because a slow response keeps other peers from being tried.
     pub(crate) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
-        let (now, mut outgoing) = (self.now(), std::mem::take(&mut self.outgoing));
-        let (mut arriving, mut arrivals) = (Vec::new(), Arrivals::default());
-        for open in outgoing.values_mut().filter(|open| self.is_trusted(&open.peer)) {
-            let round_trip = self.peers.get(&open.peer).and_then(|peer| peer.latency);
-            let before = open.meter.received();
-            let progress = open.meter.update(now, round_trip.unwrap_or_default());
-            arriving.extend(progress.map(|progress| (open.purpose, progress)));
-            if matches!(open.purpose, Outgoing::Sync(_)) && open.meter.received() > 0 {
+        let now = self.now();
+        let mut arriving = Vec::new();
+        let mut arrivals = Arrivals::default();
+
+        let mut requests = std::mem::take(&mut self.open_requests);
+        for request in requests.values_mut().filter(|request| self.is_trusted(&request.peer)) {
+            let round_trip = self.peers.get(&request.peer).and_then(|peer| peer.latency);
+            let received_before = request.meter.received();
+            if let Some(progress) = request.meter.update(now, round_trip.unwrap_or_default()) {
+                arriving.push((request.purpose, progress));
+            }
+            if matches!(request.purpose, Outgoing::Sync(_)) && request.meter.received() > 0 {
                 arrivals.responses += 1;
-                arrivals.new_bytes += open.meter.received() - before;
+                arrivals.new_bytes += request.meter.received() - received_before;
             }
         }
-        self.outgoing = outgoing;
+        self.open_requests = requests;
         (arriving, arrivals)
     }
 
@@ -258,7 +284,8 @@ impl Context {
         version: Version,
         id: OutboundRequestId,
     ) -> Option<Outgoing> {
-        Some(self.outgoing.remove(&(protocol, version, id))?.purpose)
+        let request = self.open_requests.remove(&RequestKey { protocol, version, id })?;
+        Some(request.purpose)
     }
 
     /// Sends a response and charges its size to the peer's quota, unless it is unmetered.
@@ -271,11 +298,11 @@ impl Context {
     ) {
         let is_allowed = self.is_allowed(&peer);
         if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.sent += 1;
+            peer.messages_sent += 1;
             match &mut response {
                 // A LAN is much faster than the quota, which would set the pace of a long sync.
                 Response::HintedBlocks(blocks)
-                    if (is_allowed || peer.local) && blocks.compact.is_none() =>
+                    if (is_allowed || peer.is_local) && blocks.compact.is_none() =>
                 {
                     blocks.is_unmetered = true;
                 }
@@ -291,7 +318,8 @@ impl Context {
         }
     }
 
-    pub(crate) fn own_status(&self, peer: &PeerId) -> Status {
+    /// Our current status, as we send it to `peer`.
+    pub(crate) fn status_for(&self, peer: &PeerId) -> Status {
         let tip = self.chain.reader().tip();
         Status {
             chain_id: self.network.chain_id,
@@ -315,7 +343,7 @@ impl Context {
     pub(crate) fn evict(&mut self, id: PeerId) {
         log::debug!(peer = %id, "evicting peer to free a slot");
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.evicted = true;
+            peer.is_evicted = true;
         }
         self.disconnect(id);
     }
@@ -327,14 +355,19 @@ pub(crate) fn response_bytes(response: &Response) -> usize {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
         Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
         Response::HintedBlocks(hinted) => match &hinted.compact {
-            Some(it) => it.coinbase.encoded_len() + it.short_ids.len() * SHORT_ID_LEN,
+            Some(compact) => {
+                compact.coinbase.encoded_len() + compact.short_ids.len() * SHORT_ID_LEN
+            }
             None => hinted.blocks.iter().map(HintedBlock::size).sum(),
         },
         Response::EncodedBlocks(bytes) => bytes.len(),
-        Response::BlockTransactions(list) => list.iter().map(Encode::encoded_len).sum(),
+        Response::BlockTransactions(transactions) => {
+            transactions.iter().map(Encode::encoded_len).sum()
+        }
         Response::Mempool(page) => {
-            let sizes = page.transactions.iter().map(|one| one.encoded_len());
-            sizes.sum::<usize>() + size_of_val(page.txids.as_slice())
+            let transaction_bytes: usize =
+                page.transactions.iter().map(|tx| tx.encoded_len()).sum();
+            transaction_bytes + size_of_val(page.txids.as_slice())
         }
         Response::Status(_) | Response::Addresses(_) | Response::RateLimited | Response::Full => 0,
     }

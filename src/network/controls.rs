@@ -19,13 +19,15 @@ const MAX_DELAY: Duration = Duration::from_secs(2);
 const MIN_BANDWIDTH: u64 = 10_000;
 /// Maximum length of a peer ID. Base58 decoding takes quadratic time.
 const MAX_ID_LEN: usize = 80;
+/// Maximum length of the input that an error message repeats.
+const MAX_QUOTED_LEN: usize = 160;
 
 /// The controls with which a node starts. Each can be changed through the handle.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Controls {
     /// The only peers that may connect; `None` allows all.
     pub allowed: Option<Vec<AllowedPeer>>,
-    /// The shapes of what this node sends.
+    /// The rules that delay the data which this node sends.
     pub links: Vec<LinkRule>,
 }
 
@@ -64,7 +66,7 @@ pub(super) fn check_length<T>(list: &[T]) -> Result<(), ControlError> {
 /// An entry in the list of allowed peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AllowedPeer {
-    /// `none`, by which a flag expresses an empty list.
+    /// The word `none`, with which a flag expresses an empty list.
     Nobody,
     /// A peer that may connect.
     Id(PeerId),
@@ -96,11 +98,13 @@ impl FromStr for AllowedPeer {
         if text == "none" {
             return Ok(Self::Nobody);
         }
-        let route = || Route::parse(text).ok().filter(|one| one.peer().is_some());
-        let entry = parse_id(text).map(Self::Id);
-        entry
-            .or_else(|| route().map(Self::Address))
-            .ok_or_else(|| ControlError::AllowedPeer(shortened(text)))
+        if let Some(id) = parse_id(text) {
+            return Ok(Self::Id(id));
+        }
+        match Route::parse(text) {
+            Ok(route) if route.peer().is_some() => Ok(Self::Address(route)),
+            _ => Err(ControlError::AllowedPeer(shortened(text))),
+        }
     }
 }
 
@@ -128,7 +132,7 @@ pub struct Shape {
 /// The shape of the link to one peer, or to every peer without a rule of its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkRule {
-    /// `None` is `*`.
+    /// `None` stands for `*`, which matches all peers.
     pub(super) peer: Option<PeerId>,
     shape: Shape,
 }
@@ -144,10 +148,12 @@ impl LinkRule {
         if delay > MAX_DELAY {
             return Err(ControlError::Delay(delay));
         }
-        match shape.bandwidth {
-            Some(bits) if bits < MIN_BANDWIDTH => Err(ControlError::Bandwidth(bits)),
-            Some(_) | None => Ok(Self { peer, shape }),
+        if let Some(bandwidth) = shape.bandwidth
+            && bandwidth < MIN_BANDWIDTH
+        {
+            return Err(ControlError::Bandwidth(bandwidth));
         }
+        Ok(Self { peer, shape })
     }
 
     /// The peer ID, or `*`.
@@ -171,15 +177,17 @@ impl FromStr for LinkRule {
         let duration = |value| parse_duration(value).map_err(ControlError::LinkValue);
         let mut shape = Shape::default();
         for option in parts {
-            let pair = option.split_once('=');
-            match pair.map(|(name, value)| (name.trim(), value.trim())) {
-                Some(("latency", value)) => shape.latency = duration(value)?,
-                Some(("jitter", value)) => shape.jitter = duration(value)?,
-                Some(("bandwidth", value)) => {
-                    let bits = parse_bandwidth(value).map_err(ControlError::LinkValue)?;
-                    shape.bandwidth = Some(bits);
+            let invalid = || ControlError::LinkOption(shortened(option));
+            let (name, value) = option.split_once('=').ok_or_else(invalid)?;
+            let value = value.trim();
+            match name.trim() {
+                "latency" => shape.latency = duration(value)?,
+                "jitter" => shape.jitter = duration(value)?,
+                "bandwidth" => {
+                    let bandwidth = parse_bandwidth(value).map_err(ControlError::LinkValue)?;
+                    shape.bandwidth = Some(bandwidth);
                 }
-                Some(_) | None => return Err(ControlError::LinkOption(shortened(option))),
+                _ => return Err(invalid()),
             }
         }
         Self::new(peer, shape)
@@ -187,12 +195,14 @@ impl FromStr for LinkRule {
 }
 
 fn parse_id(text: &str) -> Option<PeerId> {
-    (text.len() <= MAX_ID_LEN).then(|| text.parse().ok())?
+    if text.len() > MAX_ID_LEN {
+        return None;
+    }
+    text.parse().ok()
 }
 
-/// Limits the input that an error message repeats.
 fn shortened(text: &str) -> String {
-    truncate(text, 160).to_owned()
+    truncate(text, MAX_QUOTED_LEN).to_owned()
 }
 
 #[cfg(test)]

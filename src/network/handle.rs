@@ -25,17 +25,17 @@ pub(super) enum Command {
     /// List connected peers.
     Peers(oneshot::Sender<Vec<PeerInfo>>),
     /// Add a manual peer. Replies true if it was not one already.
-    Add(Route, oneshot::Sender<bool>),
+    AddPeer(Route, oneshot::Sender<bool>),
     /// Remove a manual peer and disconnect it. Replies true if it was found.
-    Remove(RemoveTarget, oneshot::Sender<bool>),
+    RemovePeer(RemoveTarget, oneshot::Sender<bool>),
     /// Dial an address once.
-    Try(Route, oneshot::Sender<()>),
+    TryPeer(Route, oneshot::Sender<()>),
     /// List manual peers.
-    Added(oneshot::Sender<Vec<AddedPeer>>),
+    AddedPeers(oneshot::Sender<Vec<AddedPeer>>),
     /// List the address book.
-    Known(oneshot::Sender<Vec<KnownPeer>>),
+    KnownPeers(oneshot::Sender<Vec<KnownPeer>>),
     /// Disconnect the matching peers. Replies true if there were any.
-    Disconnect(PeerChoice, oneshot::Sender<bool>),
+    Disconnect(PeerSelector, oneshot::Sender<bool>),
     /// Ban until a Unix time in seconds. Replies false for a manual peer, which cannot be banned.
     Ban(BanTarget, u64, oneshot::Sender<bool>),
     /// Lift a ban. Replies true if it was active.
@@ -48,9 +48,11 @@ pub(super) enum Command {
     SetActive(bool, oneshot::Sender<()>),
     /// Replace the list of allowed peers.
     SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
-    /// Let that list expire after this time. Replies false if it has expired already.
+    /// Make the list of allowed peers expire after this time. Replies false if it has expired
+    /// already.
     LeaseAllowed(Duration, oneshot::Sender<bool>),
-    /// Use up the quota for blocks outside the best chain, which would take a test 8,192 blocks.
+    /// Use up the quota for blocks outside the best chain, for which a test would otherwise need
+    /// 8,192 blocks.
     #[cfg(test)]
     ExhaustSideBlocks,
     /// Panic, to test task supervision.
@@ -59,7 +61,7 @@ pub(super) enum Command {
 
 /// Selects a connected peer.
 #[derive(Debug)]
-pub(super) enum PeerChoice {
+pub(super) enum PeerSelector {
     /// By [`PeerInfo::number`].
     Number(u64),
     /// By peer ID, by [`PeerInfo::address`], or by `IP:port`.
@@ -96,36 +98,40 @@ pub struct NetworkHandle {
 }
 
 impl NetworkHandle {
-    /// The handle of a stopped network that has this status.
+    /// Creates a handle without a network task, which reports `status`. For tests of other crates.
     #[doc(hidden)]
     pub fn showing(status: watch::Receiver<NetworkStatus>) -> Self {
+        let (commands, _) = mpsc::channel(1);
+        let (_, diagnosis) = watch::channel(Diagnosis::default());
+        let (_, peer_chains) = watch::channel(PeerChains::default());
+        let (_, allowed) = watch::channel(None);
         Self {
-            commands: mpsc::channel(1).0,
+            commands,
             status,
-            diagnosis: watch::channel(Diagnosis::default()).1,
-            peer_chains: watch::channel(PeerChains::default()).1,
+            diagnosis,
+            peer_chains,
             minimum_work: Work::default(),
             local_peer_id: String::new(),
             chain_id: ChainId::ZERO,
             has_network_key: false,
             listen: Arc::default(),
             bandwidth: Bandwidth::default(),
-            allowed: watch::channel(None).1,
-            shaper: Shaper::new(false),
+            allowed,
+            shaper: Shaper::default(),
             counters: Arc::default(),
         }
     }
 
     /// Sends a command and awaits the reply. Returns `None` if the task has ended.
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(command(reply)).await.ok()?;
-        answer.await.ok()
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply_sender, reply_receiver) = oneshot::channel();
+        self.commands.send(command(reply_sender)).await.ok()?;
+        reply_receiver.await.ok()
     }
 
     /// Returns the peers that have completed the status handshake, in no particular order.
     pub async fn peers(&self) -> Vec<PeerInfo> {
-        self.ask(Command::Peers).await.unwrap_or_default()
+        self.request(Command::Peers).await.unwrap_or_default()
     }
 
     /// Returns why the node has no peers or is behind them. It is updated twice per second.
@@ -135,23 +141,34 @@ impl NetworkHandle {
 
     /// Returns the conditions of this node, whose chain is `chain`.
     pub fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
-        // These two must agree with the progress that stands beside them.
-        let (sync, mut list) = (self.sync_progress(chain), self.diagnosis().conditions);
-        let names = [Condition::BEHIND, Condition::UNDELIVERED];
-        list.retain(|it| !it.is_ordinary || !names.contains(&&*it.name));
-        let current = Condition::behind(sync).or(Condition::undelivered(sync));
-        list.extend(current.filter(|new| list.iter().all(|it| it.name != new.name)));
-        list
+        let progress = self.sync_progress(chain);
+        let mut conditions = self.diagnosis().conditions;
+
+        // The diagnosis is updated only periodically. Replace its conditions about sync, so that
+        // they agree with the progress that is shown beside them.
+        let sync_names = [Condition::BEHIND, Condition::UNDELIVERED];
+        conditions.retain(|condition| {
+            !condition.is_ordinary || !sync_names.contains(&condition.name.as_str())
+        });
+        if let Some(current) = Condition::behind(progress).or(Condition::undelivered(progress))
+            && conditions.iter().all(|condition| condition.name != current.name)
+        {
+            conditions.push(current);
+        }
+        conditions
     }
 
     /// Returns the conditions that are not part of normal operation.
     pub fn warnings(&self) -> Vec<String> {
-        let conditions = self.diagnosis().conditions;
-        let warnings = conditions.iter().filter(|it| !it.is_ordinary);
-        warnings.map(Condition::to_string).collect()
+        self.diagnosis()
+            .conditions
+            .iter()
+            .filter(|condition| !condition.is_ordinary)
+            .map(Condition::to_string)
+            .collect()
     }
 
-    /// Returns how far `chain`, which is that of this node, is behind the network.
+    /// Returns how far this node's `chain` is behind the network.
     pub fn sync_progress(&self, chain: &ChainReader) -> SyncProgress {
         let peers = *self.peer_chains.borrow();
         SyncProgress::of(chain, peers, self.minimum_work)
@@ -173,9 +190,9 @@ impl NetworkHandle {
     /// [`AddressError`] if `address` is invalid.
     pub async fn add_peer(&self, address: &str) -> Result<bool, AddressError> {
         let route = Route::parse(address)?;
-        let added = self.ask(|reply| Command::Add(route, reply)).await;
+        let is_new = self.request(|reply| Command::AddPeer(route, reply)).await;
         // No reply means that the node is shutting down, which is not the caller's error.
-        Ok(added.unwrap_or(true))
+        Ok(is_new.unwrap_or(true))
     }
 
     /// Dials a peer once, immediately, even if no outbound slot is free.
@@ -184,7 +201,7 @@ impl NetworkHandle {
     /// [`AddressError`] if `address` is invalid.
     pub async fn try_peer(&self, address: &str) -> Result<(), AddressError> {
         let route = Route::parse(address)?;
-        self.ask(|reply| Command::Try(route, reply)).await;
+        self.request(|reply| Command::TryPeer(route, reply)).await;
         Ok(())
     }
 
@@ -195,64 +212,59 @@ impl NetworkHandle {
             Ok(route) => RemoveTarget::Route(route),
             Err(_) => RemoveTarget::Peer(address_or_id.into()),
         };
-        let removed = self.ask(|reply| Command::Remove(target, reply)).await;
-        removed.unwrap_or(false)
+        self.request(|reply| Command::RemovePeer(target, reply)).await.unwrap_or(false)
     }
 
     /// Returns the manual peers, added by `--peer` or [`Self::add_peer`].
     pub async fn added_peers(&self) -> Vec<AddedPeer> {
-        self.ask(Command::Added).await.unwrap_or_default()
+        self.request(Command::AddedPeers).await.unwrap_or_default()
     }
 
     /// Returns the address book in random order, interleaved by netgroup, so that any prefix is a
     /// fair sample.
     pub async fn known_peers(&self) -> Vec<KnownPeer> {
-        self.ask(Command::Known).await.unwrap_or_default()
+        self.request(Command::KnownPeers).await.unwrap_or_default()
     }
 
     /// Disconnects the peer with this [`PeerInfo::number`], and returns whether it was found. A
     /// manual peer is redialed.
     pub async fn disconnect_number(&self, number: u64) -> bool {
-        let choice = PeerChoice::Number(number);
-        let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
-        found.unwrap_or(false)
+        let selector = PeerSelector::Number(number);
+        self.request(|reply| Command::Disconnect(selector, reply)).await.unwrap_or(false)
     }
 
     /// Disconnects the peer with this ID or address, and returns whether it was found. A manual
     /// peer is redialed.
     pub async fn disconnect(&self, id_or_address: &str) -> bool {
-        let choice = PeerChoice::Text(id_or_address.into());
-        let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
-        found.unwrap_or(false)
+        let selector = PeerSelector::Text(id_or_address.into());
+        self.request(|reply| Command::Disconnect(selector, reply)).await.unwrap_or(false)
     }
 
     /// Bans `target` until a Unix time in seconds, and disconnects matching peers. Returns false if
     /// `target` is the ID of a manual peer. Manual peers are also exempt from subnet bans.
     pub async fn ban(&self, target: BanTarget, until: u64) -> bool {
-        let done = self.ask(|reply| Command::Ban(target, until, reply)).await;
-        done.unwrap_or(false)
+        self.request(|reply| Command::Ban(target, until, reply)).await.unwrap_or(false)
     }
 
     /// Lifts a ban. Returns whether it was active.
     pub async fn unban(&self, target: BanTarget) -> bool {
-        let found = self.ask(|reply| Command::Unban(target, reply)).await;
-        found.unwrap_or(false)
+        self.request(|reply| Command::Unban(target, reply)).await.unwrap_or(false)
     }
 
     /// Returns the active bans.
     pub async fn bans(&self) -> Vec<BanInfo> {
-        self.ask(Command::Bans).await.unwrap_or_default()
+        self.request(Command::Bans).await.unwrap_or_default()
     }
 
     /// Lifts all bans.
     pub async fn clear_bans(&self) {
-        self.ask(Command::ClearBans).await;
+        self.request(Command::ClearBans).await;
     }
 
     /// Enables or disables networking. Disabling closes all connections and denies new ones while
     /// the node keeps running, which is a way to create a fork.
     pub async fn set_active(&self, active: bool) {
-        self.ask(|reply| Command::SetActive(active, reply)).await;
+        self.request(|reply| Command::SetActive(active, reply)).await;
     }
 
     /// Replaces the list of the only peers that may connect, and disconnects all others. `None`
@@ -262,15 +274,14 @@ impl NetworkHandle {
         peers: Option<Vec<AllowedPeer>>,
     ) -> Result<(), ControlError> {
         check_length(peers.as_deref().unwrap_or_default())?;
-        self.ask(|reply| Command::SetAllowed(peers, reply)).await;
+        self.request(|reply| Command::SetAllowed(peers, reply)).await;
         Ok(())
     }
 
-    /// Makes the configured list of allowed peers return after `time`. Returns false if an earlier
-    /// lease has expired since the list was set.
+    /// Restores the configured list of allowed peers after `time`, unless this is called again.
+    /// Returns false if an earlier lease has expired since the list was set.
     pub async fn lease_allowed_peers(&self, time: Duration) -> bool {
-        let is_valid = self.ask(|reply| Command::LeaseAllowed(time, reply)).await;
-        is_valid.unwrap_or(false)
+        self.request(|reply| Command::LeaseAllowed(time, reply)).await.unwrap_or(false)
     }
 
     /// Replaces all link rules, also for open connections. `seed` seeds the jitter's
@@ -309,9 +320,9 @@ impl NetworkHandle {
     /// Waits until the node has an external address, for as long as UPnP may need to find one.
     pub async fn wait_for_external_address(&self) {
         let mut status = self.status();
-        let known = status.wait_for(|status| !status.external.is_empty());
+        let has_address = status.wait_for(|status| !status.external.is_empty());
         // After a timeout, the diagnosis names the cause.
-        let _ = tokio::time::timeout(UPNP_TIMEOUT, known).await;
+        let _ = tokio::time::timeout(UPNP_TIMEOUT, has_address).await;
     }
 
     /// Returns our peer ID.
@@ -326,9 +337,11 @@ impl NetworkHandle {
 }
 
 impl SyncProgress {
-    /// The progress of a chain that may have no network.
+    /// The sync progress of a chain, whether or not its node has a network.
     pub fn with(network: Option<&NetworkHandle>, reader: &ChainReader) -> Self {
-        let offline = || Self::of(reader, PeerChains::default(), Work::ZERO);
-        network.map_or_else(offline, |it| it.sync_progress(reader))
+        match network {
+            Some(network) => network.sync_progress(reader),
+            None => Self::of(reader, PeerChains::default(), Work::ZERO),
+        }
     }
 }

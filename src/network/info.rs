@@ -54,7 +54,7 @@ pub struct PeerInfo {
     pub addresses_received: u64,
 }
 
-/// The node's conditions, and the facts behind them on which its readiness depends.
+/// The node's conditions, and the findings that decide whether it is ready.
 #[derive(Debug, Clone, Default)]
 pub struct Diagnosis {
     /// All conditions that apply now.
@@ -63,8 +63,8 @@ pub struct Diagnosis {
     pub alone: Option<String>,
     /// Why the node is behind all of its peers and not catching up, if it is.
     pub stuck: Option<String>,
-    /// Whether every configured peer has turned out to be this node, or in a pod a service name
-    /// without addresses, so that none is to be awaited.
+    /// Whether every configured peer has turned out to be this node or, in a pod, a service name
+    /// without addresses. The node then has no peer to wait for.
     pub has_only_itself: bool,
 }
 

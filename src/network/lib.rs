@@ -15,7 +15,7 @@
 //! | `discovery` | addresses: the address book, mDNS, Kademlia, invitations; dialing |
 //! | `transport` | TCP, QUIC, Noise, Yamux, private networks, link shaping, bandwidth accounting |
 //! | `relay` | gossip of new blocks and transactions, compact blocks, mempool sync |
-//! | `req_resp` | the framing of requests, and the responses to those of peers |
+//! | `req_resp` | the framing of requests and responses; serving the requests of peers |
 //! | `peers` | connected peers and their tips, the dial schedule, slots, misbehavior, bans |
 //! | `behaviour` | the swarm's combined libp2p behaviour |
 //! | `diagnosis` | the node's conditions and status; all of it is a driver |

@@ -17,36 +17,41 @@ pub(super) const CONNECT_TO_ALL: usize = 10;
 /// Maximum outbound connections. Twice the target, so that lost peers can be redialed while the
 /// regular slots are full; otherwise a network partition might never heal.
 pub(super) const MAX_OUTBOUND: u32 = 16;
-/// Inbound slots, which manual and allowed peers do not need. Each costs up to 5 MiB, if its peer
-/// is hostile (`docs/reference/p2p.md`).
+/// Inbound slots; manual and allowed peers need none. A slot costs up to 5 MiB if its peer is
+/// hostile (`docs/reference/p2p.md`).
 pub(super) const MAX_INBOUND: usize = 112;
-/// Peers without a slot that stay connected to learn that we are full. One more closes the oldest.
+/// Maximum peers without a slot that stay connected to learn that we are full. Beyond this, the
+/// oldest is disconnected.
 pub(super) const MAX_REJECTED: usize = 8;
-/// Time for such a peer to request our status. A peer that ignores `full` counts only our close as a
-/// rejection, so this is well below [`HANDSHAKE_TIMEOUT`].
+/// Time for a peer without a slot to request our status. A peer that ignores the `full` response
+/// notices the rejection only when we disconnect, so this is well below [`HANDSHAKE_TIMEOUT`].
 pub(super) const REJECTION_TIME: Duration = Duration::from_secs(2);
-/// Inbound connections allowed beyond the slots: those of rejected peers, and as many that are closing.
+/// Inbound connections allowed beyond the slots: one for each rejected peer, and as many again for
+/// connections that are closing.
 pub(super) const INBOUND_OVERFLOW: usize = 2 * MAX_REJECTED;
 /// Maximum connections per peer. Both sides may dial at once, and a restarted peer may reconnect
 /// before we notice that its old connection is dead.
 pub(super) const MAX_PER_PEER: u32 = 2;
-/// Maximum inbound connections with an unfinished transport handshake. One more ends the oldest.
+/// Maximum inbound connections with an unfinished transport handshake. Beyond this, the oldest
+/// handshake is aborted.
 pub(super) const MAX_PENDING_INBOUND: u32 = 32;
 /// Maximum concurrent dials.
 pub(super) const MAX_PENDING_OUTBOUND: u32 = 16;
 /// Maximum unfinished inbound handshakes from one public IPv4 address or IPv6 /64.
 pub(super) const MAX_PENDING_PER_IP: usize = 4;
-/// The same for one public IPv4 /24 or IPv6 /48.
+/// Maximum unfinished inbound handshakes from one public IPv4 /24 or IPv6 /48.
 pub(super) const MAX_PENDING_PER_SUBNET: usize = 8;
 /// Each established connection allows its address and its subnet one more handshake, up to this
-/// number. A class behind one router then returns quickly, but cannot end the handshakes of others.
+/// number. A classroom behind one router can then reconnect quickly, but cannot displace the
+/// handshakes of other peers.
 pub(super) const MAX_EARNED_PENDING: usize = 12;
 
 /// Timeout for a dial, including transport handshakes. It is short because a dial started during an
 /// outage delays the next attempt.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The part of that time in which the TCP connection must open, so that a later timeout is known to
-/// be in the handshake. A network key on only one side usually makes the handshake hang.
+/// The part of [`DIAL_TIMEOUT`] in which the TCP connection must open, so that a later timeout is
+/// known to be in the handshake. A network key on only one side usually makes the handshake
+/// hang.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(4_500);
 /// A peer that has not sent its status this long after connecting is disconnected.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,8 +68,9 @@ pub(super) const INCOMPATIBLE_PEER_TIMEOUT: Duration = Duration::from_secs(3_600
 
 /// Maximum Yamux streams per connection: twice what all protocols need.
 pub(super) const YAMUX_STREAMS: usize = 64;
-/// Received data that no stream has read, beyond which a TCP connection is not read. It exceeds a
-/// new stream's window of 256 KiB, so that Yamux still sees a violation of that window.
+/// Maximum received bytes that no stream has read yet. Beyond this, we stop reading from the TCP
+/// connection. It exceeds a new stream's window of 256 KiB, so that Yamux still sees a violation of
+/// that window.
 pub(super) const MAX_UNREAD_BYTES: usize = 320 << 10;
 /// QUIC handshake timeout, after which we fall back to TCP, because some networks block UDP.
 pub(super) const QUIC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -113,18 +119,31 @@ pub(super) const MAX_BLOCK_VALIDATIONS: usize = 128;
 pub(super) const MAX_TRANSACTION_BYTES: usize = 8 << 20;
 /// Minimum bytes charged per batch, because each batch occupies a task.
 pub(super) const MIN_BATCH_COST: usize = 4 << 10;
-/// The subjects of the log lines that peers can cause, each with its lines per hour. Without a
-/// limit, an attacker cycling through peer IDs could fill the disk.
-pub(super) const MISBEHAVIOR_LOG: (&str, u32) = ("misbehaving peers", 60);
-pub(super) const INCOMPATIBLE_LOG: (&str, u32) = ("incompatible peers", 10);
-pub(super) const MANUAL_PEER_LOG: (&str, u32) = ("incompatible manual peers", 6);
-pub(super) const ADDRESS_LOG: (&str, u32) = ("external addresses", 10);
-pub(super) const CONDITION_LOG: (&str, u32) = ("one condition", 60);
 /// Capacity of the command channel from handles to the network task.
 pub(super) const COMMAND_BUFFER: usize = 32;
 /// Block download window: two full requests to each of four peers. Sync also limits the window in
 /// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
+
+/// A rate limit for log lines that peers can cause. Without it, an attacker cycling through peer
+/// IDs could fill the disk.
+#[derive(Clone, Copy)]
+pub(super) struct LogQuota {
+    /// Names the lines in the warning about their suppression.
+    pub(super) subject: &'static str,
+    pub(super) lines_per_hour: u32,
+}
+
+pub(super) const MISBEHAVIOR_LOG: LogQuota =
+    LogQuota { subject: "misbehaving peers", lines_per_hour: 60 };
+pub(super) const INCOMPATIBLE_LOG: LogQuota =
+    LogQuota { subject: "incompatible peers", lines_per_hour: 10 };
+pub(super) const MANUAL_PEER_LOG: LogQuota =
+    LogQuota { subject: "incompatible manual peers", lines_per_hour: 6 };
+pub(super) const ADDRESS_LOG: LogQuota =
+    LogQuota { subject: "external addresses", lines_per_hour: 10 };
+pub(super) const CONDITION_LOG: LogQuota =
+    LogQuota { subject: "one condition", lines_per_hour: 60 };
 
 /// Per-peer quota for status requests, by which peers report tips without gossip. The `info`
 /// protocol has a separate quota of the same size.
@@ -146,7 +165,7 @@ const BLOCK_COST: u64 = 256;
 
 /// The cost of a request for `blocks` blocks, excluding the response size.
 pub(super) const fn blocks_request_cost(blocks: usize, is_unmetered: bool) -> u64 {
-    REQUEST_COST + if is_unmetered { 0 } else { BLOCK_COST * blocks as u64 }
+    if is_unmetered { REQUEST_COST } else { REQUEST_COST + BLOCK_COST * blocks as u64 }
 }
 
 /// Per-peer quota for requests for missing transactions of compact blocks.
@@ -182,7 +201,8 @@ pub(super) fn ignored_quota() -> TokenBucket {
 }
 
 /// Per-connection quota, in bytes, for the state that an untrusted peer's gossip creates. It holds
-/// two small messages per second, so that a flood from other peers does not stop its payments.
+/// two small messages per second, so that a flood from other peers does not stop its
+/// transactions.
 pub(super) fn gossip_state_quota() -> TokenBucket {
     TokenBucket::new(16 << 10, Duration::from_secs(15))
 }
@@ -203,7 +223,8 @@ pub(super) fn side_blocks_quota() -> TokenBucket {
     TokenBucket::new(64 << 20, Duration::from_secs(3_600))
 }
 
-/// Least bytes charged to [`side_blocks_quota`], because each header also takes memory until it is archived.
+/// Minimum bytes charged to [`side_blocks_quota`] per block, because each header also takes memory
+/// until it is archived.
 pub(super) const MIN_SIDE_BLOCK_COST: usize = 8 << 10;
 
 /// Node-wide quota, in bytes, for serving old blocks to untrusted peers. A lower one would stall
@@ -215,15 +236,18 @@ pub(super) fn old_blocks_quota() -> TokenBucket {
 /// Period of [`addresses_quota`].
 pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(15);
 
-/// The lowest rate at which a transfer keeps its deadline ahead: each byte earns its sending time.
+/// The minimum rate of a transfer. Each byte extends the transfer's deadline by the time that it
+/// takes to send at this rate.
 pub(super) struct MinRate {
     pub(super) kbit_per_second: u32,
 }
 
 impl MinRate {
+    /// The time by which `bytes` extend a deadline.
     pub(super) fn earned_by(&self, bytes: usize) -> Duration {
-        let one_byte = Duration::from_millis(8) / self.kbit_per_second;
-        one_byte.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX))
+        // At 1 kbit/s, a byte takes 8 ms.
+        let time_per_byte = Duration::from_millis(8) / self.kbit_per_second;
+        time_per_byte.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX))
     }
 }
 
@@ -234,7 +258,8 @@ pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// [`STALL_TIMEOUT`], so that the response cannot arrive on top of a download from another peer.
 pub(super) const MAX_DEFERRAL: Duration = Duration::from_millis(1_500);
 
-/// Time for a message of `protocol` to start arriving. Its bytes extend it (`req_resp::deadline`).
+/// Time for a message of `protocol` to start arriving. Each received byte extends the deadline
+/// (see `req_resp::deadline`).
 pub(super) fn request_timeout(protocol: Protocol) -> Duration {
     Duration::from_secs(match protocol {
         Protocol::Status | Protocol::Addresses => 10,
@@ -243,8 +268,8 @@ pub(super) fn request_timeout(protocol: Protocol) -> Duration {
     })
 }
 
-/// Time after which a request of `protocol` ends, whatever its progress. The longer one carries
-/// 1 MB over the slowest shaped link.
+/// Time after which a request of `protocol` ends, whatever its progress. Twenty minutes are
+/// enough for 1 MB over the slowest shaped link.
 pub(super) fn max_request_time(protocol: Protocol) -> Duration {
     match protocol {
         Protocol::Status | Protocol::Addresses => request_timeout(protocol),

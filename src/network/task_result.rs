@@ -11,6 +11,7 @@ use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, BlockHeader, Transaction, Txid};
 use quarry_mempool::HashedTx;
 
+use super::condition::Condition;
 use super::peers::{Misbehavior, TargetId};
 use super::relay::Rejection;
 use super::relay::compact::ReconstructionId;
@@ -64,16 +65,20 @@ pub(crate) enum TaskResult {
     CompactMatched { id: ReconstructionId, matches: Vec<Option<HashedTx>> },
     /// A compact block was assembled; `block` is `None` if it does not match its header.
     CompactAssembled { id: ReconstructionId, block: Option<Box<PreparedBlock>> },
-    /// The filter for a request of the mempool page after this cursor was built.
-    MempoolFilterBuilt(PeerKey, Option<MempoolCursor>, Option<MempoolFilter>),
+    /// The filter for a mempool request was built. The requested page starts at the cursor `after`.
+    MempoolFilterBuilt {
+        peer: PeerKey,
+        after: Option<MempoolCursor>,
+        filter: Option<MempoolFilter>,
+    },
     /// A page of a peer's mempool was validated.
-    MempoolPageValidated(PeerId, PeerKey, PageResult),
+    MempoolPageValidated { source: PeerId, key: PeerKey, page: PageResult },
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
     /// A DNS lookup finished.
     Resolved { target: TargetId, addresses: io::Result<Vec<SocketAddr>> },
-    /// The free disk space was measured.
-    DiskChecked(Option<(u64, Option<super::Condition>)>),
+    /// The free disk space was measured. There is a condition if a disk is almost full.
+    DiskChecked(Option<Condition>),
     /// The peers file was written.
     PeersFileSaved(io::Result<()>),
     /// The chain has stopped or failed.
@@ -99,7 +104,7 @@ pub(crate) enum AnnouncementResult {
 /// The content of an announcement that has passed the relay checks.
 #[derive(Debug)]
 pub(crate) enum Announced {
-    /// The merkle root is verified.
+    /// A full block, whose merkle root is verified.
     Whole(Box<PreparedBlock>),
     Compact(Box<CompactBlock>),
     Header(BlockHeader),
@@ -107,7 +112,7 @@ pub(crate) enum Announced {
 
 impl AnnouncementResult {
     /// The result to report to gossipsub.
-    pub(crate) fn relay(&self) -> MessageAcceptance {
+    pub(crate) fn acceptance(&self) -> MessageAcceptance {
         match self {
             Self::NewBlock { .. } | Self::Known { .. } => MessageAcceptance::Accept,
             Self::UnknownParent { .. } | Self::Ignored => MessageAcceptance::Ignore,
@@ -122,11 +127,12 @@ pub(crate) struct PageResult {
     pub(crate) misbehavior: Option<Misbehavior>,
     /// The number of transactions that were added to the mempool.
     pub(crate) added: usize,
-    /// Those of them that are recent enough to gossip.
+    /// The added transactions that are recent enough to gossip.
     pub(crate) new: Vec<Arc<Transaction>>,
     pub(crate) rejected: Vec<Rejection>,
     /// Our tip before the validation. A block that arrived meanwhile may have outdated `rejected`.
     pub(crate) tip: BlockHash,
+    /// The cursor of the following page, if there is one.
     pub(crate) next: Option<MempoolCursor>,
 }
 

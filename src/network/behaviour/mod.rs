@@ -39,7 +39,7 @@ pub(crate) struct Behaviour {
     pub(crate) ping: ping::Behaviour,
     /// Discovers peers on the LAN.
     pub(crate) mdns: Toggle<MdnsIpv4>,
-    /// The same over IPv6, if the node listens on it.
+    /// Discovers peers on the LAN over IPv6, if the node listens on an IPv6 address.
     pub(crate) mdns_ipv6: Toggle<MdnsIpv6>,
     /// Makes the router forward the listen port.
     pub(crate) upnp: Toggle<Upnp>,
@@ -47,7 +47,7 @@ pub(crate) struct Behaviour {
     pub(crate) duplicate_id: Toggle<DuplicateIdDetector>,
     /// Discovers peers in large networks.
     pub(crate) kademlia: Toggle<Kademlia>,
-    /// The chain spec and the time, for nodes of any chain.
+    /// Exchanges the chain spec and the time with nodes of any chain.
     pub(crate) info: info::Behaviour,
     /// Status handshake and periodic status polls.
     pub(crate) status: request_response::Behaviour<Codec>,
@@ -71,8 +71,7 @@ pub(crate) struct Behaviour {
 impl Behaviour {
     /// Whether mDNS currently lists `peer`.
     pub(crate) fn is_on_lan(&self, peer: &PeerId) -> bool {
-        let mut by_ipv4 = self.mdns.as_ref().into_iter().flat_map(|mdns| mdns.0.discovered_nodes());
-        by_ipv4.any(|listed| listed == peer)
+        self.mdns.as_ref().is_some_and(|mdns| mdns.lists(peer))
             || self.mdns_ipv6.as_ref().is_some_and(|mdns| mdns.lists(peer))
     }
 
@@ -94,11 +93,13 @@ impl Behaviour {
 
 /// The chain-specific protocol ID: `/quarry/<net>/<name>/<version>`.
 pub(crate) fn protocol_id(chain: &ChainId, protocol: Protocol, version: Version) -> StreamProtocol {
-    let (net, name) = (chain.short(), protocol.name());
+    let net = chain.short();
+    let name = protocol.name();
     StreamProtocol::try_from_owned(format!("/quarry/{net}/{name}{}", version.suffix()))
         .expect("the protocol ID starts with a slash")
 }
 
+/// A request-response behaviour that serves and requests version 1 of `protocol`.
 pub(super) fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {
     versioned_requests(chain, protocol, [(Version::V1, ProtocolSupport::Full)])
 }
@@ -118,11 +119,13 @@ fn versioned_requests(
 }
 
 fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviour, NetworkError> {
-    let local = PeerId::from(key.public());
-    let settings = mdns::Config { ttl: MDNS_TTL, query_interval: MDNS_QUERY, enable_ipv6: false };
+    let local_id = PeerId::from(key.public());
+    let mdns_config =
+        mdns::Config { ttl: MDNS_TTL, query_interval: MDNS_QUERY, enable_ipv6: false };
     let has_ipv6 = config.listen.iter().any(SocketAddr::is_ipv6);
-    let mdns = config.mdns.then(|| mdns::tokio::Behaviour::new(settings.clone(), local));
-    let mdns = mdns
+    let mdns = config
+        .mdns
+        .then(|| MdnsIpv4::new(local_id, mdns_config.clone()))
         .transpose()
         .map_err(|error| NetworkError::Setup { part: "mDNS", reason: error.to_string() })?;
     let topics = Topics::new(chain);
@@ -134,11 +137,13 @@ fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviou
                 .with_cache_size(0),
         ),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
-        mdns: Toggle::from(mdns.map(MdnsIpv4)),
-        mdns_ipv6: Toggle::from((config.mdns && has_ipv6).then(|| MdnsIpv6::new(local))),
+        mdns: Toggle::from(mdns),
+        mdns_ipv6: Toggle::from((config.mdns && has_ipv6).then(|| MdnsIpv6::new(local_id))),
         upnp: Toggle::from(config.upnp.then(|| Upnp::new(config.listen.clone()))),
-        duplicate_id: Toggle::from(config.mdns.then(|| DuplicateIdDetector::new(local, settings))),
-        kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
+        duplicate_id: Toggle::from(
+            config.mdns.then(|| DuplicateIdDetector::new(local_id, mdns_config)),
+        ),
+        kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local_id))),
         info: info::behaviour(ProtocolSupport::Full),
         status: requests(chain, Protocol::Status),
         headers: requests(chain, Protocol::Headers),

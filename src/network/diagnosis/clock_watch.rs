@@ -21,8 +21,7 @@ pub(super) struct ClockWatch {
 
 impl ClockWatch {
     pub(super) fn start() -> Self {
-        let (wall, monotonic) = (unix_now(), Instant::now());
-        Self { wall, monotonic }
+        Self { wall: unix_now(), monotonic: Instant::now() }
     }
 
     pub(super) fn check(&mut self) {
@@ -37,12 +36,13 @@ impl ClockWatch {
     /// Returns the seconds by which `wall` (Unix time) has moved relative to the monotonic clock
     /// since the previous check, because it was set or the machine was suspended.
     fn jump(&mut self, wall: u64, monotonic: Instant) -> Option<i64> {
-        let passed = monotonic.saturating_duration_since(self.monotonic);
-        let expected = self.wall.saturating_add(passed.as_secs());
+        let elapsed = monotonic.saturating_duration_since(self.monotonic);
+        let expected = self.wall.saturating_add(elapsed.as_secs());
         *self = Self { wall, monotonic };
-        let bound = if wall < expected { i64::MIN } else { i64::MAX };
-        let moved = wall.checked_signed_diff(expected).unwrap_or(bound);
-        (moved.unsigned_abs() > TOLERANCE).then_some(moved)
+
+        let saturated = if wall < expected { i64::MIN } else { i64::MAX };
+        let jump = wall.checked_signed_diff(expected).unwrap_or(saturated);
+        (jump.unsigned_abs() > TOLERANCE).then_some(jump)
     }
 }
 

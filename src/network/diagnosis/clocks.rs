@@ -1,7 +1,7 @@
-//! Finds a wrong clock, which makes nodes reject each other's blocks.
+//! Detects a wrong clock, which makes nodes reject each other's blocks.
 //!
-//! A peer's time is requested only while its tip differs from ours, or its clock did. The times
-//! serve only for a warning, and never adjust our clock.
+//! A peer's time is requested only while its tip differs from ours, or its last reported time did.
+//! The times serve only for a warning, and never adjust our clock.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use quarry_core::util::format;
 
 use crate::Condition;
 use crate::context::Context;
-use crate::discovery::ip_of;
 use crate::req_resp::info;
 
 /// How long the tips differ before the first request, and the pause between requests. A block
@@ -29,23 +28,27 @@ struct PeerClock {
 
 /// The clocks of the connected peers that can report theirs.
 #[derive(Default)]
-pub(crate) struct PeerClocks(HashMap<PeerId, PeerClock>);
+pub(crate) struct PeerClocks {
+    clocks: HashMap<PeerId, PeerClock>,
+}
 
 impl PeerClocks {
     pub(crate) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
         if message.protocols.contains(&info::PROTOCOL) {
-            self.0
+            self.clocks
                 .entry(id)
                 .or_insert(PeerClock { next_request: now + REQUEST_DELAY, offset: None });
         }
     }
 
+    /// Requests the time from the peers whose tip or clock has differed from ours for long enough.
     pub(crate) fn request_due(&mut self, ctx: &mut Context, now: Duration) {
-        self.0.retain(|id, _| ctx.peers.contains(id));
+        self.clocks.retain(|id, _| ctx.peers.contains(id));
         let tip = ctx.chain.reader().tip().hash;
-        for (id, clock) in &mut self.0 {
+        for (id, clock) in &mut self.clocks {
             let best = ctx.peers.get(id).and_then(|peer| peer.best());
-            if clock.offset.is_some() || best.is_some_and(|best| best.best_hash != tip) {
+            let has_other_tip = best.is_some_and(|best| best.best_hash != tip);
+            if clock.offset.is_some() || has_other_tip {
                 if now < clock.next_request {
                     continue;
                 }
@@ -59,22 +62,24 @@ impl PeerClocks {
         // A smaller difference could be the response's time in transit.
         let drift = u64::from(ctx.chain.reader().spec().max_future_drift);
         let limit = drift.max(info::TIMEOUT.as_secs());
-        if let Some(clock) = self.0.get_mut(id) {
+        if let Some(clock) = self.clocks.get_mut(id) {
             let offset = ctx.chain.now().checked_signed_diff(time);
             clock.offset = offset.filter(|offset| offset.unsigned_abs() > limit);
         }
     }
 
-    /// Untrusted peers raise the warning only if every peer's clock differs.
+    /// The condition of a clock that differs from a peer's. Untrusted peers raise it only if every
+    /// peer's clock differs.
     pub(crate) fn condition(&self, ctx: &Context) -> Option<Condition> {
-        let differing = self.0.iter().filter_map(|(id, clock)| Some((id, clock.offset?)));
-        let (count, peers) = (differing.clone().count(), ctx.peers.counts().0);
-        let (id, offset) =
-            differing.filter(|(id, _)| count >= peers || ctx.is_trusted(id)).min()?;
-        let ip = ip_of(ctx.peers.get(id)?.address()?)?;
-        let (direction, effect) = match offset {
-            0.. => ("ahead of", "that peer rejects this node's new blocks"),
-            _ => ("behind", "this node rejects that peer's new blocks"),
+        let offsets = self.clocks.iter().filter_map(|(id, clock)| Some((id, clock.offset?)));
+        let all_differ = offsets.clone().count() >= ctx.peers.ready_counts().total;
+        let (id, offset) = offsets.filter(|(id, _)| all_differ || ctx.is_trusted(id)).min()?;
+        let ip = ctx.peers.get(id)?.ip()?;
+
+        let (direction, effect) = if offset >= 0 {
+            ("ahead of", "that peer rejects this node's new blocks")
+        } else {
+            ("behind", "this node rejects that peer's new blocks")
         };
         let offset = format::duration(offset.unsigned_abs());
         let cause = format!(
@@ -94,20 +99,16 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
         return None;
     }
     // Unlike the timestamps, their medians never decrease, which allows a binary search.
-    let (mut low, mut high) = (0, tip.height);
-    while low < high {
-        let middle = low.midpoint(high);
-        if is_future(reader.median_time_at(middle)) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
-    }
-    let first = (high.saturating_sub(MEDIAN_SPAN).max(1)..=tip.height)
+    let first_future_median =
+        first_height(tip.height, |height| is_future(reader.median_time_at(height)));
+    let search_start = first_future_median.saturating_sub(MEDIAN_SPAN).max(1);
+    let first_future_block = (search_start..=tip.height)
         .filter_map(|height| reader.header_info(&reader.hash_at(height)?))
         .find(|block| is_future(block.header.time))?;
+
     let ahead = format::duration(u64::from(tip.header.time) - now);
-    let (blocks, hash) = (format::count(tip.height - first.height + 1, "block"), first.hash);
+    let blocks = format::count(tip.height - first_future_block.height + 1, "block");
+    let hash = first_future_block.hash;
     let cause =
         format!("the clock is behind the chain tip by {ahead}, which can stop mining and sync");
     let remedy = format!(
@@ -117,6 +118,21 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
         topic: Some("future tip"),
         ..Condition::new(Condition::WRONG_CLOCK, cause, remedy)
     })
+}
+
+/// The first height from which `predicate` holds, or `max_height` if it holds for none below that.
+fn first_height(max_height: u32, predicate: impl Fn(u32) -> bool) -> u32 {
+    let mut low = 0;
+    let mut high = max_height;
+    while low < high {
+        let middle = u32::midpoint(low, high);
+        if predicate(middle) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    high
 }
 
 #[cfg(test)]

@@ -8,23 +8,25 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use itertools::Itertools;
+use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, identify};
 use quarry_core::consensus::ChainSpec;
 
 use crate::context::Context;
 use crate::discovery::{ip_of, is_quic, socket_text, with_listen_port};
 use crate::limits::INCOMPATIBLE_PEER_TIMEOUT;
-use crate::peers::Dialer;
+use crate::peers::{Dialer, Peer};
 use crate::req_resp::info;
 use crate::{Condition, Invitation};
 
-/// Nodes that are remembered. Anyone can add one, which replaces the oldest.
+/// Maximum nodes remembered, because anyone can add one. The oldest is evicted.
 const MAX_NODES: usize = 32;
-/// Networks that get a warning, so that the other warnings stay visible.
+/// Maximum networks that get a warning, so that the other warnings stay visible.
 const MAX_WARNINGS: usize = 4;
 /// Time for our last response to arrive before the connection is closed.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
 
+/// A node of another network.
 struct Node {
     id: PeerId,
     /// The `<net>` of its protocol IDs.
@@ -32,16 +34,20 @@ struct Node {
     /// Its listen address.
     address: Multiaddr,
     spec: Option<ChainSpec>,
-    /// Whether it can send its chain spec, which a peer need not.
+    /// Whether it supports the optional `info` protocol, which carries the chain spec.
     serves_info: bool,
     is_trusted: bool,
-    /// Whether mDNS has listed it. If so, it has left once mDNS no longer does.
+    /// Whether mDNS has ever listed it. Such a node is forgotten when mDNS no longer lists it.
     is_on_lan: bool,
-    until: Duration,
+    /// When the node is forgotten, unless mDNS has listed it.
+    expires_at: Duration,
 }
 
 #[derive(Default)]
-pub(crate) struct OtherNetworks(VecDeque<Node>);
+pub(crate) struct OtherNetworks {
+    /// Ordered from oldest to newest.
+    nodes: VecDeque<Node>,
+}
 
 impl OtherNetworks {
     /// Handles the identify message of a peer whose protocols belong to the network `net`.
@@ -53,18 +59,19 @@ impl OtherNetworks {
         net: &str,
         message: &identify::Info,
     ) {
-        let (now, is_trusted) = (ctx.now(), ctx.is_trusted(&id));
+        let now = ctx.now();
+        let is_trusted = ctx.is_trusted(&id);
         let Some(peer) = ctx.peers.get_mut(&id) else {
             return;
         };
-        let is_first = !std::mem::replace(&mut peer.is_on_other_network, true);
-        let Some(mut address) = peer.address().cloned().filter(|_| is_first) else {
+        if peer.is_on_other_network {
+            return;
+        }
+        peer.is_on_other_network = true;
+        let Some(address) = listen_address(peer, message) else {
             return;
         };
-        if let Some(ip) = ip_of(&address).filter(|_| peer.inbound() || is_quic(&address)) {
-            let by_tcp = Multiaddr::from(ip).with(libp2p::multiaddr::Protocol::Tcp(0));
-            address = with_listen_port(&by_tcp, message.listen_addrs.iter()).unwrap_or(address);
-        }
+
         dialer.suspend(now, &id, INCOMPATIBLE_PEER_TIMEOUT);
         let serves_info = message.protocols.contains(&info::PROTOCOL);
         if serves_info {
@@ -72,14 +79,13 @@ impl OtherNetworks {
         } else {
             ctx.disconnect(id);
         }
-        let known = self.0.iter().filter_map(|node| node.spec.clone());
-        let mut known = [ChainSpec::dev(), ChainSpec::regtest()].into_iter().chain(known);
-        let spec = known.find(|spec| spec.chain_id().short() == net);
-        self.0.retain(|node| node.id != id && node.address != address);
-        if self.0.len() == MAX_NODES {
-            self.0.pop_front();
+
+        let spec = self.known_spec(net);
+        self.nodes.retain(|node| node.id != id && node.address != address);
+        if self.nodes.len() == MAX_NODES {
+            self.nodes.pop_front();
         }
-        self.0.push_back(Node {
+        self.nodes.push_back(Node {
             id,
             net: net.to_owned(),
             address,
@@ -87,74 +93,96 @@ impl OtherNetworks {
             serves_info,
             is_trusted,
             is_on_lan: false,
-            until: now + INCOMPATIBLE_PEER_TIMEOUT,
+            expires_at: now + INCOMPATIBLE_PEER_TIMEOUT,
         });
     }
 
+    /// The chain spec of the network `net`, if it is built in or another node has sent it.
+    fn known_spec(&self, net: &str) -> Option<ChainSpec> {
+        let built_in = [ChainSpec::dev(), ChainSpec::regtest()];
+        let received = self.nodes.iter().filter_map(|node| node.spec.clone());
+        built_in.into_iter().chain(received).find(|spec| spec.chain_id().short() == net)
+    }
+
     pub(crate) fn on_spec(&mut self, id: &PeerId, spec: ChainSpec) {
-        if let Some(node) = self.0.iter_mut().find(|node| node.id == *id)
+        if let Some(node) = self.nodes.iter_mut().find(|node| node.id == *id)
             && node.net == spec.chain_id().short()
         {
             node.spec = Some(spec);
         }
     }
 
-    /// Ends the connections that have served their purpose, and forgets the nodes that have left
-    /// or have joined this network.
+    /// Ends the connections over which both chain specs were exchanged, and forgets the nodes that
+    /// have left or have joined this network.
     pub(crate) fn maintain(&mut self, ctx: &mut Context, now: Duration) {
-        self.0.retain_mut(|node| {
+        self.nodes.retain_mut(|node| {
             if let Some(peer) = ctx.peers.get_mut(&node.id)
                 && peer.has_our_spec
                 && node.spec.is_some()
             {
                 peer.handshake_until = peer.handshake_until.min(now + CLOSE_DELAY);
             }
+
             let is_listed = ctx.swarm.behaviour().is_on_lan(&node.id);
             node.is_on_lan |= is_listed;
             let has_joined = ctx.peers.iter().any(|(_, peer)| {
-                let addresses = [peer.listens.as_ref(), peer.address()];
+                let addresses = [peer.listen_address.as_ref(), peer.address()];
                 peer.status.is_some() && addresses.contains(&Some(&node.address))
             });
-            !has_joined && (is_listed || !node.is_on_lan && now < node.until)
+            let is_present = if node.is_on_lan { is_listed } else { now < node.expires_at };
+            is_present && !has_joined
         });
     }
 
     /// One condition for each network. Untrusted nodes count only while this node `is_alone`.
     pub(crate) fn conditions(&self, ctx: &Context, is_alone: bool) -> Vec<Condition> {
-        let up = ctx.config.installation.up_command.as_deref();
-        let is_awaited = |node: &Node| node.spec.is_none() && ctx.peers.contains(&node.id);
-        self.0
+        let up_command = ctx.config.installation.up_command.as_deref().unwrap_or("quarry up");
+        let awaits_spec = |node: &Node| node.spec.is_none() && ctx.peers.contains(&node.id);
+        self.nodes
             .iter()
-            .filter(|node| !is_awaited(node) && (is_alone || node.is_trusted || node.is_on_lan))
+            .filter(|node| !awaits_spec(node) && (is_alone || node.is_trusted || node.is_on_lan))
             .sorted_by_key(|node| (!node.serves_info, node.spec.is_none(), node.id))
             .unique_by(|node| &node.net)
             .take(MAX_WARNINGS)
-            .map(|node| node.describe(up.unwrap_or("quarry up")))
+            .map(|node| node.describe(up_command))
             .collect()
     }
 }
 
 impl Node {
-    fn describe(&self, up: &str) -> Condition {
-        let (net, at) = (&self.net, socket_text(&self.address).unwrap_or_default());
-        let (details, remedy) = if let Some(spec) = &self.spec
+    fn describe(&self, up_command: &str) -> Condition {
+        let net = &self.net;
+        let location = socket_text(&self.address).unwrap_or_default();
+        let summary = format!("the node at {location} is on another network");
+
+        if let Some(spec) = &self.spec
             && let Some(invitation) = Invitation::new(spec.chain_id(), &self.address)
         {
-            (
-                format!(", '{}' (chain id {net})", spec.name),
-                format!(
-                    "either it joins this network, or you stop this node and run: {up} --join {invitation}"
-                ),
-            )
-        } else {
-            (
-                format!(" (chain id {net}), and has not sent its chain spec"),
-                format!(
-                    "to join that network, save the output of `quarry chain show` on that node as FILE, stop this node and run: {up} --chain FILE"
-                ),
-            )
-        };
-        let cause = format!("the node at {at} is on another network{details}");
+            let cause = format!("{summary}, '{}' (chain id {net})", spec.name);
+            let remedy = format!(
+                "either it joins this network, or you stop this node and run: {up_command} --join {invitation}"
+            );
+            return Condition::new("other_network", cause, remedy);
+        }
+        let cause = format!("{summary} (chain id {net}), and has not sent its chain spec");
+        let remedy = format!(
+            "to join that network, save the output of `quarry chain show` on that node as FILE, stop this node and run: {up_command} --chain FILE"
+        );
         Condition::new("other_network", cause, remedy)
     }
+}
+
+/// The TCP address at which `peer` listens, or else the remote address of its connection.
+fn listen_address(peer: &Peer, message: &identify::Info) -> Option<Multiaddr> {
+    let remote = peer.address()?;
+    // Only an outbound TCP connection shows the listen port.
+    if (peer.is_inbound() || is_quic(remote))
+        && let Some(ip) = ip_of(remote)
+    {
+        let without_port = Multiaddr::from(ip).with(Protocol::Tcp(0));
+        if let Some(address) = with_listen_port(&without_port, message.listen_addrs.iter()) {
+            return Some(address);
+        }
+    }
+    Some(remote.clone())
 }

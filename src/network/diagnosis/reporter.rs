@@ -67,28 +67,30 @@ impl Reporter {
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
         // The miners wait for this status. `invalidateblock` can pause them without any other change.
         let must_notify = have_chains_changed || sync.progress(ctx).pauses_mining();
-        let (peers, inbound) = ctx.peers.counts();
-        let local = *ctx.swarm.local_peer_id();
+
+        let counts = ctx.peers.ready_counts();
+        let local_id = *ctx.swarm.local_peer_id();
         let with_id = |address: &Multiaddr| match peer_id_of(address) {
             Some(_) => address.to_string(),
-            None => format!("{address}/p2p/{local}"),
+            None => format!("{address}/p2p/{local_id}"),
         };
         let listening = ctx.swarm.listeners().map(with_id).collect();
         let external = discovery.own_addresses.external().map(with_id).collect();
         let status = NetworkStatus {
             active: !ctx.swarm.behaviour().gate.is_closed(),
-            peers,
-            inbound,
+            peers: counts.total,
+            inbound: counts.inbound,
             listening,
             external,
             metrics: self.metrics(ctx, discovery),
         };
+
         self.status.send_if_modified(|current| {
             // A change in the metrics alone does not wake subscribers.
             current.metrics = status.metrics.clone();
-            let changed = must_notify || *current != status;
+            let is_modified = must_notify || *current != status;
             *current = status;
-            changed
+            is_modified
         });
     }
 
@@ -124,9 +126,9 @@ impl Reporter {
                     number: peer.key.0,
                     peer_id: id.to_string(),
                     address: connection.address.to_string(),
-                    transport: transport(&connection.address),
+                    transport: transport_name(&connection.address),
                     inbound: connection.inbound,
-                    reserved: peer.manual || ctx.is_allowed(id),
+                    reserved: peer.is_manual || ctx.is_allowed(id),
                     connected_seconds: now.saturating_sub(connection.since).as_secs(),
                     latency_ms: peer.latency.map(millis),
                     least_latency_ms: peer.min_latency.map(millis),
@@ -137,8 +139,8 @@ impl Reporter {
                     work: best.work,
                     score: bans.score(now, id),
                     gossip_score: gossip.peer_score(id).unwrap_or_default(),
-                    messages_received: peer.received,
-                    messages_sent: peer.sent,
+                    messages_received: peer.messages_received,
+                    messages_sent: peer.messages_sent,
                     presync_height: sync.machine.presync_height(peer.key),
                     exchanges_addresses: peer.exchanges_addresses,
                     addresses_received: peer.addresses_received,
@@ -149,8 +151,7 @@ impl Reporter {
 }
 
 /// The transport name of a connection: the last protocol in its multiaddr, other than `/p2p`.
-fn transport(address: &Multiaddr) -> String {
-    let parts = address.iter().filter(|part| !matches!(part, Protocol::P2p(_)));
-    let last = parts.last().map_or("", |part| part.tag());
-    last.into()
+fn transport_name(address: &Multiaddr) -> String {
+    let last = address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).last();
+    last.map_or("", |protocol| protocol.tag()).into()
 }

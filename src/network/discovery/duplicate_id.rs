@@ -34,13 +34,13 @@ impl DuplicateIdDetector {
     }
 
     fn listen(&mut self) {
-        let until = Instant::now() + LISTEN_TIME;
-        if let Some((_, end)) = &mut self.listener {
-            *end = until;
+        let deadline = Instant::now() + LISTEN_TIME;
+        if let Some((_, old_deadline)) = &mut self.listener {
+            *old_deadline = deadline;
             return;
         }
         match mdns::tokio::Behaviour::new(self.settings.clone(), PeerId::random()) {
-            Ok(listener) => self.listener = Some((listener, until)),
+            Ok(listener) => self.listener = Some((listener, deadline)),
             Err(error) => log::debug!(%error, "cannot start duplicate peer ID detection"),
         }
     }
@@ -66,15 +66,18 @@ impl NetworkBehaviour for DuplicateIdDetector {
     ) -> Poll<ToSwarm<Vec<Multiaddr>, THandlerInEvent<Self>>> {
         // The swarm is polled several times per second, so the deadline needs no timer.
         let now = Instant::now();
-        let Some((listener, _)) = self.listener.as_mut().filter(|(_, end)| now < *end) else {
-            self.listener = None;
+        self.listener.take_if(|(_, deadline)| now >= *deadline);
+        let Some((listener, _)) = &mut self.listener else {
             return Poll::Pending;
         };
         while let Poll::Ready(event) = listener.poll(context) {
             // The regular mDNS behaviour reports all other peers.
-            if let ToSwarm::GenerateEvent(mdns::Event::Discovered(list)) = event {
-                let ours = list.into_iter().filter(|(peer, _)| *peer == self.local);
-                let addresses: Vec<_> = ours.map(|(_, address)| address).collect();
+            if let ToSwarm::GenerateEvent(mdns::Event::Discovered(peers)) = event {
+                let addresses: Vec<_> = peers
+                    .into_iter()
+                    .filter(|(peer, _)| *peer == self.local)
+                    .map(|(_, address)| address)
+                    .collect();
                 if !addresses.is_empty() {
                     return Poll::Ready(ToSwarm::GenerateEvent(addresses));
                 }

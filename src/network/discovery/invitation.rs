@@ -1,7 +1,7 @@
 //! An invitation: all that a new node needs to join a network, as `CHAIN_ID@ADDRESS`.
 
 use std::fmt::{self, Display};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
 use libp2p::Multiaddr;
@@ -32,20 +32,14 @@ impl Invitation {
         external: &[String],
         listen: &[SocketAddr],
     ) -> Option<Self> {
-        let external = external.iter().filter_map(|text| text.parse().ok());
-        let external = external.filter(|address| !is_quic(address));
-        let on_interface = own_addresses().into_iter().filter_map(|ip| {
-            let covers = |at: &&SocketAddr| {
-                at.ip() == ip || at.ip().is_unspecified() && at.is_ipv4() == ip.is_ipv4()
-            };
-            Some(SocketAddr::new(ip, listen.iter().find(covers)?.port()))
-        });
-        let on_this_machine = listen.iter().map(|at| match at {
-            at if !at.ip().is_unspecified() => *at,
-            SocketAddr::V4(at) => ([127, 0, 0, 1], at.port()).into(),
-            SocketAddr::V6(at) => ([0, 0, 0, 0, 0, 0, 0, 1], at.port()).into(),
-        });
-        let listening = on_interface.chain(on_this_machine).filter(|at| at.port() != 0);
+        let external = external
+            .iter()
+            .filter_map(|text| text.parse().ok())
+            .filter(|address| !is_quic(address));
+        let on_interface =
+            own_addresses().into_iter().filter_map(|ip| listen_address_at(ip, listen));
+        let on_this_machine = listen.iter().copied().map(wildcard_to_loopback);
+        let listening = on_interface.chain(on_this_machine).filter(|address| address.port() != 0);
         let best = external.chain(listening.map(socket_address)).next()?;
         Self::new(chain_id, &best)
     }
@@ -78,11 +72,27 @@ impl FromStr for Invitation {
         let (id, address) = text
             .split_once('@')
             .ok_or("expected CHAIN_ID@HOST:PORT; `quarry status` shows it on the other node")?;
-        let bad_id = |_| "expected a chain ID of 64 hexadecimal digits before the @";
-        Ok(Self {
-            chain_id: id.parse().map_err(bad_id)?,
-            route: Route::parse(address).map_err(|error| error.to_string())?,
-        })
+        let chain_id =
+            id.parse().map_err(|_| "expected a chain ID of 64 hexadecimal digits before the @")?;
+        let route = Route::parse(address).map_err(|error| error.to_string())?;
+        Ok(Self { chain_id, route })
+    }
+}
+
+/// The address at which one of the `listen` sockets accepts connections to `ip`, if any does.
+fn listen_address_at(ip: IpAddr, listen: &[SocketAddr]) -> Option<SocketAddr> {
+    let socket = listen.iter().find(|socket| {
+        let is_matching_wildcard = socket.ip().is_unspecified() && socket.is_ipv4() == ip.is_ipv4();
+        socket.ip() == ip || is_matching_wildcard
+    })?;
+    Some(SocketAddr::new(ip, socket.port()))
+}
+
+fn wildcard_to_loopback(address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, address.port()).into(),
+        _ => address,
     }
 }
 

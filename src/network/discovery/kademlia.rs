@@ -13,12 +13,11 @@ use std::time::Duration;
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
 use libp2p::kad::store::MemoryStore;
-use libp2p::kad::{self};
 use libp2p::swarm::{
     ConnectionDenied, ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour, THandler,
     THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
-use libp2p::{Multiaddr, PeerId, StreamProtocol};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, kad};
 use quarry_core::primitives::ChainId;
 
 /// Maximum duration of a query.
@@ -76,15 +75,15 @@ impl Kademlia {
                 self.inner.remove_peer(peer);
             }
         }
-        let mut changed = false;
+        let mut has_new_member = false;
         for (peer, address) in &members {
             if self.members.get(peer) != Some(address) {
-                changed = true;
+                has_new_member = true;
                 self.inner.add_address(peer, address.clone());
             }
         }
         self.members = members;
-        changed
+        has_new_member
     }
 
     /// Whether there is a peer to query.
@@ -126,8 +125,7 @@ impl NetworkBehaviour for Kademlia {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let inner = &mut self.inner;
-        inner.handle_established_inbound_connection(id, peer, local, remote)
+        self.inner.handle_established_inbound_connection(id, peer, local, remote)
     }
 
     fn handle_established_outbound_connection(
@@ -138,8 +136,7 @@ impl NetworkBehaviour for Kademlia {
         role: Endpoint,
         port_use: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let inner = &mut self.inner;
-        inner.handle_established_outbound_connection(id, peer, address, role, port_use)
+        self.inner.handle_established_outbound_connection(id, peer, address, role, port_use)
     }
 
     fn on_connection_handler_event(

@@ -27,11 +27,15 @@ use super::multicast::{MDNS_PORT, share_port};
 use super::without_streams::without_streams;
 use crate::limits::{MAX_MDNS_PEERS, MDNS_QUERY, MDNS_TTL};
 
-const GROUP: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
+const MDNS_GROUP: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
 /// The size of libp2p's receive buffer.
 const MAX_PACKET: usize = 4096;
-/// The addresses in a response, which then fits into that buffer.
+/// Maximum addresses in a response, so that it fits into [`MAX_PACKET`].
 const MAX_ANNOUNCED: usize = 16;
+/// RFC 6762, section 6, allows one response per second. Queries in between share the next response.
+const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
+/// The ID of every multicast DNS message.
+const MESSAGE_ID: u16 = 0;
 
 /// Reports each peer and address when it appears, also for our own peer ID.
 pub(crate) struct MdnsIpv6 {
@@ -39,30 +43,36 @@ pub(crate) struct MdnsIpv6 {
     listening: Vec<Multiaddr>,
     /// Opened before a query if it is missing, because an interface may have appeared.
     socket: Option<UdpSocket>,
-    queries: Interval,
-    /// RFC 6762, section 6, allows one response per second. Queries in between share the next one.
-    responses: Interval,
+    query_timer: Interval,
+    response_timer: Interval,
+    /// Whether a query awaits our response.
     is_queried: bool,
     /// When each address was last announced.
     seen: HashMap<(PeerId, Multiaddr), Instant>,
 }
 
-fn service() -> Name {
+fn service_name() -> Name {
     Name::from_ascii("_p2p._udp.local.").expect("the name is valid")
 }
 
-fn open() -> io::Result<UdpSocket> {
+fn open_socket() -> io::Result<UdpSocket> {
     let socket = share_port(Ipv6Addr::UNSPECIFIED.into())?;
     // With index 0, the system takes the first interface that came up, such as an idle bridge.
     let index = ipv6_lan_index().unwrap_or(0);
-    socket.join_multicast_v6(&GROUP, index)?;
+    socket.join_multicast_v6(&MDNS_GROUP, index)?;
     if index != 0 {
         socket2::SockRef::from(&socket).set_multicast_if_v6(index)?;
     }
     UdpSocket::from_std(socket)
 }
 
-fn is_announced(address: &Multiaddr) -> bool {
+fn timer(period: Duration) -> Interval {
+    let mut timer = interval(period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    timer
+}
+
+fn may_announce(address: &Multiaddr) -> bool {
     is_dialable(address) && ip_of(address).is_some_and(|ip| ip.is_ipv6() && !ip.is_loopback())
 }
 
@@ -72,42 +82,40 @@ fn announced_peers(response: &Message) -> impl Iterator<Item = (PeerId, Multiadd
         RData::TXT(text) => &text.txt_data[..],
         _ => &[],
     });
-    texts.filter_map(|text| {
-        let address = str::from_utf8(text).ok()?.strip_prefix("dnsaddr=")?.parse().ok()?;
-        let peer = peer_id_of(&address)?;
-        Some((peer, strip_peer_id(&address))).filter(|(_, at)| is_announced(at))
-    })
+    texts.filter_map(|text| parse_dnsaddr(text)).filter(|(_, address)| may_announce(address))
+}
+
+fn parse_dnsaddr(text: &[u8]) -> Option<(PeerId, Multiaddr)> {
+    let address = str::from_utf8(text).ok()?.strip_prefix("dnsaddr=")?.parse().ok()?;
+    Some((peer_id_of(&address)?, strip_peer_id(&address)))
 }
 
 impl MdnsIpv6 {
     /// Must be called inside a tokio runtime.
     pub(crate) fn new(local: PeerId) -> Self {
-        let [queries, responses] = [MDNS_QUERY, Duration::from_secs(1)].map(|period| {
-            let mut ticks = interval(period);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            ticks
-        });
         Self {
             local,
             listening: Vec::new(),
             socket: None,
-            queries,
-            responses,
+            query_timer: timer(MDNS_QUERY),
+            response_timer: timer(RESPONSE_INTERVAL),
             is_queried: false,
             seen: HashMap::new(),
         }
     }
 
+    /// Whether `peer` is among the discovered peers.
     pub(crate) fn lists(&self, peer: &PeerId) -> bool {
         self.seen.keys().any(|(listed, _)| listed == peer)
     }
 
     fn response(&self) -> Message {
-        let (local, ttl) = (self.local, MDNS_TTL.as_secs() as u32);
+        let local = self.local;
+        let ttl = MDNS_TTL.as_secs() as u32;
         let name = Name::from_ascii(format!("{local}.")).expect("a peer ID is a valid label");
-        let mut response = Message::response(0, OpCode::Query);
+        let mut response = Message::response(MESSAGE_ID, OpCode::Query);
         response.metadata.authoritative = true;
-        response.add_answer(Record::from_rdata(service(), ttl, RData::PTR(PTR(name.clone()))));
+        response.add_answer(Record::from_rdata(service_name(), ttl, RData::PTR(PTR(name.clone()))));
         for address in self.listening.iter().take(MAX_ANNOUNCED) {
             let text = TXT::new(vec![format!("dnsaddr={address}/p2p/{local}")]);
             response.add_additional(Record::from_rdata(name.clone(), ttl, RData::TXT(text)));
@@ -116,28 +124,44 @@ impl MdnsIpv6 {
     }
 
     fn send(&self, message: &Message) {
-        let group = SocketAddr::from((GROUP, MDNS_PORT)).into();
+        let group = SocketAddr::from((MDNS_GROUP, MDNS_PORT)).into();
         // tokio does not know yet that a new socket is writable, so this bypasses it.
-        if let (Some(socket), Ok(bytes)) = (&self.socket, message.to_vec())
+        if let Some(socket) = &self.socket
+            && let Ok(bytes) = message.to_vec()
             && let Err(error) = socket2::SockRef::from(socket).send_to(&bytes, &group)
         {
             log::debug!(%error, "cannot send an mDNS packet over IPv6");
         }
     }
 
+    fn send_query(&mut self) {
+        if self.socket.is_none() {
+            self.socket = open_socket().ok();
+        }
+        let mut query = Message::new(MESSAGE_ID, MessageType::Query, OpCode::Query);
+        query.add_query(Query::query(service_name(), RecordType::PTR));
+        self.send(&query);
+    }
+
     /// Records a query, or returns the new addresses of a response.
     fn handle(&mut self, message: &Message, sender: SocketAddr) -> Vec<(PeerId, Multiaddr)> {
         if message.metadata.message_type == MessageType::Query {
-            let is_for_us = message.queries.iter().any(|query| *query.name() == service());
+            let is_for_us = message.queries.iter().any(|query| *query.name() == service_name());
             self.is_queried |= is_for_us && !self.listening.is_empty() && is_on_link(sender.ip());
             return Vec::new();
         }
-        let is_new = |entry: &(PeerId, Multiaddr)| {
-            self.seen.len() < MAX_MDNS_PEERS
-                && is_on_link(sender.ip())
-                && self.seen.insert(entry.clone(), Instant::now()).is_none()
-        };
-        announced_peers(message).filter(is_new).collect()
+
+        let mut new_entries = Vec::new();
+        for entry in announced_peers(message) {
+            if self.seen.len() >= MAX_MDNS_PEERS || !is_on_link(sender.ip()) {
+                continue;
+            }
+            let is_new = self.seen.insert(entry.clone(), Instant::now()).is_none();
+            if is_new {
+                new_entries.push(entry);
+            }
+        }
+        new_entries
     }
 }
 
@@ -148,36 +172,41 @@ impl NetworkBehaviour for MdnsIpv6 {
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         match event {
-            FromSwarm::NewListenAddr(new) if is_announced(new.addr) => {
+            FromSwarm::NewListenAddr(new) if may_announce(new.addr) => {
                 self.listening.push(new.addr.clone());
                 // The interface of the LAN may have changed.
                 self.socket = None;
-                self.queries.reset_immediately();
+                self.query_timer.reset_immediately();
             }
-            FromSwarm::ExpiredListenAddr(old) => self.listening.retain(|at| at != old.addr),
+            FromSwarm::ExpiredListenAddr(old) => {
+                self.listening.retain(|address| address != old.addr)
+            }
             _ => {}
         }
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<ToSwarm<mdns::Event, Infallible>> {
-        while self.queries.poll_tick(context).is_ready() {
-            self.seen.retain(|_, at| at.elapsed() < MDNS_TTL);
-            self.socket = self.socket.take().or_else(|| open().ok());
-            let mut query = Message::new(0, MessageType::Query, OpCode::Query);
-            self.send(query.add_query(Query::query(service(), RecordType::PTR)));
+        while self.query_timer.poll_tick(context).is_ready() {
+            self.seen.retain(|_, announced_at| announced_at.elapsed() < MDNS_TTL);
+            self.send_query();
         }
+
         let mut bytes = [0; MAX_PACKET];
         while let Some(socket) = &self.socket {
             let mut packet = ReadBuf::new(&mut bytes);
             let Poll::Ready(Ok(sender)) = socket.poll_recv_from(context, &mut packet) else {
                 break;
             };
-            let found = Message::from_vec(packet.filled()).map(|it| self.handle(&it, sender));
-            if let Some(found) = found.ok().filter(|found| !found.is_empty()) {
-                return Poll::Ready(ToSwarm::GenerateEvent(mdns::Event::Discovered(found)));
+            let Ok(message) = Message::from_vec(packet.filled()) else {
+                continue;
+            };
+            let discovered = self.handle(&message, sender);
+            if !discovered.is_empty() {
+                return Poll::Ready(ToSwarm::GenerateEvent(mdns::Event::Discovered(discovered)));
             }
         }
-        if self.is_queried && self.responses.poll_tick(context).is_ready() {
+
+        if self.is_queried && self.response_timer.poll_tick(context).is_ready() {
             self.is_queried = false;
             self.send(&self.response());
         }
@@ -206,10 +235,10 @@ mod tests {
         let start = Instant::now();
         let mut mdns = MdnsIpv6::new(PeerId::random());
         // Without a query of its own, it opens no socket.
-        mdns.queries.reset_after(Duration::from_secs(3_600));
+        mdns.query_timer.reset_after(Duration::from_secs(3_600));
         mdns.listening.push("/ip6/fd00::1/tcp/7667".parse().unwrap());
         let mut query = Message::new(0, MessageType::Query, OpCode::Query);
-        query.add_query(Query::query(service(), RecordType::PTR));
+        query.add_query(Query::query(service_name(), RecordType::PTR));
         for _ in 0..2 {
             mdns.handle(&query, "[fe80::1]:5353".parse().unwrap());
             std::future::poll_fn(|context| {

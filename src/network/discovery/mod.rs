@@ -28,8 +28,8 @@ pub(super) use kademlia::{DiscoveredPeer, Kademlia, protocol_id as kademlia_prot
 pub(super) use mdns_ipv4::MdnsIpv4;
 pub(super) use mdns_ipv6::MdnsIpv6;
 pub(super) use multiaddr::{
-    Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
-    socket_address, socket_text, strip_peer_id, with_listen_port,
+    Route, has_same_ip_version, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address,
+    reachable, socket_address, socket_text, strip_peer_id, with_listen_port,
 };
 pub(super) use multicast::{MulticastCheck, is_container, is_from_lan};
 pub(super) use observed::Confirmed;

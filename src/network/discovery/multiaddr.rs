@@ -5,12 +5,14 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
+use quarry_core::util::input::excerpt;
 
 use crate::error::AddressError;
-use quarry_core::util::input::excerpt;
 
 /// Maximum length of an address string. A host name has up to 253 bytes and a peer ID 52.
 const MAX_INPUT: usize = 512;
+/// Maximum length of a DNS name.
+const MAX_HOST_LEN: usize = 253;
 /// The port of a peer whose address has none.
 const DEFAULT_PORT: u16 = 7667;
 /// The remedy for an invalid peer address.
@@ -36,10 +38,14 @@ pub enum Route {
 }
 
 impl Route {
-    /// The route through a single address.
-    pub(crate) fn via(address: Multiaddr, peer: Option<PeerId>) -> Self {
-        let addresses = vec![address];
-        Self::Addresses { addresses, peer }
+    /// The route to whichever node is at `address`.
+    pub(crate) fn for_address(address: Multiaddr) -> Self {
+        Self::Addresses { addresses: vec![address], peer: None }
+    }
+
+    /// The route to `peer` at `address`.
+    pub(crate) fn for_peer(peer: PeerId, address: Multiaddr) -> Self {
+        Self::Addresses { addresses: vec![address], peer: Some(peer) }
     }
 
     /// The expected peer ID, if known.
@@ -55,14 +61,18 @@ impl Route {
     /// # Errors
     /// [`AddressError`] with the input and the reason.
     pub(crate) fn parse(input: &str) -> Result<Self, AddressError> {
-        Self::parse_with(input, Some(DEFAULT_PORT)).map_err(|reason| AddressError {
+        Self::parse_with_default_port(input, Some(DEFAULT_PORT)).map_err(|reason| AddressError {
             input: if input.len() > MAX_INPUT { excerpt(input) } else { input.to_owned() },
             reason: format!("{reason}; {FORMATS}"),
         })
     }
 
-    /// Like [`Self::parse`], with another default port or none. An error is the reason alone.
-    pub(crate) fn parse_with(input: &str, default_port: Option<u16>) -> Result<Self, String> {
+    /// Parses the formats of [`Self::parse`] that include a port. An error is only the reason.
+    pub(crate) fn parse_with_required_port(input: &str) -> Result<Self, String> {
+        Self::parse_with_default_port(input, None)
+    }
+
+    fn parse_with_default_port(input: &str, default_port: Option<u16>) -> Result<Self, String> {
         // Base58 decoding takes quadratic time, and error messages repeat the input.
         if input.len() > MAX_INPUT {
             return Err("too long".into());
@@ -72,21 +82,18 @@ impl Route {
                 input.parse().map_err(|error| format!("not a multiaddr: {error}"))?;
             return Self::from_multiaddr(&address).map_err(String::from);
         }
-        let default_port = || default_port.ok_or("the port is missing");
-        let at = |address| Self::via(socket_address(address), None);
         if let Ok(address) = input.parse() {
-            return Ok(at(address));
+            return Ok(Self::for_address(socket_address(address)));
         }
+
+        let default_port = default_port.ok_or("the port is missing");
         let in_brackets = input.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         if let Ok(ip) = in_brackets.unwrap_or(input).parse() {
-            return Ok(at(SocketAddr::new(ip, default_port()?)));
+            return Ok(Self::for_address(socket_address(SocketAddr::new(ip, default_port?))));
         }
+
         let (host, port) = match input.rsplit_once(':') {
-            Some((host, port)) => {
-                let number = port.parse().ok().filter(|port| *port != 0);
-                let invalid = || format!("invalid port '{port}': expected 1 to 65535");
-                (host, number.ok_or_else(invalid)?)
-            }
+            Some((host, port)) => (host, parse_port(port)?),
             None if input.parse::<PeerId>().is_ok() => {
                 return Err("a peer ID alone is not an address".into());
             }
@@ -94,23 +101,24 @@ impl Route {
             None if input.chars().all(|c| c.is_ascii_digit() || c == '.') => {
                 return Err("expected a host name or an IP address".into());
             }
-            None => (input, default_port()?),
+            None => (input, default_port?),
         };
-        let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        if host.is_empty() || host.len() > 253 || !host.chars().all(allowed) {
+        if !is_host_name(host) {
             return Err(format!("invalid host name '{host}'"));
         }
         Ok(Self::Name { host: host.into(), port, peer: None })
     }
 
     pub(crate) fn from_multiaddr(address: &Multiaddr) -> Result<Self, &'static str> {
+        let by_quic = is_quic(address);
         let mut parts = address.iter();
         let host = parts.next();
-        let (port, by_quic) = match (parts.next(), is_quic(address)) {
-            (Some(Protocol::Tcp(port)), _) => (port, false),
-            (Some(Protocol::Udp(port)), true) => {
+        let port = match parts.next() {
+            Some(Protocol::Tcp(port)) => port,
+            Some(Protocol::Udp(port)) if by_quic => {
+                // Skip `/quic-v1`.
                 parts.next();
-                (port, true)
+                port
             }
             _ => return Err("/tcp/<port> or /udp/<port>/quic-v1 must follow the host"),
         };
@@ -124,7 +132,7 @@ impl Route {
         }
         match host {
             Some(Protocol::Ip4(_) | Protocol::Ip6(_)) => {
-                Ok(Self::via(strip_peer_id(address), peer))
+                Ok(Self::Addresses { addresses: vec![strip_peer_id(address)], peer })
             }
             Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)) if by_quic => {
                 Err("a DNS name must be followed by /tcp/<port>")
@@ -146,17 +154,31 @@ impl Display for Route {
                 write!(f, "/dns/{host}/tcp/{port}/p2p/{peer}")
             }
             Self::Addresses { addresses, peer } => {
-                let first = addresses.first();
-                let by_tcp = first.filter(|address| !is_quic(address));
-                match (by_tcp.and_then(socket_text), first, peer) {
-                    (Some(socket), _, None) => f.write_str(&socket),
-                    (_, Some(address), Some(peer)) => write!(f, "{address}/p2p/{peer}"),
-                    (_, Some(address), None) => address.fmt(f),
-                    (_, None, _) => Ok(()),
+                let Some(address) = addresses.first() else {
+                    return Ok(());
+                };
+                if let Some(peer) = peer {
+                    return write!(f, "{address}/p2p/{peer}");
+                }
+                match socket_text(address) {
+                    Some(socket) if !is_quic(address) => f.write_str(&socket),
+                    _ => address.fmt(f),
                 }
             }
         }
     }
+}
+
+fn parse_port(text: &str) -> Result<u16, String> {
+    match text.parse() {
+        Ok(port) if port != 0 => Ok(port),
+        _ => Err(format!("invalid port '{text}': expected 1 to 65535")),
+    }
+}
+
+fn is_host_name(text: &str) -> bool {
+    let is_valid_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    !text.is_empty() && text.len() <= MAX_HOST_LEN && text.chars().all(is_valid_char)
 }
 
 /// Converts to `/ip4/…/tcp/…` or `/ip6/…/tcp/…`.
@@ -182,17 +204,17 @@ pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     let Some(ip) = ip_of(address) else {
         return false;
     };
-    let is_one = match ip {
+    let is_usable_ip = match ip {
         IpAddr::V4(ip) => !ip.is_unspecified() && !ip.is_multicast() && !ip.is_broadcast(),
         // A link-local IPv6 address is unusable without its interface.
         IpAddr::V6(ip) => !ip.is_unspecified() && !ip.is_multicast() && !ip.is_unicast_link_local(),
     };
-    let (port, parts) = match address.iter().nth(1) {
+    let (port, expected_parts) = match address.iter().nth(1) {
         Some(Protocol::Tcp(port)) => (port, 2),
         Some(Protocol::Udp(port)) if is_quic(address) => (port, 3),
         _ => return false,
     };
-    is_one && port != 0 && address.iter().count() == parts
+    is_usable_ip && port != 0 && address.iter().count() == expected_parts
 }
 
 /// Formats IP and port as `10.0.0.7:7667` or `[::1]:7667`.
@@ -211,6 +233,10 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
         Protocol::Ip6(ip) => Some(IpAddr::V6(ip).to_canonical()),
         _ => None,
     }
+}
+
+pub(crate) fn has_same_ip_version(first: &Multiaddr, second: &Multiaddr) -> bool {
+    ip_of(first).map(|ip| ip.is_ipv4()) == ip_of(second).map(|ip| ip.is_ipv4())
 }
 
 /// The trailing `/p2p` peer ID of an address.
@@ -240,30 +266,36 @@ pub(crate) fn is_local(ip: IpAddr) -> bool {
     }
 }
 
-/// Selects from a peer's advertised `listens` the first TCP and the first QUIC address whose IP
-/// matches `seen`, the remote address of our connection to it.
-pub(crate) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiaddr> {
-    let Some(ip) = ip_of(seen) else {
+/// Selects from a peer's advertised `listen_addresses` the first TCP and the first QUIC address
+/// whose IP matches `remote`, the remote address of our connection to it.
+pub(crate) fn reachable(remote: &Multiaddr, listen_addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+    let Some(ip) = ip_of(remote) else {
         return Vec::new();
     };
-    let usable = |address: &Multiaddr| ip_of(address) == Some(ip) && is_dialable(address);
-    let usable: Vec<_> = listens.iter().map(strip_peer_id).filter(usable).collect();
-    let first = |by_quic| usable.iter().find(|address| is_quic(address) == by_quic);
-    [first(false), first(true)].into_iter().flatten().cloned().collect()
+    let usable: Vec<_> = listen_addresses
+        .iter()
+        .map(strip_peer_id)
+        .filter(|address| ip_of(address) == Some(ip) && is_dialable(address))
+        .collect();
+    let first_tcp = usable.iter().find(|address| !is_quic(address));
+    let first_quic = usable.iter().find(|address| is_quic(address));
+    first_tcp.into_iter().chain(first_quic).cloned().collect()
 }
 
 /// Replaces the port of `observed`, the source address of one of our outbound TCP connections, with
 /// the port on which we listen for that IP version. Other addresses are unchanged.
 pub(crate) fn with_listen_port<'a>(
     observed: &Multiaddr,
-    mut listens: impl Iterator<Item = &'a Multiaddr>,
+    mut listen_addresses: impl Iterator<Item = &'a Multiaddr>,
 ) -> Option<Multiaddr> {
     if is_quic(observed) {
         return Some(observed.clone());
     }
-    let version = |address: &Multiaddr| ip_of(address).map(|ip| ip.is_ipv4());
-    let listen = listens.find(|own| !is_quic(own) && version(own) == version(observed))?;
-    observed.replace(1, |_| listen.iter().nth(1))
+    let listen = listen_addresses
+        .find(|address| !is_quic(address) && has_same_ip_version(address, observed))?;
+    // The port follows the IP.
+    let port_index = 1;
+    observed.replace(port_index, |_| listen.iter().nth(port_index))
 }
 
 #[cfg(test)]

@@ -30,26 +30,24 @@ pub(crate) struct MulticastCheck {
 impl MulticastCheck {
     pub(crate) fn on_listen_address(&mut self, address: &Multiaddr) {
         if ip_of(address).is_some_and(|ip| !ip.is_loopback()) {
-            self.busy_port = share_port(Ipv4Addr::UNSPECIFIED.into()).err().map(|error| {
-                let cause = format!("mDNS cannot use UDP port {MDNS_PORT} ({error})");
-                let remedy =
-                    "restart the node when that port is free, or pass --peer and --no-mdns";
-                Condition::new("mdns_unavailable", cause, remedy)
-            });
+            self.busy_port = check_port();
         }
         if let Some(warning) = self.check(address, send_query) {
             log::warn!("{warning}");
         }
     }
 
+    /// Returns a warning if `address` is on the first interface that fails to `send` a query.
     fn check(
         &mut self,
         address: &Multiaddr,
         send: impl FnOnce(IpAddr) -> io::Result<()>,
     ) -> Option<String> {
+        let ip = ip_of(address)?;
         // mDNS does not run on loopback, and chooses its interfaces only with IPv4.
-        let ip =
-            ip_of(address).filter(|ip| !self.has_warned && ip.is_ipv4() && !ip.is_loopback())?;
+        if self.has_warned || !ip.is_ipv4() || ip.is_loopback() {
+            return None;
+        }
         let error = send(ip).err()?;
         self.has_warned = true;
         Some(format!(
@@ -58,8 +56,17 @@ impl MulticastCheck {
     }
 }
 
+/// Returns a condition if the mDNS port cannot be shared.
+fn check_port() -> Option<Condition> {
+    let error = share_port(Ipv4Addr::UNSPECIFIED.into()).err()?;
+    let cause = format!("mDNS cannot use UDP port {MDNS_PORT} ({error})");
+    let remedy = "restart the node when that port is free, or pass --peer and --no-mdns";
+    Some(Condition::new("mdns_unavailable", cause, remedy))
+}
+
 /// Whether an address from mDNS may be dialed. libp2p also accepts unicast packets from beyond the
-/// router, against RFC 6762, section 11, and reports their sender's IP. Our IPv6 responder does not.
+/// router, against RFC 6762, section 11, and reports their sender's IP. Our IPv6 responder already
+/// ignores such packets.
 pub(crate) fn is_from_lan(address: &Multiaddr) -> bool {
     is_dialable(address)
         && !is_container(address)
@@ -72,10 +79,10 @@ pub(crate) fn is_container(address: &Multiaddr) -> bool {
 }
 
 /// Binds the mDNS port beside the other responders of this machine.
-pub(super) fn share_port(any: IpAddr) -> io::Result<UdpSocket> {
-    let address = SocketAddr::new(any, MDNS_PORT);
+pub(super) fn share_port(wildcard: IpAddr) -> io::Result<UdpSocket> {
+    let address = SocketAddr::new(wildcard, MDNS_PORT);
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
-    if any.is_ipv6() {
+    if wildcard.is_ipv6() {
         socket.set_only_v6(true)?;
     }
     socket.set_reuse_address(true)?;

@@ -9,7 +9,7 @@ use super::address_book::NetGroup;
 use super::multiaddr::{ip_of, is_dialable};
 
 /// Distinct netgroups that must report an address, so that one attacker cannot set it.
-const WITNESSES: usize = 3;
+const MIN_WITNESSES: usize = 3;
 /// Maximum unconfirmed addresses; the one with the fewest reports is evicted.
 const MAX_UNCONFIRMED: usize = 16;
 /// Maximum confirmed addresses. A host has few, but an attacker in enough netgroups could confirm
@@ -39,31 +39,42 @@ impl ObservedAddresses {
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms the
     /// address, which may evict the least recently reported one.
-    pub(crate) fn note(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
+    pub(crate) fn record(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
         let is_public = ip_of(address).is_some_and(|ip| NetGroup::of(ip) != NetGroup::Local);
         if !is_public || !is_dialable(address) {
             return None;
         }
-        if let Some(at) = self.confirmed.iter().position(|known| known == address) {
-            self.confirmed[at..].rotate_left(1);
+        if let Some(index) = self.confirmed.iter().position(|confirmed| confirmed == address) {
+            // Move the address to the end, as the most recently reported.
+            self.confirmed[index..].rotate_left(1);
             return None;
         }
+
         if self.unconfirmed.len() >= MAX_UNCONFIRMED && !self.unconfirmed.contains_key(address) {
-            let least = self.unconfirmed.iter().min_by_key(|entry| entry.1.len());
-            if let Some(least) = least.map(|entry| entry.0.clone()) {
-                self.unconfirmed.remove(&least);
-            }
+            self.evict_least_reported();
         }
         let witnesses = self.unconfirmed.entry(address.clone()).or_default();
         witnesses.insert(NetGroup::of(witness));
-        if witnesses.len() < WITNESSES {
+        if witnesses.len() < MIN_WITNESSES {
             return None;
         }
+
         self.unconfirmed.remove(address);
         let is_full = self.confirmed.len() >= MAX_CONFIRMED;
         let evicted = is_full.then(|| self.confirmed.remove(0));
         self.confirmed.push(address.clone());
         Some(Confirmed { evicted })
+    }
+
+    fn evict_least_reported(&mut self) {
+        let least_reported = self
+            .unconfirmed
+            .iter()
+            .min_by_key(|(_, witnesses)| witnesses.len())
+            .map(|(address, _)| address.clone());
+        if let Some(address) = least_reported {
+            self.unconfirmed.remove(&address);
+        }
     }
 }
 
@@ -75,14 +86,14 @@ mod tests {
     fn several_netgroups_must_agree() {
         let mut observed = ObservedAddresses::default();
         let ours: Multiaddr = "/ip4/40.1.1.1/tcp/7667".parse().unwrap();
-        let mut note = |witness: &str| observed.note(&ours, witness.parse().unwrap()).is_some();
+        let mut note = |witness: &str| observed.record(&ours, witness.parse().unwrap()).is_some();
         assert!(!note("9.9.1.1") && !note("9.9.2.2") && !note("9.9.3.3"));
         assert!(!note("9.8.1.1") && note("9.7.1.1"));
         assert!(!note("9.6.1.1"), "an address is confirmed only once");
         let local: Multiaddr = "/ip4/10.0.0.1/tcp/7667".parse().unwrap();
         for i in 0..9 {
             let witness = IpAddr::from([20 + i, 1, 1, 1]);
-            assert_eq!(observed.note(&local, witness), None);
+            assert_eq!(observed.record(&local, witness), None);
         }
         assert!(observed.confirmed().eq([&ours]));
     }
@@ -98,7 +109,7 @@ mod tests {
         let mut name = |last, witnesses: &[u8]| {
             witnesses.iter().fold(None, |confirmation, group| {
                 let witness = IpAddr::from([*group, 1, 1, 1]);
-                observed.note(&address(last), witness).or(confirmation)
+                observed.record(&address(last), witness).or(confirmation)
             })
         };
         for last in 0..4 {
@@ -121,7 +132,7 @@ mod tests {
         for i in 0..1_000_u16 {
             let [a, b] = i.to_be_bytes();
             let address = format!("/ip4/40.{a}.{b}.1/tcp/7667").parse().unwrap();
-            observed.note(&address, IpAddr::from([9, 9, 9, 9]));
+            observed.record(&address, IpAddr::from([9, 9, 9, 9]));
         }
         assert_eq!(observed.unconfirmed.len(), MAX_UNCONFIRMED);
     }

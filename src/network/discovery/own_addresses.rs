@@ -13,7 +13,7 @@ const MAX_SELF_DIALED: usize = 64;
 /// The known addresses of this node.
 pub(crate) struct OwnAddresses {
     /// From `--external-address`.
-    given: Vec<Multiaddr>,
+    configured: Vec<Multiaddr>,
     /// From the router, with `--upnp`, each with the listen address that it leads to.
     pub(crate) mapped: BTreeMap<Multiaddr, Multiaddr>,
     observed: ObservedAddresses,
@@ -23,9 +23,9 @@ pub(crate) struct OwnAddresses {
 
 impl OwnAddresses {
     /// Starts with only the configured addresses.
-    pub(crate) fn new(given: Vec<Multiaddr>) -> Self {
+    pub(crate) fn new(configured: Vec<Multiaddr>) -> Self {
         Self {
-            given,
+            configured,
             mapped: BTreeMap::new(),
             observed: ObservedAddresses::default(),
             self_dialed: HashSet::new(),
@@ -34,16 +34,20 @@ impl OwnAddresses {
 
     /// Our external addresses: configured ones first, then mapped ones, then confirmed observed ones.
     pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.given.iter().chain(self.mapped.keys()).chain(self.observed.confirmed())
+        self.configured.iter().chain(self.mapped.keys()).chain(self.observed.confirmed())
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
     /// address that was not configured.
-    pub(crate) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
-        if self.given.contains(address) || self.mapped.contains_key(address) {
+    pub(crate) fn record_observed(
+        &mut self,
+        address: &Multiaddr,
+        witness: IpAddr,
+    ) -> Option<Confirmed> {
+        if self.configured.contains(address) || self.mapped.contains_key(address) {
             return None;
         }
-        self.observed.note(address, witness)
+        self.observed.record(address, witness)
     }
 
     /// Records that dialing `address` reached our own peer ID. Returns whether it was newly

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
 use libp2p::core::transport::ListenerId;
-use libp2p::swarm::{FromSwarm, NetworkBehaviour, NewListenAddr, ToSwarm};
+use libp2p::swarm::{ExpiredListenAddr, FromSwarm, NetworkBehaviour, NewListenAddr, ToSwarm};
 use libp2p::{Multiaddr, upnp};
 use quarry_core::os::interfaces::on_default_routes;
 
@@ -18,11 +18,12 @@ use super::without_streams::without_streams;
 
 pub(crate) struct Upnp {
     client: upnp::tokio::Behaviour,
+    /// The addresses from `--listen`.
     listen: Vec<SocketAddr>,
     /// The listen addresses that the client knows.
-    shown: HashSet<Multiaddr>,
+    shown_addresses: HashSet<Multiaddr>,
     /// All listen addresses, because another one may inherit the default route.
-    all: Vec<(ListenerId, Multiaddr)>,
+    all_addresses: Vec<(ListenerId, Multiaddr)>,
 }
 
 impl Upnp {
@@ -30,15 +31,50 @@ impl Upnp {
         Self {
             client: upnp::tokio::Behaviour::default(),
             listen,
-            shown: HashSet::new(),
-            all: Vec::new(),
+            shown_addresses: HashSet::new(),
+            all_addresses: Vec::new(),
         }
+    }
+
+    fn on_new_address(&mut self, listener_id: ListenerId, address: &Multiaddr) {
+        self.all_addresses.push((listener_id, address.clone()));
+        if ip_of(address).is_some_and(|ip| is_mapped(ip, default_route_ip(), &self.listen)) {
+            self.show(listener_id, address);
+        }
+    }
+
+    fn on_expired_address(&mut self, expired: ExpiredListenAddr) {
+        self.all_addresses.retain(|(_, address)| address != expired.addr);
+        if !self.shown_addresses.remove(expired.addr) {
+            return;
+        }
+        self.client.on_swarm_event(FromSwarm::ExpiredListenAddr(expired));
+
+        let successor = self.all_addresses.iter().find(|(listener_id, address)| {
+            *listener_id == expired.listener_id && ip_of(address) == default_route_ip()
+        });
+        if let Some((listener_id, address)) = successor.cloned() {
+            self.show(listener_id, &address);
+        }
+    }
+
+    /// Reports a listen address to the client, which then requests a mapping for it.
+    fn show(&mut self, listener_id: ListenerId, address: &Multiaddr) {
+        self.shown_addresses.insert(address.clone());
+        let event = NewListenAddr { listener_id, addr: address };
+        self.client.on_swarm_event(FromSwarm::NewListenAddr(event));
     }
 }
 
-/// Whether to map `ip`, given the address on the default route. `--listen` can name another one.
+/// Our IPv4 address on the interface of the default route.
+fn default_route_ip() -> Option<IpAddr> {
+    on_default_routes().find(IpAddr::is_ipv4)
+}
+
+/// Whether to map `ip`, given the address on the default route. An address from `--listen` is
+/// always mapped.
 fn is_mapped(ip: IpAddr, routed: Option<IpAddr>, listen: &[SocketAddr]) -> bool {
-    routed.is_none_or(|routed| routed == ip) || listen.iter().any(|given| given.ip() == ip)
+    routed.is_none_or(|routed| routed == ip) || listen.iter().any(|address| address.ip() == ip)
 }
 
 impl NetworkBehaviour for Upnp {
@@ -47,28 +83,10 @@ impl NetworkBehaviour for Upnp {
     without_streams!();
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
-        let routed = || on_default_routes().find(IpAddr::is_ipv4);
-        let next = match event {
-            FromSwarm::NewListenAddr(new) => {
-                self.all.push((new.listener_id, new.addr.clone()));
-                let is_wanted = |ip| is_mapped(ip, routed(), &self.listen);
-                self.all.last().filter(|it| ip_of(&it.1).is_some_and(is_wanted))
-            }
-            FromSwarm::ExpiredListenAddr(old) => {
-                self.all.retain(|(_, address)| address != old.addr);
-                if !self.shown.remove(old.addr) {
-                    return;
-                }
-                self.client.on_swarm_event(event);
-                let mut others = self.all.iter().filter(|it| it.0 == old.listener_id);
-                others.find(|it| ip_of(&it.1) == routed())
-            }
-            _ => None,
-        };
-        if let Some(&(listener_id, ref addr)) = next {
-            self.shown.insert(addr.clone());
-            let new = NewListenAddr { listener_id, addr };
-            self.client.on_swarm_event(FromSwarm::NewListenAddr(new));
+        match event {
+            FromSwarm::NewListenAddr(new) => self.on_new_address(new.listener_id, new.addr),
+            FromSwarm::ExpiredListenAddr(expired) => self.on_expired_address(expired),
+            _ => {}
         }
     }
 

@@ -1,4 +1,4 @@
-//! The part of `NetworkBehaviour` that is the same for all behaviours that use no connection.
+//! The part of `NetworkBehaviour` that is the same for all behaviours that open no streams.
 
 macro_rules! without_streams {
     () => {

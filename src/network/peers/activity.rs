@@ -12,7 +12,7 @@ use crate::transport::ByteCounts;
 const ALIVE_TIME: Duration = Duration::from_secs(25);
 /// Bytes between two samples that show a large message in transit: half a frame.
 const BUSY_BYTES: u64 = 8 << 10;
-/// How long a link then counts as busy: the longest timeout of a request.
+/// How long a link counts as busy after a large message: the longest timeout of a request.
 const BUSY_TIME: Duration = Duration::from_secs(30);
 
 /// When the link to one peer last carried data.
@@ -28,10 +28,11 @@ impl LinkActivity {
     pub(crate) fn sample(&mut self, now: Duration, counts: ByteCounts) {
         let old = std::mem::replace(&mut self.counts, counts);
         let received = counts.received.saturating_sub(old.received);
+        let sent = counts.sent.saturating_sub(old.sent);
         if received > 0 {
             self.alive_until = now + ALIVE_TIME;
         }
-        if received.max(counts.sent.saturating_sub(old.sent)) >= BUSY_BYTES {
+        if received.max(sent) >= BUSY_BYTES {
             self.busy_until = now + BUSY_TIME;
         }
     }

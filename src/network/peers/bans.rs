@@ -10,13 +10,20 @@ use std::str::FromStr;
 
 use ipnet::{IpNet, ipv4_mask_to_prefix};
 use libp2p::PeerId;
+use quarry_core::util::input::excerpt;
 use serde::{Deserialize, Serialize};
 
+use super::ip_prefix::{HOST, prefix};
 use crate::error::AddressError;
-use quarry_core::util::input::excerpt;
 
 /// Maximum bans; the earliest to expire is evicted.
 pub(super) const MAX_BANS: usize = 1_000;
+/// Upper bound on the length of a peer ID string, in bytes.
+const MAX_PEER_ID_LEN: usize = 128;
+/// Length in bits of the prefix `::ffff:0:0/96`, which precedes an IPv4-mapped address.
+const MAPPED_PREFIX_LEN: u8 = 96;
+
+const SECONDS_PER_HOUR: u64 = 3_600;
 
 /// An IP subnet in CIDR notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -34,9 +41,7 @@ impl Subnet {
 
     /// The smallest range that one host controls: the IPv4 address itself, or its IPv6 /64.
     pub(crate) fn of_owner(ip: IpAddr) -> Self {
-        let ip = ip.to_canonical();
-        let net = IpNet::new_assert(ip, if ip.is_ipv4() { 32 } else { 64 }).trunc();
-        Self { net }
+        Self { net: prefix(ip, HOST) }
     }
 
     /// Whether `ip` is in this subnet.
@@ -56,27 +61,33 @@ impl FromStr for Subnet {
 
     /// Parses `10.0.0.7`, `10.0.0.0/8`, `10.0.0.0/255.0.0.0`, or an IPv6 address or prefix.
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        let fail = || AddressError {
+        let invalid = || AddressError {
             input: excerpt(text),
             reason: "expected a peer ID, an IP such as 10.0.0.7, or a subnet such as 10.0.0.0/8"
                 .into(),
         };
-        let (address, prefix) = match text.split_once('/') {
-            Some((address, bits)) => (address, Some(bits)),
-            None => (text, None),
+        let Some((address, mask)) = text.split_once('/') else {
+            return text.parse().map(Self::host).map_err(|_| invalid());
         };
-        let ip: IpAddr = address.parse().map_err(|_| fail())?;
-        let Some(prefix) = prefix else {
-            return Ok(Self::host(ip));
-        };
-        let (is_mapped, ip) = (ip != ip.to_canonical(), ip.to_canonical());
-        let netmask = prefix.parse().ok().filter(|_| ip.is_ipv4());
-        let bits = netmask.and_then(|mask| ipv4_mask_to_prefix(mask).ok());
-        let bits = bits.or_else(|| prefix.parse().ok()).ok_or_else(fail)?;
+        let written_ip: IpAddr = address.parse().map_err(|_| invalid())?;
+        let ip = written_ip.to_canonical();
+
+        let mut prefix_len = parse_prefix_len(mask, ip).ok_or_else(invalid)?;
         // Both ::ffff:10.0.0.0/104 and ::ffff:10.0.0.0/8 are 10.0.0.0/8.
-        let bits = bits.checked_sub(96).filter(|_| is_mapped).unwrap_or(bits);
-        let net = IpNet::new(ip, bits).map_err(|_| fail())?.trunc();
+        let is_mapped = ip != written_ip;
+        if is_mapped && prefix_len >= MAPPED_PREFIX_LEN {
+            prefix_len -= MAPPED_PREFIX_LEN;
+        }
+        let net = IpNet::new(ip, prefix_len).map_err(|_| invalid())?.trunc();
         Ok(Self { net })
+    }
+}
+
+/// Parses the part of a subnet after the slash: a number of bits, or a netmask if `ip` is IPv4.
+fn parse_prefix_len(text: &str, ip: IpAddr) -> Option<u8> {
+    match text.parse() {
+        Ok(netmask) if ip.is_ipv4() => ipv4_mask_to_prefix(netmask).ok(),
+        _ => text.parse().ok(),
     }
 }
 
@@ -98,19 +109,17 @@ impl Display for BanTarget {
     }
 }
 
-/// Upper bound on the length of a peer ID string, in bytes.
-const MAX_TEXT: usize = 128;
-
 impl FromStr for BanTarget {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
         // Base58 decoding takes quadratic time.
-        let peer = (text.len() <= MAX_TEXT).then(|| text.parse().ok());
-        match peer.flatten() {
-            Some(peer) => Ok(Self::Peer(peer)),
-            None => text.parse().map(Self::Subnet),
+        if text.len() <= MAX_PEER_ID_LEN
+            && let Ok(peer) = text.parse()
+        {
+            return Ok(Self::Peer(peer));
         }
+        text.parse().map(Self::Subnet)
     }
 }
 
@@ -120,7 +129,7 @@ pub(crate) struct BanEntry {
     /// When the ban was created; 0 if the peers file does not record it.
     #[serde(default)]
     pub created: u64,
-    /// When the ban expires.
+    /// When the ban expires; 0 once [`Bans::expire`] has ended it.
     pub until: u64,
     /// How many times the peer has been banned for misbehavior.
     pub times: u32,
@@ -129,71 +138,82 @@ pub(crate) struct BanEntry {
 /// All bans, keyed by the string form of their target, as stored in the peers file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Bans(BTreeMap<String, BanEntry>);
+pub(crate) struct Bans {
+    entries: BTreeMap<String, BanEntry>,
+}
 
 impl Bans {
     /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
-    pub(crate) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
-        let ban = self.entry(&BanTarget::Peer(peer), unix);
+    pub(crate) fn punish(&mut self, peer: PeerId, unix_time: u64) -> BanEntry {
+        let ban = self.entry(&BanTarget::Peer(peer), unix_time);
         ban.times = ban.times.saturating_add(1);
         let hours = match ban.times {
             1 => 1,
             2 => 12,
             _ => 24,
         };
-        ban.until = ban.until.max(unix.saturating_add(hours * 3_600));
+        ban.until = ban.until.max(unix_time.saturating_add(hours * SECONDS_PER_HOUR));
         *ban
     }
 
     /// Bans `target` until the Unix time `until`.
-    pub(crate) fn set(&mut self, target: &BanTarget, unix: u64, until: u64) {
-        self.entry(target, unix).until = until;
+    pub(crate) fn set(&mut self, target: &BanTarget, unix_time: u64, until: u64) {
+        self.entry(target, unix_time).until = until;
     }
 
-    fn entry(&mut self, target: &BanTarget, unix: u64) -> &mut BanEntry {
+    fn entry(&mut self, target: &BanTarget, unix_time: u64) -> &mut BanEntry {
         let key = target.to_string();
-        if self.0.len() >= MAX_BANS && !self.0.contains_key(&key) {
-            let first = self.0.iter().min_by_key(|entry| entry.1.until);
-            if let Some(first) = first.map(|entry| entry.0.clone()) {
-                self.0.remove(&first);
-            }
+        if self.entries.len() >= MAX_BANS
+            && !self.entries.contains_key(&key)
+            && let Some((first_to_expire, _)) = self.entries.iter().min_by_key(|(_, ban)| ban.until)
+        {
+            let evicted = first_to_expire.clone();
+            self.entries.remove(&evicted);
         }
-        let ban = self.0.entry(key).or_insert(BanEntry { created: unix, until: 0, times: 0 });
-        if ban.until <= unix {
-            ban.created = unix;
+        let ban =
+            self.entries.entry(key).or_insert(BanEntry { created: unix_time, until: 0, times: 0 });
+        if ban.until <= unix_time {
+            ban.created = unix_time;
         }
         ban
     }
 
-    /// Lifts a ban. Returns whether it was active at `unix`.
-    pub(crate) fn remove(&mut self, target: &BanTarget, unix: u64) -> bool {
-        let removed = self.0.remove(&target.to_string());
-        removed.is_some_and(|ban| ban.until > unix)
+    /// Lifts a ban. Returns whether it was active at `unix_time`.
+    pub(crate) fn remove(&mut self, target: &BanTarget, unix_time: u64) -> bool {
+        let removed = self.entries.remove(&target.to_string());
+        removed.is_some_and(|ban| ban.until > unix_time)
     }
 
-    /// Ends the bans that have expired at `unix`, so that setting the clock back cannot revive
+    /// Ends the bans that have expired at `unix_time`, so that setting the clock back cannot revive
     /// them. Their entries remain to count repeat offences. Returns whether there were any.
-    pub(crate) fn expire(&mut self, unix: u64) -> bool {
-        let bans = self.0.values_mut();
-        let expired = bans.filter(|ban| (1..=unix).contains(&ban.until));
-        expired.map(|ban| ban.until = 0).count() > 0
+    pub(crate) fn expire(&mut self, unix_time: u64) -> bool {
+        let mut has_changed = false;
+        for ban in self.entries.values_mut().filter(|ban| ban.until != 0 && ban.until <= unix_time)
+        {
+            ban.until = 0;
+            has_changed = true;
+        }
+        has_changed
     }
 
     /// Lifts all bans.
     pub(crate) fn clear(&mut self) {
-        self.0.clear();
+        self.entries.clear();
     }
 
-    /// The bans that are active at `unix`.
-    pub(crate) fn at(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
-        let bans = self.0.iter().filter(|(_, ban)| ban.until > unix);
-        bans.filter_map(|(target, ban)| Some((target.parse().ok()?, *ban))).collect()
+    /// The bans that are active at `unix_time`.
+    pub(crate) fn active_at(&self, unix_time: u64) -> Vec<(BanTarget, BanEntry)> {
+        self.entries
+            .iter()
+            .filter(|(_, ban)| ban.until > unix_time)
+            .filter_map(|(target, ban)| Some((target.parse().ok()?, *ban)))
+            .collect()
     }
 
     /// Enforces [`MAX_BANS`] on a list loaded from disk.
     pub(crate) fn truncate(&mut self) {
-        while self.0.len() > MAX_BANS {
-            self.0.pop_last();
+        while self.entries.len() > MAX_BANS {
+            self.entries.pop_last();
         }
     }
 }
@@ -273,10 +293,10 @@ mod tests {
         let mut bans = Bans::default();
         let target: BanTarget = "10.0.0.0/8".parse().expect("a subnet");
         bans.set(&target, 100, 200);
-        assert_eq!(bans.at(199)[0].0, target);
-        assert!(bans.at(200).is_empty() && !bans.remove(&target, 200));
+        assert_eq!(bans.active_at(199)[0].0, target);
+        assert!(bans.active_at(200).is_empty() && !bans.remove(&target, 200));
         bans.set(&target, 300, 400);
-        assert_eq!(bans.at(300)[0].1.created, 300, "a new ban");
+        assert_eq!(bans.active_at(300)[0].1.created, 300, "a new ban");
         assert!(bans.remove(&target, 300) && !bans.remove(&target, 300));
     }
 
@@ -286,6 +306,6 @@ mod tests {
         for i in 0..1_100 {
             bans.punish(PeerId::random(), i);
         }
-        assert_eq!(bans.at(0).len(), MAX_BANS);
+        assert_eq!(bans.active_at(0).len(), MAX_BANS);
     }
 }

@@ -3,7 +3,7 @@
 //! This replaces libp2p's `connection_limits`, which (as of 0.7.0) keeps an entry for every peer
 //! that ever connected, so that an attacker with many peer IDs could exhaust memory.
 //!
-//! The counting can return to that crate when it drops the empty sets of `established_per_peer` on
+//! Use that crate again when it drops the empty sets of `established_per_peer` on
 //! `ConnectionClosed`.
 
 use std::collections::{HashMap, HashSet};
@@ -67,13 +67,13 @@ impl ConnectionCounts {
         self.extra_pending = u32::try_from(count).unwrap_or(u32::MAX);
     }
 
-    /// Sets whether `peer` is exempt from the limits.
-    pub(super) fn set_manual(&mut self, peer: &PeerId, is_manual: bool) {
-        if is_manual {
-            self.manual.insert(*peer);
-        } else {
-            self.manual.remove(peer);
-        }
+    /// Exempts `peer` from the limits.
+    pub(super) fn add_manual(&mut self, peer: &PeerId) {
+        self.manual.insert(*peer);
+    }
+
+    pub(super) fn remove_manual(&mut self, peer: &PeerId) {
+        self.manual.remove(peer);
     }
 
     pub(super) fn is_manual(&self, peer: &PeerId) -> bool {
@@ -81,12 +81,17 @@ impl ConnectionCounts {
     }
 
     /// Registers a pending connection, unless there are too many.
-    pub(super) fn begin(&mut self, id: ConnectionId, direction: Direction) -> Result<(), Denied> {
+    pub(super) fn add_pending(
+        &mut self,
+        id: ConnectionId,
+        direction: Direction,
+    ) -> Result<(), Denied> {
         let limit = match direction {
             Direction::Inbound => MAX_PENDING_INBOUND.saturating_add(self.extra_pending),
             Direction::Outbound => MAX_PENDING_OUTBOUND,
         };
-        if number(self.pending.values().filter(|other| **other == direction)) >= limit {
+        let pending = self.pending.values().filter(|other| **other == direction);
+        if count_u32(pending) >= limit {
             return Err(Denied("too many pending connections"));
         }
         self.pending.insert(id, direction);
@@ -114,39 +119,42 @@ impl ConnectionCounts {
         if self.is_manual(peer) {
             return Ok(());
         }
-        let all = self.established.values();
-        let same = all.clone().filter(|(_, other)| *other == direction);
-        let is_full = match direction {
-            Direction::Inbound => {
-                let counted = same.filter(|(other, _)| !self.is_manual(other));
-                counted.count() >= self.inbound_slots + INBOUND_OVERFLOW
-            }
-            Direction::Outbound => number(same) >= MAX_OUTBOUND,
-        };
-        if is_full {
+        if !self.has_free_slot(direction) {
             return Err(Denied("no free connection slot"));
         }
-        if number(all.filter(|(other, _)| other == peer)) >= MAX_PER_PEER {
+        let with_peer = self.established.values().filter(|(other, _)| other == peer);
+        if count_u32(with_peer) >= MAX_PER_PEER {
             return Err(Denied("too many connections with this peer"));
         }
         Ok(())
     }
 
+    fn has_free_slot(&self, direction: Direction) -> bool {
+        let connections = self.established.values().filter(|(_, other)| *other == direction);
+        match direction {
+            Direction::Inbound => {
+                let used = connections.filter(|(peer, _)| !self.is_manual(peer)).count();
+                used < self.inbound_slots + INBOUND_OVERFLOW
+            }
+            Direction::Outbound => count_u32(connections) < MAX_OUTBOUND,
+        }
+    }
+
     /// Registers an established connection.
-    pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, direction: Direction) {
+    pub(super) fn add_established(&mut self, id: ConnectionId, peer: PeerId, direction: Direction) {
         self.pending.remove(&id);
         self.established.insert(id, (peer, direction));
     }
 
     /// Removes a closed or failed connection.
-    pub(super) fn ended(&mut self, id: &ConnectionId) {
+    pub(super) fn remove(&mut self, id: &ConnectionId) {
         self.pending.remove(id);
         self.established.remove(id);
     }
 }
 
-fn number(of: impl Iterator) -> u32 {
-    u32::try_from(of.count()).unwrap_or(u32::MAX)
+fn count_u32(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
@@ -165,10 +173,10 @@ mod tests {
         let mut counts = ConnectionCounts::default();
         counts.set_inbound_slots(24);
         let mut connect = |at: usize, peer: PeerId, direction| {
-            let taken = counts.begin(id(at), direction);
+            let taken = counts.add_pending(id(at), direction);
             let taken = taken.and_then(|()| counts.check(id(at), &peer, direction));
             if taken.is_ok() {
-                counts.established(id(at), peer, direction);
+                counts.add_established(id(at), peer, direction);
             }
             taken.is_ok()
         };
@@ -177,11 +185,11 @@ mod tests {
         let twice = PeerId::random();
         let both = (100..110).filter(|at| connect(*at, twice, Direction::Outbound));
         assert_eq!(both.count(), 2);
-        counts.ended(&id(0));
+        counts.remove(&id(0));
         assert!(counts.check(id(200), &PeerId::random(), Direction::Inbound).is_ok());
-        counts.set_manual(&twice, true);
+        counts.add_manual(&twice);
         assert!(counts.check(id(201), &twice, Direction::Outbound).is_ok());
-        counts.set_manual(&twice, false);
+        counts.remove_manual(&twice);
         assert!(counts.check(id(202), &twice, Direction::Outbound).is_err());
     }
 
@@ -193,10 +201,10 @@ mod tests {
         let mut counts = ConnectionCounts::default();
         for at in 0..1_000 {
             let peer = PeerId::random();
-            counts.begin(id(at), Direction::Inbound).unwrap();
+            counts.add_pending(id(at), Direction::Inbound).unwrap();
             counts.check(id(at), &peer, Direction::Inbound).unwrap();
-            counts.established(id(at), peer, Direction::Inbound);
-            counts.ended(&id(at));
+            counts.add_established(id(at), peer, Direction::Inbound);
+            counts.remove(&id(at));
         }
         assert!(counts.pending.is_empty() && counts.established.is_empty());
     }
@@ -208,8 +216,9 @@ mod tests {
             [(Direction::Inbound, MAX_PENDING_INBOUND), (Direction::Outbound, MAX_PENDING_OUTBOUND)]
         {
             let from = counts.pending.len() * 1_000;
-            let begun = (from..from + 100).filter(|at| counts.begin(id(*at), direction).is_ok());
-            assert_eq!(number(begun), limit);
+            let begun =
+                (from..from + 100).filter(|at| counts.add_pending(id(*at), direction).is_ok());
+            assert_eq!(count_u32(begun), limit);
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use libp2p::{Multiaddr, PeerId};
 use quarry_chain::{Clock, system_clock};
 
 use super::connection_counts::{ConnectionCounts, Denied, Direction};
-use super::eviction::{HOST, SUBNET, prefix};
+use super::ip_prefix::{HOST, PrefixLengths, SUBNET, prefix};
 use super::{BanTarget, Subnet};
 use crate::discovery::{ip_of, is_local};
 use crate::limits::{MAX_EARNED_PENDING, MAX_PENDING_PER_IP, MAX_PENDING_PER_SUBNET};
@@ -30,7 +31,7 @@ use crate::transport::Handshakes;
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;
 
-/// The Unix time by which blocks expire.
+/// The clock, in Unix seconds, by which blocks on peers and subnets expire.
 struct BanClock(Clock);
 
 impl Default for BanClock {
@@ -44,20 +45,21 @@ impl Default for BanClock {
 pub(crate) struct ConnectionGate {
     clock: BanClock,
     /// Whether all connections are denied (`setnetworkactive false`).
-    closed: bool,
+    is_closed: bool,
     /// The only peers that may connect, if restricted. No ban or limit applies to them.
     allowed: Option<HashSet<PeerId>>,
     /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
     /// unsuitable because it stops during system suspend.
-    peers: HashMap<PeerId, u64>,
-    subnets: HashMap<Subnet, u64>,
-    inbound: HashMap<ConnectionId, IpAddr>,
+    blocked_peers: HashMap<PeerId, u64>,
+    blocked_subnets: HashMap<Subnet, u64>,
+    /// The remote IP of each inbound connection, whether pending or established.
+    inbound_ips: HashMap<ConnectionId, IpAddr>,
     /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
-    bans: HashMap<Subnet, usize>,
+    ban_counts: HashMap<Subnet, usize>,
     counts: ConnectionCounts,
     pub(crate) handshakes: Handshakes,
-    /// Ends the handshake of each inbound connection.
-    aborts: HashMap<ConnectionId, AbortHandle>,
+    /// The handle that aborts the handshake of each inbound connection.
+    abort_handles: HashMap<ConnectionId, AbortHandle>,
 }
 
 impl ConnectionGate {
@@ -67,17 +69,18 @@ impl ConnectionGate {
     }
 
     fn now(&self) -> u64 {
-        (self.clock.0)()
+        let BanClock(clock) = &self.clock;
+        clock()
     }
 
     /// Starts or stops denying all connections.
-    pub(crate) fn set_closed(&mut self, closed: bool) {
-        self.closed = closed;
+    pub(crate) fn set_closed(&mut self, is_closed: bool) {
+        self.is_closed = is_closed;
     }
 
     /// Whether all connections are denied.
     pub(crate) fn is_closed(&self) -> bool {
-        self.closed
+        self.is_closed
     }
 
     /// Restricts connections to `allowed`, or lifts the restriction.
@@ -100,7 +103,7 @@ impl ConnectionGate {
 
     /// Whether `peer` is on the list of allowed peers.
     pub(crate) fn is_allowed(&self, peer: &PeerId) -> bool {
-        self.allowed.as_ref().is_some_and(|all| all.contains(peer))
+        self.allowed.as_ref().is_some_and(|allowed| allowed.contains(peer))
     }
 
     /// Whether there is a list of allowed peers and `peer` is not on it.
@@ -115,23 +118,23 @@ impl ConnectionGate {
     /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
     pub(crate) fn add_manual(&mut self, peer: &PeerId) {
         self.unblock_peer(peer);
-        self.counts.set_manual(peer, true);
+        self.counts.add_manual(peer);
     }
 
     /// Makes a former manual peer subject to slot limits again.
     pub(crate) fn remove_manual(&mut self, peer: &PeerId) {
-        self.counts.set_manual(peer, false);
+        self.counts.remove_manual(peer);
     }
 
     /// Denies connections with `peer` for `time`.
     pub(crate) fn block_peer(&mut self, peer: PeerId, time: Duration) {
         let until = self.now().saturating_add(time.as_secs());
-        insert_bounded(&mut self.peers, peer, until);
+        insert_bounded(&mut self.blocked_peers, peer, until);
     }
 
     /// Lifts the block on `peer`.
     pub(crate) fn unblock_peer(&mut self, peer: &PeerId) {
-        self.peers.remove(peer);
+        self.blocked_peers.remove(peer);
     }
 
     /// Denies connections with a peer or subnet for `time`.
@@ -140,7 +143,7 @@ impl ConnectionGate {
             BanTarget::Peer(peer) => self.block_peer(peer, time),
             BanTarget::Subnet(subnet) => {
                 let until = self.now().saturating_add(time.as_secs());
-                insert_bounded(&mut self.subnets, subnet, until);
+                insert_bounded(&mut self.blocked_subnets, subnet, until);
             }
         }
     }
@@ -150,7 +153,7 @@ impl ConnectionGate {
         match target {
             BanTarget::Peer(peer) => self.unblock_peer(peer),
             BanTarget::Subnet(subnet) => {
-                self.subnets.remove(subnet);
+                self.blocked_subnets.remove(subnet);
             }
         }
     }
@@ -158,37 +161,44 @@ impl ConnectionGate {
     /// Whether `ip` is in a blocked subnet.
     pub(crate) fn is_ip_blocked(&self, ip: IpAddr) -> bool {
         let now = self.now();
-        let mut subnets = self.subnets.iter();
-        subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
+        self.blocked_subnets.iter().any(|(subnet, until)| *until > now && subnet.contains(ip))
     }
 
     /// Records the ban of a peer at `ip`. Returns its IPv4 address or IPv6 /64, and the number of
     /// bans recorded there.
     pub(crate) fn count_ban(&mut self, ip: IpAddr) -> (Subnet, usize) {
-        if self.bans.len() >= MAX_BLOCKED {
-            self.bans.clear();
+        if self.ban_counts.len() >= MAX_BLOCKED {
+            self.ban_counts.clear();
         }
-        let owned = Subnet::of_owner(ip);
-        let count = self.bans.entry(owned).or_default();
+        let host = Subnet::of_owner(ip);
+        let count = self.ban_counts.entry(host).or_default();
         *count += 1;
-        (owned, *count)
+        (host, *count)
     }
 
     /// Whether `peer` is blocked.
     pub(crate) fn is_blocked(&self, peer: &PeerId) -> bool {
-        self.peers.get(peer).is_some_and(|until| *until > self.now())
+        self.blocked_peers.get(peer).is_some_and(|until| *until > self.now())
     }
 
-    /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
-    /// them. Returns the unblocked peers.
-    pub(crate) fn take_expired(&mut self, unix: u64) -> Vec<PeerId> {
-        self.subnets.retain(|_, until| *until > unix);
-        let ended = self.peers.extract_if(|_, until| *until <= unix);
-        ended.map(|(peer, _)| peer).collect()
+    /// Removes blocks that have expired at `unix_time`, so that setting the clock back cannot
+    /// revive them. Returns the unblocked peers.
+    pub(crate) fn take_expired(&mut self, unix_time: u64) -> Vec<PeerId> {
+        self.blocked_subnets.retain(|_, until| *until > unix_time);
+        self.blocked_peers
+            .extract_if(|_, until| *until <= unix_time)
+            .map(|(peer, _)| peer)
+            .collect()
+    }
+
+    fn forget_connection(&mut self, id: &ConnectionId) {
+        self.inbound_ips.remove(id);
+        self.abort_handles.remove(id);
+        self.counts.remove(id);
     }
 
     fn check_ban(&self, peer: &PeerId) -> Result<(), Denied> {
-        if self.closed {
+        if self.is_closed {
             return Err(Denied("networking is disabled"));
         }
         if self.is_excluded(peer) {
@@ -210,12 +220,11 @@ impl ConnectionGate {
         if self.is_allowed(peer) {
             return Ok(());
         }
-        let counted = self.counts.check(id, peer, direction);
-        counted.map_err(ConnectionDenied::new)
+        self.counts.check(id, peer, direction).map_err(ConnectionDenied::new)
     }
 
     fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
-        if self.closed {
+        if self.is_closed {
             return Err(Denied("networking is disabled"));
         }
         // An allowed peer may have any address, and the handshake will deny all others.
@@ -228,26 +237,45 @@ impl ConnectionGate {
         if is_local(ip) {
             return Ok(());
         }
-        let is_busy = |bits, limit: usize| {
-            let key = prefix(ip, bits);
-            let same = self.inbound.iter().filter(|it| prefix(*it.1, bits) == key);
-            let established = same.clone().filter(|it| self.counts.is_established(it.0));
-            let established = established.count();
-            same.count() - established >= limit + established.min(MAX_EARNED_PENDING)
-        };
-        if is_busy(HOST, MAX_PENDING_PER_IP) || is_busy(SUBNET, MAX_PENDING_PER_SUBNET) {
+        if self.has_too_many_handshakes(ip, HOST, MAX_PENDING_PER_IP)
+            || self.has_too_many_handshakes(ip, SUBNET, MAX_PENDING_PER_SUBNET)
+        {
             return Err(Denied("its address or subnet has too many unfinished handshakes"));
         }
         Ok(())
     }
+
+    /// Whether the range around `ip` has reached its limit of unfinished handshakes. Each of its
+    /// established connections raises `base_limit` by one, up to [`MAX_EARNED_PENDING`].
+    fn has_too_many_handshakes(
+        &self,
+        ip: IpAddr,
+        lengths: PrefixLengths,
+        base_limit: usize,
+    ) -> bool {
+        let range = prefix(ip, lengths);
+        let mut established = 0;
+        let mut pending = 0;
+        for (id, _) in
+            self.inbound_ips.iter().filter(|(_, other)| prefix(**other, lengths) == range)
+        {
+            if self.counts.is_established(id) {
+                established += 1;
+            } else {
+                pending += 1;
+            }
+        }
+        pending >= base_limit + MAX_EARNED_PENDING.min(established)
+    }
 }
 
-fn insert_bounded<K: Copy + Eq + std::hash::Hash>(map: &mut HashMap<K, u64>, key: K, until: u64) {
+/// Inserts a block. If the map is full, this evicts the block that expires first.
+fn insert_bounded<K: Copy + Eq + Hash>(map: &mut HashMap<K, u64>, key: K, until: u64) {
     if map.len() >= MAX_BLOCKED
         && !map.contains_key(&key)
-        && let Some(first) = map.iter().min_by_key(|entry| *entry.1).map(|entry| *entry.0)
+        && let Some((&first_to_expire, _)) = map.iter().min_by_key(|(_, until)| **until)
     {
-        map.remove(&first);
+        map.remove(&first_to_expire);
     }
     map.insert(key, until);
 }
@@ -264,19 +292,23 @@ impl NetworkBehaviour for ConnectionGate {
     ) -> Result<(), ConnectionDenied> {
         if let Some(ip) = ip_of(remote) {
             self.check_ip(ip).map_err(ConnectionDenied::new)?;
-            self.inbound.insert(connection_id, ip);
+            self.inbound_ips.insert(connection_id, ip);
         }
-        self.aborts.extend(self.handshakes.take_latest().map(|handle| (connection_id, handle)));
-        let begun = self.counts.begin(connection_id, Direction::Inbound).or_else(|_| {
-            // Denying the newest connection would let idle ones block every join.
-            if let Some(oldest) =
-                self.counts.drop_oldest_inbound().and_then(|id| self.aborts.get(&id))
-            {
-                oldest.abort();
-            }
-            self.counts.begin(connection_id, Direction::Inbound)
-        });
-        begun.map_err(ConnectionDenied::new)
+        if let Some(handle) = self.handshakes.take_latest() {
+            self.abort_handles.insert(connection_id, handle);
+        }
+        if self.counts.add_pending(connection_id, Direction::Inbound).is_ok() {
+            return Ok(());
+        }
+
+        // Abort the oldest handshake. Denying the newest would let idle connections block every
+        // join.
+        if let Some(oldest) = self.counts.drop_oldest_inbound()
+            && let Some(handle) = self.abort_handles.get(&oldest)
+        {
+            handle.abort();
+        }
+        self.counts.add_pending(connection_id, Direction::Inbound).map_err(ConnectionDenied::new)
     }
 
     fn handle_established_inbound_connection(
@@ -300,9 +332,10 @@ impl NetworkBehaviour for ConnectionGate {
         if let Some(peer) = peer {
             self.check_ban(&peer).map_err(ConnectionDenied::new)?;
         }
-        if !peer.is_some_and(|peer| self.counts.is_manual(&peer) || self.is_allowed(&peer)) {
-            let begun = self.counts.begin(id, Direction::Outbound);
-            begun.map_err(ConnectionDenied::new)?;
+        let is_exempt =
+            peer.is_some_and(|peer| self.counts.is_manual(&peer) || self.is_allowed(&peer));
+        if !is_exempt {
+            self.counts.add_pending(id, Direction::Outbound).map_err(ConnectionDenied::new)?;
         }
         Ok(Vec::new())
     }
@@ -320,23 +353,19 @@ impl NetworkBehaviour for ConnectionGate {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
-        let ended = match event {
+        match event {
             FromSwarm::ConnectionEstablished(new) => {
                 let direction = match new.endpoint {
                     ConnectedPoint::Listener { .. } => Direction::Inbound,
                     ConnectedPoint::Dialer { .. } => Direction::Outbound,
                 };
-                self.counts.established(new.connection_id, new.peer_id, direction);
-                return;
+                self.counts.add_established(new.connection_id, new.peer_id, direction);
             }
-            FromSwarm::ConnectionClosed(closed) => closed.connection_id,
-            FromSwarm::ListenFailure(failure) => failure.connection_id,
-            FromSwarm::DialFailure(failure) => failure.connection_id,
-            _ => return,
-        };
-        self.inbound.remove(&ended);
-        self.aborts.remove(&ended);
-        self.counts.ended(&ended);
+            FromSwarm::ConnectionClosed(closed) => self.forget_connection(&closed.connection_id),
+            FromSwarm::ListenFailure(failure) => self.forget_connection(&failure.connection_id),
+            FromSwarm::DialFailure(failure) => self.forget_connection(&failure.connection_id),
+            _ => {}
+        }
     }
 
     fn on_connection_handler_event(
@@ -364,7 +393,7 @@ mod tests {
         let id = ConnectionId::new_unchecked(id);
         let comes_in = gate.handle_pending_inbound_connection(id, &Multiaddr::empty(), &remote);
         // These tests do not cover the limit on pending handshakes.
-        gate.counts.ended(&id);
+        gate.counts.remove(&id);
         comes_in.is_ok()
     }
 
@@ -390,7 +419,7 @@ mod tests {
         for id in 0..100 {
             assert!(try_connect(&mut gate, id, "/ip4/9.9.9.9"), "{id}");
             let id = ConnectionId::new_unchecked(id);
-            gate.counts.established(id, PeerId::random(), Direction::Inbound);
+            gate.counts.add_established(id, PeerId::random(), Direction::Inbound);
         }
         let from_host = (100..200).filter(|id| try_connect(&mut gate, *id, "/ip4/9.9.9.9"));
         assert_eq!(from_host.count(), 16);
@@ -412,8 +441,8 @@ mod tests {
         let taken: Vec<_> =
             (1..=10_000).filter(|i| try_connect(&mut gate, *i, &from(*i))).collect();
         assert_eq!(taken.len(), 40 * MAX_PENDING_PER_SUBNET);
-        assert_eq!(gate.inbound.len(), 1 + taken.len(), "denied connections leave no state");
-        gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
+        assert_eq!(gate.inbound_ips.len(), 1 + taken.len(), "denied connections leave no state");
+        gate.inbound_ips.remove(&ConnectionId::new_unchecked(taken[0]));
         assert!(try_connect(&mut gate, 20_000, &from(taken[0])));
         assert!(!try_connect(&mut gate, 20_001, &from(taken[0])));
     }
@@ -460,7 +489,7 @@ mod tests {
         }
         for (at, peer) in peers.iter().enumerate() {
             assert!(gate.check_peer(id(at), peer, Direction::Inbound).is_ok());
-            gate.counts.established(id(at), *peer, Direction::Inbound);
+            gate.counts.add_established(id(at), *peer, Direction::Inbound);
         }
         assert!(gate.check_peer(id(999), &manual, Direction::Inbound).is_err());
         gate.set_allowed(None);
@@ -491,7 +520,7 @@ mod tests {
         for _ in 0..2 * MAX_BLOCKED {
             gate.block_peer(PeerId::random(), Duration::from_secs(60));
         }
-        assert_eq!(gate.peers.len(), MAX_BLOCKED);
+        assert_eq!(gate.blocked_peers.len(), MAX_BLOCKED);
     }
 
     /// A ban that expires during system suspend must end in the gate as it does in `listbanned`.

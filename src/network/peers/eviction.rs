@@ -8,50 +8,56 @@ use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use itertools::Itertools;
 
+use super::ip_prefix::{HOST, NETGROUP, SUBNET, prefix};
 use crate::discovery::is_local;
 
-/// The (IPv4, IPv6) prefix lengths of one netgroup, one subnet and one host.
-const NETGROUP: (u8, u8) = (16, 32);
-pub(super) const SUBNET: (u8, u8) = (24, 48);
-pub(super) const HOST: (u8, u8) = (32, 64);
-
-pub(super) fn prefix(ip: IpAddr, bits: (u8, u8)) -> IpNet {
-    let ip = ip.to_canonical();
-    IpNet::new_assert(ip, if ip.is_ipv4() { bits.0 } else { bits.1 }).trunc()
-}
+/// The slots by which a range must exceed the new peer's range to give one up. With a lead of only
+/// one, the eviction would merely reverse the lead.
+const MIN_LEAD: usize = 2;
 
 /// An inbound peer that may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EvictionCandidate<P> {
     pub(crate) peer: P,
     pub(crate) ip: IpAddr,
+    /// When the peer connected.
     pub(crate) since: Duration,
     /// When the peer was last the first to relay a block.
-    pub(crate) block: Option<Duration>,
+    pub(crate) block_at: Option<Duration>,
     /// When the peer was last the first to relay transactions.
-    pub(crate) transactions: Option<Duration>,
+    pub(crate) transactions_at: Option<Duration>,
 }
 
 /// Selects the peer that gives its slot to a new peer at `ip`, or `None` to reject the new peer.
 ///
-/// A peer of the LAN always gets a slot. Another peer gets one if some netgroup has at least two
-/// more than its own, or else some subnet of its netgroup, or else some host of its subnet.
-pub(crate) fn evict<P: Copy>(ip: IpAddr, mut candidates: Vec<EvictionCandidate<P>>) -> Option<P> {
+/// A peer on the LAN always gets a slot. Any other peer gets one if some netgroup has at least two
+/// slots more than its own netgroup. Otherwise the subnets of its netgroup are compared in the same
+/// way, and then the hosts of its subnet.
+pub(crate) fn select_inbound_to_evict<P: Copy>(
+    ip: IpAddr,
+    mut candidates: Vec<EvictionCandidate<P>>,
+) -> Option<P> {
     let mut gets_slot = is_local(ip);
-    for bits in [NETGROUP, SUBNET, HOST] {
-        let shares = candidates.iter().counts_by(|it| prefix(it.ip, bits));
-        let (largest, most) = shares.iter().max_by_key(|(_, share)| **share)?;
-        let of_new_peer = prefix(ip, bits);
-        gets_slot |= *most >= shares.get(&of_new_peer).unwrap_or(&0) + 2;
-        let chosen = if gets_slot { *largest } else { of_new_peer };
-        candidates.retain(|it| prefix(it.ip, bits) == chosen);
+    for lengths in [NETGROUP, SUBNET, HOST] {
+        let slots_by_range = candidates.iter().counts_by(|candidate| prefix(candidate.ip, lengths));
+        let (&largest_range, &most_slots) =
+            slots_by_range.iter().max_by_key(|(_, slots)| **slots)?;
+        let new_peer_range = prefix(ip, lengths);
+        let new_peer_slots = slots_by_range.get(&new_peer_range).copied().unwrap_or(0);
+        gets_slot |= most_slots >= new_peer_slots + MIN_LEAD;
+
+        let range = if gets_slot { largest_range } else { new_peer_range };
+        candidates.retain(|candidate| prefix(candidate.ip, lengths) == range);
     }
-    let usefulness = |it: &&EvictionCandidate<P>| (it.block, it.transactions, Reverse(it.since));
-    let least_useful = candidates.iter().min_by_key(usefulness);
-    least_useful.filter(|_| gets_slot).map(|it| it.peer)
+    if !gets_slot {
+        return None;
+    }
+    let least_useful = candidates.iter().min_by_key(|candidate| {
+        (candidate.block_at, candidate.transactions_at, Reverse(candidate.since))
+    })?;
+    Some(least_useful.peer)
 }
 
 #[cfg(test)]
@@ -62,7 +68,13 @@ mod tests {
     use crate::testing::ms;
 
     fn candidate(peer: usize, ip: IpAddr) -> EvictionCandidate<usize> {
-        EvictionCandidate { peer, ip, since: ms(peer as u64), block: None, transactions: None }
+        EvictionCandidate {
+            peer,
+            ip,
+            since: ms(peer as u64),
+            block_at: None,
+            transactions_at: None,
+        }
     }
 
     fn candidates(ips: &[&str]) -> Vec<EvictionCandidate<usize>> {
@@ -71,7 +83,7 @@ mod tests {
     }
 
     fn evicted(new_ip: &str, ips: &[&str]) -> Option<usize> {
-        evict(new_ip.parse().unwrap(), candidates(ips))
+        select_inbound_to_evict(new_ip.parse().unwrap(), candidates(ips))
     }
 
     /// P8: attackers in four netgroups hold all slots, and are always the first to relay. Both
@@ -86,11 +98,11 @@ mod tests {
             let is_attacker = |it: &EvictionCandidate<usize>| it.ip < IpAddr::from([10, 0, 0, 0]);
             for peer in slots..slots + 400 {
                 for old in held.iter_mut().filter(|it| is_attacker(it)) {
-                    old.block = Some(ms(peer as u64));
+                    old.block_at = Some(ms(peer as u64));
                 }
                 let honest = IpAddr::from([20, (peer / 2) as u8, 0, 1]);
                 let ip = if peer % 2 == 0 { honest } else { attacker(peer) };
-                if let Some(gone) = evict(ip, held.clone()) {
+                if let Some(gone) = select_inbound_to_evict(ip, held.clone()) {
                     held.retain(|old| old.peer != gone);
                     held.push(candidate(peer, ip));
                 }
@@ -128,11 +140,11 @@ mod tests {
     fn least_useful_peer_of_the_most_crowded_address_is_evicted() {
         let mut held = candidates(&["9.9.9.9", "9.9.9.9", "9.9.9.9", "9.9.9.1", "9.9.1.1"]);
         let new_ip = IpAddr::from([8, 8, 8, 8]);
-        assert_eq!(evict(new_ip, held.clone()), Some(2));
-        held[2].block = Some(ms(1));
-        assert_eq!(evict(new_ip, held.clone()), Some(1));
-        held[1].transactions = Some(ms(2));
-        assert_eq!(evict(new_ip, held), Some(0));
+        assert_eq!(select_inbound_to_evict(new_ip, held.clone()), Some(2));
+        held[2].block_at = Some(ms(1));
+        assert_eq!(select_inbound_to_evict(new_ip, held.clone()), Some(1));
+        held[1].transactions_at = Some(ms(2));
+        assert_eq!(select_inbound_to_evict(new_ip, held), Some(0));
     }
 
     proptest! {
@@ -146,7 +158,7 @@ mod tests {
             let mut round = || {
                 let mut evictions = 0;
                 for waiting in &mut outside {
-                    if let Some(gone) = evict(waiting.ip, held.clone()) {
+                    if let Some(gone) = select_inbound_to_evict(waiting.ip, held.clone()) {
                         let slot = held.iter_mut().find(|it| it.peer == gone).unwrap();
                         std::mem::swap(slot, waiting);
                         evictions += 1;

@@ -1,5 +1,6 @@
 //! The node's libp2p identity key, stored in a file with mode 0600.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -8,6 +9,9 @@ use quarry_core::os::files::{Readers, write_atomic};
 
 use crate::NetworkError;
 
+/// The permission bits of the group and of other users.
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
+
 /// Loads the key from `path`, or generates and saves one if the file is missing.
 ///
 /// # Errors
@@ -15,7 +19,7 @@ use crate::NetworkError;
 /// Ed25519 key; the file is then left unchanged.
 pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
     if let Some(key) = load(path)? {
-        restrict(path).map_err(|source| file_error(path, source))?;
+        restrict_to_owner(path).map_err(|source| file_error(path, source))?;
         return Ok(key);
     }
     let key = Keypair::generate_ed25519();
@@ -54,9 +58,8 @@ fn file_error(path: &Path, source: io::Error) -> NetworkError {
 }
 
 /// Removes group and other permissions from the file.
-fn restrict(path: &Path) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt;
-    if fs::metadata(path)?.permissions().mode() & 0o077 != 0 {
+fn restrict_to_owner(path: &Path) -> io::Result<()> {
+    if fs::metadata(path)?.permissions().mode() & GROUP_AND_OTHER_BITS != 0 {
         fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
     }
     Ok(())

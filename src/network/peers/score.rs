@@ -1,4 +1,4 @@
-//! Misbehavior scores. Public so that whole networks can be simulated with them.
+//! Misbehavior scores. The caller supplies the time, so that tests can simulate whole networks.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use libp2p::PeerId;
 use crate::sync::SyncMisbehavior;
 
 /// The score at which a peer is banned.
-const BAN_AT: f64 = 100.0;
+const BAN_THRESHOLD: f64 = 100.0;
 /// Scores decay exponentially with this half-life.
 const HALF_LIFE: Duration = Duration::from_secs(600);
 /// Maximum scores stored; the lowest is evicted. Scores outlive connections, so that a peer cannot
@@ -93,20 +93,22 @@ impl Scores {
         let previous = self.get(now, &peer);
         let now = Duration::from_millis(now);
         if self.scores.len() >= MAX_SCORES && !self.scores.contains_key(&peer) {
-            let scores = self.scores.iter();
-            let lowest = scores.min_by(|a, b| a.1.at(now).total_cmp(&b.1.at(now)));
-            if let Some(lowest) = lowest.map(|entry| *entry.0) {
-                self.scores.remove(&lowest);
-            }
+            self.evict_lowest(now);
         }
         let value = previous + misbehavior.weight();
-        if value >= BAN_AT {
+        if value >= BAN_THRESHOLD {
             self.scores.remove(&peer);
             return BanAction::Ban;
         }
-        let score = Score { value, updated: now };
-        self.scores.insert(peer, score);
+        self.scores.insert(peer, Score { value, updated: now });
         BanAction::Tolerate
+    }
+
+    fn evict_lowest(&mut self, now: Duration) {
+        let lowest = self.scores.iter().min_by(|(_, a), (_, b)| a.at(now).total_cmp(&b.at(now)));
+        if let Some((&peer, _)) = lowest {
+            self.scores.remove(&peer);
+        }
     }
 
     /// The score of `peer` at `now` (milliseconds), from 0 up to the ban threshold of 100.

@@ -10,27 +10,30 @@ use crate::limits::MAX_OUTBOUND;
 /// Outbound slots kept free for redialing lost peers.
 const SPARE: usize = 2;
 
-/// Selects an outbound connection to close when there are more than `enough` plus [`SPARE`].
+/// Selects an outbound connection to close when there are more than `limit` plus [`SPARE`].
 ///
 /// Lost peers are redialed without a free slot so that partitions heal, which would let an attacker
 /// that keeps disconnecting collect all slots. The surplus is taken from the largest netgroup, at
 /// random, because connection age may correlate with the sides of a partition. LAN peers are kept
 /// while there are free slots to dial others.
 pub(crate) fn select_surplus<P: Copy + Hash>(
-    enough: usize,
+    limit: usize,
     salt: &impl BuildHasher,
     outbound: &[(P, NetGroup)],
 ) -> Option<P> {
-    let sizes = outbound.iter().counts_by(|(_, group)| *group);
-    let local = sizes.get(&NetGroup::Local).copied().unwrap_or(0);
-    let is_crowded = outbound.len() > enough && outbound.len() + SPARE > MAX_OUTBOUND as usize;
-    if outbound.len() - local <= enough + SPARE && !is_crowded {
+    let group_sizes = outbound.iter().counts_by(|(_, group)| *group);
+    let local_peers = group_sizes.get(&NetGroup::Local).copied().unwrap_or(0);
+    let has_public_surplus = outbound.len() - local_peers > limit + SPARE;
+    let lacks_spare_slots =
+        outbound.len() > limit && outbound.len() + SPARE > MAX_OUTBOUND as usize;
+    if !has_public_surplus && !lacks_spare_slots {
         return None;
     }
-    let may_go = |(_, group): &&(P, NetGroup)| is_crowded || *group != NetGroup::Local;
-    let rank = |(peer, group): &&(P, NetGroup)| (sizes.get(group).copied(), salt.hash_one(peer));
-    let most = outbound.iter().filter(may_go).max_by_key(rank);
-    most.map(|(peer, _)| *peer)
+    outbound
+        .iter()
+        .filter(|(_, group)| lacks_spare_slots || *group != NetGroup::Local)
+        .max_by_key(|(peer, group)| (group_sizes.get(group).copied(), salt.hash_one(peer)))
+        .map(|(peer, _)| *peer)
 }
 
 #[cfg(test)]

@@ -22,14 +22,14 @@ pub(crate) struct StaleTip {
 
 impl StaleTip {
     /// Returns the extra outbound connections wanted: one per stale period since the tip changed.
-    pub(crate) fn extra(&mut self, now: Duration, tip: BlockHash, spacing: u32) -> usize {
+    pub(crate) fn extra_outbound(&mut self, now: Duration, tip: BlockHash, spacing: u32) -> usize {
         if tip != self.tip {
             self.tip = tip;
             self.since = now;
         }
         let period = (Duration::from_secs(spacing.into()) * STALE_SPACINGS).max(MIN_STALE_TIME);
-        let times = now.saturating_sub(self.since).as_millis() / period.as_millis();
-        usize::try_from(times).map_or(MAX_EXTRA, |times| times.min(MAX_EXTRA))
+        let periods = now.saturating_sub(self.since).as_millis() / period.as_millis();
+        usize::try_from(periods).map_or(MAX_EXTRA, |periods| periods.min(MAX_EXTRA))
     }
 }
 
@@ -45,15 +45,15 @@ mod tests {
     fn stale_tip_adds_outbound_peers_until_it_changes() {
         let mut stale = StaleTip::default();
         let tip = |byte| BlockHash::from_bytes([byte; 32]);
-        assert_eq!(stale.extra(ms(0), tip(1), 60), 0);
-        assert_eq!(stale.extra(ms(1_799_999), tip(1), 60), 0);
-        assert_eq!(stale.extra(ms(1_800_000), tip(1), 60), 1);
-        assert_eq!(stale.extra(ms(3_600_000), tip(1), 60), 2);
-        assert_eq!(stale.extra(ms(u64::MAX), tip(1), 60), MAX_EXTRA);
-        assert_eq!(stale.extra(ms(u64::MAX), tip(2), 60), 0);
+        assert_eq!(stale.extra_outbound(ms(0), tip(1), 60), 0);
+        assert_eq!(stale.extra_outbound(ms(1_799_999), tip(1), 60), 0);
+        assert_eq!(stale.extra_outbound(ms(1_800_000), tip(1), 60), 1);
+        assert_eq!(stale.extra_outbound(ms(3_600_000), tip(1), 60), 2);
+        assert_eq!(stale.extra_outbound(ms(u64::MAX), tip(1), 60), MAX_EXTRA);
+        assert_eq!(stale.extra_outbound(ms(u64::MAX), tip(2), 60), 0);
         let mut quick = StaleTip::default();
-        assert_eq!(quick.extra(ms(0), tip(1), 1), 0);
-        assert_eq!(quick.extra(ms(millis(MIN_STALE_TIME) - 1), tip(1), 1), 0);
-        assert_eq!(quick.extra(MIN_STALE_TIME, tip(1), 1), 1);
+        assert_eq!(quick.extra_outbound(ms(0), tip(1), 1), 0);
+        assert_eq!(quick.extra_outbound(ms(millis(MIN_STALE_TIME) - 1), tip(1), 1), 0);
+        assert_eq!(quick.extra_outbound(MIN_STALE_TIME, tip(1), 1), 1);
     }
 }

@@ -62,11 +62,12 @@ pub(crate) struct Peer {
     /// The best block that we have gossiped with the peer since that status.
     pub(crate) relayed: Option<PeerStatus>,
     /// The listen addresses in the latest identify message, and the connection that carried it.
-    pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
-    /// An earlier connection that has reported other listen addresses than a later one.
-    pub(crate) suspected_twin: Option<ConnectionId>,
+    pub(crate) last_identify: Option<(ConnectionId, Vec<Multiaddr>)>,
+    /// An earlier connection that may belong to another node with the same identity key, because it
+    /// has reported other listen addresses than a later connection.
+    pub(crate) suspected_duplicate: Option<ConnectionId>,
     /// Whether the peer's connections come from different nodes with the same identity key.
-    pub(crate) has_twin: bool,
+    pub(crate) has_duplicate_id: bool,
     /// Whether the peer's identify message lists the protocols of another network.
     pub(crate) is_on_other_network: bool,
     /// Whether we have responded to an `info` request of the peer.
@@ -100,31 +101,31 @@ pub(crate) struct Peer {
     /// Minimum ping time.
     pub(crate) min_latency: Option<Duration>,
     /// Whether we have logged that this ban-exempt peer misbehaves.
-    pub(crate) warned: bool,
+    pub(crate) is_misbehavior_logged: bool,
     /// The advertised listen address that matches the connection's IP.
-    pub(crate) listens: Option<Multiaddr>,
+    pub(crate) listen_address: Option<Multiaddr>,
     /// Whether the peer supports our Kademlia protocol.
-    pub(crate) kademlia: bool,
-    /// Whether the peer has sent no mempool digest. It then serves only whole mempool pages, and
-    /// version 1 of the blocks protocol.
+    pub(crate) supports_kademlia: bool,
+    /// Whether the peer has sent no mempool digest. Such a basic peer serves only whole mempool
+    /// pages, and version 1 of the blocks protocol.
     pub(crate) is_basic: bool,
-    /// While the peer lags too far for mempool sync: our height when that began.
+    /// Our height when the peer began to lag too far for mempool sync; `None` if it does not lag.
     pub(crate) awaited_height: Option<u32>,
     /// Manual peers are exempt from connection limits and bans.
-    pub(crate) manual: bool,
+    pub(crate) is_manual: bool,
     pub(crate) is_bootnode: bool,
     /// Whether the peer has a loopback or private address.
-    pub(crate) local: bool,
+    pub(crate) is_local: bool,
     /// Whether we are disconnecting the peer to free a slot.
-    pub(crate) evicted: bool,
-    /// Whether the peer waits for a slot, or to learn that it gets none.
+    pub(crate) is_evicted: bool,
+    /// Whether the peer has no slot. It waits to get one, or to learn that we are full.
     pub(crate) lacks_slot: bool,
     /// Whether the peer has reported that it has no slot for us.
     pub(crate) is_full: bool,
     /// Gossip messages, requests and responses received.
-    pub(crate) received: u64,
+    pub(crate) messages_received: u64,
     /// Requests and responses sent.
-    pub(crate) sent: u64,
+    pub(crate) messages_sent: u64,
     /// Inbound requests being served.
     pub(crate) serving: usize,
     /// Consecutive requests rejected by rate limits.
@@ -139,7 +140,7 @@ pub(crate) struct Peer {
     /// A tip that the peer reported by status but that gossip has not delivered, with the time.
     pub(crate) ungossiped_tip: Option<(Duration, BlockHash)>,
     /// Consecutive tips reported by status without any block gossip from the peer.
-    pub(crate) missed: u32,
+    pub(crate) missed_tips: u32,
 }
 
 /// A status request that we have sent.
@@ -166,24 +167,34 @@ pub(crate) struct Quotas {
     pub(crate) ignored: TokenBucket,
 }
 
-impl Peer {
-    /// The peer's `IP:port`, for messages.
-    pub(crate) fn location(&self) -> String {
-        let address = self.listens.as_ref().or(self.address());
-        address.and_then(socket_text).unwrap_or_default()
+impl Quotas {
+    fn new() -> Self {
+        Self {
+            status: status_quota(),
+            info: status_quota(),
+            chain: chain_quota(),
+            block_transactions: block_transactions_quota(),
+            mempool: mempool_quota(),
+            mempool_ids: mempool_quota(),
+            addresses: addresses_quota(),
+            ignored: ignored_quota(),
+        }
     }
+}
 
-    fn new(key: PeerKey, connection: Connection, ip: Option<IpAddr>, manual: bool) -> Self {
+impl Peer {
+    fn new(key: PeerKey, connection: Connection, is_manual: bool) -> Self {
         let now = connection.since;
+        let ip = ip_of(&connection.address);
         Self {
             key,
             addresses_at: connection.inbound.then_some(now),
             connections: vec![connection],
             status: None,
             relayed: None,
-            identified: None,
-            suspected_twin: None,
-            has_twin: false,
+            last_identify: None,
+            suspected_duplicate: None,
+            has_duplicate_id: false,
             is_on_other_network: false,
             has_our_spec: false,
             exchanges_addresses: false,
@@ -199,36 +210,27 @@ impl Peer {
             activity: LinkActivity::default(),
             latency: None,
             min_latency: None,
-            warned: false,
-            listens: None,
-            kademlia: false,
+            is_misbehavior_logged: false,
+            listen_address: None,
+            supports_kademlia: false,
             is_basic: true,
             awaited_height: None,
-            manual,
+            is_manual,
             is_bootnode: false,
-            local: ip.is_some_and(is_local),
-            evicted: false,
+            is_local: ip.is_some_and(is_local),
+            is_evicted: false,
             lacks_slot: false,
             is_full: false,
-            received: 0,
-            sent: 0,
+            messages_received: 0,
+            messages_sent: 0,
             serving: 0,
             rate_limited: 0,
-            quotas: Quotas {
-                status: status_quota(),
-                info: status_quota(),
-                chain: chain_quota(),
-                block_transactions: block_transactions_quota(),
-                mempool: mempool_quota(),
-                mempool_ids: mempool_quota(),
-                addresses: addresses_quota(),
-                ignored: ignored_quota(),
-            },
+            quotas: Quotas::new(),
             block_at: None,
             transactions_at: None,
             delivered_at: now,
             ungossiped_tip: None,
-            missed: 0,
+            missed_tips: 0,
         }
     }
 
@@ -253,8 +255,19 @@ impl Peer {
         self.connections.first().map(|connection| &connection.address)
     }
 
+    /// The remote IP of the first connection.
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
+        ip_of(self.address()?)
+    }
+
+    /// The peer's `IP:port`, for messages.
+    pub(crate) fn location(&self) -> String {
+        let address = self.listen_address.as_ref().or(self.address());
+        address.and_then(socket_text).unwrap_or_default()
+    }
+
     /// Whether the first connection is inbound.
-    pub(crate) fn inbound(&self) -> bool {
+    pub(crate) fn is_inbound(&self) -> bool {
         self.connections.first().is_some_and(|connection| connection.inbound)
     }
 
@@ -262,14 +275,14 @@ impl Peer {
         Offender {
             id,
             key: self.key,
-            ip: self.address().and_then(ip_of),
-            is_ban_exempt: self.manual || self.local,
+            ip: self.ip(),
+            is_ban_exempt: self.is_manual || self.is_local,
         }
     }
 
     /// Whether the peer is outbound or on the LAN, as opposed to a public peer that chose us.
     pub(crate) fn is_outbound_or_local(&self) -> bool {
-        self.local || !self.inbound()
+        self.is_local || !self.is_inbound()
     }
 
     /// When the peer's oldest connection was established.
@@ -278,19 +291,27 @@ impl Peer {
     }
 
     /// Classifies a disconnect at `now` for the dialer.
-    pub(crate) fn end(&self, now: Duration) -> DisconnectReason {
-        let since = self.since().unwrap_or(now);
-        let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
-        if self.evicted && !self.lacks_slot || self.is_full && self.status.is_some() {
+    pub(crate) fn disconnect_reason(&self, now: Duration) -> DisconnectReason {
+        let frees_our_slot = self.is_evicted && !self.lacks_slot;
+        let frees_its_slot = self.is_full && self.status.is_some();
+        let is_short = now < self.since().unwrap_or(now) + SHORT_CONNECTION;
+        if frees_our_slot || frees_its_slot {
             DisconnectReason::Evicted
-        } else if self.inbound() {
+        } else if self.is_inbound() {
             DisconnectReason::InboundClosed
-        } else if is_short {
+        } else if self.status.is_none() || (is_short && !self.is_local) {
             DisconnectReason::Rejected
         } else {
             DisconnectReason::Lost
         }
     }
+}
+
+/// The number of peers that have completed the status handshake.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ReadyCounts {
+    pub(crate) total: usize,
+    pub(crate) inbound: usize,
 }
 
 /// All connected peers.
@@ -305,16 +326,15 @@ pub(crate) struct PeerTable {
 
 impl PeerTable {
     /// Adds a connection. Returns whether it is the first to this peer.
-    pub(crate) fn connect(&mut self, id: PeerId, connection: Connection, manual: bool) -> bool {
+    pub(crate) fn connect(&mut self, id: PeerId, connection: Connection, is_manual: bool) -> bool {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.connections.push(connection);
-            peer.manual |= manual;
+            peer.is_manual |= is_manual;
             return false;
         }
         self.next_key += 1;
         let key = PeerKey(self.next_key);
-        let ip = ip_of(&connection.address);
-        self.peers.insert(id, Peer::new(key, connection, ip, manual));
+        self.peers.insert(id, Peer::new(key, connection, is_manual));
         self.by_key.insert(key, id);
         true
     }
@@ -324,8 +344,10 @@ impl PeerTable {
         let peer = self.peers.get_mut(id)?;
         if peer.connections.iter().any(|other| other.id != connection) {
             peer.connections.retain(|other| other.id != connection);
-            peer.suspected_twin.take_if(|_| peer.connections.len() == 1);
-            peer.has_twin &= peer.suspected_twin.is_some();
+            if peer.connections.len() == 1 {
+                peer.suspected_duplicate = None;
+            }
+            peer.has_duplicate_id &= peer.suspected_duplicate.is_some();
             return None;
         }
         let peer = self.peers.remove(id)?;
@@ -337,14 +359,17 @@ impl PeerTable {
 
     /// The data needed to ban a connected or recently disconnected peer.
     pub(crate) fn offender(&self, id: &PeerId) -> Option<Offender> {
-        let there = self.peers.get(id).map(|peer| peer.offender(*id));
-        there.or_else(|| self.recent.iter().find(|recent| recent.id == *id).copied())
+        match self.peers.get(id) {
+            Some(peer) => Some(peer.offender(*id)),
+            None => self.recent.iter().find(|offender| offender.id == *id).copied(),
+        }
     }
 
     /// The ID of the connected or recently disconnected peer with this key.
     pub(crate) fn by_key_or_recent(&self, key: PeerKey) -> Option<PeerId> {
-        let recent = || self.recent.iter().find(|recent| recent.key == key);
-        self.by_key(key).or_else(|| recent().map(|recent| recent.id))
+        self.by_key(key).or_else(|| {
+            self.recent.iter().find(|offender| offender.key == key).map(|offender| offender.id)
+        })
     }
 
     pub(crate) fn get(&self, id: &PeerId) -> Option<&Peer> {
@@ -374,33 +399,36 @@ impl PeerTable {
 
     /// The public netgroups of outbound peers.
     pub(crate) fn outbound_groups(&self) -> Vec<NetGroup> {
-        let outbound = self.peers.values().filter(|peer| !peer.inbound());
-        let groups = outbound.filter_map(|peer| NetGroup::of_address(peer.address()?));
-        groups.filter(|group| *group != NetGroup::Local).collect()
+        self.peers
+            .values()
+            .filter(|peer| !peer.is_inbound())
+            .filter_map(|peer| NetGroup::of_address(peer.address()?))
+            .filter(|group| *group != NetGroup::Local)
+            .collect()
     }
 
     /// The peers that occupy an inbound slot.
-    fn slots(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
-        let is_exempt = |peer: &Peer| peer.manual || peer.evicted || peer.lacks_slot;
-        self.peers.iter().filter(move |(_, peer)| peer.inbound() && !is_exempt(peer))
+    fn slot_holders(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        let is_exempt = |peer: &Peer| peer.is_manual || peer.is_evicted || peer.lacks_slot;
+        self.peers.iter().filter(move |(_, peer)| peer.is_inbound() && !is_exempt(peer))
     }
 
     pub(crate) fn used_inbound_slots(&self) -> usize {
-        self.slots().count()
+        self.slot_holders().count()
     }
 
-    /// The slots that a new peer may take: those of public peers.
+    /// The public inbound peers, whose slots a new peer may take.
     pub(crate) fn eviction_candidates(&self) -> Vec<EvictionCandidate<PeerId>> {
-        self.slots()
-            .filter(|(_, peer)| !peer.local)
+        self.slot_holders()
+            .filter(|(_, peer)| !peer.is_local)
             .filter_map(|(id, peer)| {
                 let connection = peer.connections.first()?;
                 Some(EvictionCandidate {
                     peer: *id,
                     ip: ip_of(&connection.address)?,
                     since: connection.since,
-                    block: peer.block_at,
-                    transactions: peer.transactions_at,
+                    block_at: peer.block_at,
+                    transactions_at: peer.transactions_at,
                 })
             })
             .collect()
@@ -408,25 +436,28 @@ impl PeerTable {
 
     /// Whether we have dialed a peer only because we discovered it, and also have a manual peer.
     pub(crate) fn is_optional(&self, id: &PeerId) -> bool {
-        let is_discovered = |peer: &Peer| !(peer.inbound() || peer.manual || peer.is_bootnode);
+        let is_discovered =
+            |peer: &Peer| !(peer.is_inbound() || peer.is_manual || peer.is_bootnode);
         self.peers.get(id).is_some_and(is_discovered)
-            && self.peers.values().any(|it| it.manual && it.status.is_some())
+            && self.peers.values().any(|peer| peer.is_manual && peer.status.is_some())
     }
 
-    /// Number of outbound peers.
-    pub(crate) fn outbound(&self) -> usize {
-        self.peers.values().filter(|peer| !peer.inbound()).count()
+    pub(crate) fn outbound_count(&self) -> usize {
+        self.peers.values().filter(|peer| !peer.is_inbound()).count()
     }
 
-    /// Number of peers that have completed the handshake, and how many of those are inbound.
-    pub(crate) fn counts(&self) -> (usize, usize) {
-        let ready = self.peers.values().filter(|peer| peer.status.is_some());
-        let (mut all, mut inbound) = (0, 0);
-        for peer in ready {
-            all += 1;
-            inbound += usize::from(peer.inbound());
+    /// Whether any peer has completed the status handshake.
+    pub(crate) fn has_ready_peers(&self) -> bool {
+        self.peers.values().any(|peer| peer.status.is_some())
+    }
+
+    pub(crate) fn ready_counts(&self) -> ReadyCounts {
+        let mut counts = ReadyCounts::default();
+        for peer in self.peers.values().filter(|peer| peer.status.is_some()) {
+            counts.total += 1;
+            counts.inbound += usize::from(peer.is_inbound());
         }
-        (all, inbound)
+        counts
     }
 }
 

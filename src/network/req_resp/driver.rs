@@ -186,7 +186,7 @@ impl RequestServer {
         };
         self.remove_peer(ctx, id, key);
 
-        if ctx.may_log() {
+        if ctx.may_log_misbehavior() {
             log::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
         }
         ctx.disconnect(id);
@@ -272,7 +272,7 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
         _ if peer.status.is_none() => false,
         Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
         Request::Blocks { hashes, .. } => {
-            let cost = blocks_request_cost(hashes.len(), peer.local);
+            let cost = blocks_request_cost(hashes.len(), peer.is_local);
             peer.quotas.chain.try_acquire(now, cost)
         }
         Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
@@ -381,7 +381,7 @@ mod tests {
         });
         let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
-        peer.local = true;
+        peer.is_local = true;
         let admitted = (0..100_000).take_while(|_| admit(peer, Duration::from_secs(10), &request));
         assert_eq!(admitted.count(), 65_536, "64 MiB at 1 KiB each");
     }

@@ -55,11 +55,10 @@ pub fn check_config(config: &Config) -> Result<(), NetworkError> {
 
 /// Parses the configured external addresses.
 fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
-    let default_port = None;
     let mut external = Vec::new();
     for text in texts {
         let invalid = |reason: String| NetworkError::External { input: text.clone(), reason };
-        let route = Route::parse_with(text, default_port).map_err(invalid)?;
+        let route = Route::parse_with_required_port(text).map_err(invalid)?;
         if route.peer().is_some() {
             return Err(invalid("peer IDs are not allowed".into()));
         }

@@ -244,7 +244,7 @@ impl Service {
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 log::info!(%address, "no longer listening");
                 let addresses = &mut self.discovery.own_addresses;
-                self.diagnoser.port_mapping.end(ctx, addresses, &address);
+                self.diagnoser.port_mapping.remove(ctx, addresses, &address);
                 self.connections.on_address_lost(ctx, &mut self.dialing.dialer, &address);
                 self.publish_status();
             }
@@ -268,7 +268,7 @@ impl Service {
     fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
         let now = self.ctx.now();
         let key = peer.key;
-        self.dialing.dialer.ended(now, &id, peer.end(now));
+        self.dialing.dialer.on_disconnected(now, &id, peer.disconnect_reason(now));
         self.sync.handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
         self.server.requests.drop_deferred(id);
         self.drive_compact(|machine, now| machine.remove_peer(now, key));
@@ -352,7 +352,7 @@ impl Service {
                 log_validated(&event);
                 // Our peers do not know that we have synced, nor that we can now serve the blocks.
                 if matches!(event, SyncEvent::BlocksValidated { .. }) {
-                    report_tip_to_all(ctx);
+                    status_exchange::report_tip_to_all(ctx);
                 }
                 self.sync.on_validated(ctx, event);
             }
@@ -397,10 +397,10 @@ impl Service {
             TaskResult::CompactAssembled { id, block } => {
                 self.drive_compact(|machine, now| machine.assembled(now, id, block))
             }
-            TaskResult::MempoolFilterBuilt(peer, after, filter) => {
+            TaskResult::MempoolFilterBuilt { peer, after, filter } => {
                 mempool_sync::request_ids(ctx, peer, after, filter)
             }
-            TaskResult::MempoolPageValidated(source, key, page) => {
+            TaskResult::MempoolPageValidated { source, key, page } => {
                 self.mempool_sync.on_page_validated(ctx, &mut self.transactions, source, key, page)
             }
             TaskResult::OwnTransactions(transactions) => {
@@ -416,9 +416,7 @@ impl Service {
             TaskResult::Resolved { target, addresses } => {
                 self.dialing.on_resolved(ctx, &mut self.discovery, target, addresses)
             }
-            TaskResult::DiskChecked(disk) => {
-                self.diagnoser.low_disk_space = disk.and_then(|(_, condition)| condition)
-            }
+            TaskResult::DiskChecked(condition) => self.diagnoser.low_disk_space = condition,
             TaskResult::PeersFileSaved(result) => {
                 self.discovery.is_saving = false;
                 if let Err(error) = result {
@@ -475,7 +473,7 @@ impl Service {
             // Events are only hints: our status has the tip and the digest of the mempool.
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
-                report_tip_to_all(&mut self.ctx);
+                status_exchange::report_tip_to_all(&mut self.ctx);
             }
         }
     }
@@ -513,26 +511,26 @@ impl Service {
             Command::Peers(reply) => {
                 let _ = reply.send(self.reporter.peers(ctx, &self.bans, &self.sync));
             }
-            Command::Add(route, reply) => {
+            Command::AddPeer(route, reply) => {
                 let _ = reply.send(!dialer.has_manual(&route));
                 self.dialing.add_target(ctx, Source::Manual, route);
             }
-            Command::Try(route, reply) => {
+            Command::TryPeer(route, reply) => {
                 self.dialing.add_target(ctx, Source::OneShot, route);
                 let _ = reply.send(());
             }
-            Command::Remove(target, reply) => {
+            Command::RemovePeer(target, reply) => {
                 ctx.last_failure = None;
                 let _ = reply.send(self.dialing.remove(ctx, target));
             }
-            Command::Added(reply) => {
+            Command::AddedPeers(reply) => {
                 let _ = reply.send(self.dialing.manual_peers(ctx));
             }
-            Command::Known(reply) => {
+            Command::KnownPeers(reply) => {
                 let _ = reply.send(self.discovery.known_peers(ctx));
             }
-            Command::Disconnect(choice, reply) => {
-                let _ = reply.send(connections::disconnect_matching(ctx, &choice));
+            Command::Disconnect(selector, reply) => {
+                let _ = reply.send(connections::disconnect_matching(ctx, &selector));
             }
             Command::Ban(target, until, reply) => {
                 let _ = reply.send(bans::ban(ctx, store, dialer, target, until));
@@ -627,13 +625,6 @@ impl Service {
             }
         }
     }
-}
-
-/// Makes our status due to every peer, as for a tip that we have gossiped to none of them.
-fn report_tip_to_all(ctx: &mut Context) {
-    let gossiped_tip = None;
-    let recipients = [];
-    status_exchange::report_tip(ctx, gossiped_tip, &recipients);
 }
 
 /// Whether sync needs a new chain snapshot after this event.

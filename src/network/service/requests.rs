@@ -74,7 +74,7 @@ impl Service {
         let Some(peer) = ctx.peers.get_mut(&peer_id) else {
             return;
         };
-        peer.received += 1;
+        peer.messages_received += 1;
         peer.exchanges_addresses |= protocol == Protocol::Addresses;
         if !check_limits(ctx, peer_id, &request) {
             ctx.send_response(peer_id, protocol, channel, Response::RateLimited);
@@ -117,7 +117,7 @@ impl Service {
             ctx.send_response(peer, Protocol::Status, channel, Response::Full);
             return;
         }
-        let our_status = ctx.own_status(&peer);
+        let our_status = ctx.status_for(&peer);
         ctx.send_response(peer, Protocol::Status, channel, Response::Status(our_status));
         self.mempool_sync.on_status(ctx, &peer, &status);
         status_exchange::on_request(ctx, &self.sync, &self.blocks, peer, status);
@@ -132,7 +132,7 @@ impl Service {
     ) {
         let ctx = &mut self.ctx;
         if let Some(peer) = ctx.peers.get_mut(&peer) {
-            peer.received += 1;
+            peer.messages_received += 1;
         }
         match (purpose, response) {
             (Outgoing::Status, Response::Status(status)) => {

@@ -202,7 +202,7 @@ fn wait_for_peers(config: &Config, peer_store: &PeerStore) -> Option<Startup> {
     Some(Startup {
         is_joining: has_configured_peers || is_replica(),
         expects_peers,
-        rejection: None,
+        last_rejection: None,
     })
 }
 

@@ -71,7 +71,8 @@ impl Service {
             || !self.server.requests.is_empty()
             || self.sync.machine.is_syncing()
             || ctx.peers.iter().any(|(_, peer)| peer.status_due.is_some())
-            || (ctx.is_restricted() && self.dialing.dialer.lacks_given(|id| ctx.peers.contains(id)))
+            || (ctx.is_restricted()
+                && self.dialing.dialer.has_idle_explicit_target(|id| ctx.peers.contains(id)))
     }
 
     pub(super) fn on_tick(&mut self) {
@@ -84,7 +85,7 @@ impl Service {
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
 
         let is_reconstructing = !self.compact.machine.is_empty();
-        self.status.search(&mut self.ctx, is_reconstructing);
+        self.status.search_missing_block(&mut self.ctx, is_reconstructing);
         self.status.send_due(&mut self.ctx, &self.sync);
 
         if self.maintenance_timer.fire(now) {

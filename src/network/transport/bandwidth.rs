@@ -73,8 +73,7 @@ impl Bandwidth {
     /// Wraps a connection so that its streams are counted.
     pub(crate) fn count(&self, peer: PeerId, connection: StreamMuxerBox) -> Counted {
         let mut peers = lock(&self.peers);
-        let known = peers.get(&peer).and_then(Weak::upgrade);
-        let counter = known.unwrap_or_else(|| {
+        let counter = peers.get(&peer).and_then(Weak::upgrade).unwrap_or_else(|| {
             // Prune disconnected peers, so that the connection limit bounds this map.
             peers.retain(|_, counter| counter.strong_count() > 0);
             let counter = Arc::default();
@@ -88,6 +87,7 @@ impl Bandwidth {
     }
 }
 
+/// The two counters to which a connection adds its bytes.
 #[derive(Debug, Clone)]
 struct Counters {
     peer: Arc<Counter>,
@@ -95,7 +95,7 @@ struct Counters {
 }
 
 impl Counters {
-    fn received(&self, bytes: usize) {
+    fn add_received(&self, bytes: usize) {
         let now = unix_now();
         for counter in [&self.peer, &self.total] {
             counter.received.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -103,7 +103,7 @@ impl Counters {
         }
     }
 
-    fn sent(&self, bytes: usize) {
+    fn add_sent(&self, bytes: usize) {
         let now = unix_now();
         for counter in [&self.peer, &self.total] {
             counter.sent.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -119,7 +119,7 @@ pub(crate) struct Counted {
 }
 
 impl Counted {
-    fn counted(&self, inner: SubstreamBox) -> CountedStream {
+    fn wrap(&self, inner: SubstreamBox) -> CountedStream {
         CountedStream { inner, counters: self.counters.clone() }
     }
 }
@@ -133,7 +133,7 @@ impl StreamMuxer for Counted {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<CountedStream>> {
         let stream = ready!(Pin::new(&mut self.inner).poll_inbound(context))?;
-        Poll::Ready(Ok(self.counted(stream)))
+        Poll::Ready(Ok(self.wrap(stream)))
     }
 
     fn poll_outbound(
@@ -141,7 +141,7 @@ impl StreamMuxer for Counted {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<CountedStream>> {
         let stream = ready!(Pin::new(&mut self.inner).poll_outbound(context))?;
-        Poll::Ready(Ok(self.counted(stream)))
+        Poll::Ready(Ok(self.wrap(stream)))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -169,7 +169,7 @@ impl AsyncRead for CountedStream {
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let bytes = ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
-        self.counters.received(bytes);
+        self.counters.add_received(bytes);
         Poll::Ready(Ok(bytes))
     }
 }
@@ -181,7 +181,7 @@ impl AsyncWrite for CountedStream {
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
         let bytes = ready!(Pin::new(&mut self.inner).poll_write(context, buffer))?;
-        self.counters.sent(bytes);
+        self.counters.add_sent(bytes);
         Poll::Ready(Ok(bytes))
     }
 
@@ -191,7 +191,7 @@ impl AsyncWrite for CountedStream {
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let bytes = ready!(Pin::new(&mut self.inner).poll_write_vectored(context, buffers))?;
-        self.counters.sent(bytes);
+        self.counters.add_sent(bytes);
         Poll::Ready(Ok(bytes))
     }
 

@@ -7,11 +7,14 @@ use std::error::Error;
 
 use libp2p::core::transport::TransportError;
 use libp2p::swarm::DialError;
+use quarry_core::util::input::truncate;
 use thiserror::Error;
 
 use crate::discovery::is_quic;
 use crate::limits::DIAL_TIMEOUT;
-use quarry_core::util::input::truncate;
+
+/// Maximum length of a [`short_reason`].
+const MAX_REASON_LEN: usize = 200;
 
 /// The root cause of a failed TCP connection.
 #[derive(Debug, Error)]
@@ -37,13 +40,12 @@ impl TcpFailure {
 pub(super) struct TcpError(#[source] TcpFailure);
 
 impl TcpError {
-    pub(super) fn new(error: &(dyn Error + 'static), is_socket_error: bool) -> Self {
-        let reason = short_reason(error);
-        Self(if is_socket_error {
-            TcpFailure::Socket(reason)
-        } else {
-            TcpFailure::Handshake(reason)
-        })
+    pub(super) fn socket(error: &(dyn Error + 'static)) -> Self {
+        Self(TcpFailure::Socket(short_reason(error)))
+    }
+
+    pub(super) fn handshake(error: &(dyn Error + 'static)) -> Self {
+        Self(TcpFailure::Handshake(short_reason(error)))
     }
 }
 
@@ -51,7 +53,7 @@ impl TcpError {
 pub(crate) fn short_reason(error: &(dyn Error + 'static)) -> String {
     let text = root_cause(error).to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
-    truncate(text, 200).to_owned()
+    truncate(text, MAX_REASON_LEN).to_owned()
 }
 
 fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
@@ -59,29 +61,31 @@ fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static)
     chain.last().unwrap_or(error)
 }
 
-/// Whether the peer has ended the transport handshake, as it does if too many are in progress.
-pub(crate) fn is_handshake_cut(error: &DialError) -> bool {
-    let is_cut = |(_, error): &(_, TransportError<_>)| {
-        matches!(TcpFailure::behind(error), Some(TcpFailure::Handshake(_)))
+/// Whether the peer has aborted the transport handshake, as it does if too many are in progress.
+pub(crate) fn is_handshake_aborted(error: &DialError) -> bool {
+    let DialError::Transport(attempts) = error else {
+        return false;
     };
-    matches!(error, DialError::Transport(ways) if ways.iter().any(is_cut))
+    attempts
+        .iter()
+        .any(|(_, error)| matches!(TcpFailure::behind(error), Some(TcpFailure::Handshake(_))))
 }
 
-/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
+/// Explains a dial error that suggests a wrong address or network key. `None` for other errors.
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
-    let in_handshake = |reason: &str| {
+    let handshake_failure = |reason: &str| {
         format!(
             "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, or none, and an address that is not banned; behind a proxy, the node must be running"
         )
     };
     match error {
-        DialError::Transport(ways) => {
-            let (address, error) = ways.first()?;
+        DialError::Transport(attempts) => {
+            let (address, error) = attempts.first()?;
             Some(match (TcpFailure::behind(error), error) {
                 (Some(TcpFailure::Socket(reason)), _) => reason.clone(),
-                (Some(TcpFailure::Handshake(reason)), _) => in_handshake(reason),
+                (Some(TcpFailure::Handshake(reason)), _) => handshake_failure(reason),
                 (None, TransportError::Other(_)) if !is_quic(address) => {
-                    in_handshake(&format!("timed out after {DIAL_TIMEOUT:?}"))
+                    handshake_failure(&format!("timed out after {DIAL_TIMEOUT:?}"))
                 }
                 (None, _) => short_reason(error),
             })

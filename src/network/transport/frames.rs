@@ -9,8 +9,9 @@ pub(super) const DATA: u8 = 0;
 const WINDOW_UPDATE: u8 = 1;
 /// Type of a GoAway frame, whose length field is an error code; 0 means normal termination.
 pub(super) const GO_AWAY: u8 = 3;
-/// The flags that open and reset a stream.
+/// The flag that opens a stream.
 pub(super) const SYN: u8 = 1;
+/// The flag that resets a stream.
 const RST: u8 = 8;
 
 #[derive(Debug, Clone, Copy)]
@@ -23,16 +24,17 @@ pub(super) struct Header {
 
 impl Header {
     const fn parse(bytes: [u8; HEADER_LEN]) -> Self {
-        let [_, kind, _, flags, a, b, c, d, length @ ..] = bytes;
+        // All defined flags are in the low byte.
+        let [_version, kind, _, flags, id0, id1, id2, id3, length @ ..] = bytes;
         Self {
             kind,
             flags,
-            stream: u32::from_be_bytes([a, b, c, d]),
+            stream: u32::from_be_bytes([id0, id1, id2, id3]),
             length: u32::from_be_bytes(length),
         }
     }
 
-    pub(super) const fn body(self) -> usize {
+    pub(super) const fn body_len(self) -> usize {
         if self.kind == DATA { self.length as usize } else { 0 }
     }
 
@@ -45,7 +47,7 @@ impl Header {
         matches!(self.kind, DATA | WINDOW_UPDATE) && self.flags & SYN != 0
     }
 
-    pub(super) const fn is_error(self) -> bool {
+    pub(super) const fn is_go_away_with_error(self) -> bool {
         self.kind == GO_AWAY && self.length != 0
     }
 }
@@ -55,31 +57,32 @@ impl Header {
 pub(super) struct FrameParser {
     header: [u8; HEADER_LEN],
     /// Header bytes parsed so far.
-    seen: usize,
+    header_filled: usize,
     /// Body bytes remaining in the current frame.
-    body: usize,
+    body_remaining: usize,
 }
 
 impl FrameParser {
     pub(super) const fn is_between_frames(&self) -> bool {
-        self.seen == 0 && self.body == 0
+        self.header_filled == 0 && self.body_remaining == 0
     }
 
+    /// Parses the next `bytes` of the connection, and calls `on_header` for each complete header.
     pub(super) fn feed(&mut self, mut bytes: &[u8], mut on_header: impl FnMut(Header)) {
         while let Some((first, rest)) = bytes.split_first() {
-            if self.body > 0 {
-                let skipped = self.body.min(bytes.len());
-                self.body -= skipped;
+            if self.body_remaining > 0 {
+                let skipped = self.body_remaining.min(bytes.len());
+                self.body_remaining -= skipped;
                 bytes = &bytes[skipped..];
                 continue;
             }
-            self.header[self.seen] = *first;
-            self.seen += 1;
+            self.header[self.header_filled] = *first;
+            self.header_filled += 1;
             bytes = rest;
-            if self.seen == HEADER_LEN {
-                self.seen = 0;
+            if self.header_filled == HEADER_LEN {
+                self.header_filled = 0;
                 let header = Header::parse(self.header);
-                self.body = header.body();
+                self.body_remaining = header.body_len();
                 on_header(header);
             }
         }

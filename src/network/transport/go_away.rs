@@ -51,7 +51,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for CloseOnGoAway<C> {
         let count = ready!(Pin::new(&mut self.inner).poll_write(context, bytes))?;
         let this = &mut *self;
         let written = bytes.get(..count).unwrap_or(bytes);
-        this.frames.feed(written, |header| this.go_away_sent |= header.is_error());
+        this.frames.feed(written, |header| this.go_away_sent |= header.is_go_away_with_error());
         Poll::Ready(Ok(count))
     }
 

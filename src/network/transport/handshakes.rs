@@ -6,7 +6,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use futures::FutureExt;
 use futures::future::{AbortHandle, BoxFuture, abortable};
@@ -14,21 +14,26 @@ use libp2p::core::transport::{Boxed, DialOpts, ListenerId, TransportError, Trans
 use libp2p::{Multiaddr, Transport};
 use quarry_core::util::sync::lock;
 
-/// Passes on the latest inbound handshake. The swarm shows each connection to the gate before it
-/// polls the transport again.
+/// Passes the abort handle of the latest inbound handshake from the transport to the gate. One
+/// handle is enough, because the swarm shows each connection to the gate before it polls the
+/// transport again.
 #[derive(Clone, Default)]
-pub(crate) struct Handshakes(Arc<Mutex<Option<AbortHandle>>>);
+pub(crate) struct Handshakes {
+    latest: Arc<Mutex<Option<AbortHandle>>>,
+}
 
 impl Handshakes {
+    /// Wraps a transport, so that its inbound handshakes can be aborted.
     pub(crate) fn watch<T: 'static>(&self, inner: Boxed<T>) -> Watched<T> {
         Watched { inner, handshakes: self.clone() }
     }
 
     pub(crate) fn take_latest(&self) -> Option<AbortHandle> {
-        lock(&self.0).take()
+        lock(&self.latest).take()
     }
 }
 
+/// A transport whose inbound handshakes can be aborted through [`Handshakes`].
 pub(crate) struct Watched<T> {
     inner: Boxed<T>,
     handshakes: Handshakes,
@@ -64,12 +69,12 @@ impl<T: 'static> Transport for Watched<T> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
-        let event = std::task::ready!(Pin::new(&mut self.inner).poll(context));
+        let event = ready!(Pin::new(&mut self.inner).poll(context));
         Poll::Ready(event.map_upgrade(|handshake| {
             let (handshake, handle) = abortable(handshake);
-            *lock(&self.handshakes.0) = Some(handle);
-            let dropped = |_| Err(io::Error::other("too many unfinished handshakes"));
-            handshake.map(move |result| result.unwrap_or_else(dropped)).boxed()
+            *lock(&self.handshakes.latest) = Some(handle);
+            let on_abort = |_| Err(io::Error::other("too many unfinished handshakes"));
+            handshake.map(move |result| result.unwrap_or_else(on_abort)).boxed()
         }))
     }
 }

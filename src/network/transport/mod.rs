@@ -31,7 +31,7 @@ use muxer::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
-pub(super) use failure::{is_handshake_cut, short_reason, why_unreachable};
+pub(super) use failure::{is_handshake_aborted, short_reason, why_unreachable};
 pub(super) use handshakes::Handshakes;
 pub(super) use psk::NetworkKey;
 pub(crate) use psk::NetworkKeyError;
@@ -65,48 +65,56 @@ pub(crate) fn build(
         part: "the Noise transport",
         reason: error.to_string(),
     })?;
-    let closed = network_key.map(NetworkKey::handshake);
-    let mut muxer = yamux::Config::default();
-    muxer.set_max_num_streams(YAMUX_STREAMS);
+    let pnet = network_key.map(NetworkKey::handshake);
+    let mut yamux_config = yamux::Config::default();
+    yamux_config.set_max_num_streams(YAMUX_STREAMS);
+
     let sockets = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
-    let by_tcp = TransportTimeout::new(sockets, CONNECT_TIMEOUT)
-        .map_err(|error| match error {
-            TransportTimeoutError::Timeout => {
-                io::Error::other(format!("timed out after {CONNECT_TIMEOUT:?}"))
-            }
-            TransportTimeoutError::TimerError(error) | TransportTimeoutError::Other(error) => error,
-        })
+    let tcp_transport = TransportTimeout::new(sockets, CONNECT_TIMEOUT)
+        .map_err(socket_error)
         .and_then(move |socket, _| async move {
-            match closed {
-                Some(closed) => closed.handshake(socket).await.map(Either::Left),
+            match pnet {
+                Some(pnet) => pnet.handshake(socket).await.map(Either::Left),
                 None => Ok::<_, PnetError>(Either::Right(socket)),
             }
         })
         .upgrade(upgrade::Version::V1Lazy)
         .authenticate(noise)
-        .multiplex_ext(move |peer, _| Yamux::new(muxer, shaper.link(*peer)))
+        .multiplex_ext(move |peer, _| Yamux::new(yamux_config, shaper.link(*peer)))
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
         .map_err(|error| {
             // Each of the three handshakes puts the errors of the layers below it on the left.
             let below_yamux = error.as_ref().left();
             let below_noise = below_yamux.and_then(|error| error.as_ref().left());
-            TcpError::new(&error, below_noise.is_some_and(|error| error.is_left()))
+            let is_socket_error = below_noise.is_some_and(|error| error.is_left());
+            if is_socket_error { TcpError::socket(&error) } else { TcpError::handshake(&error) }
         });
+
     let transport = if with_quic {
         quic::tokio::Transport::new(quic_config(key))
             .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
-            .or_transport(by_tcp)
+            .or_transport(tcp_transport)
             .map(|either, _| either.into_inner())
             .boxed()
     } else {
-        by_tcp.boxed()
+        tcp_transport.boxed()
     };
+
     // Count at this one layer, so that TCP and QUIC are measured alike.
     let counted = transport.map(move |(peer, connection), _| {
         let counted = bandwidth.count(peer, connection);
         (peer, StreamMuxerBox::new(counted))
     });
     Ok(counted.boxed())
+}
+
+fn socket_error(error: TransportTimeoutError<io::Error>) -> io::Error {
+    match error {
+        TransportTimeoutError::Timeout => {
+            io::Error::other(format!("timed out after {CONNECT_TIMEOUT:?}"))
+        }
+        TransportTimeoutError::TimerError(error) | TransportTimeoutError::Other(error) => error,
+    }
 }
 
 fn quic_config(key: &Keypair) -> quic::Config {

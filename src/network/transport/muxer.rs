@@ -1,8 +1,8 @@
 //! Yamux as a libp2p stream muxer, whose streams report what they read to [`Unread`].
 //!
-//! This replaces `libp2p::yamux`, whose streams cannot be observed. It can go when `unread`,
-//! `go_away` and the timeout for closing do, and `libp2p::yamux::Config` sets the receive window. In
-//! libp2p-yamux 0.48.0, its only setting is `set_max_num_streams`.
+//! This replaces `libp2p::yamux`, whose streams cannot be observed. Remove it when `unread`,
+//! `go_away` and the close timeout are no longer needed, and `libp2p::yamux::Config` can set the
+//! receive window. In libp2p-yamux 0.48.0, its only setting is `set_max_num_streams`.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -76,6 +76,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
     }
 }
 
+/// A Yamux connection.
 pub(crate) struct Muxer<C> {
     connection: Connection<CloseOnGoAway<Backpressure<Shaped<C>>>>,
     /// The peer's streams that the swarm has not taken yet. Yamux limits their number.
@@ -95,8 +96,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
 
     /// Does all I/O of the connection, until the peer opens a stream.
     fn poll_io(&mut self, context: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
-        let opened = ready!(self.connection.poll_next_inbound(context));
-        Poll::Ready(Ok(self.wrap(opened.ok_or(ConnectionError::Closed)??)))
+        let Some(stream) = ready!(self.connection.poll_next_inbound(context)) else {
+            return Poll::Ready(Err(ConnectionError::Closed));
+        };
+        Poll::Ready(Ok(self.wrap(stream?)))
     }
 }
 
@@ -118,8 +121,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        let opened = self.connection.poll_new_outbound(context);
-        opened.map_ok(|stream| self.wrap(stream))
+        self.connection.poll_new_outbound(context).map_ok(|stream| self.wrap(stream))
     }
 
     /// Yamux first flushes pending data and a GoAway frame. Without a timeout, a peer that stops
@@ -146,12 +148,14 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
     ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
         let stream = ready!(self.poll_io(context))?;
         self.inbound.push_back(stream);
-        // The same task calls `poll_inbound`, and the I/O has not reached its end.
+        // Wake this task again, so that it takes the stream with `poll_inbound` and continues the
+        // I/O.
         context.waker().wake_by_ref();
         Poll::Pending
     }
 }
 
+/// A Yamux stream that reports its reads and its end to [`Unread`].
 pub(crate) struct Stream {
     inner: yamux::Stream,
     unread: Unread,

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use libp2p::pnet::{PnetConfig, PreSharedKey};
@@ -17,9 +17,13 @@ use quarry_core::util::input::read_stream;
 use zeroize::Zeroizing;
 
 /// The two header lines of a key file.
-const HEAD: &str = "/key/swarm/psk/1.0.0/\n/base16/\n";
-/// Maximum size of a key file, in bytes.
-const MAX_FILE: u64 = 1_024;
+const HEADER: &str = "/key/swarm/psk/1.0.0/\n/base16/\n";
+/// Maximum size of a key file.
+const MAX_FILE_BYTES: u64 = 1_024;
+/// The bits of a file mode that are not the file's type.
+const PERMISSION_BITS: u32 = 0o7777;
+/// The permission bits of the group and of other users.
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
 /// An error reading or creating a network key. Messages never contain key material.
 #[derive(Debug, thiserror::Error)]
@@ -79,29 +83,29 @@ impl NetworkKey {
     /// [`NetworkKeyError`]. A file that other users can access is rejected, unless it is a pod's
     /// Secret. Symbolic links are followed, and the mode of their target counts.
     pub(crate) fn load(path: &Path) -> Result<Self, NetworkKeyError> {
-        let failed = |source| NetworkKeyError::Io { action: "read", path: path.into(), source };
+        let io_error = |source| NetworkKeyError::Io { action: "read", path: path.into(), source };
         let malformed = |what| NetworkKeyError::Malformed { path: path.into(), what };
         // Check before opening, because opening a FIFO blocks until it has a writer.
-        if !fs::metadata(path).map_err(failed)?.is_file() {
+        if !fs::metadata(path).map_err(io_error)?.is_file() {
             return Err(NetworkKeyError::NotAFile(path.into()));
         }
-        let file = File::open(path).map_err(failed)?;
-        let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o7777;
-        if mode & 0o077 != 0 && !is_read_only_mount(&file) {
-            let path = path.into();
-            return Err(NetworkKeyError::WrongMode { path, mode });
+        let file = File::open(path).map_err(io_error)?;
+        let mode = file.metadata().map_err(io_error)?.permissions().mode() & PERMISSION_BITS;
+        if mode & GROUP_AND_OTHER_BITS != 0 && !is_read_only_mount(&file) {
+            return Err(NetworkKeyError::WrongMode { path: path.into(), mode });
         }
-        let text = read_stream(file, MAX_FILE).map_err(failed)?;
+
+        let text = read_stream(file, MAX_FILE_BYTES).map_err(io_error)?;
         let mut lines = text.lines();
-        for expected in HEAD.lines() {
+        for expected in HEADER.lines() {
             if lines.next().map(str::trim_end) != Some(expected) {
                 return Err(malformed("the lines /key/swarm/psk/1.0.0/ and /base16/"));
             }
         }
         let digits = lines.next().unwrap_or_default().trim_end();
         let mut key = Zeroizing::new([0; 32]);
-        let is_whole = hex::decode_to_slice(digits, &mut key[..]).is_ok();
-        if !is_whole || lines.any(|line| !line.trim().is_empty()) {
+        let is_decoded = hex::decode_to_slice(digits, &mut key[..]).is_ok();
+        if !is_decoded || lines.any(|line| !line.trim().is_empty()) {
             return Err(malformed("64 hexadecimal digits in the third and last line"));
         }
         Ok(Self(key))
@@ -126,25 +130,25 @@ pub fn check_network_key(path: &Path) -> Result<(), NetworkKeyError> {
 /// # Errors
 /// [`NetworkKeyError`]. An existing file is never overwritten.
 pub fn create_network_key(path: &Path) -> Result<(), NetworkKeyError> {
-    let failed = |source| NetworkKeyError::Io { action: "write", path: path.into(), source };
+    let io_error = |source| NetworkKeyError::Io { action: "write", path: path.into(), source };
     let mut key = Zeroizing::new([0; 32]);
-    getrandom::fill(&mut key[..]).map_err(|error| failed(io::Error::other(error.to_string())))?;
+    getrandom::fill(&mut key[..]).map_err(|error| io_error(io::Error::other(error.to_string())))?;
     let mut digits = Zeroizing::new([0; 64]);
     hex::encode_to_slice(&key[..], &mut digits[..]).expect("64 digits are 32 bytes");
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(path).map_err(|source| match source.kind() {
-        io::ErrorKind::AlreadyExists => NetworkKeyError::Exists(path.into()),
-        _ => failed(source),
-    })?;
+
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(
+        |source| match source.kind() {
+            io::ErrorKind::AlreadyExists => NetworkKeyError::Exists(path.into()),
+            _ => io_error(source),
+        },
+    )?;
     let mut write = || {
-        file.write_all(HEAD.as_bytes())?;
+        file.write_all(HEADER.as_bytes())?;
         file.write_all(&digits[..])?;
         file.write_all(b"\n")?;
         file.sync_all()
     };
-    write().map_err(failed)
+    write().map_err(io_error)
 }
 
 #[cfg(test)]
@@ -181,10 +185,10 @@ mod tests {
             digits.to_owned(),
             good.replace("/base16/", "/base64/"),
             good.replace("psk", "key"),
-            format!("{HEAD}{}\n", &digits[1..]),
-            format!("{HEAD}{digits}0\n"),
+            format!("{HEADER}{}\n", &digits[1..]),
+            format!("{HEADER}{digits}0\n"),
             format!("{good}more\n"),
-            format!("{HEAD}g{}\n", &digits[1..]),
+            format!("{HEADER}g{}\n", &digits[1..]),
         ] {
             fs::write(&path, &bad).unwrap();
             let error = NetworkKey::load(&path).unwrap_err();

@@ -33,6 +33,9 @@ const MAX_BACKLOG: Duration = Duration::from_millis(50);
 /// otherwise be delayed by the largest of several samples.
 const JITTER_PERIOD: Duration = Duration::from_millis(1);
 
+const BITS_PER_BYTE: u64 = 8;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
 #[derive(Debug, Default)]
 struct Rules {
     list: Vec<LinkRule>,
@@ -42,14 +45,14 @@ struct Rules {
 impl Rules {
     /// The shape of the last rule for `peer`, or else of the last rule for all peers.
     fn shape_of(&self, peer: PeerId) -> Shape {
-        let last = |peer| self.list.iter().rfind(|rule| rule.peer == peer);
-        let rule = last(Some(peer)).or_else(|| last(None));
+        let for_peer = self.list.iter().rfind(|rule| rule.peer == Some(peer));
+        let rule = for_peer.or_else(|| self.list.iter().rfind(|rule| rule.peer.is_none()));
         rule.map(LinkRule::shape).unwrap_or_default()
     }
 }
 
 /// A node's link rules, shared between clones and with every connection.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Shaper {
     rules: watch::Sender<Rules>,
     with_quic: bool,
@@ -118,7 +121,8 @@ impl Link {
         if self.rules.has_changed().unwrap_or(false) {
             let rules = self.rules.borrow_and_update();
             self.shape = rules.shape_of(self.peer);
-            (self.seed, self.samples) = (rules.seed, 0);
+            self.seed = rules.seed;
+            self.samples = 0;
             self.delay_until = self.delay_until.min(Instant::now());
         }
         self.shape != Shape::default()
@@ -130,17 +134,18 @@ impl Link {
     }
 
     fn max_chunk(&self) -> usize {
-        let bits = self.shape.bandwidth.unwrap_or(u64::MAX);
-        let bytes = usize::try_from(bits / 8 / CHUNKS_PER_SECOND).unwrap_or(usize::MAX);
+        let bytes_per_second = self.shape.bandwidth.unwrap_or(u64::MAX) / BITS_PER_BYTE;
+        let bytes = usize::try_from(bytes_per_second / CHUNKS_PER_SECOND).unwrap_or(usize::MAX);
         bytes.clamp(1, MAX_CHUNK_BYTES)
     }
 
     /// Returns the arrival time of `bytes` written at `now`.
     fn schedule(&mut self, now: Instant, bytes: usize) -> Instant {
-        let sending = self.shape.bandwidth.map_or(Duration::ZERO, |bits| {
-            Duration::from_nanos(bytes as u64 * 8 * 1_000_000_000 / bits)
+        let sending_time = self.shape.bandwidth.map_or(Duration::ZERO, |bits_per_second| {
+            let bits = bytes as u64 * BITS_PER_BYTE;
+            Duration::from_nanos(bits * NANOS_PER_SECOND / bits_per_second)
         });
-        self.busy_until = self.busy_until.max(now) + sending;
+        self.busy_until = self.busy_until.max(now) + sending_time;
         if now >= self.delay_until {
             self.delay = self.sample_delay();
             self.delay_until = now + JITTER_PERIOD;
@@ -148,6 +153,7 @@ impl Link {
         self.busy_until + self.delay
     }
 
+    /// Draws a delay uniformly from the latency plus or minus the jitter.
     fn sample_delay(&mut self) -> Duration {
         self.samples += 1;
         let mut hasher = DefaultHasher::new();
@@ -158,6 +164,7 @@ impl Link {
     }
 }
 
+/// Written data that waits until it is `due`.
 struct Chunk {
     due: Instant,
     bytes: Vec<u8>,
@@ -172,13 +179,13 @@ pub(crate) struct Shaped<C> {
     link: Link,
     queue: VecDeque<Chunk>,
     /// Size of the queue, including [`CHUNK_OVERHEAD`].
-    queued: usize,
+    queued_bytes: usize,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<C> Shaped<C> {
     pub(super) const fn new(inner: C, link: Link) -> Self {
-        Self { inner, link, queue: VecDeque::new(), queued: 0, timer: None }
+        Self { inner, link, queue: VecDeque::new(), queued_bytes: 0, timer: None }
     }
 }
 
@@ -190,7 +197,7 @@ impl<C: AsyncWrite + Unpin> Shaped<C> {
                 ready!(Pin::new(&mut self.inner).poll_flush(context))?;
                 let timer = match &mut self.timer {
                     Some(timer) if timer.deadline() == chunk.due => timer,
-                    other => other.insert(Box::pin(tokio::time::sleep_until(chunk.due))),
+                    slot => slot.insert(Box::pin(tokio::time::sleep_until(chunk.due))),
                 };
                 ready!(timer.as_mut().poll(context));
             }
@@ -200,7 +207,7 @@ impl<C: AsyncWrite + Unpin> Shaped<C> {
                 count => chunk.written += count,
             }
             if chunk.written == chunk.bytes.len() {
-                self.queued -= chunk.bytes.len() + CHUNK_OVERHEAD;
+                self.queued_bytes -= chunk.bytes.len() + CHUNK_OVERHEAD;
                 self.queue.pop_front();
             }
         }
@@ -229,8 +236,9 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Shaped<C> {
         if is_empty && !is_shaped {
             return Pin::new(&mut self.inner).poll_write(context, bytes);
         }
+
         let now = Instant::now();
-        if !is_empty && (self.queued >= MAX_QUEUED_BYTES || self.link.is_saturated(now)) {
+        if !is_empty && (self.queued_bytes >= MAX_QUEUED_BYTES || self.link.is_saturated(now)) {
             // `poll_drain` has registered the waker.
             return Poll::Pending;
         }
@@ -242,7 +250,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Shaped<C> {
                 written: 0,
             };
             self.queue.push_back(chunk);
-            self.queued += count + CHUNK_OVERHEAD;
+            self.queued_bytes += count + CHUNK_OVERHEAD;
         }
         Poll::Ready(Ok(count))
     }
@@ -255,7 +263,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Shaped<C> {
     /// Discards the queue, as cutting a real link loses the data in transit.
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.queue.clear();
-        self.queued = 0;
+        self.queued_bytes = 0;
         Pin::new(&mut self.inner).poll_close(context)
     }
 }
@@ -338,7 +346,7 @@ mod tests {
         let data = vec![0; 4 * MAX_QUEUED_BYTES];
         assert!(shaped.write_all(&data).now_or_never().is_none());
         let bound = MAX_QUEUED_BYTES + MAX_CHUNK_BYTES + CHUNK_OVERHEAD;
-        assert!((MAX_QUEUED_BYTES..bound).contains(&shaped.queued));
+        assert!((MAX_QUEUED_BYTES..bound).contains(&shaped.queued_bytes));
         assert!(shaped.close().now_or_never().is_some());
     }
 

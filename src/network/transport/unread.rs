@@ -2,7 +2,8 @@
 //!
 //! Yamux reads whatever arrives, up to the window of each stream. Those windows start at 16 MiB in
 //! total, can grow to 1 GiB, and do not count the allocation of each frame. An honest peer sends
-//! only what a stream is about to read, so the pause is short. Ping closes other connections.
+//! only what a stream is about to read, so the pause is short. If it lasts, ping closes the
+//! connection.
 //!
 //! Remove this when `yamux::Config::set_max_connection_receive_window` accepts a limit as low as
 //! ours. In yamux 0.14.1, it panics below 256 KiB for each allowed stream.
@@ -38,22 +39,25 @@ impl Buffered {
 #[derive(Debug, Default)]
 struct State {
     streams: HashMap<u32, Buffered>,
-    /// The cost of data for dropped streams. Yamux frees them only while it can write.
+    /// The cost of data for dropped streams. Yamux frees that data only while it can write.
     dropped: usize,
+    /// Wakes the task that has stopped reading the socket.
     socket_reader: Option<Waker>,
 }
 
 /// The unread data of one connection, which its socket adds and its streams remove.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Unread(Arc<Mutex<State>>);
+pub(super) struct Unread {
+    state: Arc<Mutex<State>>,
+}
 
 impl Unread {
     pub(super) fn on_opened(&self, stream: u32) {
-        lock(&self.0).streams.entry(stream).or_default();
+        lock(&self.state).streams.entry(stream).or_default();
     }
 
     pub(super) fn on_read(&self, stream: u32, bytes: usize) {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         if let Some(buffered) = state.streams.get_mut(&stream) {
             buffered.bytes = buffered.bytes.saturating_sub(bytes);
             buffered.frames = buffered.frames.min(buffered.bytes);
@@ -62,7 +66,7 @@ impl Unread {
     }
 
     pub(super) fn on_dropped(&self, stream: u32) {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         state.dropped += state.streams.remove(&stream).map_or(0, Buffered::cost);
         state.wake();
     }
@@ -82,18 +86,21 @@ impl State {
         if header.is_syn() {
             self.streams.entry(header.stream).or_default();
         }
-        match (header.body(), self.streams.get_mut(&header.stream)) {
-            (0, _) => {}
-            (bytes, Some(buffered)) => {
+        let bytes = header.body_len();
+        if bytes == 0 {
+            return;
+        }
+        match self.streams.get_mut(&header.stream) {
+            Some(buffered) => {
                 buffered.bytes += bytes;
                 buffered.frames += 1;
             }
-            (bytes, None) => self.dropped += bytes + FRAME_COST,
+            None => self.dropped += bytes + FRAME_COST,
         }
     }
 
     fn cost(&self) -> usize {
-        self.dropped + self.streams.values().map(|it| it.cost()).sum::<usize>()
+        self.dropped + self.streams.values().map(|buffered| buffered.cost()).sum::<usize>()
     }
 }
 
@@ -118,7 +125,7 @@ impl<C: AsyncRead + Unpin> AsyncRead for Backpressure<C> {
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        let mut state = lock(&this.unread.0);
+        let mut state = lock(&this.unread.state);
         if !this.is_write_blocked {
             state.dropped = 0;
         }

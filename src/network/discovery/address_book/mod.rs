@@ -11,6 +11,7 @@
 //!
 //! Times are Unix seconds. Timestamps from peers are capped.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
@@ -53,9 +54,9 @@ const MAX_CLOCK_SKEW: u64 = 600;
 /// Age in seconds assigned to an address whose timestamp is in the future.
 const FUTURE_TIME_AGE: u64 = 5 * 86_400;
 /// Seconds before a new peer is redialed after a failure.
-const RETRY: u64 = 20;
-/// Former peers that neither age nor failures remove. A small network may pause for months, and
-/// has no DNS seed from which to start again.
+const RETRY_DELAY: u64 = 20;
+/// Number of former peers that are never removed for age or failures. A small network may pause
+/// for months, and has no DNS seed from which to start again.
 const PERMANENT_PEERS: usize = 16;
 
 /// A range of addresses that one operator may control, as Bitcoin Core's netgroup.
@@ -134,14 +135,20 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    const fn is_tried(&self) -> bool {
+        self.tried > 0
+    }
+
+    /// The netgroup of the newest address.
     fn group(&self) -> NetGroup {
         let newest = self.addresses.last().and_then(NetGroup::of_address);
         newest.unwrap_or(NetGroup::Local)
     }
 
-    /// Records that the peer is connected and listens at `address`, which outdates all failures.
+    /// Records that the peer is connected and listens at `address`, and resets its failures.
     fn confirm(&mut self, address: &Multiaddr, now: u64) {
-        (self.last_seen, self.failures) = (self.last_seen.max(now), 0);
+        self.last_seen = self.last_seen.max(now);
+        self.failures = 0;
         self.addresses.retain(|other| other != address);
         if self.addresses.len() >= MAX_PER_PEER {
             self.addresses.remove(0);
@@ -151,10 +158,14 @@ impl Entry {
 
     /// Picks the address to share for this peer: the newest that passes `may_see`, preferring TCP,
     /// which all nodes support.
-    fn shared(&self, peer: &PeerId, may_see: impl Fn(&Multiaddr) -> bool) -> Option<SharedAddress> {
-        let mut newest_first = self.addresses.iter().rev().filter(|one| may_see(one));
-        let by_tcp = newest_first.clone().find(|one| !is_quic(one));
-        let address = by_tcp.or_else(|| newest_first.next())?;
+    fn address_to_share(
+        &self,
+        peer: &PeerId,
+        may_see: impl Fn(&Multiaddr) -> bool,
+    ) -> Option<SharedAddress> {
+        let mut newest_first = self.addresses.iter().rev().filter(|address| may_see(address));
+        let newest_tcp = newest_first.clone().find(|address| !is_quic(address));
+        let address = newest_tcp.or_else(|| newest_first.next())?;
         Some((*peer, address.clone(), self.last_seen))
     }
 }
@@ -163,14 +174,18 @@ impl Entry {
 pub(crate) type PeerAddresses = (PeerId, Vec<Multiaddr>);
 /// A peer ID with one address and its last-seen time.
 pub(crate) type SharedAddress = (PeerId, Multiaddr, u64);
+/// The stored format of the address book, keyed by peer ID.
+pub(crate) type FilePeers = BTreeMap<String, Entry>;
+/// A peer ID with its entry.
+type PeerEntry<'a> = (&'a PeerId, &'a Entry);
 
 /// Selects the addresses of ours that may be advertised to a peer at `ip`. TCP comes first, because
 /// the receiver stores only one address per peer.
 pub(crate) fn advertisable<'a>(
     ip: IpAddr,
-    own: impl Iterator<Item = &'a Multiaddr>,
+    our_addresses: impl Iterator<Item = &'a Multiaddr>,
 ) -> Vec<&'a Multiaddr> {
-    let mut advertised: Vec<_> = own.filter(|address| in_scope(ip, address)).collect();
+    let mut advertised: Vec<_> = our_addresses.filter(|address| in_scope(ip, address)).collect();
     advertised.sort_by_key(|address| is_quic(address));
     advertised
 }
@@ -187,12 +202,24 @@ impl AddressBook {
         self.peers.len()
     }
 
-    fn addresses(&self) -> usize {
+    fn address_count(&self) -> usize {
         self.peers.values().map(|entry| entry.addresses.len()).sum()
     }
 
+    fn tried_entries(&self) -> impl Iterator<Item = PeerEntry<'_>> {
+        self.peers.iter().filter(|(_, entry)| entry.is_tried())
+    }
+
+    fn new_entries(&self) -> impl Iterator<Item = PeerEntry<'_>> {
+        self.peers.iter().filter(|(_, entry)| !entry.is_tried())
+    }
+
     /// The known addresses of `peer` other than `current`, oldest first, and then `current`.
-    pub(crate) fn addresses_up_to(&self, peer: &PeerId, current: Multiaddr) -> Vec<Multiaddr> {
+    pub(crate) fn addresses_ending_with(
+        &self,
+        peer: &PeerId,
+        current: Multiaddr,
+    ) -> Vec<Multiaddr> {
         let entry = self.peers.get(peer);
         let mut addresses = entry.map(|entry| entry.addresses.clone()).unwrap_or_default();
         addresses.retain(|address| *address != current);
@@ -205,7 +232,7 @@ impl AddressBook {
         if !is_dialable(address) {
             return;
         }
-        let is_new = self.peers.get(&peer).is_none_or(|entry| entry.tried == 0);
+        let is_new = self.peers.get(&peer).is_none_or(|entry| !entry.is_tried());
         let group = NetGroup::of_address(address).unwrap_or(NetGroup::Local);
         if is_new {
             self.evict_tried(group);
@@ -217,36 +244,46 @@ impl AddressBook {
         });
         entry.tried = now;
         entry.confirm(address, now);
-        while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
+        self.evict_excess();
     }
 
     /// Evicts the least recently dialed tried peer if `group`, or the tried table, is full.
     fn evict_tried(&mut self, group: NetGroup) {
-        let tried = || self.peers.iter().filter(|(_, entry)| entry.tried > 0);
-        let of_group = || tried().filter(|(_, entry)| entry.group() == group);
-        let oldest = if group != NetGroup::Local && of_group().count() >= MAX_TRIED_PER_GROUP {
-            of_group().min_by_key(|(_, entry)| entry.tried)
-        } else if tried().count() >= MAX_TRIED {
-            tried().min_by_key(|(_, entry)| entry.tried)
+        let in_group = || self.tried_entries().filter(|(_, entry)| entry.group() == group);
+        let oldest = if group != NetGroup::Local && in_group().count() >= MAX_TRIED_PER_GROUP {
+            in_group().min_by_key(|(_, entry)| entry.tried)
+        } else if self.tried_entries().count() >= MAX_TRIED {
+            self.tried_entries().min_by_key(|(_, entry)| entry.tried)
         } else {
             None
         };
-        if let Some(oldest) = oldest.map(|(id, _)| *id) {
-            self.peers.remove(&oldest);
+        if let Some((&peer, _)) = oldest {
+            self.peers.remove(&peer);
+        }
+    }
+
+    /// Evicts new entries while there are more than [`MAX_ADDRESSES`] addresses.
+    fn evict_excess(&mut self) {
+        while self.address_count() > MAX_ADDRESSES {
+            if !self.evict_new() {
+                break;
+            }
         }
     }
 
     /// Records a listen address from identify. The caller has checked that its IP matches the
     /// connection.
-    pub(crate) fn identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
+    pub(crate) fn mark_identified(&mut self, peer: PeerId, address: &Multiaddr, now: u64) {
         let Some(ip) = ip_of(address) else { return };
         if !self.peers.contains_key(&peer) {
             self.insert_new(peer, address, now, NetGroup::of(ip));
         }
-        if let Some(entry) = self.peers.get_mut(&peer).filter(|_| is_dialable(address)) {
+        if is_dialable(address)
+            && let Some(entry) = self.peers.get_mut(&peer)
+        {
             entry.identified = true;
             entry.confirm(address, now);
-            while self.addresses() > MAX_ADDRESSES && self.evict_new() {}
+            self.evict_excess();
         }
     }
 
@@ -259,13 +296,13 @@ impl AddressBook {
         source: IpAddr,
     ) -> bool {
         let is_lost = |entry: &Entry| entry.failures > 0 && !entry.addresses.contains(address);
-        let works_there = |entry: &Entry| {
+        let is_reachable_at_address = |entry: &Entry| {
             entry.identified && entry.failures == 0 && entry.addresses.last() == Some(address)
         };
         self.peers.get(peer).is_some_and(is_lost)
             && in_scope(source, address)
             && is_dialable(address)
-            && !self.peers.values().any(works_there)
+            && !self.peers.values().any(is_reachable_at_address)
     }
 
     /// Records an address advertised by the peer at `source`, with last-seen time `claimed`.
@@ -281,22 +318,22 @@ impl AddressBook {
         if !in_scope(source, address) {
             return false;
         }
-        let seen = if claimed > now.saturating_add(MAX_CLOCK_SKEW) {
+        let last_seen = if claimed > now.saturating_add(MAX_CLOCK_SKEW) {
             now.saturating_sub(FUTURE_TIME_AGE)
         } else {
             claimed.min(now).saturating_sub(TIME_PENALTY)
         };
-        if seen.saturating_add(MAX_AGE) < now {
+        if last_seen.saturating_add(MAX_AGE) < now {
             return false;
         }
         if let Some(entry) = self.peers.get_mut(&peer) {
             // Third parties may refresh the timestamp of a known peer, but not add addresses to it.
             if entry.addresses.contains(address) {
-                entry.last_seen = entry.last_seen.max(seen);
+                entry.last_seen = entry.last_seen.max(last_seen);
             }
             return false;
         }
-        self.insert_new(peer, address, seen, NetGroup::of(source))
+        self.insert_new(peer, address, last_seen, NetGroup::of(source))
     }
 
     /// Inserts a new entry if the limits allow it.
@@ -304,7 +341,7 @@ impl AddressBook {
         &mut self,
         peer: PeerId,
         address: &Multiaddr,
-        seen: u64,
+        last_seen: u64,
         source: NetGroup,
     ) -> bool {
         if !is_dialable(address) {
@@ -313,52 +350,59 @@ impl AddressBook {
         let Some(group) = NetGroup::of_address(address) else {
             return false;
         };
-        let new = || self.peers.values().filter(|entry| entry.tried == 0);
-        let of_group = new().filter(|entry| entry.group() == group).count();
-        let of_source = new().filter(|entry| entry.source == source).count();
-        let max = |group, public| {
-            if group == NetGroup::Local { MAX_LOCAL } else { public }
-        };
-        if of_group >= max(group, MAX_PER_GROUP) || of_source >= max(source, MAX_PER_SOURCE) {
+        let in_group = self.new_entries().filter(|(_, entry)| entry.group() == group).count();
+        let from_source = self.new_entries().filter(|(_, entry)| entry.source == source).count();
+        let max_in_group = if group == NetGroup::Local { MAX_LOCAL } else { MAX_PER_GROUP };
+        let max_from_source = if source == NetGroup::Local { MAX_LOCAL } else { MAX_PER_SOURCE };
+        if in_group >= max_in_group || from_source >= max_from_source {
             return false;
         }
-        if self.addresses() >= MAX_ADDRESSES && !self.evict_new() {
+        if self.address_count() >= MAX_ADDRESSES && !self.evict_new() {
             return false;
         }
         let entry =
-            Entry { addresses: vec![address.clone()], last_seen: seen, source, ..Entry::default() };
+            Entry { addresses: vec![address.clone()], last_seen, source, ..Entry::default() };
         self.peers.insert(peer, entry);
         true
     }
 
     /// Evicts the least recently seen new entry from the netgroup with the most new entries.
+    /// Returns false if there is no new entry.
     fn evict_new(&mut self) -> bool {
-        let new = || self.peers.iter().filter(|(_, entry)| entry.tried == 0);
-        let sizes = new().counts_by(|(_, entry)| entry.group());
-        let Some((largest, _)) = sizes.iter().max_by_key(|(group, size)| (**size, **group)) else {
+        let group_sizes = self.new_entries().counts_by(|(_, entry)| entry.group());
+        let Some((largest_group, _)) =
+            group_sizes.into_iter().max_by_key(|&(group, size)| (size, group))
+        else {
             return false;
         };
-        let oldest = new()
-            .filter(|(_, entry)| entry.group() == *largest)
-            .min_by_key(|(_, entry)| entry.last_seen)
-            .map(|(id, _)| *id);
-        oldest.is_some_and(|oldest| self.peers.remove(&oldest).is_some())
+        let oldest = self
+            .new_entries()
+            .filter(|(_, entry)| entry.group() == largest_group)
+            .min_by_key(|(_, entry)| entry.last_seen);
+        let Some((&peer, _)) = oldest else {
+            return false;
+        };
+        self.peers.remove(&peer);
+        true
     }
 
     /// Records a failed dial.
-    pub(crate) fn failed(&mut self, peer: &PeerId, now: u64) {
+    pub(crate) fn mark_failed(&mut self, peer: &PeerId, now: u64) {
         if let Some(entry) = self.peers.get_mut(peer) {
             entry.failures = entry.failures.saturating_add(1);
             entry.failed = now;
         }
     }
 
-    /// The latest [`PERMANENT_PEERS`]. Tried peers come first, because anyone can connect to us.
-    fn permanent(&self) -> Vec<PeerId> {
-        let former = self.peers.iter().filter(|(_, entry)| entry.tried > 0 || entry.identified);
-        let latest = former
-            .k_largest_by_key(PERMANENT_PEERS, |(_, entry)| (entry.tried > 0, entry.last_seen));
-        latest.map(|(peer, _)| *peer).collect()
+    /// The [`PERMANENT_PEERS`] most recently seen former peers. Tried peers come first, because
+    /// anyone can connect to us.
+    fn permanent_peers(&self) -> Vec<PeerId> {
+        self.peers
+            .iter()
+            .filter(|(_, entry)| entry.is_tried() || entry.identified)
+            .k_largest_by_key(PERMANENT_PEERS, |(_, entry)| (entry.is_tried(), entry.last_seen))
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 
     /// Removes a peer that has failed for too long, and returns whether it did.
@@ -366,12 +410,16 @@ impl AddressBook {
         let Some(entry) = self.peers.get(peer) else {
             return false;
         };
-        let is_bad = if entry.tried == 0 {
-            entry.failures >= MAX_NEW_FAILURES
-        } else {
+        let is_failing = if entry.is_tried() {
             entry.failures >= MAX_FAILURES && entry.tried.saturating_add(MIN_FAILURE_AGE) < now
+        } else {
+            entry.failures >= MAX_NEW_FAILURES
         };
-        is_bad && !self.permanent().contains(peer) && self.peers.remove(peer).is_some()
+        if !is_failing || self.permanent_peers().contains(peer) {
+            return false;
+        }
+        self.peers.remove(peer);
+        true
     }
 
     /// Removes an address of `peer` at which a different peer ID was found.
@@ -386,7 +434,7 @@ impl AddressBook {
 
     /// Removes entries not seen for [`MAX_AGE`].
     pub(crate) fn expire(&mut self, now: u64) {
-        let permanent = self.permanent();
+        let permanent = self.permanent_peers();
         self.peers.retain(|peer, entry| {
             entry.last_seen.saturating_add(MAX_AGE) >= now || permanent.contains(peer)
         });
@@ -394,9 +442,10 @@ impl AddressBook {
 
     /// All tried peers, most recently dialed first.
     pub(crate) fn all_tried(&self) -> Vec<PeerAddresses> {
-        let mut tried: Vec<_> = self.peers.iter().filter(|(_, k)| k.tried > 0).collect();
-        tried.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.tried));
-        tried.into_iter().map(|(peer, entry)| (*peer, entry.addresses.clone())).collect()
+        self.tried_entries()
+            .sorted_by_key(|(_, entry)| Reverse(entry.tried))
+            .map(|(peer, entry)| (*peer, entry.addresses.clone()))
+            .collect()
     }
 
     /// Samples up to `max` peers to dial, spread over netgroups and randomized by `salt`.
@@ -408,103 +457,100 @@ impl AddressBook {
         skip: impl Fn(&PeerId) -> bool,
     ) -> Vec<PeerAddresses> {
         let is_backing_off =
-            |entry: &Entry| entry.failures > 0 && entry.failed.abs_diff(now) < RETRY;
+            |entry: &Entry| entry.failures > 0 && entry.failed.abs_diff(now) < RETRY_DELAY;
         let usable =
             self.peers.iter().filter(|(peer, entry)| !is_backing_off(entry) && !skip(peer));
-        let chosen = spread(usable.collect(), salt, max);
-        let located = chosen.into_iter().map(|(peer, entry)| (*peer, entry.addresses.clone()));
-        located.collect()
+        sample_by_netgroup(usable, salt, max)
+            .map(|(peer, entry)| (*peer, entry.addresses.clone()))
+            .collect()
     }
 
-    /// Samples up to `max` addresses to share with the peer `to` at `ip`, spread over netgroups and
-    /// randomized by `salt`. All peers in a public netgroup get the same sample, so that an
+    /// Samples up to `max` addresses to share with the `recipient` at `ip`, spread over netgroups
+    /// and randomized by `salt`. All peers in a public netgroup get the same sample, so that an
     /// attacker cannot scrape the book by changing peer IDs.
     pub(crate) fn sample_for(
         &self,
         salt: u64,
         max: usize,
         ip: IpAddr,
-        to: &PeerId,
+        recipient: &PeerId,
     ) -> Vec<SharedAddress> {
-        let shared =
-            |peer: &PeerId, entry: &Entry| entry.shared(peer, |address| in_scope(ip, address));
+        let address_to_share = |peer: &PeerId, entry: &Entry| {
+            entry.address_to_share(peer, |address| in_scope(ip, address))
+        };
         let usable = self.peers.iter().filter(|(peer, entry)| {
-            *peer != to && entry.failures == 0 && shared(peer, entry).is_some()
+            *peer != recipient && entry.failures == 0 && address_to_share(peer, entry).is_some()
         });
-        let mut hasher = DefaultHasher::new();
-        salt.hash(&mut hasher);
-        match NetGroup::of(ip) {
-            NetGroup::Local => to.hash(&mut hasher),
-            public => public.hash(&mut hasher),
-        }
-        let chosen = spread(usable.collect(), hasher.finish(), max);
-        let given = chosen.into_iter().filter_map(|(peer, entry)| shared(peer, entry));
-        given.collect()
+        let recipient_salt = match NetGroup::of(ip) {
+            NetGroup::Local => salted_hash(salt, recipient),
+            public_group => salted_hash(salt, &public_group),
+        };
+        sample_by_netgroup(usable, recipient_salt, max)
+            .filter_map(|(peer, entry)| address_to_share(peer, entry))
+            .collect()
     }
 
     /// All peers, interleaved by netgroup and randomized by `salt`, so that any prefix is a fair
     /// sample.
     pub(crate) fn all(&self, salt: u64) -> Vec<SharedAddress> {
-        let all = spread(self.peers.iter().collect(), salt, usize::MAX);
-        let shared = all.into_iter().filter_map(|(peer, entry)| entry.shared(peer, |_| true));
-        shared.collect()
+        sample_by_netgroup(self.peers.iter(), salt, usize::MAX)
+            .filter_map(|(peer, entry)| entry.address_to_share(peer, |_| true))
+            .collect()
     }
 
     /// Converts to the stored format.
     pub(crate) fn to_file(&self) -> FilePeers {
-        let peers = self.peers.iter();
-        peers.map(|(id, entry)| (id.to_string(), entry.clone())).collect()
+        self.peers.iter().map(|(id, entry)| (id.to_string(), entry.clone())).collect()
     }
 
     /// Converts from the stored format, dropping entries that are invalid or over the limits.
     pub(crate) fn from_file(file: FilePeers) -> Self {
-        let mut table = Self::default();
+        let mut book = Self::default();
         for (id, mut entry) in file {
             entry.addresses.truncate(MAX_PER_PEER);
             entry.addresses.retain(is_dialable);
             if let Ok(id) = id.parse()
                 && !entry.addresses.is_empty()
-                && table.addresses() + entry.addresses.len() <= MAX_ADDRESSES
+                && book.address_count() + entry.addresses.len() <= MAX_ADDRESSES
             {
-                table.peers.insert(id, entry);
+                book.peers.insert(id, entry);
             }
         }
-        table
+        book
     }
 }
 
-/// The stored format of the address book, keyed by peer ID.
-pub(crate) type FilePeers = BTreeMap<String, Entry>;
-
 /// Selects up to `max` entries round-robin over netgroups, in an order determined by `salt`. If all
 /// addresses are private, there is one group and this is a plain random sample.
-fn spread<'a>(
-    all: Vec<(&'a PeerId, &'a Entry)>,
+fn sample_by_netgroup<'a>(
+    entries: impl Iterator<Item = PeerEntry<'a>>,
     salt: u64,
     max: usize,
-) -> Vec<(&'a PeerId, &'a Entry)> {
-    let rank = |value: &dyn Fn(&mut DefaultHasher)| {
-        let mut hasher = DefaultHasher::new();
-        salt.hash(&mut hasher);
-        value(&mut hasher);
-        hasher.finish()
-    };
-    let mut groups: BTreeMap<NetGroup, Vec<(u64, &PeerId, &Entry)>> = BTreeMap::new();
-    for (peer, entry) in all {
-        let order = rank(&|hasher| peer.hash(hasher));
-        let group = groups.entry(entry.group()).or_default();
-        group.push((order, peer, entry));
+) -> impl Iterator<Item = PeerEntry<'a>> {
+    let mut groups: BTreeMap<NetGroup, Vec<(u64, PeerEntry<'a>)>> = BTreeMap::new();
+    for (peer, entry) in entries {
+        let peer_rank = salted_hash(salt, peer);
+        groups.entry(entry.group()).or_default().push((peer_rank, (peer, entry)));
     }
-    let mut placed = Vec::new();
+
+    // Each round takes one member of every group.
+    let mut ranked = Vec::new();
     for (group, mut members) in groups {
-        members.sort_by_key(|member| member.0);
-        let order = rank(&|hasher| group.hash(hasher));
-        let rounds = members.into_iter().enumerate();
-        placed.extend(rounds.map(|(round, (_, peer, entry))| ((round, order), peer, entry)));
+        members.sort_by_key(|(peer_rank, _)| *peer_rank);
+        let group_rank = salted_hash(salt, &group);
+        for (round, (_, member)) in members.into_iter().enumerate() {
+            ranked.push(((round, group_rank), member));
+        }
     }
-    placed.sort_by_key(|member| member.0);
-    placed.truncate(max);
-    placed.into_iter().map(|(_, peer, entry)| (peer, entry)).collect()
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().take(max).map(|(_, member)| member)
+}
+
+fn salted_hash(salt: u64, value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    salt.hash(&mut hasher);
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 #[cfg(test)]

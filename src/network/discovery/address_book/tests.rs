@@ -72,7 +72,7 @@ fn new_entries_do_not_displace_tried_entries() {
             advertise(&mut table, [131 + advertised % 90, advertised, 1, 1], &source);
         }
     }
-    assert_eq!(table.addresses(), MAX_ADDRESSES);
+    assert_eq!(table.address_count(), MAX_ADDRESSES);
     let tried = table.all_tried();
     assert!(friends.iter().all(|friend| tried.iter().any(|(peer, _)| peer == friend)));
 }
@@ -251,7 +251,7 @@ fn failing_addresses_are_removed() {
             "a failed peer is not retried at once"
         );
         for peer in [&new, &tried] {
-            table.failed(peer, NOW + failure);
+            table.mark_failed(peer, NOW + failure);
             table.remove_if_failing(peer, NOW + failure);
         }
     }
@@ -278,6 +278,6 @@ fn tried_peers_are_bounded_per_netgroup_and_in_total() {
     }
     assert_eq!(table.len(), MAX_TRIED);
     let peer = table.all_tried()[0].0;
-    (0..10).for_each(|i| table.identified(peer, &address([60, 1, 1, i]), NOW));
+    (0..10).for_each(|i| table.mark_identified(peer, &address([60, 1, 1, i]), NOW));
     assert_eq!(table.peers[&peer].addresses.len(), MAX_PER_PEER);
 }

@@ -18,14 +18,14 @@ use super::Discovery;
 use crate::AddedPeer;
 use crate::context::Context;
 use crate::discovery::{
-    NetGroup, Route, ip_of, is_container, is_from_lan, is_quic, socket_address, socket_text,
-    strip_peer_id,
+    MdnsIpv4, NetGroup, Route, has_same_ip_version, ip_of, is_container, is_from_lan, is_quic,
+    socket_address, socket_text, strip_peer_id,
 };
 use crate::handle::RemoveTarget;
 use crate::limits::MAX_MDNS_PEERS;
 use crate::peers::{Dialer, Peer, Source, TargetId, select_surplus};
 use crate::task_result::TaskResult;
-use crate::transport::{is_handshake_cut, why_unreachable};
+use crate::transport::{is_handshake_aborted, why_unreachable};
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.
@@ -36,22 +36,22 @@ const MIN_SURPLUS_AGE: Duration = Duration::from_secs(60);
 struct Dial {
     target: TargetId,
     /// The TCP fallback to dial if this attempt fails at the transport level.
-    then: Option<DialOpts>,
+    fallback: Option<DialOpts>,
 }
 
 /// Owns the dial schedule and the dials in flight.
 pub(crate) struct DialManager {
     pub(crate) dialer: Dialer,
     dials: HashMap<ConnectionId, Dial>,
-    /// The target that [`Context::last_failure`] calls unreachable.
-    unreachable: Option<TargetId>,
+    /// The unreachable target that [`Context::last_failure`] describes.
+    reported_target: Option<TargetId>,
     /// Random per process, so that an attacker cannot predict which surplus peer we disconnect.
     salt: RandomState,
 }
 
 impl DialManager {
     pub(crate) fn new(dialer: Dialer) -> Self {
-        Self { dialer, dials: HashMap::new(), unreachable: None, salt: RandomState::new() }
+        Self { dialer, dials: HashMap::new(), reported_target: None, salt: RandomState::new() }
     }
 
     /// Dials all due targets. Does nothing while networking is disabled, so that no peer
@@ -65,11 +65,9 @@ impl DialManager {
             discovery.find_candidates(ctx, &mut self.dialer, now);
             self.evict_surplus(ctx, now);
         }
-        let outbound = ctx.peers.outbound();
+        let outbound = ctx.peers.outbound_count();
         let groups = ctx.peers.outbound_groups();
-        let peers = &ctx.peers;
-        let connected = |peer: &PeerId| peers.contains(peer);
-        let due = self.dialer.due(now, outbound, &groups, connected);
+        let due = self.dialer.take_due(now, outbound, &groups, |peer| ctx.peers.contains(peer));
         for (target, route) in due {
             match route {
                 Route::Addresses { addresses, peer } => {
@@ -87,12 +85,12 @@ impl DialManager {
 
     /// Closes one surplus outbound connection, sparing manual peers and young connections.
     fn evict_surplus(&mut self, ctx: &mut Context, now: Duration) {
-        let Some(enough) = self.dialer.enough(now) else {
+        let Some(limit) = self.dialer.outbound_limit(now) else {
             return;
         };
         let may_evict = |peer: &Peer| {
-            let since = peer.connections.first().map_or(now, |first| first.since);
-            !peer.inbound() && !peer.manual && now >= since + MIN_SURPLUS_AGE
+            let since = peer.since().unwrap_or(now);
+            !peer.is_inbound() && !peer.is_manual && now >= since + MIN_SURPLUS_AGE
         };
         let outbound: Vec<_> = ctx
             .peers
@@ -100,7 +98,7 @@ impl DialManager {
             .filter(|(_, peer)| may_evict(peer))
             .filter_map(|(id, peer)| Some((*id, NetGroup::of_address(peer.address()?)?)))
             .collect();
-        if let Some(id) = select_surplus(enough, &self.salt, &outbound) {
+        if let Some(id) = select_surplus(limit, &self.salt, &outbound) {
             ctx.evict(id);
         }
     }
@@ -116,53 +114,90 @@ impl DialManager {
         peer: Option<PeerId>,
     ) {
         // libp2p would skip these addresses, and report only that there are none.
-        let own: Vec<_> = addresses.extract_if(.., |at| is_own_listener(ctx, at)).collect();
+        let own_listeners: Vec<_> =
+            addresses.extract_if(.., |address| is_own_listener(ctx, address)).collect();
+        // The attempt ends first, because a target is not reported while an attempt is in flight.
         if addresses.is_empty() {
             self.dial_failed(ctx, discovery, target, peer);
         }
-        for address in &own {
+        for address in &own_listeners {
             self.drop_own_address(target, address);
         }
         if addresses.is_empty() {
             return;
         }
-        let is_allowed = self.dialer.is_from(target, Source::Allowed);
-        if !is_allowed && !self.dialer.is_from(target, Source::Manual) {
-            let gate = &ctx.swarm.behaviour().gate;
-            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
-        }
-        // Docker gives the addresses of a deleted network to the next one.
-        if [Source::Known, Source::Advertised, Source::Mdns]
-            .into_iter()
-            .any(|it| self.dialer.is_from(target, it))
-        {
-            addresses.retain(|address| !is_container(address));
-        }
-        addresses.retain(|address| ctx.config.quic || !is_quic(address));
+
+        self.retain_permitted(ctx, target, &mut addresses);
         if addresses.is_empty() {
             self.dial_failed(ctx, discovery, target, peer);
             self.log_failure(ctx, target, "its address is banned, or needs --quic");
             return;
         }
         match peer {
-            Some(peer) => {
-                self.dialer.set_attempts(target, 1);
-                let (by_quic, by_tcp): (Vec<_>, Vec<_>) = addresses.into_iter().partition(is_quic);
-                let ways = [by_quic, by_tcp].into_iter().filter(|way| !way.is_empty());
-                let mut ways = ways.map(|way| dial_options(peer, way, is_allowed));
-                if let Some(first) = ways.next() {
-                    self.start_dial(ctx, discovery, target, first, ways.next());
-                }
-            }
-            None => {
-                self.dialer.set_attempts(target, addresses.len());
-                for address in addresses {
-                    let reuses_port = is_quic(&address);
-                    let options = DialOpts::unknown_peer_id().address(address);
-                    let options = if reuses_port { options } else { options.allocate_new_port() };
-                    self.start_dial(ctx, discovery, target, options.build(), None);
-                }
-            }
+            Some(peer) => self.dial_peer(ctx, discovery, target, peer, addresses),
+            None => self.dial_each_address(ctx, discovery, target, addresses),
+        }
+    }
+
+    /// Removes the addresses at which `target` must not be dialed.
+    fn retain_permitted(&self, ctx: &Context, target: TargetId, addresses: &mut Vec<Multiaddr>) {
+        let source = self.dialer.source(target);
+        if !matches!(source, Some(Source::Allowed | Source::Manual)) {
+            let gate = &ctx.swarm.behaviour().gate;
+            addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
+        }
+        // Docker gives the addresses of a deleted network to the next one.
+        if matches!(source, Some(Source::Known | Source::Advertised | Source::Mdns)) {
+            addresses.retain(|address| !is_container(address));
+        }
+        if !ctx.config.quic {
+            addresses.retain(|address| !is_quic(address));
+        }
+    }
+
+    /// Dials `peer` at its QUIC addresses, with its TCP addresses as the fallback.
+    fn dial_peer(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        peer: PeerId,
+        addresses: Vec<Multiaddr>,
+    ) {
+        // A pending dial to an outdated address must not delay an allowed peer.
+        let condition = if self.dialer.source(target) == Some(Source::Allowed) {
+            PeerCondition::Disconnected
+        } else {
+            PeerCondition::DisconnectedAndNotDialing
+        };
+        self.dialer.set_attempts(target, 1);
+
+        let (quic_addresses, tcp_addresses): (Vec<_>, Vec<_>) =
+            addresses.into_iter().partition(is_quic);
+        let mut options = [quic_addresses, tcp_addresses]
+            .into_iter()
+            .filter(|addresses| !addresses.is_empty())
+            .map(|addresses| dial_options(peer, addresses, condition));
+        if let Some(preferred) = options.next() {
+            let dial = Dial { target, fallback: options.next() };
+            self.start_dial(ctx, discovery, preferred, dial);
+        }
+    }
+
+    /// Dials all `addresses` at once, without expecting a peer ID.
+    fn dial_each_address(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        addresses: Vec<Multiaddr>,
+    ) {
+        self.dialer.set_attempts(target, addresses.len());
+        for address in addresses {
+            let reuses_port = is_quic(&address);
+            let options = DialOpts::unknown_peer_id().address(address);
+            let options = if reuses_port { options } else { options.allocate_new_port() };
+            self.start_dial(ctx, discovery, options.build(), Dial { target, fallback: None });
         }
     }
 
@@ -170,12 +205,13 @@ impl DialManager {
         &mut self,
         ctx: &mut Context,
         discovery: &mut Discovery,
-        target: TargetId,
         options: DialOpts,
-        then: Option<DialOpts>,
+        dial: Dial,
     ) {
-        let (id, peer) = (options.connection_id(), options.get_peer_id());
-        self.dials.insert(id, Dial { target, then });
+        let id = options.connection_id();
+        let peer = options.get_peer_id();
+        let target = dial.target;
+        self.dials.insert(id, dial);
         if let Err(error) = ctx.swarm.dial(options) {
             log::debug!(%error, "cannot dial");
             self.dials.remove(&id);
@@ -194,10 +230,10 @@ impl DialManager {
         peer: Option<PeerId>,
     ) {
         let now = ctx.now();
-        self.dialer.failed(now, target);
+        self.dialer.on_dial_failed(now, target);
         if let Some(peer) = peer {
             let connected: Vec<_> = ctx.swarm.connected_peers().copied().collect();
-            discovery.finder(&mut self.dialer, now).failed(&peer, &connected);
+            discovery.finder(&mut self.dialer, now).on_dial_failed(&peer, &connected);
         }
     }
 
@@ -205,7 +241,8 @@ impl DialManager {
     fn drop_own_address(&mut self, target: TargetId, address: &Multiaddr) {
         let name = self.dialer.failure_to_report(target);
         self.dialer.remove_own_address(target, address);
-        if let Some(name) = name.filter(|_| self.dialer.route(target).is_none()) {
+        let is_target_removed = self.dialer.route(target).is_none();
+        if is_target_removed && let Some(name) = name {
             self.dialer.has_dropped_self = true;
             log::warn!("peer {name} is this node's own address; ignoring it");
         }
@@ -216,7 +253,7 @@ impl DialManager {
         let now = ctx.now();
         if let Some(name) = self.dialer.failure_to_report(target) {
             ctx.last_failure = Some(format!("peer {name} cannot be reached ({reason})"));
-            self.unreachable = Some(target);
+            self.reported_target = Some(target);
         }
         if let Some(name) = self.dialer.failure_to_log(now, target) {
             log::warn!("peer {name} cannot be reached ({reason}); will retry");
@@ -232,21 +269,25 @@ impl DialManager {
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
     ) -> bool {
-        let (now, mut manual) = (ctx.now(), self.dialer.leads_to(Source::Manual, &id));
+        let now = ctx.now();
         let address = strip_peer_id(endpoint.get_remote_address());
-        if let Some(dial) = self.dials.remove(&connection) {
-            let has_failed = self.unreachable.take_if(|it| *it == dial.target).is_some();
-            ctx.last_failure.take_if(|_| has_failed);
-            self.dialer.reached(dial.target, &address, id);
-            self.dialer.connected(now, dial.target, id);
-            manual |= self.dialer.is_from(dial.target, Source::Manual);
+        let mut is_manual = self.dialer.leads_to(Source::Manual, &id);
+        if let Some(Dial { target, .. }) = self.dials.remove(&connection) {
+            if self.reported_target == Some(target) {
+                self.reported_target = None;
+                ctx.last_failure = None;
+            }
+            self.dialer.record_service_peer(target, &address, id);
+            self.dialer.on_connected(now, target, id);
+            is_manual |= self.dialer.source(target) == Some(Source::Manual);
         }
         if !endpoint.is_listener() {
-            discovery.finder(&mut self.dialer, now).reached(id, address);
+            discovery.finder(&mut self.dialer, now).on_dial_succeeded(id, address);
         }
-        manual
+        is_manual
     }
 
+    /// Dials the addresses to which the DNS name of `target` has resolved.
     pub(crate) fn on_resolved(
         &mut self,
         ctx: &mut Context,
@@ -263,23 +304,25 @@ impl DialManager {
             Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
             Err(error) => {
                 log::debug!(%error, "DNS lookup failed");
-                // Elsewhere, the name is mistyped or DNS is down, and the peer is still expected.
+                // Outside a pod, the name is mistyped or DNS is down, and the peer is still
+                // expected.
                 if is_pod() {
-                    self.dialer.unresolved(target);
+                    self.dialer.on_lookup_failed(target);
                 }
                 self.dial_failed(ctx, discovery, target, peer);
                 self.log_failure(ctx, target, &error.to_string());
                 return;
             }
         };
+
         addresses.sort();
         addresses.dedup();
         addresses.retain(|address| !is_own_listener(ctx, address));
         // Skip addresses that have led back to us, unless there are no others: a load balancer may
         // route elsewhere next time.
-        let is_own = |address: &Multiaddr| discovery.own_addresses.is_self(address);
-        if !addresses.iter().all(is_own) {
-            addresses.retain(|address| !is_own(address));
+        let leads_to_us = |address: &Multiaddr| discovery.own_addresses.is_self(address);
+        if !addresses.iter().all(leads_to_us) {
+            addresses.retain(|address| !leads_to_us(address));
         }
         if addresses.is_empty()
             && let Some(route) = self.dialer.route(target)
@@ -288,8 +331,9 @@ impl DialManager {
             log::info!("peer {route} resolves only to this node; waiting for other addresses");
             ctx.last_failure = None;
         }
-        let connected = |peer: &PeerId| ctx.peers.contains(peer);
-        let addresses = self.dialer.resolved(ctx.now(), target, addresses, connected);
+
+        let is_connected = |peer: &PeerId| ctx.peers.contains(peer);
+        let addresses = self.dialer.on_resolved(ctx.now(), target, addresses, is_connected);
         if !addresses.is_empty() {
             self.dial(ctx, discovery, target, addresses, peer);
         }
@@ -305,72 +349,97 @@ impl DialManager {
     ) {
         let now = ctx.now();
         log::debug!(?peer, %error, "dial failed");
-        let is_unreachable = matches!(error, DialError::Transport(_));
         let target = match self.dials.remove(&connection) {
-            Some(Dial { target, then: Some(then) }) if is_unreachable => {
-                self.start_dial(ctx, discovery, target, then, None);
+            Some(Dial { target, fallback: Some(fallback) })
+                if matches!(error, DialError::Transport(_)) =>
+            {
+                self.start_dial(ctx, discovery, fallback, Dial { target, fallback: None });
                 return;
             }
             dial => dial.map(|dial| dial.target),
         };
         if let Some(target) = target {
-            let blamed = peer.filter(|_| is_remote_failure(&error));
-            self.dial_failed(ctx, discovery, target, blamed);
-            let may_be_busy = is_handshake_cut(&error) && !self.dialer.keeps_failing(target);
-            if let Some(reason) = why_unreachable(&error).filter(|_| !may_be_busy) {
-                self.log_failure(ctx, target, &reason);
-                if let (Some(peer), DialError::Transport(ways)) = (peer, &error)
-                    && let Some(at) = ways.first().and_then(|way| socket_text(&way.0))
-                    && ctx.swarm.behaviour().is_on_lan(&peer)
-                {
-                    let text = format!(
-                        "mDNS has found a node at {at}, but it cannot be reached ({reason})"
-                    );
-                    ctx.lan_failure = Some((peer, text));
-                }
-            }
-            // A manual target's peer ID may only be known now. Exempt it from bans for the next
-            // dial.
-            let is_kept = self.dialer.is_from(target, Source::Manual);
-            if let (DialError::Denied { .. }, Some(peer), true) = (&error, peer, is_kept) {
-                ctx.swarm.behaviour_mut().gate.add_manual(&peer);
-            }
+            self.on_target_error(ctx, discovery, target, peer, &error);
         }
+
         match error {
             DialError::WrongPeerId { obtained, address } => {
                 let address = strip_peer_id(&address);
                 if let Some(expected) = peer {
-                    self.dialer.forget(&expected, &address);
+                    self.dialer.forget_address(&expected, &address);
                     discovery.store.address_book_mut().forget(&expected, &address);
                 }
-                self.dialer.learn(Source::Known, obtained, address, now);
+                self.dialer.add_address(Source::Known, obtained, address, now);
             }
             DialError::LocalPeerId { address } => {
-                let address = strip_peer_id(&address);
-                let is_external = discovery.own_addresses.external().any(|own| *own == address);
-                let is_listener = is_external || is_own_listener(ctx, &address);
-                match target {
-                    Some(target) if is_listener => self.drop_own_address(target, &address),
-                    Some(target) => self.dialer.remove_own_address(target, &address),
-                    None => {}
-                }
-                if let Some(expected) = peer {
-                    self.dialer.forget(&expected, &address);
-                }
-                // Warn only once per address, since DNS names that resolve to it are redialed.
-                if discovery.own_addresses.record_self_dial(&address) && !is_listener {
-                    let key = ctx.config.identity_file.display();
-                    log::warn!(
-                        "the node at {address} has our own peer ID; unless it is this node, stop one of them, delete its node.key (here {key}) and restart it"
-                    );
-                    ctx.last_failure = Some(format!("the node at {address} has our node.key"));
-                }
+                self.on_own_id_reached(ctx, discovery, target, peer, &strip_peer_id(&address));
             }
             DialError::NoAddresses
             | DialError::DialPeerConditionFalse(_)
             | DialError::Aborted
             | DialError::Denied { .. }
             | DialError::Transport(_) => {}
+        }
+    }
+
+    /// Records and reports that an attempt to dial `target` has failed.
+    fn on_target_error(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: TargetId,
+        peer: Option<PeerId>,
+        error: &DialError,
+    ) {
+        let blamed = peer.filter(|_| is_remote_failure(error));
+        self.dial_failed(ctx, discovery, target, blamed);
+
+        let may_be_busy = is_handshake_aborted(error) && !self.dialer.keeps_failing(target);
+        if !may_be_busy && let Some(reason) = why_unreachable(error) {
+            self.log_failure(ctx, target, &reason);
+            if let Some(peer) = peer {
+                record_lan_failure(ctx, peer, error, &reason);
+            }
+        }
+
+        // A manual target's peer ID may only be known now. Exempt it from bans for the next dial.
+        if matches!(error, DialError::Denied { .. })
+            && self.dialer.source(target) == Some(Source::Manual)
+            && let Some(peer) = peer
+        {
+            ctx.swarm.behaviour_mut().gate.add_manual(&peer);
+        }
+    }
+
+    /// Handles a dial that has found our own peer ID at `address`. Either the address is ours, or
+    /// another node uses our identity key.
+    fn on_own_id_reached(
+        &mut self,
+        ctx: &mut Context,
+        discovery: &mut Discovery,
+        target: Option<TargetId>,
+        expected: Option<PeerId>,
+        address: &Multiaddr,
+    ) {
+        let is_external = discovery.own_addresses.external().any(|external| external == address);
+        let is_ours = is_external || is_own_listener(ctx, address);
+        match target {
+            Some(target) if is_ours => self.drop_own_address(target, address),
+            Some(target) => self.dialer.remove_own_address(target, address),
+            None => {}
+        }
+        if let Some(expected) = expected {
+            self.dialer.forget_address(&expected, address);
+        }
+
+        // Warn only once per address, since DNS names that resolve to it are redialed.
+        let is_first_time = discovery.own_addresses.record_self_dial(address);
+        if is_first_time && !is_ours {
+            let key = ctx.config.identity_file.display();
+            log::warn!(
+                "the node at {address} has our own peer ID; unless it is this node, stop one of them, delete its node.key (here {key}) and restart it"
+            );
+            ctx.last_failure = Some(format!("the node at {address} has our node.key"));
         }
     }
 
@@ -385,40 +454,33 @@ impl DialManager {
         let now = ctx.now();
         for address in addresses.iter().map(strip_peer_id).filter(is_from_lan) {
             // Every node listens on TCP, and one warning per address is enough.
-            let is_ours = ctx.swarm.listeners().any(|own| *own == address);
+            let is_ours = ctx.swarm.listeners().any(|listener| *listener == address);
             if is_ours || is_quic(&address) || discovery.own_addresses.is_self(&address) {
                 continue;
             }
-            let route = Route::via(address, None);
-            self.dialer.add(Source::OneShot, route, now);
+            self.dialer.add(Source::OneShot, Route::for_address(address), now);
         }
     }
 
     pub(crate) fn on_mdns(&mut self, ctx: &Context, discovery: &Discovery, event: mdns::Event) {
+        // Expiry affects neither connections nor targets; failing targets back off on their own.
+        let mdns::Event::Discovered(discovered) = event else {
+            return;
+        };
         let now = ctx.now();
-        let local = *ctx.swarm.local_peer_id();
-        match event {
-            mdns::Event::Discovered(list) => {
-                for (peer, address) in list {
-                    if peer == local {
-                        self.on_own_id_announced(ctx, discovery, &[address]);
-                        continue;
-                    }
-                    if ctx.swarm.behaviour().gate.is_blocked(&peer) {
-                        continue;
-                    }
-                    let address = strip_peer_id(&address);
-                    if !is_from_lan(&address) {
-                        continue;
-                    }
-                    log::debug!(%peer, %address, "found by mDNS");
-                    let when = Dialer::mdns_dial_time(now, &local, &peer);
-                    self.dialer.learn(Source::Mdns, peer, address, when);
-                }
+        let local_id = *ctx.swarm.local_peer_id();
+        for (peer, address) in discovered {
+            if peer == local_id {
+                self.on_own_id_announced(ctx, discovery, &[address]);
+                continue;
             }
-            // Expiry affects neither connections nor targets; failing targets back off on their
-            // own.
-            mdns::Event::Expired(_) => {}
+            let address = strip_peer_id(&address);
+            if ctx.swarm.behaviour().gate.is_blocked(&peer) || !is_from_lan(&address) {
+                continue;
+            }
+            log::debug!(%peer, %address, "found by mDNS");
+            let when = Dialer::mdns_dial_time(now, &local_id, &peer);
+            self.dialer.add_address(Source::Mdns, peer, address, when);
         }
     }
 
@@ -431,7 +493,7 @@ impl DialManager {
                 behaviour.gate.add_manual(&peer);
                 // The peer may already be connected.
                 if let Some(peer) = ctx.peers.get_mut(&peer) {
-                    peer.manual = true;
+                    peer.is_manual = true;
                 }
             } else {
                 behaviour.gate.unblock_peer(&peer);
@@ -442,34 +504,36 @@ impl DialManager {
         }
     }
 
+    /// Removes a manual peer and disconnects it. Returns whether it was found.
     pub(crate) fn remove(&mut self, ctx: &mut Context, target: RemoveTarget) -> bool {
         let peers = match target {
-            RemoveTarget::Route(route) => self.dialer.remove(&route),
+            RemoveTarget::Route(route) => self.dialer.remove_manual(&route),
             RemoveTarget::Peer(id) => {
                 id.parse().ok().filter(|id| ctx.peers.contains(id)).map(|id| vec![id])
             }
         };
-        let found = peers.is_some();
-        for peer in peers.unwrap_or_default() {
+        let Some(peers) = peers else {
+            return false;
+        };
+        for peer in peers {
             ctx.swarm.behaviour_mut().gate.remove_manual(&peer);
             ctx.disconnect(peer);
         }
-        found
+        true
     }
 
     pub(crate) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
-        let added = self.dialer.manual();
-        let infos = added.into_iter().map(|(route, peers)| {
-            let connected = peers.iter().filter_map(|peer| ctx.peers.get(peer));
-            let connections = connected.flat_map(|peer| &peer.connections);
-            AddedPeer {
-                address: route.to_string(),
-                connections: connections
-                    .map(|one| (one.address.to_string(), one.inbound))
-                    .collect(),
-            }
-        });
-        infos.collect()
+        let mut added_peers = Vec::new();
+        for (route, peers) in self.dialer.manual_targets() {
+            let connections = peers
+                .iter()
+                .filter_map(|id| ctx.peers.get(id))
+                .flat_map(|peer| &peer.connections)
+                .map(|connection| (connection.address.to_string(), connection.inbound))
+                .collect();
+            added_peers.push(AddedPeer { address: route.to_string(), connections });
+        }
+        added_peers
     }
 }
 
@@ -477,26 +541,33 @@ impl DialManager {
 ///
 /// TCP dials use a new port. From the listen port, two nodes that dial each other at once would get
 /// a single connection with two Noise initiators, and a quick redial would find its port pair in use.
-fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> DialOpts {
+fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, condition: PeerCondition) -> DialOpts {
     let reuses_port = addresses.iter().any(is_quic);
-    // A pending dial to an outdated address must not delay an allowed peer.
-    let condition = if is_allowed {
-        PeerCondition::Disconnected
-    } else {
-        PeerCondition::DisconnectedAndNotDialing
-    };
     let options = DialOpts::peer_id(peer).condition(condition).addresses(addresses);
     if reuses_port { options.build() } else { options.allocate_new_port().build() }
+}
+
+/// Records why `peer` cannot be reached, if mDNS lists it.
+fn record_lan_failure(ctx: &mut Context, peer: PeerId, error: &DialError, reason: &str) {
+    if let DialError::Transport(attempts) = error
+        && let Some((address, _)) = attempts.first()
+        && let Some(location) = socket_text(address)
+        && ctx.swarm.behaviour().is_on_lan(&peer)
+    {
+        let failure =
+            format!("mDNS has found a node at {location}, but it cannot be reached ({reason})");
+        ctx.lan_failure = Some((peer, failure));
+    }
 }
 
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
 pub(crate) fn check_mdns_flood(ctx: &mut Context) {
     let mdns = &mut ctx.swarm.behaviour_mut().mdns;
-    let known = mdns.as_ref().map_or(0, |mdns| mdns.0.discovered_nodes().len());
-    if known > MAX_MDNS_PEERS {
+    let record_count = mdns.as_ref().map_or(0, MdnsIpv4::record_count);
+    if record_count > MAX_MDNS_PEERS {
         *mdns = Toggle::from(None);
         log::warn!(
-            known,
+            known = record_count,
             "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
         );
     }
@@ -519,14 +590,15 @@ fn is_remote_failure(error: &DialError) -> bool {
 /// Whether `address` certainly leads to this node.
 fn is_own_listener(ctx: &Context, address: &Multiaddr) -> bool {
     // A wildcard listener also accepts connections to all of 127.0.0.0/8, and to 0.0.0.0.
-    let is_wildcard = ctx.config.listen.iter().any(|own| own.ip().is_unspecified());
+    let has_wildcard = ctx.config.listen.iter().any(|listen| listen.ip().is_unspecified());
     let is_this_host = ip_of(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
-    let is_alias = |own: &Multiaddr| {
-        let version = |address| ip_of(address).map(|ip| ip.is_ipv4());
-        version(own) == version(address) && own.iter().skip(1).eq(address.iter().skip(1))
+    let may_be_alias = has_wildcard && is_this_host;
+    let differs_only_in_ip = |listener: &Multiaddr| {
+        has_same_ip_version(listener, address) && listener.iter().skip(1).eq(address.iter().skip(1))
     };
-    let mut listeners = ctx.swarm.listeners();
-    listeners.any(|own| own == address || is_wildcard && is_this_host && is_alias(own))
+    ctx.swarm
+        .listeners()
+        .any(|listener| listener == address || (may_be_alias && differs_only_in_ip(listener)))
 }
 
 #[cfg(test)]

@@ -9,12 +9,12 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use itertools::Itertools;
 use libp2p::{Multiaddr, PeerId, identify};
 pub(crate) use port_mapping::PortMapping;
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::primitives::unix_now;
-use quarry_core::util::log;
-use quarry_core::util::millis;
+use quarry_core::util::{log, millis};
 
 use crate::KnownPeer;
 use crate::context::{Context, Outgoing};
@@ -22,8 +22,7 @@ use crate::discovery::{
     Confirmed, DiscoveredPeer, OwnAddresses, Scope, advertisable, ip_of, kademlia_protocol_id,
     reachable, strip_peer_id, with_listen_port,
 };
-use crate::limits::ADDRESS_LOG;
-use crate::limits::OUTBOUND_TARGET;
+use crate::limits::{ADDRESS_LOG, OUTBOUND_TARGET};
 use crate::peers::{Dialer, Peer, PeerFinder, wants_addresses};
 use crate::task_result::TaskResult;
 use crate::wire::limits::MAX_ADDRESSES;
@@ -36,7 +35,7 @@ const RATE_LIMITED_PAUSE: Duration = Duration::from_secs(300);
 const MAX_OWN_ADDRESSES: usize = 4;
 /// Interval between Kademlia random walks while we need more outbound peers.
 const WALK_INTERVAL_SEEKING: Duration = Duration::from_secs(15);
-/// Interval between Kademlia random walks otherwise.
+/// Interval between Kademlia random walks while we have enough outbound peers.
 const WALK_INTERVAL_IDLE: Duration = Duration::from_secs(600);
 
 /// Owns the address book and our own addresses, and keeps both up to date.
@@ -49,7 +48,7 @@ pub(crate) struct Discovery {
     next_walk: Duration,
     /// Whether the peers file must be written at the next tick.
     pub(crate) is_save_due: bool,
-    /// Whether it is being written. Two concurrent writers would corrupt it.
+    /// Whether the peers file is being written. Two concurrent writers would corrupt it.
     pub(crate) is_saving: bool,
 }
 
@@ -70,21 +69,24 @@ impl Discovery {
         dialer: &'a mut Dialer,
         now: Duration,
     ) -> PeerFinder<'a> {
-        PeerFinder { book: self.store.address_book_mut(), dialer, now, unix: unix_now() }
+        PeerFinder { book: self.store.address_book_mut(), dialer, now, unix_time: unix_now() }
     }
 
     /// Builds an addresses response from our own addresses and the address book, limited to the
     /// scope of the peer's IP.
     pub(crate) fn addresses_for(&self, ctx: &Context, id: PeerId, max: u32) -> Vec<PeerAddress> {
-        let ip = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
-        let Some(ip) = ip else { return Vec::new() };
+        let Some(ip) = ctx.peers.get(&id).and_then(Peer::ip) else {
+            return Vec::new();
+        };
         let max = usize::try_from(max).map_or(MAX_ADDRESSES, |max| max.min(MAX_ADDRESSES));
-        let local = *ctx.swarm.local_peer_id();
-        let own = advertisable(ip, self.own_addresses.external()).into_iter();
-        let own = own.take(MAX_OWN_ADDRESSES);
-        let own = own.map(|address| (local, address.clone(), unix_now()));
-        let known = self.store.address_book().sample_for(self.salt, max, ip, &id);
-        own.chain(known)
+        let local_id = *ctx.swarm.local_peer_id();
+        let our_addresses = advertisable(ip, self.own_addresses.external())
+            .into_iter()
+            .take(MAX_OWN_ADDRESSES)
+            .map(|address| (local_id, address.clone(), unix_now()));
+        let sample = self.store.address_book().sample_for(self.salt, max, ip, &id);
+        our_addresses
+            .chain(sample)
             .take(max)
             .map(|(peer, address, last_seen)| PeerAddress {
                 peer: peer.to_bytes(),
@@ -100,21 +102,25 @@ impl Discovery {
         ctx: &mut Context,
         dialer: &mut Dialer,
         id: PeerId,
-        list: &[PeerAddress],
+        entries: &[PeerAddress],
     ) {
-        if let Some(peer) = ctx.peers.get_mut(&id) {
-            peer.addresses_received += list.len() as u64;
-        }
-        let source = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
-        let Some(source) = source else { return };
+        let Some(peer) = ctx.peers.get_mut(&id) else {
+            return;
+        };
+        peer.addresses_received += entries.len() as u64;
+        let Some(source) = peer.ip() else {
+            return;
+        };
+
         // Skip entries that do not parse; they may use a newer format.
-        let parsed = list.iter().filter_map(|one| {
-            let peer = PeerId::from_bytes(&one.peer).ok().filter(|peer| may_dial(ctx, peer))?;
-            Some((peer, Multiaddr::try_from(one.address.clone()).ok()?, one.last_seen))
+        let addresses = entries.iter().filter_map(|entry| {
+            let peer = PeerId::from_bytes(&entry.peer).ok().filter(|peer| may_dial(ctx, peer))?;
+            let address = Multiaddr::try_from(entry.address.clone()).ok()?;
+            Some((peer, address, entry.last_seen))
         });
         let finder = self.finder(dialer, ctx.now());
-        let news = finder.advertised(source, parsed, |peer| ctx.peers.contains(peer));
-        log::debug!(peer = %id, "told" = list.len(), news, "addresses");
+        let added = finder.on_advertised(source, addresses, |peer| ctx.peers.contains(peer));
+        log::debug!(peer = %id, "told" = entries.len(), news = added, "addresses");
     }
 
     /// Tops up the dialer with new addresses from the address book.
@@ -125,7 +131,7 @@ impl Discovery {
         let skip = |peer: &PeerId| ctx.peers.contains(peer) || !may_dial(ctx, peer);
         // Vary the sample over time, so that rejected candidates do not keep recurring.
         let salt = self.salt.wrapping_add(millis(now));
-        self.finder(dialer, now).top_up(ctx.peers.outbound(), salt, skip);
+        self.finder(dialer, now).top_up(ctx.peers.outbound_count(), salt, skip);
     }
 
     /// Records a peer's listen addresses, and the address at which it observes us.
@@ -140,50 +146,62 @@ impl Discovery {
         let Some(peer) = ctx.peers.get_mut(&id) else {
             return;
         };
-        let Some(seen) = peer.address().cloned() else {
+        let Some(remote) = peer.address().cloned() else {
             return;
         };
-        let listens = reachable(&seen, &info.listen_addrs);
-        peer.listens = listens.first().cloned();
-        peer.kademlia = info.protocols.contains(&kademlia_protocol_id(&ctx.network.chain_id));
-        let is_inbound = peer.inbound();
-        let unsolicited = !peer.is_outbound_or_local();
-        for address in listens {
-            self.finder(dialer, now).identified(id, address, unsolicited);
+        let listen_addresses = reachable(&remote, &info.listen_addrs);
+        peer.listen_address = listen_addresses.first().cloned();
+        peer.supports_kademlia =
+            info.protocols.contains(&kademlia_protocol_id(&ctx.network.chain_id));
+        let is_inbound = peer.is_inbound();
+        let is_unsolicited = !peer.is_outbound_or_local();
+        for address in listen_addresses {
+            self.finder(dialer, now).on_identified(id, address, is_unsolicited);
         }
+
         let observed = strip_peer_id(&info.observed_addr);
-        let ours = if is_inbound {
+        let our_address = if is_inbound {
             Some(observed)
         } else {
             with_listen_port(&observed, ctx.swarm.listeners())
         };
-        if let Some((ours, witness)) = ours.zip(ip_of(&seen))
-            && let Some(Confirmed { evicted }) = self.own_addresses.seen(&ours, witness)
+        if let Some(address) = our_address
+            && let Some(witness) = ip_of(&remote)
         {
-            if ctx.may_log_about("", ADDRESS_LOG) {
-                log::info!(address = %ours, "external address confirmed by several peers");
-            }
-            if let Some(outdated) = evicted {
-                ctx.swarm.remove_external_address(&outdated);
-            }
-            ctx.swarm.add_external_address(ours);
+            self.on_observed_address(ctx, address, witness);
         }
+    }
+
+    /// Records that the peer at `witness` sees us at `address`, and advertises the address once
+    /// enough peers agree.
+    fn on_observed_address(&mut self, ctx: &mut Context, address: Multiaddr, witness: IpAddr) {
+        let Some(Confirmed { evicted }) = self.own_addresses.record_observed(&address, witness)
+        else {
+            return;
+        };
+        if ctx.may_log(ADDRESS_LOG) {
+            log::info!(%address, "external address confirmed by several peers");
+        }
+        if let Some(outdated) = evicted {
+            ctx.swarm.remove_external_address(&outdated);
+        }
+        ctx.swarm.add_external_address(address);
     }
 
     /// Syncs the Kademlia routing table with the connected peers, and starts a random walk when
     /// due.
     pub(crate) fn kademlia_tick(&mut self, ctx: &mut Context, now: Duration) {
         let members = kademlia_members(ctx);
-        let is_seeking = ctx.peers.outbound() < OUTBOUND_TARGET;
+        let is_seeking = ctx.peers.outbound_count() < OUTBOUND_TARGET;
         let Some(kademlia) = ctx.swarm.behaviour_mut().kademlia.as_mut() else {
             return;
         };
-        let changed = kademlia.set_members(members);
-        let is_due = now >= self.next_walk || is_seeking && changed;
+        let has_new_member = kademlia.set_members(members);
+        let is_due = now >= self.next_walk || (is_seeking && has_new_member);
         if is_due && kademlia.has_members() {
             kademlia.walk();
-            self.next_walk =
-                now + if is_seeking { WALK_INTERVAL_SEEKING } else { WALK_INTERVAL_IDLE };
+            let interval = if is_seeking { WALK_INTERVAL_SEEKING } else { WALK_INTERVAL_IDLE };
+            self.next_walk = now + interval;
         }
     }
 
@@ -195,12 +213,17 @@ impl Discovery {
         discovered: DiscoveredPeer,
     ) {
         let peer = discovered.peer;
-        let Some(source) = widest_peer_ip(ctx).filter(|_| may_dial(ctx, &peer)) else {
+        if !may_dial(ctx, &peer) {
+            return;
+        }
+        let Some(source) = widest_peer_ip(ctx) else {
             return;
         };
-        let list = discovered.addresses.iter().map(|at| (peer, strip_peer_id(at), unix_now()));
+        let addresses =
+            discovered.addresses.iter().map(|address| (peer, strip_peer_id(address), unix_now()));
         let finder = self.finder(dialer, ctx.now());
-        if finder.advertised(source, list, |peer| ctx.peers.contains(peer)) > 0 {
+        let added = finder.on_advertised(source, addresses, |peer| ctx.peers.contains(peer));
+        if added > 0 {
             log::debug!(%peer, "found by Kademlia");
         }
     }
@@ -208,19 +231,22 @@ impl Discovery {
     pub(crate) fn known_peers(&self, ctx: &Context) -> Vec<KnownPeer> {
         // Use a different order on each call.
         let salt = self.salt.wrapping_add(millis(ctx.now()));
-        let all = self.store.address_book().all(salt).into_iter();
-        all.map(|(peer, address, last_seen)| KnownPeer {
-            peer_id: peer.to_string(),
-            address: address.to_string(),
-            last_seen,
-        })
-        .collect()
+        self.store
+            .address_book()
+            .all(salt)
+            .into_iter()
+            .map(|(peer, address, last_seen)| KnownPeer {
+                peer_id: peer.to_string(),
+                address: address.to_string(),
+                last_seen,
+            })
+            .collect()
     }
 
-    /// Starts a save that is due. One is due as soon as the node has its first peer, because after a
-    /// crash too, `send` and `reset` must know that this network has other nodes.
+    /// Starts a save that is due. The node saves as soon as it has its first peer, because `send`
+    /// and `reset` must know, even after a crash, that this network has other nodes.
     pub(crate) fn save_if_due(&mut self, ctx: &mut Context) {
-        if !self.store.has_had_peers && ctx.peers.counts().0 > 0 {
+        if !self.store.has_had_peers && ctx.peers.has_ready_peers() {
             self.store.record_peer();
             self.is_save_due = true;
         }
@@ -232,26 +258,35 @@ impl Discovery {
     pub(crate) fn save(&mut self, ctx: &mut Context) {
         self.is_save_due = false;
         self.store.renew(&ctx.peers, unix_now());
-        if ctx.peers.counts().0 > 0 {
+        if ctx.peers.has_ready_peers() {
             self.store.address_book_mut().expire(unix_now());
         }
-        // Manual peers are dialed anyway and need not be anchors.
-        let chosen = |peer: &Peer| !peer.inbound() && !peer.manual && peer.status.is_some();
-        let mut outbound: Vec<_> = ctx.peers.iter().filter(|(_, p)| chosen(p)).collect();
-        outbound.sort_by_key(|(_, peer)| peer.key);
-        self.store.set_anchors(outbound.into_iter().map(|(id, _)| *id));
+        self.store.set_anchors(anchor_candidates(ctx));
+
         if let Some((path, content)) = self.store.take_changes() {
             self.is_saving = true;
-            let write = move || write_atomic(&path, &content, Readers::AsUsual);
-            ctx.tasks.spawn_blocking(move || TaskResult::PeersFileSaved(write()));
+            ctx.tasks.spawn_blocking(move || {
+                TaskResult::PeersFileSaved(write_atomic(&path, &content, Readers::AsUsual))
+            });
         }
     }
+}
+
+/// The outbound peers that have completed the handshake, longest connected first. Manual peers are
+/// left out, because they are dialed anyway.
+fn anchor_candidates(ctx: &Context) -> impl Iterator<Item = PeerId> {
+    ctx.peers
+        .iter()
+        .filter(|(_, peer)| !peer.is_inbound() && !peer.is_manual && peer.status.is_some())
+        .sorted_by_key(|(_, peer)| peer.key)
+        .map(|(id, _)| *id)
 }
 
 fn may_dial(ctx: &Context, peer: &PeerId) -> bool {
     peer != ctx.swarm.local_peer_id() && !ctx.swarm.behaviour().gate.is_blocked(peer)
 }
 
+/// Postpones the next address request to a peer that has rate-limited ours.
 pub(crate) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
     let now = ctx.now();
     if let Some(peer) = ctx.peers.get_mut(id) {
@@ -264,11 +299,13 @@ pub(crate) fn request_addresses(ctx: &mut Context, now: Duration) {
     if !ctx.config.ask_addresses {
         return;
     }
-    let outbound = ctx.peers.outbound();
+    let outbound = ctx.peers.outbound_count();
     let mut due = Vec::new();
     for (id, peer) in ctx.peers.iter_mut() {
-        let elapsed = peer.addresses_at.map_or(Duration::MAX, |at| now.saturating_sub(at));
-        if peer.status.is_some() && wants_addresses(outbound, peer.inbound(), elapsed) {
+        let elapsed = peer
+            .addresses_at
+            .map_or(Duration::MAX, |requested_at| now.saturating_sub(requested_at));
+        if peer.status.is_some() && wants_addresses(outbound, peer.is_inbound(), elapsed) {
             peer.addresses_at = Some(now);
             peer.exchanges_addresses = true;
             due.push(*id);
@@ -284,17 +321,17 @@ pub(crate) fn request_addresses(ctx: &mut Context, now: Duration) {
 /// scope is included, so that private addresses do not leak to a public network.
 fn kademlia_members(ctx: &Context) -> HashMap<PeerId, Multiaddr> {
     let scope = widest_peer_ip(ctx).map(Scope::of);
-    let members = ctx.peers.iter().filter_map(|(id, peer)| {
-        let address = peer.listens.as_ref().filter(|_| peer.kademlia)?;
-        (ip_of(address).map(Scope::of) == scope).then(|| (*id, address.clone()))
-    });
-    members.collect()
+    ctx.peers
+        .iter()
+        .filter(|(_, peer)| peer.supports_kademlia)
+        .filter_map(|(id, peer)| Some((*id, peer.listen_address.as_ref()?)))
+        .filter(|(_, address)| ip_of(address).map(Scope::of) == scope)
+        .map(|(id, address)| (id, address.clone()))
+        .collect()
 }
 
 /// The peer IP with the widest scope. It stands in as the source of Kademlia results, whose
 /// real source is unknown.
 fn widest_peer_ip(ctx: &Context) -> Option<IpAddr> {
-    let ip = |peer: &Peer| ip_of(peer.address()?);
-    let all = ctx.peers.iter().filter_map(|(_, peer)| ip(peer));
-    all.max_by_key(|ip| (Scope::of(*ip), *ip))
+    ctx.peers.iter().filter_map(|(_, peer)| peer.ip()).max_by_key(|ip| (Scope::of(*ip), *ip))
 }

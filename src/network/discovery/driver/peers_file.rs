@@ -17,10 +17,12 @@ use crate::peers::{BanEntry, BanTarget, Bans, PeerTable};
 pub(crate) const PEERS_FILE: &str = "peers.json";
 /// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
 const MAX_ANCHORS: usize = 2;
-/// Maximum file size in bytes; we never write a larger file.
-const MAX_FILE: u64 = 4 << 20;
-/// The extension with which a corrupt file is put aside.
-const DAMAGED: &str = "json.damaged";
+/// Maximum file size; we never write a larger file.
+const MAX_FILE_BYTES: u64 = 4 << 20;
+/// The version of the format that we write.
+const FILE_VERSION: u32 = 1;
+/// The extension to which a corrupt file is renamed.
+const CORRUPT_EXTENSION: &str = "json.damaged";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {
@@ -35,7 +37,8 @@ struct File {
 }
 
 impl File {
-    /// Releases up to 27c1dc6 do not write the flag, and addresses expire.
+    /// Neither field alone is enough: releases up to 27c1dc6 do not write the flag, and addresses
+    /// expire.
     fn has_had_peers(&self) -> bool {
         self.has_had_peers || !self.peers.is_empty()
     }
@@ -45,11 +48,11 @@ impl File {
 #[derive(Debug)]
 pub(crate) struct PeerStore {
     path: PathBuf,
-    table: AddressBook,
+    address_book: AddressBook,
     anchors: Vec<String>,
     bans: Bans,
     pub(crate) has_had_peers: bool,
-    changed: bool,
+    has_changes: bool,
 }
 
 impl PeerStore {
@@ -60,52 +63,56 @@ impl PeerStore {
             Ok(None) => File::default(),
             Err(error) => {
                 log::warn!(path = %path.display(), %error, "the peers file is corrupt; starting with an empty one");
-                let _ = fs::rename(path, path.with_extension(DAMAGED));
+                let _ = fs::rename(path, path.with_extension(CORRUPT_EXTENSION));
                 File::default()
             }
         };
         let has_had_peers = file.has_had_peers();
-        // mDNS finds the other containers. Any further address may lead to a node on the host.
+        // A replica ignores stored addresses, which may lead to a node on the host. It finds the
+        // other containers with mDNS.
         let peers = if is_replica() { FilePeers::default() } else { file.peers };
         Self {
             path: path.into(),
             has_had_peers,
-            table: AddressBook::from_file(peers),
+            address_book: AddressBook::from_file(peers),
             anchors: file.anchors,
             bans: file.bans,
-            changed: false,
+            has_changes: false,
         }
     }
 
     pub(crate) fn address_book(&self) -> &AddressBook {
-        &self.table
+        &self.address_book
     }
 
     /// Returns the address book and marks the store as changed.
     pub(crate) fn address_book_mut(&mut self) -> &mut AddressBook {
-        self.changed = true;
-        &mut self.table
+        self.has_changes = true;
+        &mut self.address_book
     }
 
     /// Records that the node has a peer.
     pub(crate) fn record_peer(&mut self) {
-        self.changed |= !std::mem::replace(&mut self.has_had_peers, true);
+        if !self.has_had_peers {
+            self.has_had_peers = true;
+            self.has_changes = true;
+        }
     }
 
     /// All tried peers: anchors first, then by most recent successful dial.
     pub(crate) fn tried(&self) -> Vec<PeerAddresses> {
-        let mut peers = self.table.all_tried();
+        let mut peers = self.address_book.all_tried();
         // The sort is stable, so the other peers keep their order.
         peers.sort_by_key(|(peer, _)| !self.anchors.contains(&peer.to_string()));
         peers
     }
 
-    /// Marks all current outbound peers as tried at `unix`. Otherwise the entry of a long-lived
-    /// connection would age as if the peer were unreachable.
-    pub(crate) fn renew(&mut self, connected: &PeerTable, unix: u64) {
+    /// Marks all current outbound peers as tried at `unix_time`. Otherwise the entry of a
+    /// long-lived connection would age as if the peer were unreachable.
+    pub(crate) fn renew(&mut self, connected: &PeerTable, unix_time: u64) {
         for (id, peer) in connected.iter() {
-            for link in peer.connections.iter().filter(|link| !link.inbound) {
-                self.address_book_mut().mark_tried(*id, &link.address, unix);
+            for connection in peer.connections.iter().filter(|connection| !connection.inbound) {
+                self.address_book_mut().mark_tried(*id, &connection.address, unix_time);
             }
         }
     }
@@ -115,57 +122,57 @@ impl PeerStore {
         let anchors: Vec<_> = peers.take(MAX_ANCHORS).map(|peer| peer.to_string()).collect();
         if !anchors.is_empty() && anchors != self.anchors {
             self.anchors = anchors;
-            self.changed = true;
+            self.has_changes = true;
         }
     }
 
-    /// The bans that are active at `unix`.
-    pub(crate) fn bans(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
-        self.bans.at(unix)
+    /// The bans that are active at `unix_time`.
+    pub(crate) fn bans(&self, unix_time: u64) -> Vec<(BanTarget, BanEntry)> {
+        self.bans.active_at(unix_time)
     }
 
     /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
-    pub(crate) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
-        self.changed = true;
-        self.bans.punish(peer, unix)
+    pub(crate) fn punish(&mut self, peer: PeerId, unix_time: u64) -> BanEntry {
+        self.has_changes = true;
+        self.bans.punish(peer, unix_time)
     }
 
     /// Bans `target` until the Unix time `until`.
-    pub(crate) fn ban(&mut self, target: &BanTarget, unix: u64, until: u64) {
-        self.changed = true;
-        self.bans.set(target, unix, until);
+    pub(crate) fn ban(&mut self, target: &BanTarget, unix_time: u64, until: u64) {
+        self.has_changes = true;
+        self.bans.set(target, unix_time, until);
     }
 
     /// Lifts a ban. Returns whether it was active.
-    pub(crate) fn unban(&mut self, target: &BanTarget, unix: u64) -> bool {
-        self.changed = true;
-        self.bans.remove(target, unix)
+    pub(crate) fn unban(&mut self, target: &BanTarget, unix_time: u64) -> bool {
+        self.has_changes = true;
+        self.bans.remove(target, unix_time)
     }
 
     /// See [`Bans::expire`].
-    pub(crate) fn expire_bans(&mut self, unix: u64) {
-        self.changed |= self.bans.expire(unix);
+    pub(crate) fn expire_bans(&mut self, unix_time: u64) {
+        self.has_changes |= self.bans.expire(unix_time);
     }
 
     /// Lifts all bans.
     pub(crate) fn clear_bans(&mut self) {
-        self.changed = true;
+        self.has_changes = true;
         self.bans.clear();
     }
 
     /// Makes [`Self::take_changes`] return the content again, after a write that may be lost.
     pub(crate) const fn mark_changed(&mut self) {
-        self.changed = true;
+        self.has_changes = true;
     }
 
     /// Returns the path and content to write, if anything has changed since the last call.
     pub(crate) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
-        if !std::mem::take(&mut self.changed) {
+        if !std::mem::take(&mut self.has_changes) {
             return None;
         }
         let file = File {
-            version: 1,
-            peers: self.table.to_file(),
+            version: FILE_VERSION,
+            peers: self.address_book.to_file(),
             anchors: self.anchors.clone(),
             bans: self.bans.clone(),
             has_had_peers: self.has_had_peers,
@@ -185,16 +192,17 @@ pub fn check_peers_file(path: &Path) -> io::Result<()> {
 
 /// Returns whether the node of a network directory has ever known a peer.
 pub fn has_had_peers(dir: &Path) -> bool {
-    read(&dir.join(PEERS_FILE)).is_ok_and(|file| file.is_some_and(|it| it.has_had_peers()))
+    matches!(read(&dir.join(PEERS_FILE)), Ok(Some(file)) if file.has_had_peers())
 }
 
+/// Returns `None` if the file does not exist.
 fn read(path: &Path) -> io::Result<Option<File>> {
     let length = match fs::metadata(path) {
         Ok(metadata) => metadata.len(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    if length > MAX_FILE {
+    if length > MAX_FILE_BYTES {
         return Err(io::Error::other("the file is too large"));
     }
     let mut file: File = serde_json::from_slice(&fs::read(path)?)?;
@@ -261,7 +269,7 @@ mod tests {
         let known = peers_file.address_book().len();
         assert_eq!(known, 1_000);
         let (path, content) = peers_file.take_changes().unwrap();
-        assert!(u64::try_from(content.len()).unwrap() < MAX_FILE);
+        assert!(u64::try_from(content.len()).unwrap() < MAX_FILE_BYTES);
         fs::write(&path, &content).unwrap();
         let again = PeerStore::load(&path);
         assert_eq!(again.address_book().len(), known);
@@ -290,7 +298,7 @@ mod tests {
         let later = 8 * 86_400;
         peers_file.renew(&connected, later);
         for attempt in 1..=10 {
-            peers_file.address_book_mut().failed(&chosen, later + 10 * attempt);
+            peers_file.address_book_mut().mark_failed(&chosen, later + 10 * attempt);
         }
         assert_eq!(peers_file.tried(), [(chosen, vec![address(1)])]);
     }

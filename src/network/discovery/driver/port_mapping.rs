@@ -10,9 +10,12 @@ use crate::context::Context;
 use crate::discovery::OwnAddresses;
 use crate::limits::UPNP_TIMEOUT;
 
-/// The failure that libp2p has reported, if any.
+/// Tracks whether the router forwards our port.
 #[derive(Default)]
-pub(crate) struct PortMapping(Option<&'static str>);
+pub(crate) struct PortMapping {
+    /// The failure that libp2p has reported, if any.
+    failure: Option<&'static str>,
+}
 
 impl PortMapping {
     pub(crate) fn on_event(
@@ -25,28 +28,31 @@ impl PortMapping {
             upnp::Event::NewExternalAddr { external_addr, local_addr } => {
                 log::info!(address = %external_addr, "the router forwards the port (UPnP)");
                 addresses.mapped.insert(external_addr, local_addr);
-                self.0 = None;
+                self.failure = None;
             }
             upnp::Event::ExpiredExternalAddr { local_addr, .. } => {
-                self.end(ctx, addresses, &local_addr)
+                self.remove(ctx, addresses, &local_addr)
             }
-            upnp::Event::GatewayNotFound => self.0 = Some("no router with UPnP has responded"),
+            upnp::Event::GatewayNotFound => {
+                self.failure = Some("no router with UPnP has responded")
+            }
             upnp::Event::NonRoutableGateway => {
-                self.0 = Some("the router has no public address, so it is behind another NAT")
+                self.failure = Some("the router has no public address, so it is behind another NAT")
             }
         }
     }
 
-    /// Forgets the mapping to `local`. libp2p has no event for one whose listen address is gone.
-    pub(crate) fn end(
+    /// Forgets the mapping to `local`. libp2p has no event for a mapping whose listen address is
+    /// gone.
+    pub(crate) fn remove(
         &mut self,
         ctx: &mut Context,
         addresses: &mut OwnAddresses,
         local: &Multiaddr,
     ) {
-        for (external, _) in addresses.mapped.extract_if(.., |_, to| to == local) {
+        for (external, _) in addresses.mapped.extract_if(.., |_, mapped_to| mapped_to == local) {
             ctx.swarm.remove_external_address(&external);
-            self.0 = Some("the router no longer forwards the port to this machine");
+            self.failure = Some("the router no longer forwards the port to this machine");
         }
     }
 
@@ -58,8 +64,11 @@ impl PortMapping {
     ) -> Option<Condition> {
         // libp2p has no event for a request that the router rejects.
         let is_late = ctx.config.upnp && now >= UPNP_TIMEOUT && addresses.mapped.is_empty();
-        let rejected = "the router does not forward the port";
-        let cause = self.0.or(is_late.then_some(rejected))?;
+        let cause = match self.failure {
+            Some(failure) => failure,
+            None if is_late => "the router does not forward the port",
+            None => return None,
+        };
         let remedy = "to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable";
         let cause = format!("--upnp has failed: {cause}");
         Some(Condition::new("upnp_failed", cause, remedy))

@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt, stream};
 use libp2p::core::transport::timeout::TransportTimeout;
 use libp2p::identity::Keypair;
 use libp2p::request_response::{Message, OutboundFailure, ProtocolSupport};
-use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent, ToSwarm};
+use libp2p::swarm::{self, DialError, NetworkBehaviour, SwarmEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, mdns};
 use quarry_core::primitives::ChainId;
 use tokio::net::lookup_host;
@@ -18,17 +18,21 @@ use tokio::time::sleep;
 use crate::discovery::{MdnsIpv6, Route, is_from_lan, is_quic, socket_address, strip_peer_id};
 use crate::limits::DIAL_TIMEOUT;
 use crate::req_resp::info::{self, Info};
-use crate::transport::{self, Bandwidth, NetworkKey, Shaper, is_handshake_cut, why_unreachable};
+use crate::transport::{
+    self, Bandwidth, NetworkKey, Shaper, is_handshake_aborted, why_unreachable,
+};
 use crate::{Invitation, NetworkError};
 
 /// Addresses of one DNS name that are tried, one after the other.
 const MAX_ADDRESSES: usize = 4;
-/// Time for the nodes of the LAN to respond to mDNS, and the number of them that are tried.
+/// Time for the nodes of the LAN to respond to mDNS.
 const LAN_TIME: Duration = Duration::from_secs(2);
+/// Maximum nodes of the LAN that are tried.
 const MAX_LAN_NODES: usize = 64;
-/// Redials of a node that ends the handshake, and the longest random pause before each. A class
-/// joins at one moment, and a node runs only a few handshakes with one address at a time.
-const REDIALS: usize = 8;
+/// Maximum redials of a node that aborts the handshake. A whole classroom may join at once, and a
+/// node runs only a few handshakes with one address at a time.
+const MAX_REDIALS: usize = 8;
+/// Maximum random pause before a redial.
 const MAX_PAUSE_MS: u32 = 1_000;
 
 /// Why the node of an invitation has not supplied the chain spec.
@@ -66,18 +70,19 @@ async fn from_inviter(
     invitation: &Invitation,
     network_key_file: Option<&Path>,
 ) -> Result<Info, FetchError> {
-    let network_key = network_key_file.map(NetworkKey::load).transpose();
-    let network_key = network_key.map_err(NetworkError::from)?;
+    let network_key =
+        network_key_file.map(NetworkKey::load).transpose().map_err(NetworkError::from)?;
     let addresses = match &invitation.route {
         Route::Addresses { addresses, .. } => addresses.clone(),
         Route::Name { host, port, .. } => match lookup_host((host.as_str(), *port)).await {
-            Ok(found) => found.map(socket_address).take(MAX_ADDRESSES).collect(),
+            Ok(resolved) => resolved.map(socket_address).take(MAX_ADDRESSES).collect(),
             Err(error) => return Err(FetchError::Unreachable(error.to_string())),
         },
     };
+
     let mut reasons = Vec::new();
     for address in addresses {
-        match request(address, network_key.as_ref()).await {
+        match request_info(address, network_key.as_ref()).await {
             Err(FetchError::Unreachable(reason)) => reasons.push(reason),
             Ok(Info { spec, .. }) if spec.chain_id() != invitation.chain_id => {
                 return Err(FetchError::WrongId { found: spec.chain_id(), name: spec.name });
@@ -99,56 +104,50 @@ pub fn fetch_spec_on_lan<'a>(
 
 async fn from_lan(chain: &ChainId, network_key_file: Option<&Path>) -> Option<Info> {
     let network_key = network_key_file.map(NetworkKey::load).transpose().ok()?;
-    let by_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
-    let specs = stream::select(announced(by_ipv4), announced(MdnsIpv6::new(PeerId::random())))
+    let mdns_ipv4 = mdns::tokio::Behaviour::new(mdns::Config::default(), PeerId::random()).ok()?;
+    let mdns_ipv6 = MdnsIpv6::new(PeerId::random());
+    let specs = stream::select(discovered_addresses(mdns_ipv4), discovered_addresses(mdns_ipv6))
         .take_until(sleep(LAN_TIME))
         .take(MAX_LAN_NODES)
-        .map(|address| request(address, network_key.as_ref()))
+        .map(|address| request_info(address, network_key.as_ref()))
         .buffer_unordered(MAX_LAN_NODES)
         .filter_map(async |info| info.ok().filter(|info| info.spec.chain_id() == *chain));
     std::pin::pin!(specs).next().await
 }
 
 /// Returns the TCP addresses that an mDNS behaviour finds.
-fn announced(
+fn discovered_addresses(
     mut mdns: impl NetworkBehaviour<ToSwarm = mdns::Event>,
 ) -> impl Stream<Item = Multiaddr> {
     stream::poll_fn(move |context| mdns.poll(context).map(Some)).flat_map(|event| {
-        let found = match event {
-            ToSwarm::GenerateEvent(mdns::Event::Discovered(found)) => found,
+        let peers = match event {
+            ToSwarm::GenerateEvent(mdns::Event::Discovered(peers)) => peers,
             _ => Vec::new(),
         };
-        let addresses = found.into_iter().map(|(_, address)| strip_peer_id(&address));
+        let addresses = peers.into_iter().map(|(_, address)| strip_peer_id(&address));
         stream::iter(addresses.filter(|address| is_from_lan(address) && !is_quic(address)))
     })
 }
 
-/// Connects with a temporary identity. The timeouts of the dial and the request end the loop.
-async fn request(address: Multiaddr, network_key: Option<&NetworkKey>) -> Result<Info, FetchError> {
-    let (key, quic) = (Keypair::generate_ed25519(), is_quic(&address));
-    let transport =
-        transport::build(&key, network_key, quic, Bandwidth::default(), Shaper::new(quic))?;
-    let mut swarm = Swarm::new(
-        TransportTimeout::new(transport, DIAL_TIMEOUT).boxed(),
-        info::behaviour(ProtocolSupport::Outbound),
-        key.public().into(),
-        swarm::Config::with_tokio_executor(),
-    );
-    let unreachable = |error| {
-        FetchError::Unreachable(why_unreachable(&error).unwrap_or_else(|| error.to_string()))
-    };
-    swarm.dial(address.clone()).map_err(unreachable)?;
-    let mut redials = 0..REDIALS;
+/// Requests the chain spec from the node at `address`. The timeouts of the dial and the request end
+/// the loop.
+async fn request_info(
+    address: Multiaddr,
+    network_key: Option<&NetworkKey>,
+) -> Result<Info, FetchError> {
+    let mut swarm = temporary_swarm(&address, network_key)?;
+    swarm.dial(address.clone()).map_err(dial_error)?;
+    let mut redials = 0;
     loop {
         match swarm.select_next_some().await {
-            SwarmEvent::OutgoingConnectionError { error, .. }
-                if is_handshake_cut(&error) && redials.next().is_some() =>
-            {
-                let pause = getrandom::u32().map_or(MAX_PAUSE_MS, |it| it % MAX_PAUSE_MS);
-                sleep(Duration::from_millis(pause.into())).await;
-                swarm.dial(address.clone()).map_err(unreachable)?;
+            SwarmEvent::OutgoingConnectionError { error, .. } => {
+                if !is_handshake_aborted(&error) || redials == MAX_REDIALS {
+                    return Err(dial_error(error));
+                }
+                redials += 1;
+                sleep(random_pause()).await;
+                swarm.dial(address.clone()).map_err(dial_error)?;
             }
-            SwarmEvent::OutgoingConnectionError { error, .. } => return Err(unreachable(error)),
             SwarmEvent::ConnectionEstablished { peer_id, .. } => {
                 swarm.behaviour_mut().send_request(&peer_id, ());
             }
@@ -157,16 +156,51 @@ async fn request(address: Multiaddr, network_key: Option<&NetworkKey>) -> Result
                 ..
             }) => return Ok(response),
             SwarmEvent::Behaviour(info::Event::OutboundFailure { error, .. }) => {
-                return Err(match error {
-                    OutboundFailure::UnsupportedProtocols => FetchError::Unsupported,
-                    OutboundFailure::Io(error) if error.kind() == ErrorKind::InvalidData => {
-                        FetchError::Invalid(error.to_string())
-                    }
-                    other => FetchError::NoResponse(other.to_string()),
-                });
+                return Err(request_error(error));
             }
             _ => {}
         }
+    }
+}
+
+/// Builds a swarm with a temporary identity, which can only request the chain spec from `address`.
+fn temporary_swarm(
+    address: &Multiaddr,
+    network_key: Option<&NetworkKey>,
+) -> Result<Swarm<info::Behaviour>, NetworkError> {
+    let key = Keypair::generate_ed25519();
+    let with_quic = is_quic(address);
+    let transport = transport::build(
+        &key,
+        network_key,
+        with_quic,
+        Bandwidth::default(),
+        Shaper::new(with_quic),
+    )?;
+    Ok(Swarm::new(
+        TransportTimeout::new(transport, DIAL_TIMEOUT).boxed(),
+        info::behaviour(ProtocolSupport::Outbound),
+        key.public().into(),
+        swarm::Config::with_tokio_executor(),
+    ))
+}
+
+fn random_pause() -> Duration {
+    let millis = getrandom::u32().map_or(MAX_PAUSE_MS, |random| random % MAX_PAUSE_MS);
+    Duration::from_millis(millis.into())
+}
+
+fn dial_error(error: DialError) -> FetchError {
+    FetchError::Unreachable(why_unreachable(&error).unwrap_or_else(|| error.to_string()))
+}
+
+fn request_error(failure: OutboundFailure) -> FetchError {
+    match failure {
+        OutboundFailure::UnsupportedProtocols => FetchError::Unsupported,
+        OutboundFailure::Io(error) if error.kind() == ErrorKind::InvalidData => {
+            FetchError::Invalid(error.to_string())
+        }
+        other => FetchError::NoResponse(other.to_string()),
     }
 }
 

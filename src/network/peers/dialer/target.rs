@@ -6,15 +6,18 @@ use libp2p::{Multiaddr, PeerId};
 
 use crate::discovery::{NetGroup, Route};
 
-/// Initial and maximum retry delay for urgent targets.
-pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
-/// Initial and maximum retry delay for other targets.
-const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(20));
+/// The backoff of urgent targets.
+pub(super) const FAST: Backoff =
+    Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(10) };
+/// The backoff of other targets.
+const SLOW: Backoff = Backoff { initial: Duration::from_secs(5), max: Duration::from_secs(20) };
 /// Maximum retry delay for a peer that runs but rejects us, or that we have evicted.
 const UNWANTED_DELAY: Duration = Duration::from_secs(300);
+/// Doublings of a retry delay that suffice to reach every maximum, and cannot overflow.
+const MAX_DOUBLINGS: u32 = 16;
 /// Failures up to which an allowed peer is redialed on every tick (about five seconds).
 pub(super) const ALLOWED_QUICK_RETRIES: u32 = 50;
-/// Retry delay for an allowed peer after that.
+/// Retry delay for an allowed peer after its quick retries.
 const ALLOWED_DELAY: Duration = Duration::from_millis(300);
 /// How long a lost peer stays urgent.
 pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
@@ -22,6 +25,18 @@ pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
 const MDNS_MAX_FAILURES: u32 = 64;
 /// Failures after which a known peer is presumed offline (about two minutes).
 const KNOWN_MAX_FAILURES: u32 = 6;
+
+/// A retry delay that doubles with each failure.
+pub(super) struct Backoff {
+    initial: Duration,
+    pub(super) max: Duration,
+}
+
+impl Backoff {
+    fn delay(&self, failures: u32) -> Duration {
+        self.initial.saturating_mul(1 << failures.min(MAX_DOUBLINGS)).min(self.max)
+    }
+}
 
 /// How we learned of a target, in descending order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +58,24 @@ pub(crate) enum Source {
     Advertised,
 }
 
+impl Source {
+    /// Whether the operator has asked for a connection to this very peer. Only such targets are
+    /// dialed while there is a list of allowed peers.
+    pub(super) const fn is_explicit(self) -> bool {
+        matches!(self, Self::Allowed | Self::Manual | Self::OneShot)
+    }
+
+    /// Whether the target is a manual peer or a bootnode.
+    pub(super) const fn is_configured(self) -> bool {
+        matches!(self, Self::Manual | Self::Bootnode)
+    }
+
+    /// Whether the target is removed if its first dial fails.
+    pub(super) const fn is_dialed_once(self) -> bool {
+        matches!(self, Self::OneShot | Self::Advertised)
+    }
+}
+
 /// Why the last connection to a peer closed, which determines when it is redialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DisconnectReason {
@@ -57,33 +90,38 @@ pub(crate) enum DisconnectReason {
     Evicted,
 }
 
-/// A peer's close of our connection before the status handshake.
+/// A peer's rejection of our connection, which it has closed before the status handshake.
 #[derive(Debug, Clone)]
 pub(crate) struct Rejection {
     /// The peer's `IP:port`.
-    pub(crate) at: String,
+    pub(crate) location: String,
     /// Whether the peer has reported that it has no free slot.
     pub(crate) is_full: bool,
 }
 
 impl Rejection {
-    pub(crate) fn describe(&self, node: &str) -> String {
-        let silent = "it closes the connection without giving a reason";
-        let reason = if self.is_full { "it is full" } else { silent };
-        format!("the peer at {} rejects this {node} ({reason})", self.at)
+    /// Describes the rejection. `our_role` is what the text calls us, such as "new node".
+    pub(crate) fn describe(&self, our_role: &str) -> String {
+        let reason = if self.is_full {
+            "it is full"
+        } else {
+            "it closes the connection without giving a reason"
+        };
+        format!("the peer at {} rejects this {our_role} ({reason})", self.location)
     }
 }
 
+/// A peer, an address or a DNS name that we dial.
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) source: Source,
     pub(super) route: Route,
     /// The route as originally added, by which the operator refers to a manual peer.
-    pub(super) given: Route,
+    pub(super) original_route: Route,
     /// Peer IDs that were reached through this target.
     pub(super) peers: Vec<PeerId>,
     /// For a service name, the peer that was last reached at each of its addresses.
-    pub(super) reached: Vec<(Multiaddr, PeerId)>,
+    pub(super) peers_by_address: Vec<(Multiaddr, PeerId)>,
     /// Whether this name last resolved only to our own addresses.
     pub(super) is_self: bool,
     /// Whether the last lookup of this service name failed.
@@ -94,8 +132,10 @@ pub(super) struct Target {
     pub(super) is_rejecting: bool,
     /// How the last attempt ended, if it was rejected.
     pub(super) rejection: Option<Rejection>,
+    /// Consecutive failures.
     pub(super) failures: u32,
-    pub(super) next: Duration,
+    /// The earliest time of the next dial.
+    pub(super) next_dial: Duration,
     /// Attempts in flight.
     pub(super) in_flight: usize,
     /// Until this time, the target is urgent because its connection was lost.
@@ -111,17 +151,17 @@ impl Target {
     pub(super) fn new(source: Source, route: Route, when: Duration) -> Self {
         Self {
             source,
-            given: route.clone(),
+            original_route: route.clone(),
             route,
             peers: Vec::new(),
-            reached: Vec::new(),
+            peers_by_address: Vec::new(),
             is_self: false,
             is_unresolved: false,
             is_tried: false,
             is_rejecting: false,
             rejection: None,
             failures: 0,
-            next: when,
+            next_dial: when,
             in_flight: 0,
             lost_until: Duration::ZERO,
             suspended_until: Duration::ZERO,
@@ -132,6 +172,11 @@ impl Target {
     /// Whether the operator wants this target to stay connected.
     pub(super) fn is_persistent(&self) -> bool {
         matches!(self.source, Source::Allowed | Source::Manual)
+    }
+
+    /// Whether this is a manual target that was added with `route`.
+    pub(super) fn is_manual_with(&self, route: &Route) -> bool {
+        self.source == Source::Manual && self.original_route == *route
     }
 
     /// Whether this is an address to which a known peer is said to have moved.
@@ -154,50 +199,68 @@ impl Target {
         if self.in_flight == 0 || self.route.peer().is_some() {
             return false;
         }
-        self.peers.contains(&peer)
-            || match (&self.route, &other.route) {
-                (Route::Name { .. }, _) => self.failures == 0 && self.peers.is_empty(),
-                (
-                    Route::Addresses { addresses, .. },
-                    Route::Addresses { addresses: theirs, .. },
-                ) => addresses.iter().any(|address| theirs.contains(address)),
-                (Route::Addresses { .. }, Route::Name { .. }) => false,
+        if self.peers.contains(&peer) {
+            return true;
+        }
+        match (&self.route, &other.route) {
+            (Route::Name { .. }, _) => self.failures == 0 && self.peers.is_empty(),
+            (Route::Addresses { addresses, .. }, Route::Addresses { addresses: others, .. }) => {
+                addresses.iter().any(|address| others.contains(address))
             }
+            (Route::Addresses { .. }, Route::Name { .. }) => false,
+        }
     }
 
     /// Whether the target may be dialed now.
     pub(super) fn is_ready(&self, now: Duration, connected: impl Fn(&PeerId) -> bool) -> bool {
         self.in_flight == 0
-            && self.next <= now
+            && self.next_dial <= now
             && self.suspended_until <= now
             && !self.route.peer().is_some_and(|peer| connected(&peer))
             && (self.is_service() || !self.peers.iter().any(connected))
     }
 
-    pub(super) fn delay(&self, now: Duration) -> Duration {
+    /// Forgets the failures, and makes the target due at `when`.
+    pub(super) fn reset_backoff(&mut self, when: Duration) {
+        self.failures = 0;
+        self.next_dial = when;
+    }
+
+    /// The delay before the next dial, without jitter.
+    pub(super) fn retry_delay(&self, now: Duration) -> Duration {
         if self.source == Source::Allowed {
             let is_quick = self.failures < ALLOWED_QUICK_RETRIES;
             return if is_quick { Duration::ZERO } else { ALLOWED_DELAY };
         }
-        let urgent = self.source == Source::Manual
-            || self.lost_until > now
-            || self.source == Source::Mdns
-                && (self.is_rejecting || self.failures < MDNS_MAX_FAILURES);
-        let (first, limit) = match (urgent, self.is_rejecting) {
-            (true, _) => FAST,
-            (false, true) => (SLOW.0, UNWANTED_DELAY),
-            (false, false) => SLOW,
+        let backoff = if self.is_urgent(now) {
+            FAST
+        } else if self.is_rejecting {
+            Backoff { max: UNWANTED_DELAY, ..SLOW }
+        } else {
+            SLOW
         };
-        let doubled = first.saturating_mul(1 << self.failures.min(16));
-        doubled.min(limit)
+        backoff.delay(self.failures)
+    }
+
+    fn is_urgent(&self, now: Duration) -> bool {
+        let is_live_lan_peer =
+            self.source == Source::Mdns && (self.is_rejecting || self.failures < MDNS_MAX_FAILURES);
+        self.source == Source::Manual || self.is_recently_lost(now) || is_live_lan_peer
+    }
+
+    pub(super) fn is_recently_lost(&self, now: Duration) -> bool {
+        self.lost_until > now
     }
 
     /// Whether this discovered target has been unreachable for a long time. It is still dialed,
     /// because our own link may be down, but such targets accumulate and must not starve others.
     fn is_offline(&self, now: Duration) -> bool {
-        let has_failed = self.source == Source::Mdns && self.failures >= MDNS_MAX_FAILURES
-            || self.source == Source::Known && self.failures >= KNOWN_MAX_FAILURES;
-        has_failed && self.lost_until <= now
+        let max_failures = match self.source {
+            Source::Mdns => MDNS_MAX_FAILURES,
+            Source::Known => KNOWN_MAX_FAILURES,
+            _ => return false,
+        };
+        self.failures >= max_failures && !self.is_recently_lost(now)
     }
 
     /// Dial priority. An mDNS peer that has failed is demoted, because a LAN attacker can invent
@@ -229,14 +292,15 @@ impl Target {
     }
 
     /// Schedules the next dial after the last connection to this target's peer has closed.
-    pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
+    pub(super) fn on_disconnected(&mut self, now: Duration, reason: DisconnectReason) {
         self.is_tried = true;
-        // A connection outdates the failures before it.
+        // A connection resets the count of failures, unless it continues a series of rejections.
         let is_rejection = reason == DisconnectReason::Rejected;
         if !(self.is_rejecting && is_rejection) {
             self.failures = 0;
         }
         self.is_rejecting = is_rejection;
+
         let pause = match reason {
             DisconnectReason::Lost | DisconnectReason::InboundClosed
                 if self.source == Source::Allowed =>
@@ -245,11 +309,11 @@ impl Target {
             }
             DisconnectReason::Lost => {
                 self.lost_until = now + LOST_URGENCY;
-                FAST.0
+                FAST.initial
             }
-            DisconnectReason::InboundClosed => FAST.0,
+            DisconnectReason::InboundClosed => FAST.initial,
             DisconnectReason::Rejected => {
-                let delay = self.delay(now);
+                let delay = self.retry_delay(now);
                 self.failures = self.failures.saturating_add(1);
                 delay
             }
@@ -258,6 +322,7 @@ impl Target {
                 UNWANTED_DELAY
             }
         };
-        self.next = if self.is_service() { now + pause } else { self.next.max(now + pause) };
+        self.next_dial =
+            if self.is_service() { now + pause } else { self.next_dial.max(now + pause) };
     }
 }

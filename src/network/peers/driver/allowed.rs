@@ -15,9 +15,9 @@ use crate::peers::Dialer;
 pub(crate) struct AllowList {
     /// `None` allows all peers.
     entries: watch::Sender<Option<Vec<AllowedPeer>>>,
-    /// When the list gives way to the configured one, unless its lease is renewed.
+    /// When the configured list replaces this list, unless its lease is renewed.
     lease_end: Option<Duration>,
-    /// Whether that has happened since the list was last set.
+    /// Whether a lease has expired since the list was last set.
     has_expired: bool,
 }
 
@@ -48,12 +48,15 @@ impl AllowList {
         dialer: &mut Dialer,
         mut entries: Option<Vec<AllowedPeer>>,
     ) {
-        (self.lease_end, self.has_expired) = (None, false);
+        self.lease_end = None;
+        self.has_expired = false;
+
         // Ignoring our own ID lets all nodes of a network use the same list.
-        let local = *ctx.swarm.local_peer_id();
+        let local_id = *ctx.swarm.local_peer_id();
         if let Some(entries) = &mut entries {
-            entries.retain(|entry| entry.id().is_some_and(|id| id != local));
+            entries.retain(|entry| entry.id().is_some_and(|id| id != local_id));
         }
+
         let list = entries.as_deref();
         let ids: Option<HashSet<PeerId>> =
             list.map(|list| list.iter().filter_map(AllowedPeer::id).collect());
@@ -67,6 +70,7 @@ impl AllowList {
         dialer.set_allowed(ctx.now(), routes);
         self.entries.send_replace(entries);
         ctx.last_failure = None;
+
         let connected: Vec<PeerId> = ctx.swarm.connected_peers().copied().collect();
         for id in connected {
             if ctx.swarm.behaviour().gate.is_excluded(&id) {

@@ -4,18 +4,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use quarry_core::util::log;
-use quarry_core::util::millis;
+use quarry_core::util::{log, millis};
 
 use crate::BanInfo;
 use crate::context::Context;
-use crate::discovery::PeerStore;
-use crate::discovery::ip_of;
+use crate::discovery::{PeerStore, ip_of};
 use crate::limits::{INCOMPATIBLE_LOG, INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG};
 use crate::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores, Source};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
 const BANS_PER_IP: usize = 5;
+
+const SECONDS_PER_HOUR: u64 = 3_600;
 
 /// Owns the misbehavior scores, and decides which peers to ban or avoid.
 #[derive(Default)]
@@ -46,38 +46,36 @@ impl BanManager {
         }
         let now = ctx.now();
         ctx.counters.penalties.fetch_add(1, Ordering::Relaxed);
-        let result = self.scores.punish(millis(now), id, misbehavior);
+        let action = self.scores.punish(millis(now), id, misbehavior);
         log::debug!(peer = %id, fault = ?misbehavior, score = self.score(now, &id), "peer misbehaved");
-        if result == BanAction::Tolerate {
+        if action == BanAction::Tolerate {
             return;
         }
+
         let Some(offender) = ctx.peers.offender(&id) else {
             return;
         };
         if offender.is_ban_exempt || ctx.is_allowed(&id) {
-            let peer = ctx.peers.get_mut(&id);
-            let is_first = peer.is_some_and(|peer| !std::mem::replace(&mut peer.warned, true));
-            if is_first && ctx.may_log() {
-                log::warn!(peer = %id, fault = ?misbehavior, "local or manual peer is misbehaving; not banning it (logged once per connection)");
-            }
+            warn_about_exempt_peer(ctx, id, misbehavior);
             return;
         }
-        let unix = ctx.chain.now();
-        let ban = store.punish(id, unix);
-        let time = Duration::from_secs(ban.until.saturating_sub(unix));
-        if ctx.may_log() {
-            log::warn!(peer = %id, fault = ?misbehavior, hours = time.as_secs() / 3_600, "peer banned");
+
+        let unix_time = ctx.chain.now();
+        let ban = store.punish(id, unix_time);
+        let time = Duration::from_secs(ban.until.saturating_sub(unix_time));
+        if ctx.may_log_misbehavior() {
+            log::warn!(peer = %id, fault = ?misbehavior, hours = time.as_secs() / SECONDS_PER_HOUR, "peer banned");
         }
         let gate = &mut ctx.swarm.behaviour_mut().gate;
         gate.block_peer(id, time);
-        if let Some((owned, banned)) = offender.ip.map(|ip| gate.count_ban(ip))
-            && banned >= BANS_PER_IP
-        {
-            let host = BanTarget::Subnet(owned);
-            gate.block(host, time);
-            store.ban(&host, unix, ban.until);
+        if let Some(ip) = offender.ip {
+            let (host, banned_peers) = gate.count_ban(ip);
+            if banned_peers >= BANS_PER_IP {
+                let target = BanTarget::Subnet(host);
+                gate.block(target, time);
+                store.ban(&target, unix_time, ban.until);
+            }
         }
-
         dialer.suspend(now, &id, time);
         ctx.disconnect(id);
     }
@@ -92,15 +90,15 @@ impl BanManager {
         reason: &str,
     ) {
         let now = ctx.now();
-        let manual = ctx.peers.get(&id).is_some_and(|peer| peer.manual);
+        let is_manual = ctx.peers.get(&id).is_some_and(|peer| peer.is_manual);
         let address = ctx.peers.get(&id).and_then(|peer| peer.address().cloned());
-        if manual || ctx.is_allowed(&id) {
+        if is_manual || ctx.is_allowed(&id) {
             ctx.last_failure = Some(format!("peer {id} is incompatible ({reason})"));
-            if ctx.may_log_about("", MANUAL_PEER_LOG) {
+            if ctx.may_log(MANUAL_PEER_LOG) {
                 log::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
         } else {
-            if ctx.may_log_about("", INCOMPATIBLE_LOG) {
+            if ctx.may_log(INCOMPATIBLE_LOG) {
                 log::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
             }
             let gate = &mut ctx.swarm.behaviour_mut().gate;
@@ -111,7 +109,18 @@ impl BanManager {
     }
 }
 
-/// Applies a manual ban. Manual and allowed peers are exempt and must be removed first.
+/// Logs, once per connection, that a peer misbehaves but is exempt from bans.
+fn warn_about_exempt_peer(ctx: &mut Context, id: PeerId, misbehavior: Misbehavior) {
+    let Some(peer) = ctx.peers.get_mut(&id).filter(|peer| !peer.is_misbehavior_logged) else {
+        return;
+    };
+    peer.is_misbehavior_logged = true;
+    if ctx.may_log_misbehavior() {
+        log::warn!(peer = %id, fault = ?misbehavior, "local or manual peer is misbehaving; not banning it (logged once per connection)");
+    }
+}
+
+/// Applies a manual ban. Returns false for a manual or allowed peer, which must be removed first.
 pub(crate) fn ban(
     ctx: &mut Context,
     store: &mut PeerStore,
@@ -124,33 +133,38 @@ pub(crate) fn ban(
     {
         return false;
     }
-    let unix = ctx.chain.now();
-    store.ban(&target, unix, until);
-    let time = Duration::from_secs(until.saturating_sub(unix));
+    let unix_time = ctx.chain.now();
+    store.ban(&target, unix_time, until);
+    let time = Duration::from_secs(until.saturating_sub(unix_time));
     ctx.swarm.behaviour_mut().gate.block(target, time);
-    let now = ctx.now();
+    if let BanTarget::Peer(peer) = &target {
+        dialer.suspend(ctx.now(), peer, time);
+    }
 
-    let is_banned = |id: &PeerId, peer: &Peer| match &target {
-        BanTarget::Peer(banned) => id == banned,
-        BanTarget::Subnet(subnet) => peer
-            .connections
-            .iter()
-            .any(|one| ip_of(&one.address).is_some_and(|ip| subnet.contains(ip))),
-    };
     let banned: Vec<PeerId> = ctx
         .peers
         .iter()
-        .filter(|(id, peer)| !peer.manual && !ctx.is_allowed(id) && is_banned(id, peer))
+        .filter(|(id, peer)| {
+            !peer.is_manual && !ctx.is_allowed(id) && applies_to(&target, id, peer)
+        })
         .map(|(id, _)| *id)
         .collect();
-    if let BanTarget::Peer(peer) = &target {
-        dialer.suspend(now, peer, time);
-    }
     log::info!(%target, until, disconnected = banned.len(), "manual ban added");
     for peer in banned {
         ctx.disconnect(peer);
     }
     true
+}
+
+fn applies_to(target: &BanTarget, id: &PeerId, peer: &Peer) -> bool {
+    match target {
+        BanTarget::Peer(banned) => id == banned,
+        BanTarget::Subnet(subnet) => peer
+            .connections
+            .iter()
+            .filter_map(|connection| ip_of(&connection.address))
+            .any(|ip| subnet.contains(ip)),
+    }
 }
 
 /// Lifts a ban. Returns whether it was active.
@@ -160,9 +174,9 @@ pub(crate) fn unban(
     dialer: &mut Dialer,
     target: &BanTarget,
 ) -> bool {
-    let found = store.unban(target, ctx.chain.now());
+    let was_active = store.unban(target, ctx.chain.now());
     unblock(ctx, dialer, target);
-    found
+    was_active
 }
 
 /// Lifts all bans.
@@ -176,22 +190,24 @@ pub(crate) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Diale
 /// Ends the bans that have expired. The dialer needs this too, because its monotonic clock follows
 /// neither `setmocktime` nor a system suspend.
 pub(crate) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
-    let unix = ctx.chain.now();
-    store.expire_bans(unix);
-    for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix) {
+    let unix_time = ctx.chain.now();
+    store.expire_bans(unix_time);
+    for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix_time) {
         dialer.resume(&peer);
     }
 }
 
 /// Lists the active bans.
 pub(crate) fn list(ctx: &Context, store: &PeerStore) -> Vec<BanInfo> {
-    let bans = store.bans(ctx.chain.now()).into_iter();
-    bans.map(|(target, ban)| BanInfo {
-        target: target.to_string(),
-        created: ban.created,
-        until: ban.until,
-    })
-    .collect()
+    store
+        .bans(ctx.chain.now())
+        .into_iter()
+        .map(|(target, ban)| BanInfo {
+            target: target.to_string(),
+            created: ban.created,
+            until: ban.until,
+        })
+        .collect()
 }
 
 fn unblock(ctx: &mut Context, dialer: &mut Dialer, target: &BanTarget) {

@@ -11,31 +11,39 @@ use quarry_core::util::log;
 
 use super::status_exchange;
 use crate::context::Context;
-use crate::discovery::ip_of;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_REJECTED, REJECTION_TIME};
-use crate::peers::evict;
+use crate::peers::{Peer, select_inbound_to_evict};
 use crate::wire::Status;
 
 /// Starts the handshake of a new peer, unless the peer must wait for a slot.
 pub(super) fn on_new_peer(ctx: &mut Context, id: PeerId) {
     let is_full = !ctx.is_restricted() && ctx.peers.used_inbound_slots() > ctx.config.inbound_slots;
-    let until = ctx.now() + REJECTION_TIME;
-    let waiting = ctx.peers.get_mut(&id).filter(|it| is_full && it.inbound() && !it.manual);
-    let Some(peer) = waiting else {
-        return status_exchange::start_handshake(ctx, id);
-    };
-    (peer.lacks_slot, peer.handshake_until) = (true, until);
-    check_waiting(ctx, ctx.now());
+    let deadline = ctx.now() + REJECTION_TIME;
+    match ctx.peers.get_mut(&id) {
+        Some(peer) if is_full && peer.is_inbound() && !peer.is_manual => {
+            peer.lacks_slot = true;
+            peer.handshake_until = deadline;
+            check_waiting(ctx, ctx.now());
+        }
+        _ => status_exchange::start_handshake(ctx, id),
+    }
 }
 
-/// Decides about the peers that have waited too long, or are the oldest of too many.
+/// Admits or disconnects the peers that have waited too long for a slot. If more than
+/// [`MAX_REJECTED`] peers wait, the oldest are decided early.
 pub(crate) fn check_waiting(ctx: &mut Context, now: Duration) {
-    let waiting = ctx.peers.iter().filter(|it| it.1.lacks_slot && !it.1.evicted);
-    let mut waiting: Vec<_> = waiting.map(|(id, it)| (it.handshake_until, *id)).collect();
+    let mut waiting: Vec<_> = ctx
+        .peers
+        .iter()
+        .filter(|(_, peer)| peer.lacks_slot && !peer.is_evicted)
+        .map(|(id, peer)| (peer.handshake_until, *id))
+        .collect();
     waiting.sort_unstable();
+
     let surplus = waiting.len().saturating_sub(MAX_REJECTED);
-    for (index, (until, id)) in waiting.into_iter().enumerate() {
-        if (index < surplus || until <= now) && !admit(ctx, id) {
+    for (index, (deadline, id)) in waiting.into_iter().enumerate() {
+        let is_due = index < surplus || deadline <= now;
+        if is_due && !admit(ctx, id) {
             ctx.evict(id);
         }
     }
@@ -50,46 +58,55 @@ pub(crate) fn rejects(ctx: &mut Context, id: PeerId, status: &Status) -> bool {
     if ctx.peers.get(&id).is_some_and(|peer| peer.lacks_slot) {
         return status.is_optional || !admit(ctx, id);
     }
-    status.is_optional
-        && 4 * ctx.peers.used_inbound_slots() > 3 * ctx.config.inbound_slots
-        && status.best_hash == ctx.chain.reader().tip().hash
+    if !status.is_optional {
+        return false;
+    }
+    let is_in_last_quarter = 4 * ctx.peers.used_inbound_slots() > 3 * ctx.config.inbound_slots;
+    is_in_last_quarter && status.best_hash == ctx.chain.reader().tip().hash
 }
 
-/// Gives a waiting peer a slot, if one is free or another peer must give up its own.
+/// Gives a waiting peer a slot, if one is free or another peer can be evicted. Returns whether the
+/// peer has got a slot.
 fn admit(ctx: &mut Context, id: PeerId) -> bool {
-    let peer = ctx.peers.get(&id).filter(|peer| !peer.evicted);
-    let Some(ip) = peer.and_then(|peer| ip_of(peer.address()?)) else {
+    let peer = ctx.peers.get(&id).filter(|peer| !peer.is_evicted);
+    let Some(ip) = peer.and_then(Peer::ip) else {
         return false;
     };
     if ctx.peers.used_inbound_slots() >= ctx.config.inbound_slots {
-        let Some(gone) = evict(ip, ctx.peers.eviction_candidates()) else {
+        let Some(evicted) = select_inbound_to_evict(ip, ctx.peers.eviction_candidates()) else {
             log::debug!(peer = %id, "no free slot");
             return false;
         };
-        ctx.evict(gone);
+        ctx.evict(evicted);
     }
-    let until = ctx.now() + HANDSHAKE_TIMEOUT;
+
+    let deadline = ctx.now() + HANDSHAKE_TIMEOUT;
     if let Some(peer) = ctx.peers.get_mut(&id) {
-        (peer.lacks_slot, peer.handshake_until) = (false, until);
+        peer.lacks_slot = false;
+        peer.handshake_until = deadline;
     }
     status_exchange::start_handshake(ctx, id);
     true
 }
 
-/// Closes the second connections of peers, if the free slots do not cover them.
-pub(super) fn close_uncovered_duplicates(ctx: &mut Context) {
-    let peers = ctx.peers.iter().filter(|(_, peer)| !peer.manual);
-    let duplicates = peers.filter_map(|(id, peer)| {
-        let link = peer.connections.get(1).filter(|link| link.inbound)?;
-        Some((*id, link.id, link.is_reconnect))
-    });
-    let free = ctx.config.inbound_slots.saturating_sub(ctx.peers.used_inbound_slots());
-    for (id, link, is_reconnect) in duplicates.skip(free).collect::<Vec<_>>() {
-        if is_reconnect {
+/// Closes inbound second connections of peers, until there are no more of them than free slots.
+pub(super) fn close_excess_duplicates(ctx: &mut Context) {
+    let free_slots = ctx.config.inbound_slots.saturating_sub(ctx.peers.used_inbound_slots());
+    let excess: Vec<_> = ctx
+        .peers
+        .iter()
+        .filter(|(_, peer)| !peer.is_manual)
+        .filter_map(|(id, peer)| Some((*id, peer.connections.get(1)?)))
+        .filter(|(_, second)| second.inbound)
+        .skip(free_slots)
+        .map(|(id, second)| (id, second.clone()))
+        .collect();
+    for (id, second) in excess {
+        if second.is_reconnect {
             // The first connection is dead, so the peer must start again.
             ctx.disconnect(id);
         } else {
-            ctx.swarm.close_connection(link);
+            ctx.swarm.close_connection(second.id);
         }
     }
 }

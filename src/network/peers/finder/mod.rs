@@ -18,7 +18,7 @@ use crate::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
 /// Interval between address requests to a peer while outbound slots are free. With one failed dial
 /// and its backoff, it must stay below a minute.
 const SEEKING_INTERVAL: Duration = ADDRESSES_PERIOD.saturating_add(Duration::from_secs(5));
-/// The interval otherwise.
+/// Interval between address requests to an outbound peer while no outbound slot is free.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1_800);
 /// Maximum probes that one response can cause.
 const MAX_PROBES_PER_RESPONSE: usize = 4;
@@ -38,20 +38,21 @@ pub(crate) struct PeerFinder<'a> {
     pub(crate) book: &'a mut AddressBook,
     pub(crate) dialer: &'a mut Dialer,
     pub(crate) now: Duration,
-    pub(crate) unix: u64,
+    pub(crate) unix_time: u64,
 }
 
 impl PeerFinder<'_> {
     /// Handles the addresses that the peer at `source` has sent. Returns the number of new entries.
-    pub(crate) fn advertised(
+    pub(crate) fn on_advertised(
         self,
         source: IpAddr,
-        list: impl IntoIterator<Item = SharedAddress>,
+        addresses: impl IntoIterator<Item = SharedAddress>,
         is_connected: impl Fn(&PeerId) -> bool,
     ) -> usize {
-        let (mut added, mut probes) = (0, 0);
-        for (peer, address, seen) in list {
-            if self.book.add_advertised(peer, &address, seen, self.unix, source) {
+        let mut added = 0;
+        let mut probes = 0;
+        for (peer, address, last_seen) in addresses {
+            if self.book.add_advertised(peer, &address, last_seen, self.unix_time, source) {
                 added += 1;
             } else if probes < MAX_PROBES_PER_RESPONSE
                 && !is_connected(&peer)
@@ -65,44 +66,44 @@ impl PeerFinder<'_> {
     }
 
     /// Records that a dial has reached `peer` at `address`.
-    pub(crate) fn reached(self, peer: PeerId, address: Multiaddr) {
-        self.book.mark_tried(peer, &address, self.unix);
+    pub(crate) fn on_dial_succeeded(self, peer: PeerId, address: Multiaddr) {
+        self.book.mark_tried(peer, &address, self.unix_time);
         // The peer may return to an earlier address, which no probe would try.
-        for address in self.book.addresses_up_to(&peer, address) {
-            self.dialer.learn(Source::Known, peer, address, self.now);
+        for address in self.book.addresses_ending_with(&peer, address) {
+            self.dialer.add_address(Source::Known, peer, address, self.now);
         }
     }
 
-    /// Records the listen address of a connected peer; see [`Dialer::identified`].
-    pub(crate) fn identified(self, peer: PeerId, address: Multiaddr, unsolicited: bool) {
-        self.book.identified(peer, &address, self.unix);
-        for address in self.book.addresses_up_to(&peer, address) {
-            self.dialer.identified(peer, address, self.now, unsolicited);
+    /// Records the listen address of a connected peer; see [`Dialer::on_identified`].
+    pub(crate) fn on_identified(self, peer: PeerId, address: Multiaddr, unsolicited: bool) {
+        self.book.mark_identified(peer, &address, self.unix_time);
+        for address in self.book.addresses_ending_with(&peer, address) {
+            self.dialer.on_identified(peer, address, self.now, unsolicited);
         }
     }
 
-    /// Records a failed dial, given the `connected` peers. A node without any may be offline itself,
-    /// and so forgets nobody.
-    pub(crate) fn failed(self, peer: &PeerId, connected: &[PeerId]) {
+    /// Records a failed dial. A node without `connected` peers may be offline itself, so it removes
+    /// no peer from the address book.
+    pub(crate) fn on_dial_failed(self, peer: &PeerId, connected: &[PeerId]) {
         if connected.contains(peer) {
             return;
         }
-        self.book.failed(peer, self.unix);
-        if !connected.is_empty() && self.book.remove_if_failing(peer, self.unix) {
+        self.book.mark_failed(peer, self.unix_time);
+        if !connected.is_empty() && self.book.remove_if_failing(peer, self.unix_time) {
             self.dialer.give_up(peer);
         }
     }
 
     /// Gives the dialer as many entries of the address book as it wants.
     pub(crate) fn top_up(self, outbound: usize, salt: u64, skip: impl Fn(&PeerId) -> bool) {
-        let wanted = self.dialer.wants(self.now, outbound);
+        let wanted = self.dialer.wanted_targets(self.now, outbound);
         if wanted == 0 {
             return;
         }
-        let skip = |peer: &PeerId| skip(peer) || self.dialer.knows(peer);
-        for (peer, addresses) in self.book.candidates(self.unix, salt, wanted, skip) {
+        let is_skipped = |peer: &PeerId| skip(peer) || self.dialer.knows(peer);
+        for (peer, addresses) in self.book.candidates(self.unix_time, salt, wanted, is_skipped) {
             for address in addresses {
-                self.dialer.learn(Source::Advertised, peer, address, self.now);
+                self.dialer.add_address(Source::Advertised, peer, address, self.now);
             }
         }
     }

@@ -54,7 +54,7 @@ impl Node {
             book: &mut self.book,
             dialer: &mut self.dialer,
             now: Duration::from_secs(unix),
-            unix,
+            unix_time: unix,
         }
     }
 }
@@ -115,7 +115,7 @@ impl World {
                 Some(link) if self.unix < link.since + 60 => DisconnectReason::Rejected,
                 Some(_) => DisconnectReason::Lost,
             };
-            self.nodes[node].dialer.ended(now, &id(peer), reason);
+            self.nodes[node].dialer.on_disconnected(now, &id(peer), reason);
         }
     }
 
@@ -157,8 +157,8 @@ impl World {
             return self.nodes[from].failing.push((unix + DIAL_TIMEOUT.as_secs(), target, peer));
         };
         let reached = listens(to);
-        self.nodes[from].dialer.connected(now, target, id(to));
-        self.nodes[from].finder(unix).reached(id(to), reached);
+        self.nodes[from].dialer.on_connected(now, target, id(to));
+        self.nodes[from].finder(unix).on_dial_succeeded(id(to), reached);
         for (node, peer, is_inbound, requested_at) in [(from, to, false, 0), (to, from, true, unix)]
         {
             let link = Link { is_inbound, since: unix, requested_at };
@@ -170,7 +170,7 @@ impl World {
     fn identify(&mut self, at: usize, peer: usize) {
         let (place, node) = (self.nodes[peer].place, &mut self.nodes[at]);
         let is_inbound = node.links[&peer].is_inbound;
-        node.finder(self.unix).identified(id(peer), address(peer, place), is_inbound);
+        node.finder(self.unix).on_identified(id(peer), address(peer, place), is_inbound);
         node.met.insert(peer, place);
     }
 
@@ -183,15 +183,15 @@ impl World {
         let outbound = node.links.iter().filter(|(_, link)| !link.is_inbound);
         let groups = outbound.map(|(peer, _)| NetGroup::of(ip(*peer, 0))).collect_vec();
         for (_, target, peer) in node.failing.extract_if(.., |dial| dial.0 <= unix).collect_vec() {
-            node.dialer.failed(now, target);
+            node.dialer.on_dial_failed(now, target);
             if let Some(peer) = peer {
-                node.finder(unix).failed(&peer, &connected);
+                node.finder(unix).on_dial_failed(&peer, &connected);
             }
         }
         if self.has_liar && node.is_online() && unix % SEEKING_INTERVAL.as_secs() == 0 {
             let others = (0..NODES).filter(|other| *other != at);
             let lies = others.map(|other| (id(other), address(NODES + other, salt as u8), unix));
-            node.finder(unix).advertised(ip(NODES, 1), lies, is_connected);
+            node.finder(unix).on_advertised(ip(NODES, 1), lies, is_connected);
         }
         for peer in node.links.keys().copied().collect_vec() {
             let link = self.nodes[at].links.get_mut(&peer).unwrap();
@@ -202,12 +202,12 @@ impl World {
             ) {
                 link.requested_at = unix;
                 let list = self.nodes[peer].book.sample_for(1, MAX_ADDRESSES, own_ip, &id(at));
-                self.nodes[at].finder(unix).advertised(ip(peer, 0), list, is_connected);
+                self.nodes[at].finder(unix).on_advertised(ip(peer, 0), list, is_connected);
             }
         }
         let node = &mut self.nodes[at];
         node.finder(unix).top_up(groups.len(), salt, is_connected);
-        for (target, route) in node.dialer.due(now, groups.len(), &groups, is_connected) {
+        for (target, route) in node.dialer.take_due(now, groups.len(), &groups, is_connected) {
             self.dial(at, target, route);
         }
     }
@@ -286,9 +286,9 @@ fn known_address_connects_within_a_minute_for_a_year() {
 #[test]
 fn dialer_gets_the_earlier_addresses_of_a_peer() {
     let mut node = Node::default();
-    node.finder(START).identified(id(1), address(1, 0), true);
-    node.finder(START).reached(id(1), address(1, 1));
-    let due = node.dialer.due(Duration::from_secs(START), 0, &[], |_| false);
+    node.finder(START).on_identified(id(1), address(1, 0), true);
+    node.finder(START).on_dial_succeeded(id(1), address(1, 1));
+    let due = node.dialer.take_due(Duration::from_secs(START), 0, &[], |_| false);
     let (addresses, peer) = (vec![address(1, 1), address(1, 0)], Some(id(1)));
     assert_eq!(due[0].1, Route::Addresses { addresses, peer });
 }
@@ -296,23 +296,23 @@ fn dialer_gets_the_earlier_addresses_of_a_peer() {
 #[test]
 fn advertisements_do_not_displace_an_address_that_has_worked() {
     let mut node = Node::default();
-    node.finder(START).reached(id(1), address(1, 0));
+    node.finder(START).on_dial_succeeded(id(1), address(1, 0));
     for probes in [0, MAX_PROBES_PER_RESPONSE] {
         let lies = (0..64).map(|place| (id(1), address(9, place), START));
-        node.finder(START).advertised(ip(9, 0), lies, |_| false);
-        let due = node.dialer.due(Duration::from_secs(START), 0, &[], |_| true);
+        node.finder(START).on_advertised(ip(9, 0), lies, |_| false);
+        let due = node.dialer.take_due(Duration::from_secs(START), 0, &[], |_| true);
         assert_eq!(due.len(), probes);
         assert_eq!(node.book.all_tried(), [(id(1), vec![address(1, 0)])]);
-        node.finder(START).failed(&id(1), &[id(2)]);
+        node.finder(START).on_dial_failed(&id(1), &[id(2)]);
     }
 }
 
 #[test]
 fn node_without_peers_forgets_no_address() {
     let mut node = Node::default();
-    node.finder(START).advertised(ip(2, 0), [(id(1), address(1, 0), START)], |_| false);
-    (0..100).for_each(|day| node.finder(START + day * DAY).failed(&id(1), &[]));
+    node.finder(START).on_advertised(ip(2, 0), [(id(1), address(1, 0), START)], |_| false);
+    (0..100).for_each(|day| node.finder(START + day * DAY).on_dial_failed(&id(1), &[]));
     assert_eq!(node.book.len(), 1);
-    node.finder(START + 100 * DAY).failed(&id(1), &[id(2)]);
+    node.finder(START + 100 * DAY).on_dial_failed(&id(1), &[id(2)]);
     assert_eq!(node.book.len(), 0);
 }

@@ -160,7 +160,8 @@ impl BlockRelay {
             AnnouncementResult::Ignored | AnnouncementResult::Bad(_) => false,
         };
 
-        let acceptance = if is_suppressed { MessageAcceptance::Ignore } else { outcome.relay() };
+        let acceptance =
+            if is_suppressed { MessageAcceptance::Ignore } else { outcome.acceptance() };
         if acceptance == MessageAcceptance::Ignore {
             count_ignored(ctx, source);
         }

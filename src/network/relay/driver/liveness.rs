@@ -21,7 +21,7 @@ fn record_deliveries(ctx: &mut Context, now: Duration) {
     for id in ctx.swarm.behaviour_mut().gossip.block_senders.drain() {
         if let Some(peer) = ctx.peers.get_mut(&id) {
             peer.delivered_at = now;
-            peer.missed = 0;
+            peer.missed_tips = 0;
             peer.polled_tip = None;
         }
     }
@@ -39,7 +39,7 @@ pub(crate) fn check(ctx: &mut Context, now: Duration) {
         let gossip = &ctx.swarm.behaviour().gossip;
         if gossip.mesh_peers(&topic).any(|peer| *peer == id) {
             // Rate-limited, because a peer can trigger this repeatedly by withholding gossip.
-            if ctx.may_log() {
+            if ctx.may_log_misbehavior() {
                 log::warn!(peer = %id, "peer delivers no block gossip; reconnecting");
             }
             ctx.counters.silent_links.fetch_add(1, Ordering::Relaxed);
@@ -64,12 +64,12 @@ fn find_silent_peers(ctx: &mut Context, now: Duration) -> Vec<PeerId> {
         }
         peer.ungossiped_tip = None;
         if peer.delivered_at >= reported_at {
-            peer.missed = 0;
+            peer.missed_tips = 0;
             continue;
         }
-        peer.missed += 1;
+        peer.missed_tips += 1;
         let silence = now.saturating_sub(peer.delivered_at);
-        if peer.missed >= MAX_MISSED && silence >= timeout {
+        if peer.missed_tips >= MAX_MISSED && silence >= timeout {
             silent_peers.push(*id);
         }
     }

@@ -102,7 +102,7 @@ impl MempoolSyncDriver {
         let mempool = ctx.mempool.clone();
         ctx.tasks.spawn(async move {
             let filter = build_filter(mempool, min_age).await;
-            TaskResult::MempoolFilterBuilt(key, after, filter)
+            TaskResult::MempoolFilterBuilt { peer: key, after, filter }
         });
     }
 
@@ -131,7 +131,7 @@ impl MempoolSyncDriver {
         let tip = ctx.chain.reader().tip().hash;
         ctx.tasks.spawn(async move {
             let page = tx_validation::validate_mempool_page(mempool, id, page, tip).await;
-            TaskResult::MempoolPageValidated(id, key, page)
+            TaskResult::MempoolPageValidated { source: id, key, page }
         });
     }
 

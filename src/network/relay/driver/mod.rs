@@ -29,7 +29,7 @@ pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
     match event {
         Event::Message { propagation_source: source, message_id: id, message } => {
             if let Some(peer) = ctx.peers.get_mut(&source) {
-                peer.received += 1;
+                peer.messages_received += 1;
             }
             // We subscribe to no other topic.
             let kind = if message.topic == ctx.topics.blocks.hash() {

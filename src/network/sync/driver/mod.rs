@@ -135,7 +135,7 @@ impl SyncDriver {
             self.decoder.release();
         }
         for peer in self.hint_sources.take_failed() {
-            if ctx.may_log() {
+            if ctx.may_log_misbehavior() {
                 log::warn!(%peer, "peer sent wrong signature hints; verifying its blocks without them");
             }
         }

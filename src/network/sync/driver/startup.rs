@@ -22,19 +22,19 @@ pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
         return;
     };
     let now = ctx.now();
-    startup
-        .rejection
-        .take_if(|(rejected_at, _)| now >= *rejected_at + REJECTION_MEMORY || ctx.is_restricted());
+    startup.last_rejection.take_if(|rejection| {
+        now >= rejection.rejected_at + REJECTION_MEMORY || ctx.is_restricted()
+    });
 
     let may_learn_of_chain =
-        is_syncing || startup.rejection.is_some() || has_pending_peers(ctx, dialer, now);
+        is_syncing || startup.last_rejection.is_some() || has_pending_peers(ctx, dialer, now);
     // A joining node without blocks waits without a time limit. If it mined a chain of its own,
     // that could later replace every block of the network.
     let needs_chain = startup.is_joining && ctx.chain.reader().tip().height == 0;
     let awaits_chain =
         may_learn_of_chain && (needs_chain || now < DIAL_TIMEOUT + HANDSHAKE_TIMEOUT);
-    let (ready_peers, _) = ctx.peers.counts();
-    let awaits_first_peer = startup.expects_peers && ready_peers == 0 && now < DIAL_TIMEOUT;
+    let awaits_first_peer =
+        startup.expects_peers && !ctx.peers.has_ready_peers() && now < DIAL_TIMEOUT;
     let awaits_mdns = ctx.config.mdns && now < MDNS_TIME;
 
     if awaits_chain || awaits_first_peer || awaits_mdns {
@@ -44,7 +44,8 @@ pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
 
 /// Whether a peer is about to be dialed for the first time, or a trusted peer is in its handshake.
 fn has_pending_peers(ctx: &Context, dialer: &Dialer, now: Duration) -> bool {
-    let has_free_slot = dialer.enough(now).is_none_or(|target| ctx.peers.outbound() < target);
+    let has_free_slot =
+        dialer.outbound_limit(now).is_none_or(|limit| ctx.peers.outbound_count() < limit);
     let has_pending_dial = has_free_slot && dialer.has_untried(|id| ctx.peers.contains(id));
     let is_in_handshake = |(id, peer): (&PeerId, &Peer)| {
         peer.status.is_none() && !peer.is_on_other_network && ctx.is_trusted(id)
