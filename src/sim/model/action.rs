@@ -18,6 +18,13 @@ use super::values::{
 };
 use crate::error::LabError;
 
+/// The allowed values of a [`Speed`]. At the highest, the simulator's clock lasts for 53 days of real time.
+pub const SPEEDS: RangeInclusive<f64> = 0.001..=1e6;
+/// Maximum length of a payment's label, in characters.
+const MAX_LABEL_LENGTH: usize = 80;
+/// Maximum number of shares that an outcome lists. More would fill a screen.
+const MAX_LISTED_SHARES: usize = 256;
+
 /// Defines [`Action`] once, with two ways to deserialize it.
 ///
 /// Serde reads an internally tagged enum, such as a JSON request, from a copy of its input that has no
@@ -36,9 +43,9 @@ macro_rules! define_action {
     };
 }
 
-/// The actions and keys that scenario files cannot use. The actions control the lab that plays it,
-/// and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a valid
-/// step, with its fields as keys and its doc comments as their descriptions.
+/// The actions and keys that scenario files cannot use. These actions control the lab that plays the
+/// scenario, and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a
+/// valid step, with its fields as keys and its doc comments as their descriptions.
 pub(crate) const NOT_IN_SCENARIOS: [&str; 11] = [
     "speed", "next", "restart", "lesson", "class", "student", "leave", "return", "down", "wait",
     "cut.fund",
@@ -290,9 +297,6 @@ pub struct Payment {
     pub double_spend: Option<String>,
 }
 
-/// At the highest speed, the simulator's clock lasts for 53 days of real time.
-pub const SPEEDS: RangeInclusive<f64> = 0.001..=1e6;
-
 /// The number of simulated seconds per real second, from 0.001 to 1,000,000.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, JsonSchema)]
 pub struct Speed(#[schemars(with = "NumberOrString")] pub f64);
@@ -301,11 +305,13 @@ impl FromStr for Speed {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.trim().trim_end_matches(['x', '×']).parse().ok();
-        let (least, most) = SPEEDS.into_inner();
-        (number.filter(|number| SPEEDS.contains(number)).map(Self)).ok_or_else(|| {
-            format!("expected simulated seconds per real second, from {least} to {most}")
-        })
+        match text.trim().trim_end_matches(['x', '×']).parse() {
+            Ok(speed) if SPEEDS.contains(&speed) => Ok(Self(speed)),
+            _ => {
+                let (least, most) = SPEEDS.into_inner();
+                Err(format!("expected simulated seconds per real second, from {least} to {most}"))
+            }
+        }
     }
 }
 
@@ -314,9 +320,6 @@ impl<'de> Deserialize<'de> for Speed {
         from_text(TEXT_NEWTYPE, deserializer)
     }
 }
-
-/// Maximum length of a payment's label, in characters.
-const MAX_LABEL_LENGTH: usize = 80;
 
 /// Rejects a label that cannot be shown beside other text.
 pub fn check_label(label: &str) -> Result<(), LabError> {
@@ -332,9 +335,6 @@ pub fn check_label(label: &str) -> Result<(), LabError> {
     }
     Ok(())
 }
-
-/// The shares of more nodes would fill a screen.
-const MAX_LISTED_SHARES: usize = 256;
 
 /// The result of an action.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

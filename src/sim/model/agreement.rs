@@ -44,13 +44,12 @@ impl Wait {
     /// Says why the wait cannot end yet, if so. The nodes of one side can reach each other.
     pub fn obstacle<Tx: Ord + Hash>(self, sides: &[Vec<NodeView<Tx>>]) -> Option<String> {
         let running: usize = sides.iter().map(Vec::len).sum();
-        match self.nodes.unwrap_or(1) {
-            wanted if running < wanted => Some(format!(
-                "the lab has {}, and expects {wanted}",
-                format::count(running, "running node")
-            )),
-            _ => sides.iter().find_map(|side| difference(side)),
+        let expected = self.nodes.unwrap_or(1);
+        if running < expected {
+            let running = format::count(running, "running node");
+            return Some(format!("the lab has {running}, and expects {expected}"));
         }
+        sides.iter().find_map(|side| difference(side))
     }
 
     pub fn timed_out(self, obstacle: &str) -> LabError {
@@ -66,7 +65,8 @@ fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
         .iter()
         .min_by_key(|view| Reverse((view.height, counts[&(view.tip, &view.mempool)])))?;
     let other = side.iter().find(|view| view.tip != usual.tip || view.mempool != usual.mempool)?;
-    let (node, reference) = (other.node, usual.node);
+    let node = other.node;
+    let reference = usual.node;
     if other.tip == usual.tip {
         let lacking =
             format::count(usual.mempool.difference(&other.mempool).count(), "transaction");

@@ -63,7 +63,7 @@ pub trait Backend {
     /// the block's parent. An attacker with links hands a block to itself, and so announces its branch.
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError>;
 
-    /// Says that an attacker has answered the public block `rival` with `block`, which has the same
+    /// Says that an attacker has matched the public block `rival` with `block`, which has the same
     /// work. A simulator can then divide the honest hash rate between them.
     fn tie(&mut self, _block: BlockHash, _rival: BlockHash) {}
 

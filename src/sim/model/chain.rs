@@ -32,8 +32,8 @@ const EASIEST_TARGET: CompactTarget = CompactTarget(0x2000_ffff);
 /// The genesis target of such a chain. Its genesis block is old, so the adjustment after the first
 /// block divides the difficulty by almost 4, which leads to about [`TARGET`].
 const RETARGETING_GENESIS: CompactTarget = CompactTarget(0x1e3f_ffc0);
-/// The default half-life of that adjustment, and the wait for its emergency rule, in target spacings. The
-/// `dev` chain has the same.
+/// The default half-life of Quarry's difficulty adjustment, and the wait for its emergency rule, in target
+/// spacings. The `dev` chain has the same values.
 const HALF_LIFE: u32 = 12;
 /// The size of a real block that has only its coinbase, in bytes.
 pub(crate) const EMPTY_BLOCK_SIZE: u32 = 177;
@@ -65,7 +65,7 @@ pub struct ChainParameters {
     pub maturity: u32,
     pub max_block_size: u32,
     pub retargeting: Retargeting,
-    /// That of Quarry's rule in seconds, if it is not the default.
+    /// The half-life of Quarry's rule in seconds, if it is not the default.
     pub half_life: Option<u32>,
 }
 
@@ -92,8 +92,8 @@ pub(crate) fn find_nonce(
     // The midstate saves a third of the work, which a browser does before a lesson's first step.
     let midstate = Sha256::new_with_prefix(&header.to_array()[..HEADER_LEN - size_of::<u32>()]);
     nonces.find(|nonce| {
-        let first = midstate.clone().chain_update(nonce.to_le_bytes()).finalize();
-        target.is_met_by(&BlockHash::from_bytes(sha256(&first)))
+        let inner_hash = midstate.clone().chain_update(nonce.to_le_bytes()).finalize();
+        target.is_met_by(&BlockHash::from_bytes(sha256(&inner_hash)))
     })
 }
 
@@ -127,9 +127,11 @@ pub fn lab_chain(
             stall_doubling: spacing,
         };
         spec.max_future_drift = spec.max_future_drift.min(HALF_LIFE / 2 * spacing);
-        (spec.pow_limit, spec.genesis.bits) = (EASIEST_TARGET, RETARGETING_GENESIS);
+        spec.pow_limit = EASIEST_TARGET;
+        spec.genesis.bits = RETARGETING_GENESIS;
     }
-    let target = (spec.genesis.bits.to_target()).expect("the constants are valid targets");
+
+    let target = spec.genesis.bits.to_target().expect("the constants are valid targets");
     let header = spec.genesis_block().header;
     spec.genesis.nonce =
         NONCES.get(header.hash(), || find_nonce(&header, target, 0..u32::MAX).unwrap_or_default());

@@ -10,7 +10,12 @@ use super::window::BlockId;
 
 /// Where a simulated hash has its block's number. The bytes after it are zero, and so look like
 /// proof of work. The bytes before it are what people compare.
-const NUMBER_AT: usize = 24;
+const NUMBER_OFFSET: usize = 24;
+
+/// The kinds of simulated hashes, each of which has its own random numbers.
+const BLOCK_HASHES: u64 = 1;
+const TXIDS: u64 = 2;
+const FUNDING_TXIDS: u64 = 3;
 
 /// A change to the chains of a simulated network. Nodes are numbered from 1.
 // A tag of one byte would make every copy read unaligned bytes that were just written, which is slow.
@@ -45,8 +50,9 @@ pub enum ChainEvent {
 
 fn simulated_bytes(seed: u64, kind: u64, number: u64) -> [u8; 32] {
     let mut bytes = [0; 32];
-    for (word, chunk) in (kind << 8..).zip(bytes.chunks_mut(8)) {
-        chunk.copy_from_slice(&keyed(seed, word, number).to_le_bytes());
+    let first_stream = kind << 8;
+    for (stream, chunk) in (first_stream..).zip(bytes.chunks_mut(size_of::<u64>())) {
+        chunk.copy_from_slice(&keyed(seed, stream, number).to_le_bytes());
     }
     bytes
 }
@@ -54,27 +60,27 @@ fn simulated_bytes(seed: u64, kind: u64, number: u64) -> [u8; 32] {
 /// The hash of a simulated block, from which [`simulated_block`] reads the number back.
 #[inline]
 pub fn simulated_hash(seed: u64, block: BlockId) -> BlockHash {
-    let mut bytes = simulated_bytes(seed, 1, block as u64);
-    bytes[NUMBER_AT..].copy_from_slice(&(block as u64).to_le_bytes());
+    let mut bytes = simulated_bytes(seed, BLOCK_HASHES, block as u64);
+    bytes[NUMBER_OFFSET..].copy_from_slice(&(block as u64).to_le_bytes());
     BlockHash::from_bytes(bytes)
 }
 
 pub fn simulated_block(hash: &BlockHash) -> BlockId {
-    let number = hash.as_bytes()[NUMBER_AT..].try_into();
+    let number = hash.as_bytes()[NUMBER_OFFSET..].try_into();
     u64::from_le_bytes(number.expect("eight bytes follow the number's start")) as BlockId
 }
 
 /// The txid of a simulated payment.
 pub(crate) fn simulated_txid(seed: u64, payment: usize) -> Txid {
-    Txid::from_bytes(simulated_bytes(seed, 2, payment as u64))
+    Txid::from_bytes(simulated_bytes(seed, TXIDS, payment as u64))
 }
 
 /// The txid of a simulated block's coinbase. No payment has so high a number.
 pub(crate) fn simulated_coinbase(seed: u64, block: BlockId) -> Txid {
-    Txid::from_bytes(simulated_bytes(seed, 2, u64::MAX - block as u64))
+    Txid::from_bytes(simulated_bytes(seed, TXIDS, u64::MAX - block as u64))
 }
 
 /// The outpoint, as `txid:vout`, that a simulated payment and its rivals spend.
 pub(crate) fn simulated_outpoint(seed: u64, coin: usize) -> String {
-    format!("{}:0", Txid::from_bytes(simulated_bytes(seed, 3, coin as u64)))
+    format!("{}:0", Txid::from_bytes(simulated_bytes(seed, FUNDING_TXIDS, coin as u64)))
 }

@@ -16,9 +16,25 @@ const MAX_ANCESTORS: usize = 2_000;
 /// A record with its sequence number.
 pub(super) type Numbered = (u64, Arc<Record>);
 
+/// Identifies a piece of state. Of the events with one key, only the latest matters.
+#[derive(PartialEq, Eq, Hash)]
+struct StateKey {
+    kind: Discriminant<Event>,
+    /// What the event is about, such as a node or the ends of a link. An unused part is 0.
+    subject: (usize, usize),
+}
+
+/// A `block` record, with its position in the log.
+struct LoggedBlock<'a> {
+    index: usize,
+    height: u32,
+    hash: &'a BlockHash,
+    parent: &'a BlockHash,
+}
+
 /// Returns the piece of state that an event sets, or `None` if the event is only history.
-fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
-    let (a, b) = match event {
+fn state_key(event: &Event) -> Option<StateKey> {
+    let subject = match event {
         Event::Node { node, .. }
         | Event::Diagnosis { node, .. }
         | Event::Tip { node, .. }
@@ -42,14 +58,13 @@ fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
         | Event::Caption { .. } => (0, 0),
         _ => return None,
     };
-    Some((discriminant(event), a, b))
+    Some(StateKey { kind: discriminant(event), subject })
 }
 
 /// Returns the blocks among the first `older` records that connect the nodes' tips, at the end of
 /// those records and later, to their last common ancestor.
 pub(super) fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash> {
-    let events = records.iter().map(|(_, record)| &record.event);
-    let events = events.enumerate().rev();
+    let events = records.iter().map(|(_, record)| &record.event).enumerate().rev();
     let mut nodes = HashSet::new();
     let mut wanted = HashSet::new();
     for (index, event) in events.clone() {
@@ -59,51 +74,56 @@ pub(super) fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash
             wanted.insert(*hash);
         }
     }
-    let blocks = events.filter_map(|(index, event)| match event {
-        Event::Block { hash, parent, height, .. } => Some((*height, index, hash, parent)),
-        _ => None,
-    });
+
+    let mut blocks: Vec<_> = events
+        .filter_map(|(index, event)| match event {
+            Event::Block { hash, parent, height, .. } => {
+                Some(LoggedBlock { index, height: *height, hash, parent })
+            }
+            _ => None,
+        })
+        .collect();
     // A syncing node can report a block before its parent, so the order of the log will not do.
-    let mut blocks = Vec::from_iter(blocks);
-    blocks.sort_by_key(|(height, ..)| Reverse(*height));
-    let mut found = HashSet::new();
-    for (_, index, hash, parent) in blocks {
+    blocks.sort_by_key(|block| Reverse(block.height));
+
+    let mut ancestors = HashSet::new();
+    for LoggedBlock { index, hash, parent, .. } in blocks {
         if !wanted.remove(hash) {
             continue;
         }
         if index < older {
-            found.insert(*hash);
-            if wanted.is_empty() || found.len() == MAX_ANCESTORS {
+            ancestors.insert(*hash);
+            if wanted.is_empty() || ancestors.len() == MAX_ANCESTORS {
                 break;
             }
         }
         wanted.insert(*parent);
     }
-    found
+    ancestors
 }
 
 /// Reduces the first `older` records to the state at their end, and to the given `blocks`.
 pub(super) fn compact(records: &mut Vec<Numbered>, older: usize, mut blocks: HashSet<BlockHash>) {
     let newer = records.split_off(older);
     let mut keys = HashSet::new();
-    let mut kept = Vec::new();
-    let mut free = None;
+    let mut retained = Vec::new();
+    let mut has_marker = false;
     for (number, record) in records.drain(..).rev() {
-        let is_kept = match &record.event {
+        let is_retained = match &record.event {
             Event::Block { hash, .. } => blocks.contains(hash),
             event => state_key(event).is_some_and(|key| keys.insert(key)),
         };
-        if is_kept {
+        if is_retained {
             if let Event::Tip { hash, .. } = record.event {
                 blocks.insert(hash);
             }
-            kept.push((number, record));
-        } else if free.is_none() {
+            retained.push((number, record));
+        } else if !has_marker {
             // The marker takes the position of the newest dropped record.
-            free = Some(number);
+            has_marker = true;
             let marker = Record { t: record.t, event: Event::Truncated };
-            kept.push((number, Arc::new(marker)));
+            retained.push((number, Arc::new(marker)));
         }
     }
-    records.extend(kept.into_iter().rev().chain(newer));
+    records.extend(retained.into_iter().rev().chain(newer));
 }

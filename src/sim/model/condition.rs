@@ -34,10 +34,13 @@ fn sentences<'a>(
     nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>,
     text: impl Fn(&NodeCondition) -> String,
 ) -> Vec<String> {
-    let each = nodes.into_iter().flat_map(|(node, list)| list.iter().map(move |it| (node, it)));
-    let groups = each.map(|(node, it)| (text(it), node)).unique();
-    let groups = groups.into_group_map().into_iter();
-    groups
+    nodes
+        .into_iter()
+        .flat_map(|(node, conditions)| conditions.iter().map(move |condition| (node, condition)))
+        .map(|(node, condition)| (text(condition), node))
+        .unique()
+        .into_group_map()
+        .into_iter()
         .sorted_by_key(|(text, nodes)| (nodes[0], text.clone()))
         .map(|(text, nodes)| format!("{} {text}", subject(&nodes, "reports", "report")))
         .collect()
@@ -45,12 +48,14 @@ fn sentences<'a>(
 
 /// Says which nodes have which conditions, by name only.
 pub fn brief<'a>(nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>) -> Vec<String> {
-    sentences(nodes, |it| it.name.clone())
+    sentences(nodes, |condition| condition.name.clone())
 }
 
 /// Like [`brief`], with each cause and remedy.
 pub fn in_full<'a>(nodes: impl IntoIterator<Item = (usize, &'a [NodeCondition])>) -> Vec<String> {
-    sentences(nodes, |it| format!("{}: {}; {}", it.name, it.cause, it.remedy))
+    sentences(nodes, |condition| {
+        format!("{}: {}; {}", condition.name, condition.cause, condition.remedy)
+    })
 }
 
 #[cfg(test)]

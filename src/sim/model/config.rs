@@ -59,7 +59,7 @@ pub enum TieRule {
     Uniform,
 }
 
-/// The properties of the simulator's nodes. Real nodes have their own.
+/// The properties of the simulator's nodes. They do not apply to real nodes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Model {
     /// What each hop adds to the link's delay.
@@ -81,7 +81,7 @@ pub struct Model {
     pub miss_rate: f64,
     /// The fraction of the block that such a receiver requests.
     pub miss_size: f64,
-    /// One for each node, or none if all are unlimited. Added nodes repeat the list.
+    /// The bandwidth of each node. It is empty if all are unlimited. Added nodes repeat the list.
     pub bandwidths: Vec<NodeBandwidth>,
     /// Whether payments are signed transactions, and blocks have their proof of work.
     pub signs_payments: bool,
@@ -185,17 +185,17 @@ pub fn remaining_group(
     if nodes.len() <= MAX_LISTED_NODES {
         return None;
     }
-    let mut runs = nodes.get(described..)?.chunk_by(|a, b| a.share == b.share);
-    let before = nodes.len() - runs.next_back()?.len();
-    let stem = if before == 0 { "nodes" } else { "others" };
-    let used = nodes.iter().map(|node| &node.name);
-    let used = used.chain(groups.iter().map(|group| &group.name));
+    let last_equal_run = nodes.get(described..)?.chunk_by(|a, b| a.share == b.share).next_back()?;
+    let nodes_before = nodes.len() - last_equal_run.len();
+
+    let is_used = |name: &str| {
+        nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name))
+            || groups.iter().any(|group| group.name.eq_ignore_ascii_case(name))
+    };
+    let stem = if nodes_before == 0 { "nodes" } else { "others" };
     let numbered = (2..=nodes.len() + groups.len() + 1).map(|number| format!("{stem}{number}"));
-    let mut names = std::iter::once(stem.to_owned()).chain(numbered);
-    Some(NodeGroup {
-        name: names.find(|name| !used.clone().any(|used| used.eq_ignore_ascii_case(name)))?,
-        nodes: before + 1..=nodes.len(),
-    })
+    let name = std::iter::once(stem.to_owned()).chain(numbered).find(|name| !is_used(name))?;
+    Some(NodeGroup { name, nodes: nodes_before + 1..=nodes.len() })
 }
 
 /// Converts one share per node to fractions that add up to 1. The shares are percentages, or
@@ -210,7 +210,8 @@ pub fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError>
     }
     let sum: f64 = shares.iter().map(|share| share.0).sum();
     let is_whole = |percent: f64| (percent - 100.0).abs() <= 100.0 * SHARES_TOLERANCE;
-    if (is_whole(sum) || is_whole(100.0 * sum)) && shares.iter().all(|share| share.0 >= 0.0) {
+    let adds_up = is_whole(sum) || is_whole(100.0 * sum);
+    if adds_up && shares.iter().all(|share| share.0 >= 0.0) {
         return Ok(shares.iter().map(|share| share.0 / sum).collect());
     }
     let sum = (sum * 100.0).round() / 100.0;

@@ -27,8 +27,16 @@ use crate::error::LabError;
 pub struct Link {
     pub shape: LinkShape,
     pub up: bool,
-    /// Whether a heal brings it up.
+    /// Whether a heal brings the link up.
     in_topology: bool,
+}
+
+impl Link {
+    /// Takes the link down for good: a heal does not restore it.
+    const fn retire(&mut self) {
+        self.up = false;
+        self.in_topology = false;
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -62,24 +70,25 @@ impl DesiredState {
     /// they have. If the configuration expects another number of nodes, their shares are equal.
     pub fn for_found_nodes(
         config: &LabConfig,
-        found: &[Option<&str>],
+        reported_names: &[Option<&str>],
         topology: Topology,
     ) -> Result<Self, LabError> {
         let mut names = NodeNames::default();
-        for name in found {
+        for name in reported_names {
             names.push_free(*name);
         }
         let count = names.len();
-        let node = |(index, name): (usize, String)| LabNodeConfig {
-            name,
-            share: if count == config.nodes.len() {
-                config.nodes[index].share
-            } else {
-                1.0 / count as f64
-            },
+        let share = |index: usize| {
+            if count == config.nodes.len() { config.nodes[index].share } else { 1.0 / count as f64 }
         };
+        let nodes = names
+            .iter()
+            .enumerate()
+            .map(|(index, name)| LabNodeConfig { name: name.clone(), share: share(index) })
+            .collect();
+
         let adapted = LabConfig {
-            nodes: names.iter().cloned().enumerate().map(node).collect(),
+            nodes,
             topology: match &topology {
                 Topology::Random(degree) if *degree >= count => Topology::Mesh,
                 other => other.clone(),
@@ -106,20 +115,21 @@ impl DesiredState {
         if config.allow_disconnected {
             return Ok(desired);
         }
-        match &desired.components(1..=config.nodes.len())[..] {
-            parts @ [_, _, ..] => Err(LabError::invalid(format!(
+        let parts = desired.components(1..=config.nodes.len());
+        if parts.len() > 1 {
+            return Err(LabError::invalid(format!(
                 "topology {} is disconnected: it falls into nodes {}",
                 config.topology,
-                format_groups(parts)
-            ))),
-            _ => Ok(desired),
+                format_groups(&parts)
+            )));
         }
+        Ok(desired)
     }
 
     fn new(config: &LabConfig, shares: Vec<f64>) -> Result<Self, LabError> {
         let names = Arc::new(NodeNames::of(config)?);
-        let count = config.topology.link_count(config.nodes.len());
-        check_link_count(count.map_err(LabError::invalid)?, config.backend)?;
+        let count = config.topology.link_count(config.nodes.len()).map_err(LabError::invalid)?;
+        check_link_count(count, config.backend)?;
         let edges = config
             .topology
             .edges(config.nodes.len(), config.topology_seed)
@@ -138,8 +148,7 @@ impl DesiredState {
             seed: config.topology_seed,
             backend: config.backend,
         };
-        let links = edges.into_iter().map(|edge| (edge, desired.new_link(edge)));
-        desired.links = links.collect();
+        desired.links = edges.into_iter().map(|edge| (edge, desired.new_link(edge))).collect();
         Ok(desired)
     }
 
@@ -158,24 +167,27 @@ impl DesiredState {
         factor: f64,
         node: Option<&NodeRef>,
     ) -> Result<f64, LabError> {
-        let index = node.map(|node| self.resolve(node)).transpose()?.map(|node| node - 1);
-        if index.is_some_and(|index| self.students.contains(index + 1)) {
+        let number = node.map(|node| self.resolve(node)).transpose()?;
+        if number.is_some_and(|number| self.students.contains(number)) {
             return Err(LabError::invalid(
                 "all students have the same hash rate; change that of a teacher's node, or of all",
             ));
         }
-        let share = index.map_or(1.0, |index| self.shares[index]);
+        let share = number.map_or(1.0, |number| self.shares[number - 1]);
         if share == 0.0 {
             return Err(LabError::invalid(
                 "that node has no hash rate to multiply; give it a share first",
             ));
         }
+
         let growth = (1.0 - share) + share * factor;
         check_hash_rate(self.hash_rate * growth, self.backend)?;
         self.hash_rate *= growth;
-        if let Some(index) = index {
-            self.shares[index] *= factor;
-            self.shares.iter_mut().for_each(|share| *share /= growth);
+        if let Some(number) = number {
+            self.shares[number - 1] *= factor;
+            for share in &mut self.shares {
+                *share /= growth;
+            }
             self.students.adopt(&mut self.shares)?;
         }
         Ok(self.hash_rate)
@@ -189,7 +201,8 @@ impl DesiredState {
     /// Converts shares to one fraction per node. There is one share for each node, or one for each
     /// group and for each node outside the groups. The members of a group split its share.
     pub(crate) fn fractions(&self, shares: &[Percent]) -> Result<Vec<f64>, LabError> {
-        let (nodes, sizes) = (self.names.len(), self.names.miner_sizes());
+        let nodes = self.names.len();
+        let sizes = self.names.miner_sizes();
         if shares.len() == nodes || sizes.len() == nodes {
             return fractions(shares, nodes);
         }
@@ -208,12 +221,15 @@ impl DesiredState {
 
     /// Sets the shares as `Self::fractions` reads them. In a class, they may leave out the students.
     pub fn set_shares(&mut self, shares: &[Percent]) -> Result<(), LabError> {
-        let (nodes, students) = (self.names.len(), self.students.nodes.len());
+        let nodes = self.names.len();
+        let students = self.students.nodes.len();
         let mut fractions = if students > 0 && shares.len() == nodes - students {
-            let mut given = fractions(shares, shares.len())?.into_iter();
-            let is_teachers = (1..=nodes).map(|node| !self.students.contains(node));
-            let share = |is_teachers: bool| is_teachers.then(|| given.next()).flatten();
-            is_teachers.map(share).map(Option::unwrap_or_default).collect()
+            let teacher_nodes = (1..=nodes).filter(|node| !self.students.contains(*node));
+            let mut of_all_nodes = vec![0.0; nodes];
+            for (node, share) in teacher_nodes.zip(fractions(shares, shares.len())?) {
+                of_all_nodes[node - 1] = share;
+            }
+            of_all_nodes
         } else {
             self.fractions(shares)?
         };
@@ -234,12 +250,14 @@ impl DesiredState {
         let mut side = self.group_indexes(&self.groups);
         for node in self.students.nodes.keys() {
             if self.students.is_absent(*node) {
+                // An absent student is alone on a side.
                 side[*node] = self.groups.len() + node;
             }
         }
-        let links = self.links.iter();
-        let open = links.filter(move |((a, b), link)| link.up && side[*a] == side[*b]);
-        open.map(|(edge, link)| (*edge, link.shape))
+        self.links
+            .iter()
+            .filter(move |((a, b), link)| link.up && side[*a] == side[*b])
+            .map(|(edge, link)| (*edge, link.shape))
     }
 
     /// Returns the sets of `nodes` that can reach each other without passing other nodes.
@@ -247,7 +265,7 @@ impl DesiredState {
         components(nodes, self.open_links().map(|(edge, _)| edge))
     }
 
-    /// Describes the partition into `groups`, and the nodes that it cuts off unasked.
+    /// Describes the partition into `groups`, and the nodes that it cuts off as a side effect.
     pub fn cut_outcome(&self, groups: &[Vec<usize>], running: &[usize]) -> Outcome {
         let separated = self.separated_from_own_side(running);
         let groups = format_groups(groups);
@@ -265,16 +283,28 @@ impl DesiredState {
     /// Returns the `running` nodes that the partition separates from the largest part of their own
     /// side, because all their paths to it lead through another side.
     fn separated_from_own_side(&self, running: &[usize]) -> Vec<usize> {
-        let present = || (running.iter().copied()).filter(|node| !self.students.is_absent(*node));
-        let links = self.links.iter().filter(|(_, link)| link.up);
-        let uncut = self.group_indexes(&components(present(), links.map(|(edge, _)| *edge)));
+        let present = || running.iter().copied().filter(|node| !self.students.is_absent(*node));
+        let uncut_part = self.group_indexes(&components(present(), self.edges_that_are_up()));
         let side = self.group_indexes(&self.groups);
-        let (mut parts, mut seen) = (self.components(present()), BTreeSet::new());
+
+        // Of the parts that are on one side and would be connected without the cut, drop the largest.
+        let mut parts = self.components(present());
         parts.sort_by_key(|part| Reverse(part.len()));
-        parts.retain(|part| !seen.insert((side[part[0]], uncut[part[0]])));
+        let mut seen = BTreeSet::new();
+        parts.retain(|part| {
+            let member = part[0];
+            let is_largest = seen.insert((side[member], uncut_part[member]));
+            !is_largest
+        });
+
         let mut nodes = parts.concat();
         nodes.sort_unstable();
         nodes
+    }
+
+    /// The links that are up, whether or not they cross the partition.
+    fn edges_that_are_up(&self) -> impl Iterator<Item = Edge> {
+        self.links.iter().filter(|(_, link)| link.up).map(|(edge, _)| *edge)
     }
 
     /// Maps each node's number to the index of its group, or to 0 if it has none.
@@ -294,7 +324,8 @@ impl DesiredState {
         if a == b {
             return Err(LabError::invalid(format!("cannot link node {a} to itself")));
         }
-        Ok(((a, b), self.set_link((a, b), change.settings())?))
+        let link = self.set_link((a, b), change.settings())?;
+        Ok(((a, b), link))
     }
 
     /// Changes a link, or creates it if the settings bring it up.
@@ -305,13 +336,15 @@ impl DesiredState {
     ) -> Result<Link, LabError> {
         let backend = self.backend;
         let changed = |link: Link| {
-            let (shape, up) = (settings.applied_to(link.shape), settings.up.unwrap_or(link.up));
+            let shape = settings.applied_to(link.shape);
+            let up = settings.up.unwrap_or(link.up);
             check_shape(shape, backend).map(|()| Link { shape, up, ..link })
         };
         if let Some(link) = self.links.get_mut(&(a, b)) {
             *link = changed(*link)?;
             return Ok(*link);
-        } else if settings.up != Some(true) {
+        }
+        if settings.up != Some(true) {
             return Err(LabError::invalid(format!(
                 "there is no link between nodes {a} and {b}; set it up to create one"
             )));
@@ -356,24 +389,27 @@ impl DesiredState {
     /// Partitions the network so that each side has half of the `running` nodes. In a class, each has
     /// half of the teacher's nodes too, so that both go on mining.
     pub fn cut_in_halves(&mut self, running: &[usize]) -> Result<(), LabError> {
-        if running.len() > 1 {
-            let is_student = |node: &usize| self.students.contains(*node);
-            let (students, own): (Vec<_>, Vec<_>) = running.iter().copied().partition(is_student);
-            let first = own.len().div_ceil(2);
-            let half = own.iter().take(first).chain(&students);
-            let half = half.take(running.len().div_ceil(2).max(first));
-            return self.cut(&[half.map(|node| NodeRef::from(*node)).collect()]);
+        if running.len() < 2 {
+            return Err(self.too_few_to_cut(running));
         }
-        let stopped = Vec::from_iter((1..=self.names.len()).filter(|node| !running.contains(node)));
+        let (student_nodes, teacher_nodes): (Vec<usize>, Vec<usize>) =
+            running.iter().copied().partition(|node| self.students.contains(*node));
+        let teacher_half = teacher_nodes.len().div_ceil(2);
+        let side_size = running.len().div_ceil(2).max(teacher_half);
+        let side = teacher_nodes[..teacher_half].iter().chain(&student_nodes).take(side_size);
+        self.cut(&[side.map(|node| NodeRef::from(*node)).collect()])
+    }
+
+    fn too_few_to_cut(&self, running: &[usize]) -> LabError {
+        let stopped: Vec<_> =
+            (1..=self.names.len()).filter(|node| !running.contains(node)).collect();
         let detail = match &stopped[..] {
             [] => String::new(),
             [other] => format!(": node {other} is stopped"),
             _ => format!(": nodes {} are stopped", format_groups(&[stopped])),
         };
         let count = if running.is_empty() { "no" } else { "only one" };
-        Err(LabError::invalid(format!(
-            "cannot partition a network with {count} running node{detail}"
-        )))
+        LabError::invalid(format!("cannot partition a network with {count} running node{detail}"))
     }
 
     /// Restores the topology. Returns false if it was intact.
@@ -386,7 +422,8 @@ impl DesiredState {
             self.connect_students();
         }
         for link in self.links.values_mut().filter(|link| link.in_topology) {
-            was_broken |= !mem::replace(&mut link.up, true);
+            was_broken |= !link.up;
+            link.up = true;
         }
         was_broken
     }
@@ -403,19 +440,23 @@ impl DesiredState {
             && number > 3
             && let Some(link) = self.links.get_mut(&(1, number - 1))
         {
-            (link.up, link.in_topology) = (false, false);
+            link.retire();
         }
         for edge in neighbours.into_iter().map(|other| (other, number)) {
             self.links.insert(edge, self.new_link(edge));
         }
         Arc::make_mut(&mut self.names).push_free(name);
+
         let share = 1.0 / (number - self.students.nodes.len()) as f64;
-        let own = match self.students.nodes.len() {
-            0 => 1.0,
-            _ => self.students.teacher_shares(&self.shares).sum(),
+        let teacher_total = if self.students.nodes.is_empty() {
+            1.0
+        } else {
+            self.students.teacher_shares(&self.shares).sum()
         };
-        self.shares =
-            self.shares.iter().map(|old| old * (1.0 - share)).chain([share * own]).collect();
+        for old in &mut self.shares {
+            *old *= 1.0 - share;
+        }
+        self.shares.push(share * teacher_total);
         self.students.rebalance(&mut self.shares);
         if let Some(first) = self.groups.first_mut() {
             first.push(number);
@@ -426,12 +467,12 @@ impl DesiredState {
     /// The teacher's nodes to which students are linked. A node with a strategy has no link, and so is
     /// not among them.
     pub fn hosts(&self) -> Vec<usize> {
-        let ends = (self.links.iter().filter(|(_, link)| link.up)).flat_map(|((a, b), _)| [*a, *b]);
-        let hosts = BTreeSet::from_iter(ends.filter(|node| !self.students.contains(*node)));
-        match hosts.len() {
-            0 => vec![1],
-            _ => Vec::from_iter(hosts),
-        }
+        let hosts: BTreeSet<usize> = self
+            .edges_that_are_up()
+            .flat_map(|(a, b)| [a, b])
+            .filter(|node| !self.students.contains(*node))
+            .collect();
+        if hosts.is_empty() { vec![1] } else { hosts.into_iter().collect() }
     }
 
     /// Adds a student's node on the first side of a partition, and returns its number. It is linked
@@ -439,8 +480,14 @@ impl DesiredState {
     pub fn add_student(&mut self, name: &str) -> Result<usize, LabError> {
         let number = self.names.len() + 1;
         check_node_count(number, self.backend)?;
-        let present = self.students.nodes.iter().filter(|(_, own)| !own.is_removed);
-        let (earlier, hosts) = (Vec::from_iter(present.map(|(node, _)| *node)), self.hosts());
+        let earlier: Vec<usize> = self
+            .students
+            .nodes
+            .iter()
+            .filter(|(_, student)| !student.is_removed)
+            .map(|(node, _)| *node)
+            .collect();
+        let hosts = self.hosts();
         let others = [earlier.last(), earlier.get(earlier.len() / 2)];
         let host = &hosts[earlier.len() % hosts.len()];
         let name = self.names.free_variant(name, None);
@@ -449,6 +496,7 @@ impl DesiredState {
             let edge = (*other, number);
             self.links.insert(edge, self.new_link(edge));
         }
+
         let linked: BTreeSet<_> = self.links.keys().flat_map(|(a, b)| [*a, *b]).collect();
         self.students.attackers = (1..number).filter(|node| !linked.contains(node)).collect();
         self.students.release_sole_attackers(&self.shares);
@@ -467,18 +515,21 @@ impl DesiredState {
         node: usize,
         change: impl FnOnce(&mut StudentNode),
     ) -> Result<(), LabError> {
-        let student = self.students.nodes.get_mut(&node);
-        let student = student.filter(|student| !student.is_removed);
-        let not_a_student = || LabError::invalid(format!("node {node} is not a student's node"));
-        let student = student.ok_or_else(not_a_student)?;
+        let student = self.students.nodes.get_mut(&node).filter(|student| !student.is_removed);
+        let Some(student) = student else {
+            return Err(LabError::invalid(format!("node {node} is not a student's node")));
+        };
         let before = *student;
         change(student);
         let after = *student;
         if after.is_removed {
-            let own = (self.links.iter_mut()).filter(|((a, b), _)| [*a, *b].contains(&node));
-            own.for_each(|(_, link)| (link.up, link.in_topology) = (false, false));
+            for (&(a, b), link) in &mut self.links {
+                if a == node || b == node {
+                    link.retire();
+                }
+            }
         }
-        if (before.is_away, before.is_removed) != (after.is_away, after.is_removed) {
+        if before.is_away != after.is_away || before.is_removed != after.is_removed {
             self.connect_students();
         }
         self.students.rebalance(&mut self.shares);
@@ -487,11 +538,13 @@ impl DesiredState {
 
     /// Returns all students to the network. Returns false if none had left.
     pub fn return_students(&mut self) -> bool {
-        let students = self.students.nodes.values_mut();
-        let returned = students.filter_map(|own| mem::take(&mut own.is_away).then_some(()));
-        let count = returned.count();
+        let mut any_was_away = false;
+        for student in self.students.nodes.values_mut() {
+            any_was_away |= student.is_away;
+            student.is_away = false;
+        }
         self.connect_students();
-        count > 0
+        any_was_away
     }
 
     /// Adds the links that let each student reach its side of a partition. Students have so few links
@@ -500,16 +553,25 @@ impl DesiredState {
         if self.students.nodes.is_empty() {
             return;
         }
-        let (all, hosts) = (Vec::from_iter(1..=self.names.len()), self.hosts());
-        let sides = Some(self.groups.clone()).filter(|groups| !groups.is_empty());
-        for side in sides.unwrap_or_else(|| vec![all]) {
+        let hosts = self.hosts();
+        let sides = if self.groups.is_empty() {
+            vec![(1..=self.names.len()).collect()]
+        } else {
+            self.groups.clone()
+        };
+        for side in sides {
             let present = side.iter().filter(|node| !self.students.is_absent(**node));
             let mut parts = self.components(present.copied());
             parts.retain(|part| part.iter().all(|node| self.students.contains(*node)));
             let host = hosts.iter().find(|host| side.contains(host)).copied();
-            let firsts = Vec::from_iter(host.into_iter().chain(parts.iter().map(|part| part[0])));
-            for other in firsts.iter().skip(1) {
-                let edge = edge(firsts[0], *other);
+
+            // Link each part without a teacher's node to a host of the side, or else to the first part.
+            let mut ends = host.into_iter().chain(parts.iter().map(|part| part[0]));
+            let Some(hub) = ends.next() else {
+                continue;
+            };
+            for other in ends {
+                let edge = edge(hub, other);
                 self.links.insert(edge, self.new_link(edge));
             }
         }
@@ -528,13 +590,12 @@ impl DesiredState {
             bandwidth: link.shape.bandwidth,
             up: link.up,
         });
-        let students = (self.students).events_since(before.map(|before| &before.students));
+        let students = self.students.events_since(before.map(|before| &before.students));
         let mut events: Vec<_> = students.chain(links).collect();
         if before.is_some_and(|before| before.groups != self.groups) {
             events.push(Event::Partition { groups: self.groups.clone() });
         }
-        if before
-            .is_none_or(|before| (&before.shares, before.mining) != (&self.shares, self.mining))
+        if before.is_none_or(|before| before.shares != self.shares || before.mining != self.mining)
         {
             events.push(Event::Shares { shares: self.shares.clone(), mining: self.mining });
         }

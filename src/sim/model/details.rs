@@ -44,7 +44,7 @@ pub enum Details {
         /// The header's timestamp. A simulated block has one only if payments are signed.
         time: Option<u32>,
         transactions: usize,
-        /// The first of the block's transactions.
+        /// The block's transactions from the start, up to a limit.
         txs: Vec<BlockTransaction>,
     },
     /// If no node has the transaction, `inputs` and `outputs` are empty.

@@ -13,7 +13,7 @@ use crate::error::LabError;
 
 /// Maximum number of nodes in the simulator.
 pub const MAX_SIMULATED_NODES: usize = 100_000;
-/// Maximum number of its links: a mesh of 2,000 nodes, or `random:40` on the most nodes.
+/// Maximum number of links in the simulator: a mesh of 2,000 nodes, or `random:40` on the most nodes.
 pub(crate) const MAX_SIMULATED_LINKS: usize = 2_000_000;
 /// The longest delay in the simulator. Its clock can add many of these without an overflow.
 pub(crate) const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -44,7 +44,7 @@ struct Limits {
 
 const REAL: Limits = Limits {
     nodes: *NODES.end() as usize,
-    // Each is a TCP connection with buffers at both ends.
+    // Each link is a TCP connection with buffers at both ends.
     links: 2_500,
     // A node needs a few milliseconds for each block.
     block_times: Duration::from_millis(20)..=Duration::from_secs(3600),
@@ -65,7 +65,7 @@ const SIMULATED: Limits = Limits {
     min_bandwidth: 1,
     // The payments of the longest run can still be counted in 64 bits.
     traffic: 1e6,
-    // The difficulty can follow as far as this.
+    // The difficulty adjustment can follow a hash rate in this range.
     hash_rates: 0.01..=1_000.0,
 };
 

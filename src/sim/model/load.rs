@@ -35,7 +35,8 @@ impl Load {
     /// run without a `block_time`.
     pub fn overload(&self, block_time: Option<Duration>) -> Option<String> {
         let block_time = block_time?.as_secs_f64();
-        let (slow, probes) = (self.slow_probes, self.probes);
+        let slow = self.slow_probes;
+        let probes = self.probes;
         if f64::from(slow) > MAX_SLOW_PROBES * f64::from(probes) {
             return Some(format!("a miner was behind its hash rate in {slow} of {probes} checks"));
         }

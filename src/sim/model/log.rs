@@ -26,10 +26,19 @@ const BATCH: usize = 4_096;
 struct Inner {
     /// The records, sorted by their sequence numbers. Compaction leaves gaps.
     records: Vec<Numbered>,
+    /// The sequence number of the next record.
     next: u64,
     /// The number of records at which the log is full. The state of a very large network raises it.
     limit: usize,
     observed: ObservedState,
+}
+
+impl Inner {
+    /// The records from a sequence number on.
+    fn records_from(&self, position: u64) -> &[Numbered] {
+        let first = self.records.partition_point(|(number, _)| *number < position);
+        &self.records[first..]
+    }
 }
 
 struct Shared {
@@ -47,11 +56,12 @@ struct Shared {
 
 /// The event log. Clones share it.
 #[derive(Clone)]
-pub struct Log(Arc<Shared>);
+pub struct Log {
+    shared: Arc<Shared>,
+}
 
 pub fn unix_time() -> f64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.unwrap_or_default().as_secs_f64()
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
 impl Log {
@@ -71,7 +81,7 @@ impl Log {
     }
 
     fn create(capacity: usize, simulated_time: Option<AtomicU64>) -> Self {
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             inner: Mutex::new(Inner {
                 records: Vec::new(),
                 next: 0,
@@ -83,36 +93,37 @@ impl Log {
             started_at: unix_time(),
             simulated_time,
             capacity,
-        }))
+        });
+        Self { shared }
     }
 
     /// Returns the Unix time in seconds at which the lab started.
     pub fn started_at(&self) -> f64 {
-        self.0.started_at
+        self.shared.started_at
     }
 
     /// Returns the seconds since the lab started.
     pub fn now(&self) -> f64 {
-        match &self.0.simulated_time {
+        match &self.shared.simulated_time {
             Some(bits) => f64::from_bits(bits.load(Ordering::Relaxed)),
             None => self.time_of(unix_time()),
         }
     }
 
     pub fn is_simulated(&self) -> bool {
-        self.0.simulated_time.is_some()
+        self.shared.simulated_time.is_some()
     }
 
-    /// Sets the time of a simulation's log. Another log ignores this.
+    /// Sets the time of a simulation's log. A log in real time ignores this.
     pub fn set_time(&self, seconds: f64) {
-        if let Some(bits) = &self.0.simulated_time {
+        if let Some(bits) = &self.shared.simulated_time {
             bits.store(seconds.to_bits(), Ordering::Relaxed);
         }
     }
 
     /// Converts a Unix time to seconds since the lab started, rounded to microseconds.
     pub fn time_of(&self, unix_time: f64) -> f64 {
-        ((unix_time - self.0.started_at) * 1e6).round() / 1e6
+        ((unix_time - self.shared.started_at) * 1e6).round() / 1e6
     }
 
     /// Appends an event that happens now.
@@ -128,27 +139,28 @@ impl Log {
 
     /// Appends an event that happened `t` seconds after the lab started.
     pub fn push_at(&self, t: f64, event: Event) {
-        let mut inner = lock(&self.0.inner);
+        let mut inner = lock(&self.shared.inner);
         inner.observed.apply(&event);
         let number = inner.next;
         inner.next += 1;
         inner.records.push((number, Arc::new(Record { t, event })));
         if inner.records.len() > inner.limit {
-            let capacity = self.0.capacity;
+            let capacity = self.shared.capacity;
             let older = inner.records.len() - capacity / 2;
             compact(&mut inner.records, older, HashSet::new());
             inner.limit = capacity.max(inner.records.len() + capacity / 4);
         }
         drop(inner);
-        self.0.changed.notify_all();
-        self.0.notify.send_replace(());
+        self.shared.changed.notify_all();
+        self.shared.notify.send_replace(());
     }
 
     /// Replaces a node's name in the earlier records, which new readers and saved runs would show. A
     /// message names a node as `node 4 (Ada)`.
     pub fn rename_node(&self, number: usize, old: &str, new: &str) {
         let [before, after] = [old, new].map(|name| format!("node {number} ({name})"));
-        for (_, record) in &mut lock(&self.0.inner).records {
+        for (_, record) in &mut lock(&self.shared.inner).records {
+            // Check first, because `make_mut` copies a record that a reader still holds.
             if matches!(
                 record.event,
                 Event::Node { .. } | Event::Note { .. } | Event::Caption { .. }
@@ -166,7 +178,7 @@ impl Log {
 
     /// Calls `read` with the current state. `read` must not use the log.
     pub fn observed<T>(&self, read: impl FnOnce(&ObservedState) -> T) -> T {
-        read(&lock(&self.0.inner).observed)
+        read(&lock(&self.shared.inner).observed)
     }
 
     /// Waits until the state meets `condition`. Returns false on timeout.
@@ -175,25 +187,28 @@ impl Log {
         timeout: Duration,
         mut condition: impl FnMut(&ObservedState) -> bool,
     ) -> bool {
-        let inner = lock(&self.0.inner);
-        let waited =
-            self.0.changed.wait_timeout_while(inner, timeout, |inner| !condition(&inner.observed));
-        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+        let inner = lock(&self.shared.inner);
+        let waited = self
+            .shared
+            .changed
+            .wait_timeout_while(inner, timeout, |inner| !condition(&inner.observed));
+        let (_inner, result) = waited.unwrap_or_else(PoisonError::into_inner);
+        !result.timed_out()
     }
 
     /// Returns the records that the log has now.
     pub fn records(&self) -> Vec<Arc<Record>> {
-        let inner = lock(&self.0.inner);
-        Vec::from_iter(inner.records.iter().map(|(_, record)| Arc::clone(record)))
+        let inner = lock(&self.shared.inner);
+        inner.records.iter().map(|(_, record)| Arc::clone(record)).collect()
     }
 
     /// Returns at most `limit` records from a sequence number on, and the number at which to continue.
     pub fn since(&self, position: u64, limit: usize) -> (Vec<Arc<Record>>, u64) {
-        let inner = lock(&self.0.inner);
-        let rest =
-            &inner.records[inner.records.partition_point(|(number, _)| *number < position)..];
-        let records = rest.iter().take(limit).map(|(_, record)| Arc::clone(record));
-        (records.collect(), rest.get(limit).map_or(inner.next, |(number, _)| *number))
+        let inner = lock(&self.shared.inner);
+        let rest = inner.records_from(position);
+        let records = rest.iter().take(limit).map(|(_, record)| Arc::clone(record)).collect();
+        let next = rest.get(limit).map_or(inner.next, |(number, _)| *number);
+        (records, next)
     }
 
     /// Returns a reader that starts at the first record.
@@ -201,32 +216,34 @@ impl Log {
         Reader {
             log: self.clone(),
             next: 0,
-            taken: VecDeque::new(),
-            whole_from: 0,
-            notified: self.0.notify.subscribe(),
+            buffer: VecDeque::new(),
+            complete_from: 0,
+            notified: self.shared.notify.subscribe(),
         }
     }
 
     /// Returns a reader for which all but the latest `count` records are compacted.
     pub fn subscribe_recent(&self, count: usize) -> Reader {
-        let inner = lock(&self.0.inner);
-        let (mut records, next) = (inner.records.clone(), inner.next);
+        let inner = lock(&self.shared.inner);
+        let mut records = inner.records.clone();
+        let next = inner.next;
         drop(inner);
+
         let older = records.len().saturating_sub(count);
-        let whole_from = records.get(older).map_or(next, |(number, _)| *number);
+        let complete_from = records.get(older).map_or(next, |(number, _)| *number);
         let blocks = ancestors(&records, older);
         compact(&mut records, older, blocks);
-        Reader { next, taken: records.into(), whole_from, ..self.subscribe() }
+        Reader { next, buffer: records.into(), complete_from, ..self.subscribe() }
     }
 
     /// Returns a reader that continues at another reader's [`Reader::position`], unless records
     /// have been dropped since then or more than `max_behind` have been added.
     pub fn resume(&self, position: u64, max_behind: usize) -> Option<Reader> {
-        let inner = lock(&self.0.inner);
+        let inner = lock(&self.shared.inner);
         let behind = usize::try_from(inner.next.checked_sub(position)?).ok()?;
         let first = inner.records.len().checked_sub(behind)?;
-        let is_whole = inner.records.get(first).is_none_or(|(number, _)| *number == position);
-        (is_whole && behind <= max_behind).then(|| Reader { next: position, ..self.subscribe() })
+        let has_no_gap = inner.records.get(first).is_none_or(|(number, _)| *number == position);
+        (has_no_gap && behind <= max_behind).then(|| Reader { next: position, ..self.subscribe() })
     }
 }
 
@@ -236,32 +253,32 @@ pub struct Reader {
     /// Sequence number of the next record to take from the log.
     next: u64,
     /// Records taken from the log but not yet returned.
-    taken: VecDeque<Numbered>,
+    buffer: VecDeque<Numbered>,
     /// The records before this sequence number were compacted for this reader alone.
-    whole_from: u64,
+    complete_from: u64,
     notified: watch::Receiver<()>,
 }
 
 impl Reader {
-    fn take(&mut self, timeout: Duration) {
-        if !self.taken.is_empty() {
+    /// If the buffer is empty, fills it from the log. Waits at most `timeout` for a record.
+    fn refill(&mut self, timeout: Duration) {
+        if !self.buffer.is_empty() {
             return;
         }
-        let shared = &self.log.0;
+        let shared = &self.log.shared;
         let is_read = |inner: &mut Inner| inner.next == self.next;
         let waited = shared.changed.wait_timeout_while(lock(&shared.inner), timeout, is_read);
         let (inner, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let first = inner.records.partition_point(|(number, _)| *number < self.next);
-        for (number, record) in inner.records[first..].iter().take(BATCH) {
-            self.taken.push_back((*number, Arc::clone(record)));
+        for (number, record) in inner.records_from(self.next).iter().take(BATCH) {
+            self.buffer.push_back((*number, Arc::clone(record)));
             self.next = number + 1;
         }
     }
 
     /// Returns the next record, or `None` if none arrives within `timeout`.
     pub fn recv_timeout(&mut self, timeout: Duration) -> Option<Arc<Record>> {
-        self.take(timeout);
-        self.taken.pop_front().map(|(_, record)| record)
+        self.refill(timeout);
+        self.buffer.pop_front().map(|(_, record)| record)
     }
 
     /// Returns the next records, or none if none arrives within `timeout`.
@@ -272,25 +289,25 @@ impl Reader {
     /// Like [`Self::batch`], with at most `limit` records.
     pub async fn batch_of(&mut self, limit: usize, timeout: Duration) -> Vec<Arc<Record>> {
         self.notified.mark_unchanged();
-        self.take(Duration::ZERO);
-        if self.taken.is_empty() {
+        self.refill(Duration::ZERO);
+        if self.buffer.is_empty() {
             // After a timeout there is nothing to take, which is the documented result.
             let _ = tokio::time::timeout(timeout, self.notified.changed()).await;
-            self.take(Duration::ZERO);
+            self.refill(Duration::ZERO);
         }
-        let batch = self.taken.drain(..limit.min(self.taken.len()));
+        let batch = self.buffer.drain(..limit.min(self.buffer.len()));
         batch.map(|(_, record)| record).collect()
     }
 
     /// Returns the sequence number of the next record, if another reader could continue there.
     pub fn position(&self) -> Option<u64> {
-        let position = self.taken.front().map_or(self.next, |(number, _)| *number);
-        (position >= self.whole_from).then_some(position)
+        let position = self.buffer.front().map_or(self.next, |(number, _)| *number);
+        (position >= self.complete_from).then_some(position)
     }
 
     /// Returns true if every record has been read.
     pub fn is_caught_up(&self) -> bool {
-        self.taken.is_empty() && lock(&self.log.0.inner).next == self.next
+        self.buffer.is_empty() && lock(&self.log.shared.inner).next == self.next
     }
 }
 

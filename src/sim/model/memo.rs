@@ -16,10 +16,11 @@ impl<K: Eq + Hash, V: Clone> Memo<K, V> {
         Self { capacity, results: OnceLock::new() }
     }
 
+    /// Returns the stored result for `key`, or else computes and stores it.
+    ///
     /// The result of `compute` must depend only on `key`. Other threads do not wait for it.
     pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
-        let create = || Mutex::new(LruCache::new(self.capacity));
-        let results = self.results.get_or_init(create);
+        let results = self.results.get_or_init(|| Mutex::new(LruCache::new(self.capacity)));
         if let Some(value) = lock(results).peek(&key) {
             return value.clone();
         }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::{Deref, RangeInclusive};
 
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::{is_direction_mark, quoted, truncate};
 
@@ -48,7 +49,7 @@ pub(crate) fn is_numeric(text: &str) -> bool {
 }
 
 pub fn check_name(name: &str) -> Result<(), LabError> {
-    let fault = if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) {
+    let problem = if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) {
         format!("must have 1 to {MAX_NAME_LENGTH} characters")
     } else if name.chars().any(|c| c.is_control() || c == ',') || name.trim() != name {
         "must have no comma, control character or surrounding space".to_owned()
@@ -60,7 +61,7 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
         return Ok(());
     };
     let name = truncate(name, 2 * MAX_STUDENT_NAME_LENGTH);
-    Err(LabError::invalid(format!("node name {} {fault}", quoted(name))))
+    Err(LabError::invalid(format!("node name {} {problem}", quoted(name))))
 }
 
 /// The names of a lab's nodes and groups, which are valid and all different. As a slice, it has the
@@ -119,9 +120,12 @@ impl NodeNames {
     pub(crate) fn push_free(&mut self, wanted: Option<&str>) {
         let number = self.names.len() + 1;
         let defaults = (number..=number + self.index.len()).map(default_name);
-        let mut candidates = wanted.map(str::to_owned).into_iter().chain(defaults);
-        let is_named = candidates.any(|name| self.push(name).is_ok());
-        assert!(is_named, "there are more candidates than names in use");
+        for name in wanted.map(str::to_owned).into_iter().chain(defaults) {
+            if self.push(name).is_ok() {
+                return;
+            }
+        }
+        unreachable!("there are more candidates than names in use");
     }
 
     /// Returns `wanted` if no node or group has that name, and otherwise a variant such as `Ada (2)`.
@@ -133,8 +137,10 @@ impl NodeNames {
             let used = self.index.get(&name.to_ascii_lowercase());
             used.is_none_or(|nodes| except.is_some_and(|node| *nodes == (node..=node)))
         };
-        let mut candidates = std::iter::once(wanted.to_owned()).chain(numbered);
-        (candidates.find(is_free)).expect("there are more candidates than names in use")
+        std::iter::once(wanted.to_owned())
+            .chain(numbered)
+            .find(is_free)
+            .expect("there are more candidates than names in use")
     }
 
     /// Gives a node a name that is valid, or a variant of it that is free.
@@ -171,7 +177,7 @@ impl NodeNames {
             ))),
             _ => {
                 let groups = self.groups.iter().map(|group| &group.name);
-                Err(unknown(node, count, groups.chain(&self.names).map(String::as_str)))
+                Err(unknown_node_error(node, count, groups.chain(&self.names).map(String::as_str)))
             }
         }
     }
@@ -196,7 +202,8 @@ impl NodeNames {
 
     /// Returns the size of each group, and 1 for each node that is in none, in the order of the nodes.
     pub(crate) fn miner_sizes(&self) -> Vec<usize> {
-        let (mut sizes, mut next) = (Vec::new(), 1);
+        let mut sizes = Vec::new();
+        let mut next = 1;
         for group in &self.groups {
             let (first, last) = group.nodes.clone().into_inner();
             sizes.extend((next..first).map(|_| 1));
@@ -208,8 +215,12 @@ impl NodeNames {
     }
 }
 
-fn unknown<'a>(node: &NodeRef, count: usize, mut names: impl Iterator<Item = &'a str>) -> LabError {
-    let examples = Vec::from_iter(names.by_ref().take(MAX_LISTED)).join(", ");
+fn unknown_node_error<'a>(
+    node: &NodeRef,
+    count: usize,
+    mut names: impl Iterator<Item = &'a str>,
+) -> LabError {
+    let examples = names.by_ref().take(MAX_LISTED).join(", ");
     let more = if names.next().is_some() { ", …" } else { "" };
     LabError::invalid(format!(
         "unknown node '{node}': expected a number from 1 to {count}, or a name ({examples}{more})"
@@ -223,38 +234,42 @@ pub fn resolve<'a>(
     names: impl ExactSizeIterator<Item = &'a str> + Clone,
 ) -> Result<usize, LabError> {
     let count = names.len();
-    let by_number = (node.0.parse().ok()).filter(|number| (1..=count).contains(number));
-    let by_name = |wanted: &str| {
-        let index = names.clone().position(|name| name.eq_ignore_ascii_case(wanted));
-        index.map(|index| index + 1)
-    };
-    by_number.or_else(|| by_name(&node.0)).ok_or_else(|| {
-        let member = format!("{node}-1");
-        match by_name(&member) {
-            Some(_) => LabError::invalid(format!(
-                "'{node}' is not the name of one node; give one, such as {member}"
-            )),
-            None => unknown(node, count, names.clone()),
-        }
-    })
+    if let Ok(number) = node.0.parse()
+        && (1..=count).contains(&number)
+    {
+        return Ok(number);
+    }
+    let position = |wanted: &str| names.clone().position(|name| name.eq_ignore_ascii_case(wanted));
+    if let Some(index) = position(&node.0) {
+        return Ok(index + 1);
+    }
+
+    // The name may be that of a group, whose members are numbered.
+    let member = format!("{node}-1");
+    if position(&member).is_some() {
+        return Err(LabError::invalid(format!(
+            "'{node}' is not the name of one node; give one, such as {member}"
+        )));
+    }
+    Err(unknown_node_error(node, count, names))
 }
 
 /// Formats groups of nodes, as in `1-2 | 3, 5`. For a large network, it lists only the first few.
 pub fn format_groups(groups: &[Vec<usize>]) -> String {
     let nodes: usize = groups.iter().map(Vec::len).sum();
     let is_large = nodes > MAX_LISTED_NODES;
-    let most = if is_large { MAX_LISTED } else { usize::MAX };
+    let limit = if is_large { MAX_LISTED } else { usize::MAX };
     let ranges = |group: &Vec<usize>| {
-        let runs = group.chunk_by(|one, next| one + 1 == *next).take(most);
-        let listed = Vec::from_iter(runs.flatten().map(|node| *node as u64));
+        let runs = group.chunk_by(|node, next| node + 1 == *next).take(limit);
+        let listed: Vec<u64> = runs.flatten().map(|node| *node as u64).collect();
         match group.len() - listed.len() {
             0 => format::ranges(&listed),
             more => format!("{} and {more} more", format::ranges(&listed)),
         }
     };
-    let mut parts = Vec::from_iter(groups.iter().take(most).map(ranges));
-    if groups.len() > most {
-        parts.push(format::count(groups.len() - most, "more group"));
+    let mut parts: Vec<String> = groups.iter().take(limit).map(ranges).collect();
+    if groups.len() > limit {
+        parts.push(format::count(groups.len() - limit, "more group"));
     }
     parts.join(" | ")
 }

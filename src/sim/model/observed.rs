@@ -18,7 +18,7 @@ pub struct ObservedNode {
     /// Why the node has failed.
     pub reason: Option<String>,
     pub version: Option<String>,
-    /// Those of its latest `diagnosis` record, which hold only while it is up.
+    /// The conditions in its latest `diagnosis` record, which hold only while it is up.
     pub conditions: Vec<NodeCondition>,
     pub height: u32,
     pub tip: BlockHash,
@@ -28,6 +28,26 @@ pub struct ObservedNode {
     pub blocks_found: u64,
     /// The `confirmed` of its latest `balance` record.
     pub balance: Option<Amount>,
+}
+
+impl ObservedNode {
+    /// A node of which nothing is known yet.
+    const fn starting(color: &'static str) -> Self {
+        Self {
+            name: String::new(),
+            color,
+            state: NodeState::Starting,
+            explorer: None,
+            reason: None,
+            version: None,
+            conditions: Vec::new(),
+            height: 0,
+            tip: BlockHash::ZERO,
+            peers: BTreeSet::new(),
+            blocks_found: 0,
+            balance: None,
+        }
+    }
 }
 
 /// What the events say about the whole lab.
@@ -43,7 +63,7 @@ pub struct ObservedState {
     pub started: bool,
     /// Whether the nodes run without the lab.
     pub attached: bool,
-    /// Only a live simulation has one.
+    /// Only a live simulation has a pace.
     pub pace: Option<Pace>,
     /// Present if only a sample of the nodes has records. The others stay `Starting`.
     pub census: Option<Census>,
@@ -85,7 +105,7 @@ impl ObservedState {
     }
 
     fn update(&mut self, number: usize, change: impl FnOnce(&mut ObservedNode)) {
-        if let Some(node) = number.checked_sub(1).and_then(|at| self.nodes.get_mut(at)) {
+        if let Some(node) = number.checked_sub(1).and_then(|index| self.nodes.get_mut(index)) {
             change(node);
         }
     }
@@ -97,20 +117,7 @@ impl ObservedState {
             Event::Node { node, name, color, state, explorer, reason } => {
                 // A reader that has missed events may meet a node before lower-numbered ones.
                 while self.nodes.len() < *node {
-                    self.nodes.push(ObservedNode {
-                        name: String::new(),
-                        color,
-                        state: NodeState::Starting,
-                        explorer: None,
-                        reason: None,
-                        version: None,
-                        conditions: Vec::new(),
-                        height: 0,
-                        tip: BlockHash::ZERO,
-                        peers: BTreeSet::new(),
-                        blocks_found: 0,
-                        balance: None,
-                    });
+                    self.nodes.push(ObservedNode::starting(color));
                 }
                 self.update(*node, |node| {
                     node.name.clone_from(name);
@@ -135,9 +142,10 @@ impl ObservedState {
                     });
                 }
             }
-            Event::Tip { node, hash, height } => {
-                self.update(*node, |node| (node.tip, node.height) = (*hash, *height));
-            }
+            Event::Tip { node, hash, height } => self.update(*node, |node| {
+                node.tip = *hash;
+                node.height = *height;
+            }),
             Event::BlockSeen { node, mined: true, .. } => {
                 self.update(*node, |node| node.blocks_found += 1)
             }

@@ -2,15 +2,20 @@
 //! to its caller whenever it would wait.
 
 use std::future::poll_fn;
-use std::mem::replace;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 /// Returns to the caller of [`poll`] once.
 pub(crate) async fn yield_now() {
     let mut has_yielded = false;
-    poll_fn(|_| if replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending })
-        .await;
+    poll_fn(|_| {
+        if has_yielded {
+            return Poll::Ready(());
+        }
+        has_yielded = true;
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Runs a future until it yields or ends.

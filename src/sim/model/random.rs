@@ -18,7 +18,8 @@ pub(crate) const fn keyed(seed: u64, first: u64, second: u64) -> u64 {
 /// Converts random bits to a number that is uniform in `[0, 1)`.
 #[inline]
 pub(crate) const fn to_fraction(bits: u64) -> f64 {
-    (bits >> 11) as f64 / (1_u64 << 53) as f64
+    let mantissa = bits >> (u64::BITS - f64::MANTISSA_DIGITS);
+    mantissa as f64 / (1_u64 << f64::MANTISSA_DIGITS) as f64
 }
 
 /// A stream of random numbers: SipHash of a counter.

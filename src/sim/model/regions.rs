@@ -13,7 +13,7 @@ pub(crate) const DEFAULT_TABLE: &str = "internet-2019";
 const NAMES: [&str; 6] =
     ["north-america", "europe", "south-america", "asia-pacific", "japan", "australia"];
 
-/// The names of the built-in tables. Those of SimBlock apply its round-trip times one way, as it does.
+/// The names of the built-in tables. The `simblock` tables apply round-trip times one way, as SimBlock does.
 pub(crate) const TABLES: &str =
     r#""internet-2019", "internet-2015", "simblock-2019", "simblock-2015""#;
 
@@ -66,7 +66,7 @@ pub struct Region {
     /// The one-way latency to each region, which is the same in both directions.
     pub latencies: Vec<Duration>,
     pub bandwidth: NodeBandwidth,
-    /// The nodes without a region are divided in proportion to this.
+    /// The nodes without a region are divided among the regions in proportion to their weights.
     pub(crate) weight: f64,
 }
 
@@ -89,16 +89,16 @@ pub(crate) fn built_in(name: &str) -> Option<Vec<Region>> {
         _ => return None,
     };
     let table = INTERNETS.iter().find(|table| table.year == year)?;
-    let region = |at: usize| Region {
-        name: NAMES[at].to_owned(),
-        latencies: table.round_trip_ms[at]
+    let region = |index: usize| Region {
+        name: NAMES[index].to_owned(),
+        latencies: table.round_trip_ms[index]
             .map(|millis| Duration::from_millis(millis) / divisor)
             .into(),
         bandwidth: NodeBandwidth {
-            upload: Some(table.upload_kbit[at] * 1_000),
-            download: Some(table.download_kbit[at] * 1_000),
+            upload: Some(table.upload_kbit[index] * 1_000),
+            download: Some(table.download_kbit[index] * 1_000),
         },
-        weight: table.nodes[at],
+        weight: table.nodes[index],
     };
     Some((0..NAMES.len()).map(region).collect())
 }
@@ -107,6 +107,28 @@ pub(crate) fn built_in(name: &str) -> Option<Vec<Region>> {
 pub(crate) fn is_same_name(a: &str, b: &str) -> bool {
     let plain = |name: &str| name.trim().to_lowercase().replace([' ', '_'], "-");
     plain(a) == plain(b)
+}
+
+/// Divides `nodes` nodes among the regions, so that any number of them follows the weights as closely as
+/// possible (the Sainte-Laguë method). Returns a region's index for each. The seed breaks ties.
+fn apportion(regions: &[Region], nodes: usize, seed: u64) -> Vec<usize> {
+    let mut ties = Random::new(seed, "order of regions");
+    let mut order: Vec<usize> = (0..regions.len()).collect();
+    order.sort_by_cached_key(|_| ties.fraction().to_bits());
+
+    let mut counts = vec![0_u32; regions.len()];
+    let mut seats = Vec::with_capacity(nodes);
+    for _ in 0..nodes {
+        let quotient = |region: usize| regions[region].weight / f64::from(2 * counts[region] + 1);
+        let region = order
+            .iter()
+            .copied()
+            .max_by(|a, b| quotient(*a).total_cmp(&quotient(*b)))
+            .expect("a table has a region");
+        counts[region] += 1;
+        seats.push(region);
+    }
+    seats
 }
 
 /// The region of each node.
@@ -120,34 +142,20 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Gives the nodes without a region one, so that any number of them follows the weights as
-    /// closely as possible (the Sainte-Laguë method). The seed decides which node gets which,
-    /// and breaks ties between regions.
+    /// Assigns a region to each node for which none is `given`. The seed decides which node gets which.
     pub(crate) fn new(regions: Vec<Region>, given: &[Option<usize>], seed: u64) -> Self {
-        let mut counts = vec![0_u32; regions.len()];
-        let mut ties = Random::new(seed, "order of regions");
-        let mut order: Vec<usize> = (0..regions.len()).collect();
-        order.sort_by_cached_key(|_| ties.fraction().to_bits());
-        let next = |_| {
-            let claim = |at: &usize| regions[*at].weight / f64::from(2 * counts[*at] + 1);
-            let all = order.iter().copied();
-            let region = all.max_by(|a, b| claim(a).total_cmp(&claim(b)));
-            let region = region.expect("a table has a region");
-            counts[region] += 1;
-            region
-        };
-        let open = given.iter().filter(|region| region.is_none());
-        let mut free: Vec<_> = open.map(next).collect();
+        let unplaced = given.iter().filter(|region| region.is_none()).count();
+        let mut seats = apportion(&regions, unplaced, seed);
+        let lightest_used =
+            seats.iter().map(|region| regions[*region].weight).fold(f64::INFINITY, f64::min);
+        let is_random = regions.iter().filter(|region| region.weight >= lightest_used).count() > 1;
+
         let mut random = Random::new(seed, "regions");
-        let mut draw = || free.swap_remove(random.below(free.len()));
-        let of_node = given.iter().map(|region| region.unwrap_or_else(&mut draw));
-        let used = regions.iter().zip(&counts).filter(|(_, count)| **count > 0);
-        let lightest = used.map(|(it, _)| it.weight).fold(f64::INFINITY, f64::min);
-        Self {
-            is_random: regions.iter().filter(|it| it.weight >= lightest).count() > 1,
-            of_node: of_node.collect(),
-            regions: regions.into(),
-        }
+        let of_node = given
+            .iter()
+            .map(|region| region.unwrap_or_else(|| seats.swap_remove(random.below(seats.len()))))
+            .collect();
+        Self { regions: regions.into(), of_node, is_random }
     }
 
     /// The index of a node's region. Added nodes repeat the regions of the first nodes.

@@ -55,31 +55,38 @@ pub(crate) fn is_missing(cell: &str) -> bool {
 
 /// Whether a cell is a spreadsheet's error in any language, such as `#N/A`, `#WERT!` or `#####`.
 pub(crate) fn is_error(cell: &str) -> bool {
-    clean(cell).strip_prefix('#').is_some_and(|name| {
-        let is_code = name.chars().all(|c| c.is_uppercase() || "/!?¡¿._0".contains(c));
-        is_code && name.contains(char::is_uppercase)
-            || name.len() > 1 && name.chars().all(|c| c == '#')
-    })
+    let Some(name) = clean(cell).strip_prefix('#') else {
+        return false;
+    };
+    let is_code = name.chars().all(|c| c.is_uppercase() || "/!?¡¿._0".contains(c))
+        && name.contains(char::is_uppercase);
+    let is_overflow = name.len() > 1 && name.chars().all(|c| c == '#');
+    is_code || is_overflow
 }
 
 /// Whether a row is a comment. A row of data can start with `#` too, if a formula in it has failed.
 pub(crate) fn is_comment(row: &StringRecord) -> bool {
-    let is_alone = row.iter().skip(1).all(|cell| clean(cell).is_empty());
-    let has_error = || row.iter().any(is_error) && (!is_alone || row[0].contains(['/', '!', '?']));
-    clean(&row[0]).starts_with('#') && !has_error()
+    let first = &row[0];
+    if !clean(first).starts_with('#') {
+        return false;
+    }
+    let has_other_cells = row.iter().skip(1).any(|cell| !clean(cell).is_empty());
+    // A single word in capitals, such as `#TODO`, is a comment unless it has an error's punctuation.
+    let may_be_data = has_other_cells || first.contains(['/', '!', '?']);
+    let has_failed_formula = may_be_data && row.iter().any(is_error);
+    !has_failed_formula
 }
 
 fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
-    let mut builder = ReaderBuilder::new();
-    builder.delimiter(delimiter).has_headers(false).flexible(true).from_reader(text)
+    ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(text)
 }
 
 /// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
 pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
     // Without quotation marks, each row is one line.
     if !text.contains('"') {
-        let is_long = |(_, row): &(u64, &str)| row.len() as u64 > MAX_ROW_BYTES;
-        return Some((1..).zip(text.split('\n')).find(is_long)?.0);
+        let index = text.split('\n').position(|row| row.len() as u64 > MAX_ROW_BYTES)?;
+        return Some(index as u64 + 1);
     }
     let mut reader = reader(text.as_bytes().take(MAX_ROW_BYTES), delimiter);
     let mut row = ByteRecord::new();
@@ -92,21 +99,25 @@ pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
 /// The rows that are not blank, each with its line.
 pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
     // Records of any length are allowed and the text is UTF-8, so reading cannot fail.
-    let rows = reader(text.as_bytes(), delimiter).into_records().flatten();
-    let rows = rows.filter(|row| row.iter().any(|cell| !clean(cell).is_empty()));
-    rows.filter_map(|row| {
-        // The position is that of any empty lines before the row.
-        let position = row.position()?;
-        let rest = text.bytes().skip(position.byte() as usize);
-        let line = position.line() + rest.take_while(|byte| *byte == b'\n').count() as u64;
-        Some((line, row))
-    })
+    reader(text.as_bytes(), delimiter)
+        .into_records()
+        .flatten()
+        .filter(|row| row.iter().any(|cell| !clean(cell).is_empty()))
+        .filter_map(|row| {
+            // The position is that of any empty lines before the row.
+            let position = row.position()?;
+            let rest = text.bytes().skip(position.byte() as usize);
+            let empty_lines = rest.take_while(|byte| *byte == b'\n').count() as u64;
+            Some((position.line() + empty_lines, row))
+        })
 }
 
 /// Parses a number whose decimal mark is `mark`. It may have groups of three digits.
 pub fn number(text: &str, mark: char) -> Option<f64> {
     // A shortcut for the plain cells of a large file.
-    if let ('.', Ok(number)) = (mark, text.parse::<f64>()) {
+    if mark == '.'
+        && let Ok(number) = text.parse::<f64>()
+    {
         return number.is_finite().then_some(number);
     }
     let (whole, fraction) = text.split_once(mark).unwrap_or((text, ""));
@@ -114,7 +125,10 @@ pub fn number(text: &str, mark: char) -> Option<f64> {
     let mut digits = groups.next()?.to_owned();
     let can_lead = (1..=3).contains(&digits.len()) && !digits.starts_with('0');
     for group in groups {
-        digits += (can_lead && group.len() == 3).then_some(group)?;
+        if !can_lead || group.len() != 3 {
+            return None;
+        }
+        digits += group;
     }
     if !fraction.is_empty() {
         digits = format!("{digits}.{fraction}");
@@ -130,10 +144,16 @@ pub fn whole(cell: &str) -> Option<usize> {
     {
         return (value.fract() == 0.0).then_some(value as usize);
     }
-    let mut endings = [".0", ",0", ".00", ",00"].into_iter();
-    let digits = endings.find_map(|zeros| cell.strip_suffix(zeros)).unwrap_or(cell);
-    let is_short = digits.chars().count() <= MAX_GROUPED && !digits.contains(['e', 'E', '-']);
-    digits.parse().ok().or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
+    let endings = [".0", ",0", ".00", ",00"];
+    let digits = endings.into_iter().find_map(|zeros| cell.strip_suffix(zeros)).unwrap_or(cell);
+    if let Ok(value) = digits.parse() {
+        return Some(value);
+    }
+    if digits.chars().count() > MAX_GROUPED || digits.contains(['e', 'E', '-']) {
+        return None;
+    }
+    let no_decimal_mark = '\0';
+    number(digits, no_decimal_mark).map(|value| value as usize)
 }
 
 /// Returns the decimal mark of some cells, each of which comes with its position. A number such as
@@ -155,7 +175,9 @@ pub fn decimal_mark<P>(
             _ => {}
         }
     }
+    let Some((position, cell)) = ambiguous else {
+        return Ok(usual);
+    };
     let remedy = "save the numbers without separators, and not with three decimals";
-    let message = |cell| format!("{cell} can have decimals or a thousands separator; {remedy}");
-    ambiguous.map_or(Ok(usual), |(position, cell)| Err((position, message(cell))))
+    Err((position, format!("{cell} can have decimals or a thousands separator; {remedy}")))
 }

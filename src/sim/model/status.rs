@@ -46,7 +46,7 @@ pub struct Status {
 impl Status {
     /// Returns the conditions of each node, with its number.
     pub fn conditions(&self) -> impl Iterator<Item = (usize, &[NodeCondition])> {
-        self.nodes.iter().map(|it| (it.node, &it.conditions[..]))
+        self.nodes.iter().map(|status| (status.node, &status.conditions[..]))
     }
 
     /// Returns the count of all nodes, if `nodes` is only a sample.

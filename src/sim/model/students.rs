@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use super::event::Event;
 use crate::error::LabError;
 
+/// A factor this close to 1 counts as 1.
+const SCALE_TOLERANCE: f64 = 1e-9;
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StudentNode {
-    /// Whether it has left the network.
+    /// Whether the node has left the network.
     pub is_away: bool,
     pub is_removed: bool,
     /// Whether the student's browser mines.
@@ -29,39 +32,46 @@ impl Students {
         self.nodes.contains_key(&node)
     }
 
-    /// Whether a node may have no connection.
+    /// Whether a node is that of a student who has left or was removed, and so must have no connection.
     pub(crate) fn is_absent(&self, node: usize) -> bool {
-        (self.nodes.get(&node)).is_some_and(|node| node.is_away || node.is_removed)
+        self.nodes.get(&node).is_some_and(|node| node.is_away || node.is_removed)
     }
 
+    /// The number of browsers that mine.
     fn miners(&self) -> f64 {
         self.nodes.values().filter(|node| node.is_mining).count() as f64
     }
 
     /// The shares of the teacher's nodes that are above zero.
     pub(super) fn teacher_shares<'a>(&'a self, shares: &'a [f64]) -> impl Iterator<Item = f64> {
-        let own = (1..).zip(shares).filter(|(node, _)| !self.contains(*node));
-        own.map(|(_, share)| *share).filter(|share| *share > 0.0)
+        (1..)
+            .zip(shares)
+            .filter(|(node, _)| !self.contains(*node))
+            .map(|(_, share)| *share)
+            .filter(|share| *share > 0.0)
     }
 
-    /// The shares above zero of those among them that follow no strategy.
+    /// Like [`Self::teacher_shares`], without the nodes that follow a strategy.
     fn honest_shares<'a>(&'a self, shares: &'a [f64]) -> impl Iterator<Item = f64> {
         let is_honest = |node: usize| !self.contains(node) && !self.attackers.contains(&node);
-        let honest = (1..).zip(shares).filter(move |(node, _)| is_honest(*node));
-        honest.map(|(_, share)| *share).filter(|share| *share > 0.0)
+        (1..)
+            .zip(shares)
+            .filter(move |(node, _)| is_honest(*node))
+            .map(|(_, share)| *share)
+            .filter(|share| *share > 0.0)
     }
 
     fn weight(&self, shares: &[f64]) -> f64 {
-        (self.weight).unwrap_or_else(|| self.honest_shares(shares).count() as f64)
+        self.weight.unwrap_or_else(|| self.honest_shares(shares).count() as f64)
     }
 
-    /// The share of each of this many browsers.
+    /// The share of one browser, if `browsers` of them mine.
     fn share_among(&self, browsers: f64, shares: &[f64]) -> f64 {
-        let kept: f64 = self.attackers.iter().map(|node| shares[node - 1]).sum();
-        (1.0 - kept) / (self.weight(shares) + browsers)
+        let attacker_total: f64 = self.attackers.iter().map(|node| shares[node - 1]).sum();
+        (1.0 - attacker_total) / (self.weight(shares) + browsers)
     }
 
-    /// The number of browsers that mine, once that of this node does.
+    /// The number of browsers that mine, counting the browser of `node`.
     pub fn miners_with(&self, node: usize) -> f64 {
         let is_counted = self.nodes.get(&node).is_some_and(|node| node.is_mining);
         self.miners() + f64::from(!is_counted)
@@ -78,15 +88,16 @@ impl Students {
         if self.nodes.is_empty() {
             return;
         }
-        let (weight, own) = (self.weight(shares), self.honest_shares(shares).sum::<f64>());
+        let honest_total: f64 = self.honest_shares(shares).sum();
         let browser = self.share_among(self.miners(), shares);
+        let exact_scale = self.weight(shares) * browser / honest_total;
         // Scaling by almost 1 would change the last bits, and so log the shares again.
-        let scale = Some(weight * browser / own).filter(|scale| (scale - 1.0).abs() > 1e-9);
+        let scale = if (exact_scale - 1.0).abs() > SCALE_TOLERANCE { exact_scale } else { 1.0 };
         for (node, share) in (1..).zip(shares) {
             *share = match self.nodes.get(&node) {
                 Some(student) => f64::from(student.is_mining) * browser,
                 None if self.attackers.contains(&node) => *share,
-                None => *share * scale.unwrap_or(1.0),
+                None => *share * scale,
             };
         }
     }
@@ -101,8 +112,8 @@ impl Students {
     /// Accepts shares that the teacher has chosen. The browsers divide their part equally.
     pub(super) fn adopt(&mut self, shares: &mut [f64]) -> Result<(), LabError> {
         self.release_sole_attackers(shares);
-        let own: f64 = self.honest_shares(shares).sum();
-        if own == 0.0 {
+        let honest_total: f64 = self.honest_shares(shares).sum();
+        if honest_total == 0.0 {
             return Err(LabError::invalid(
                 "one of the teacher's nodes needs a share, to keep the chain moving",
             ));
@@ -110,7 +121,7 @@ impl Students {
         let miners = self.nodes.iter().filter(|(_, node)| node.is_mining);
         let browsers: f64 = miners.map(|(node, _)| shares[node - 1]).sum();
         if browsers > 0.0 {
-            self.weight = Some(self.miners() * own / browsers);
+            self.weight = Some(self.miners() * honest_total / browsers);
         }
         self.rebalance(shares);
         Ok(())
@@ -124,8 +135,9 @@ impl Students {
             removed: state.is_removed,
         };
         self.nodes.iter().filter_map(move |(node, state)| {
-            let old = before.and_then(|before| before.nodes.get(node));
-            Some(event(*node, state)).filter(|new| old.is_none_or(|old| event(*node, old) != *new))
+            let old = before.and_then(|before| before.nodes.get(node)).map(|old| event(*node, old));
+            let new = event(*node, state);
+            (old.as_ref() != Some(&new)).then_some(new)
         })
     }
 }

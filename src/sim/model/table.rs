@@ -41,39 +41,43 @@ impl<'a> Table<'a> {
         Ok((Self { text: text.into(), ..table }, columns))
     }
 
-    /// The same without the rows.
+    /// Like [`Self::find`], but the table has no rows.
     pub fn header<const N: usize>(
         text: &str,
         required: [&[&str]; N],
     ) -> Result<(Self, [usize; N]), LineError> {
         let names = required.map(|names| names.join(" or "));
-        let mut error = (1, "the file has no header".to_owned());
+        let mut problem_line = 1;
+        let mut problem = "the file has no header".to_owned();
         let start = &text[..text.floor_char_boundary(MAX_ROW_BYTES as usize)];
         for delimiter in delimiters(text) {
             for (line, row) in rows(start, delimiter).take(MAX_HEADER_ROW) {
                 let headings: Vec<_> =
                     row.iter().map(|cell| clean(cell.trim_start_matches('#')).to_owned()).collect();
-                let found = required.map(|names| columns_named(&headings, names));
-                error = if found.iter().all(Vec::is_empty) {
+                let candidates = required.map(|names| columns_named(&headings, names));
+                if candidates.iter().all(Vec::is_empty) {
                     continue;
-                } else if let Some(missing) = found.iter().position(Vec::is_empty) {
-                    (line, format!("the header has no column {}", names[missing]))
-                } else if found.iter().any(|columns| columns.len() > 1) {
-                    (line, format!("the header has {} twice", names.join(" or ")))
+                }
+                if let Some(missing) = candidates.iter().position(Vec::is_empty) {
+                    problem = format!("the header has no column {}", names[missing]);
+                } else if candidates.iter().any(|columns| columns.len() > 1) {
+                    problem = format!("the header has {} twice", names.join(" or "));
                 } else {
                     let table = Self::empty(delimiter, line, headings);
-                    return Ok((table, found.map(|columns| columns[0])));
-                };
+                    return Ok((table, candidates.map(|columns| columns[0])));
+                }
+                problem_line = line;
             }
         }
         let header = required.map(|names| names[0]).join(",");
-        Err((error.0, format!("{}; expected a header such as {header:?}", error.1)))
+        Err((problem_line, format!("{problem}; expected a header such as {header:?}")))
     }
 
     /// The rows above the header that are not comments.
     pub(crate) fn title(&self) -> impl Iterator<Item = (u64, StringRecord)> {
-        let above = rows(&self.text, self.delimiter).take_while(|(line, _)| *line < self.line);
-        above.filter(|(_, row)| !is_comment(row))
+        rows(&self.text, self.delimiter)
+            .take_while(|(line, _)| *line < self.line)
+            .filter(|(_, row)| !is_comment(row))
     }
 
     /// The rows below the header, each with its line. A row that starts with `#` is a comment, unless
@@ -86,14 +90,10 @@ impl<'a> Table<'a> {
         let mut rows = below.filter(move |(_, row)| !is_comment(row) || is_data(row)).peekable();
         std::iter::from_fn(move || {
             let (line, row) = rows.next()?;
-            let mut beyond = row.iter().skip(self.headings.len());
-            let message = if beyond.any(|cell| !clean(cell).is_empty()) {
+            let message = if self.has_surplus_cells(&row) {
                 "the row has more cells than the header; put a cell that contains the delimiter in \
                  quotation marks"
-            } else if rows.peek().is_none()
-                && row[row.len() - 1].contains('\n')
-                && self.text.matches('"').count() % 2 == 1
-            {
+            } else if rows.peek().is_none() && self.ends_in_open_quote(&row) {
                 "a quotation mark is not closed"
             } else {
                 return Some(Ok((line, row)));
@@ -101,13 +101,25 @@ impl<'a> Table<'a> {
             Some(Err((line, message.to_owned())))
         })
     }
+
+    fn has_surplus_cells(&self, row: &StringRecord) -> bool {
+        row.iter().skip(self.headings.len()).any(|cell| !clean(cell).is_empty())
+    }
+
+    /// Whether an unclosed quotation mark has made the rest of the file into the last cell.
+    fn ends_in_open_quote(&self, last_row: &StringRecord) -> bool {
+        let last_cell = &last_row[last_row.len() - 1];
+        last_cell.contains('\n') && self.text.matches('"').count() % 2 == 1
+    }
 }
 
+/// Returns the indexes of the columns with the first of `names` that any heading has.
+///
 /// Letter case does not matter, nor does what separates the words.
 pub(crate) fn columns_named(headings: &[String], names: &[&str]) -> Vec<usize> {
     let plain = |name: &str| name.replace([' ', '-', '_'], "").to_ascii_lowercase();
     let columns = |name: &&str| -> Vec<_> {
-        let is_named = |at: &usize| plain(&headings[*at]) == plain(name);
+        let is_named = |column: &usize| plain(&headings[*column]) == plain(name);
         (0..headings.len()).filter(is_named).collect()
     };
     names.iter().map(columns).find(|columns| !columns.is_empty()).unwrap_or_default()

@@ -1,6 +1,7 @@
 //! Topologies: which nodes are linked.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::ops::Range;
 use std::str::FromStr;
 
@@ -11,14 +12,27 @@ use super::memo::Memo;
 use super::random::Random;
 use super::values::{TEXT_NEWTYPE, from_text};
 
+/// The largest network that is a mesh by default, and the default degree of a larger one.
+const MAX_DEFAULT_MESH: usize = 16;
+const DEFAULT_DEGREE: usize = 8;
 /// Rounds of edge swaps that shuffle a random topology.
 const SHUFFLE_ROUNDS: usize = 40;
-/// The swaps whose memory is loaded together. Their rows fit into the first-level cache.
+/// A round tries one swap for this many edges.
+const EDGES_PER_SWAP: usize = 4;
+/// The number of swaps whose memory is loaded together. Their rows fit into the first-level cache.
 const SWAPS_PER_BATCH: usize = 32;
 
-/// The latest random graphs, by their nodes, degree and seed. Loading a scenario needs its graph, and
-/// so does each of its runs. The largest graph takes 32 MB.
-static RANDOM_GRAPHS: Memo<(usize, usize, u64), Vec<Edge>> = Memo::new(4);
+/// What determines a random graph.
+#[derive(PartialEq, Eq, Hash)]
+struct GraphKey {
+    nodes: usize,
+    degree: usize,
+    seed: u64,
+}
+
+/// The latest random graphs. Loading a scenario needs its graph, and so does each of its runs. The
+/// largest graph takes 32 MB.
+static RANDOM_GRAPHS: Memo<GraphKey, Vec<Edge>> = Memo::new(4);
 
 /// Two node numbers, the lower one first.
 pub type Edge = (usize, usize);
@@ -53,7 +67,7 @@ pub enum Topology {
 impl Topology {
     /// Returns the default: a mesh while that is cheap, and a random graph otherwise.
     pub const fn default_for(nodes: usize) -> Self {
-        if nodes <= 16 { Self::Mesh } else { Self::Random(8) }
+        if nodes <= MAX_DEFAULT_MESH { Self::Mesh } else { Self::Random(DEFAULT_DEGREE) }
     }
 
     /// Returns the number of links among `nodes` nodes without building them, or the reason why
@@ -84,7 +98,8 @@ impl Topology {
             Self::Ring => sorted(line.chain((nodes > 2).then_some((1, nodes)))),
             Self::Star => (2..=nodes).map(|b| (1, b)).collect(),
             Self::Random(degree) => {
-                RANDOM_GRAPHS.get((nodes, *degree, seed), || random_regular(nodes, *degree, seed))
+                let key = GraphKey { nodes, degree: *degree, seed };
+                RANDOM_GRAPHS.get(key, || random_regular(nodes, *degree, seed))
             }
             Self::Edges(edges) => {
                 let exists = |node: &usize| (1..=nodes).contains(node);
@@ -118,7 +133,7 @@ impl Topology {
 
 /// Returns the edge of each pair of nodes once, in order.
 fn sorted(pairs: impl Iterator<Item = (usize, usize)>) -> Vec<Edge> {
-    let mut edges = Vec::from_iter(pairs.map(|(a, b)| edge(a, b)));
+    let mut edges: Vec<Edge> = pairs.map(|(a, b)| edge(a, b)).collect();
     edges.sort_unstable();
     edges.dedup();
     edges
@@ -128,7 +143,7 @@ fn sorted(pairs: impl Iterator<Item = (usize, usize)>) -> Vec<Edge> {
 /// of memory, because cache misses decide how long a large graph takes to shuffle.
 #[derive(Clone)]
 struct EdgeSet {
-    /// One row for each node: the number of its higher neighbours, and then those in order.
+    /// One row for each node: the number of its higher neighbours, and then those neighbours in order.
     rows: Vec<u32>,
     row_length: usize,
 }
@@ -163,10 +178,10 @@ impl EdgeSet {
     }
 
     /// Adds an edge that the set lacks.
-    fn insert(&mut self, edge: Edge) {
-        let (row, position) = self.locate(edge);
+    fn insert(&mut self, (a, b): Edge) {
+        let (row, position) = self.locate((a, b));
         self.rows.copy_within(position..row.end, position + 1);
-        self.rows[position] = edge.1 as u32;
+        self.rows[position] = b as u32;
         self.rows[row.start - 1] += 1;
     }
 
@@ -187,57 +202,106 @@ impl EdgeSet {
     }
 }
 
-/// Starts from a circulant graph and shuffles it by double edge swaps, which keep every degree. A
-/// round of swaps that disconnects the graph is undone.
-fn random_regular(nodes: usize, degree: usize, seed: u64) -> Vec<Edge> {
-    let near = (1..=degree / 2)
-        .flat_map(|step| (0..nodes).map(move |a| edge(a + 1, (a + step) % nodes + 1)));
-    let opposite = (1..=nodes / 2).map(|a| (a, a + nodes / 2)).filter(|_| degree % 2 == 1);
+/// A double edge swap: two edges exchange one end each, which keeps every degree.
+#[derive(Clone, Copy)]
+struct Swap {
+    /// The positions of the two edges in a list.
+    first: usize,
+    second: usize,
+    /// Whether the ends of the second edge change places first.
+    is_flipped: bool,
+}
+
+impl Swap {
+    fn draw(random: &mut Random, edge_count: usize) -> Self {
+        let first = random.below(edge_count);
+        let second = random.below(edge_count);
+        let is_flipped = random.below(2) != 0;
+        Self { first, second, is_flipped }
+    }
+
+    /// Changes both the graph and its `list`, unless that would give a loop or a double edge.
+    #[inline]
+    fn apply(self, graph: &mut EdgeSet, list: &mut [Edge]) {
+        let Self { first, second, is_flipped } = self;
+        let (a, b) = list[first];
+        let (mut c, mut d) = list[second];
+        if is_flipped {
+            mem::swap(&mut c, &mut d);
+        }
+        let new_first = edge(a, c);
+        let new_second = edge(b, d);
+        let is_new = |(low, high): Edge| low != high && !graph.contains((low, high));
+        if first != second && is_new(new_first) && is_new(new_second) {
+            graph.remove(list[first]);
+            graph.remove(list[second]);
+            graph.insert(new_first);
+            graph.insert(new_second);
+            list[first] = new_first;
+            list[second] = new_second;
+        }
+    }
+}
+
+/// Links each node of a ring to the nearest ones and, for an odd degree, to the opposite one.
+fn circulant(nodes: usize, degree: usize) -> EdgeSet {
     let mut graph = EdgeSet::new(nodes, degree);
-    near.chain(opposite).for_each(|edge| graph.insert(edge));
+    for step in 1..=degree / 2 {
+        for index in 0..nodes {
+            graph.insert(edge(index + 1, (index + step) % nodes + 1));
+        }
+    }
+    if degree % 2 == 1 {
+        for node in 1..=nodes / 2 {
+            graph.insert((node, node + nodes / 2));
+        }
+    }
+    graph
+}
+
+/// Starts from a circulant graph and shuffles it by swaps. A round of swaps that disconnects the graph
+/// is undone.
+fn random_regular(nodes: usize, degree: usize, seed: u64) -> Vec<Edge> {
+    let mut graph = circulant(nodes, degree);
     let mut random = Random::new(seed, "topology");
     let mut list = Vec::new();
     for _ in 0..SHUFFLE_ROUNDS {
-        let mut next = graph.clone();
+        let mut shuffled = graph.clone();
         graph.list_into(&mut list);
-        let draw = |_| [list.len(), list.len(), 2].map(|count| random.below(count));
-        let swaps = Vec::from_iter((0..list.len().div_ceil(4)).map(draw));
+        let swap_count = list.len().div_ceil(EDGES_PER_SWAP);
+        let swaps: Vec<Swap> =
+            (0..swap_count).map(|_| Swap::draw(&mut random, list.len())).collect();
         for batch in swaps.chunks(SWAPS_PER_BATCH) {
-            next.preload(batch.iter().flat_map(|[i, j, _]| [list[*i], list[*j]]));
-            for &[i, j, direction] in batch {
-                let ((a, b), (c, d)) = (list[i], list[j]);
-                let (c, d) = if direction == 0 { (c, d) } else { (d, c) };
-                let swapped = [edge(a, c), edge(b, d)];
-                let is_new = |edge: &Edge| edge.0 != edge.1 && !next.contains(*edge);
-                if i != j && swapped.iter().all(is_new) {
-                    next.remove(list[i]);
-                    next.remove(list[j]);
-                    next.insert(swapped[0]);
-                    next.insert(swapped[1]);
-                    [list[i], list[j]] = swapped;
-                }
+            shuffled.preload(batch.iter().flat_map(|swap| [list[swap.first], list[swap.second]]));
+            for swap in batch {
+                swap.apply(&mut shuffled, &mut list);
             }
         }
         if is_connected(nodes, &list) {
-            graph = next;
+            graph = shuffled;
         }
     }
     graph.list_into(&mut list);
     list
 }
 
-/// Disjoint sets of nodes (union-find). Each node refers to a lower one of its set, or to itself.
-struct Sets(Vec<u32>);
+/// Disjoint sets of nodes (union-find).
+struct Sets {
+    /// For each node, a lower node of its set, or the node itself.
+    parents: Vec<u32>,
+}
 
 impl Sets {
     fn up_to(last: usize) -> Self {
-        Self((0..=last as u32).collect())
+        Self { parents: (0..=last as u32).collect() }
     }
 
+    /// Returns the lowest node of a node's set, and halves the path to it.
     fn lowest(&mut self, mut node: usize) -> usize {
-        while self.0[node] as usize != node {
-            self.0[node] = self.0[self.0[node] as usize];
-            node = self.0[node] as usize;
+        while self.parents[node] as usize != node {
+            let grandparent = self.parents[self.parents[node] as usize];
+            self.parents[node] = grandparent;
+            node = grandparent as usize;
         }
         node
     }
@@ -245,15 +309,23 @@ impl Sets {
     /// Returns false if both nodes were in one set already.
     fn join(&mut self, (a, b): Edge) -> bool {
         let (lower, higher) = edge(self.lowest(a), self.lowest(b));
-        self.0[higher] = lower as u32;
+        self.parents[higher] = lower as u32;
         lower != higher
     }
 }
 
 fn is_connected(nodes: usize, edges: &[Edge]) -> bool {
     let mut sets = Sets::up_to(nodes);
-    let joins = edges.iter().filter(|edge| sets.join(**edge));
-    joins.take(nodes - 1).count() == nodes - 1
+    let mut set_count = nodes;
+    for edge in edges {
+        if set_count == 1 {
+            break;
+        }
+        if sets.join(*edge) {
+            set_count -= 1;
+        }
+    }
+    set_count == 1
 }
 
 /// Returns the connected components, each sorted, in the order of their lowest nodes. An edge to a
@@ -262,7 +334,7 @@ pub(crate) fn components(
     nodes: impl IntoIterator<Item = usize>,
     edges: impl IntoIterator<Item = Edge>,
 ) -> Vec<Vec<usize>> {
-    let nodes = Vec::from_iter(nodes);
+    let nodes: Vec<usize> = nodes.into_iter().collect();
     let last = nodes.iter().copied().max().unwrap_or(0);
     let mut is_listed = vec![false; last + 1];
     for node in nodes {

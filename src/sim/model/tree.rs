@@ -27,6 +27,7 @@ pub struct Tree {
 }
 
 impl Tree {
+    /// Adds the next block, which has the chain work `work`, and returns its number.
     pub fn add(&mut self, parent: Option<BlockId>, height: u32, work: u64) -> BlockId {
         let (skip, skip_height) = parent.map_or((UNKNOWN, 0), |parent| self.skip_above(parent));
         if let Some(parent) = parent {
@@ -45,8 +46,8 @@ impl Tree {
 
     /// Adds a child of `parent` that has `work` of its own.
     pub fn extend(&mut self, parent: BlockId, work: u64) -> BlockId {
-        let before = self.blocks[parent];
-        self.add(Some(parent), before.height + 1, before.work + work)
+        let entry = self.blocks[parent];
+        self.add(Some(parent), entry.height + 1, entry.work + work)
     }
 
     /// The skip pointer of a child of `parent`, with its height.
@@ -78,14 +79,15 @@ impl Tree {
         self.blocks.drop_before(block);
     }
 
-    /// Returns the same value for each block that the tree has.
-    pub(crate) fn each<T: Clone>(&self, value: T) -> Window<T> {
+    /// Returns a window that holds `value` for each block that the tree has.
+    pub(crate) fn window_of<T: Clone>(&self, value: T) -> Window<T> {
         Window::like(&self.blocks, value)
     }
 
     #[inline]
     pub fn parent(&self, block: BlockId) -> Option<BlockId> {
-        Some(self.blocks[block].parent as BlockId).filter(|parent| self.has(*parent))
+        let parent = self.blocks[block].parent as BlockId;
+        self.has(parent).then_some(parent)
     }
 
     #[inline]
@@ -145,23 +147,27 @@ impl Tree {
     /// Whether `block` is `tip` or one of its ancestors.
     #[inline]
     pub fn contains(&self, tip: BlockId, block: BlockId) -> bool {
-        (self.blocks.get(block))
-            .is_some_and(|entry| self.ancestor(tip, entry.height) == Some(block))
+        self.blocks.get(block).is_some_and(|entry| self.ancestor(tip, entry.height) == Some(block))
     }
 
     /// The highest block that the chains of `a` and `b` share, if it is known.
     pub(crate) fn fork(&self, a: BlockId, b: BlockId) -> Option<BlockId> {
         let height = self.blocks.get(a)?.height.min(self.blocks.get(b)?.height);
-        let (mut a, mut b) = (self.ancestor(a, height)?, self.ancestor(b, height)?);
+        let mut a = self.ancestor(a, height)?;
+        let mut b = self.ancestor(b, height)?;
         while a != b {
-            let (x, y) = (self.blocks.get(a)?, self.blocks.get(b)?);
-            let skips = (x.skip as BlockId, y.skip as BlockId);
-            let can_skip = x.skip_height == y.skip_height && skips.0 != skips.1;
-            (a, b) = if can_skip && self.has(skips.0) && self.has(skips.1) {
-                skips
+            let entry_a = self.blocks.get(a)?;
+            let entry_b = self.blocks.get(b)?;
+            let skip_a = entry_a.skip as BlockId;
+            let skip_b = entry_b.skip as BlockId;
+            let stays_above_fork = entry_a.skip_height == entry_b.skip_height && skip_a != skip_b;
+            if stays_above_fork && self.has(skip_a) && self.has(skip_b) {
+                a = skip_a;
+                b = skip_b;
             } else {
-                (x.parent as BlockId, y.parent as BlockId)
-            };
+                a = entry_a.parent as BlockId;
+                b = entry_b.parent as BlockId;
+            }
         }
         self.has(a).then_some(a)
     }

@@ -38,7 +38,7 @@ impl JsonSchema for NumberOrString {
 /// The name of the serde newtype around a value that is read from its text. By this name, the reader
 /// of scenario files knows that it must convert a number to text. JSON ignores it.
 pub(crate) const TEXT_NEWTYPE: &str = "text";
-/// The same for a [`NodeRef`], which that reader also resolves.
+/// Like [`TEXT_NEWTYPE`], for a [`NodeRef`], which the reader of scenario files also resolves.
 pub(crate) const NODE_NEWTYPE: &str = "node";
 
 /// Deserializes a value from its text. A number is read like its text.
@@ -60,12 +60,12 @@ pub(super) fn from_text<'de, T: FromStr<Err = String>, D: Deserializer<'de>>(
         }
     }
 
-    match deserializer.deserialize_newtype_struct(newtype, Content)? {
+    let parsed = match deserializer.deserialize_newtype_struct(newtype, Content)? {
         Value::String(text) => text.parse(),
         Value::Number(number) => number.to_string().parse(),
         _ => Err("expected a number or a string".to_owned()),
-    }
-    .map_err(de::Error::custom)
+    };
+    parsed.map_err(de::Error::custom)
 }
 
 /// Implements serde's traits through `FromStr` and `Display`.
@@ -202,9 +202,10 @@ impl FromStr for Percent {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let share = text.trim().trim_end_matches('%').trim_end().parse().ok();
-        let share = share.filter(|share| (0.0..=100.0).contains(share));
-        share.map(Self).ok_or_else(|| "expected a percentage from 0 to 100".to_owned())
+        match text.trim().trim_end_matches('%').trim_end().parse() {
+            Ok(share) if (0.0..=100.0).contains(&share) => Ok(Self(share)),
+            _ => Err("expected a percentage from 0 to 100".to_owned()),
+        }
     }
 }
 
@@ -241,9 +242,10 @@ impl FromStr for Factor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let factor = text.trim().trim_end_matches(['x', '×']).parse().ok();
-        let factor = factor.filter(|factor| (0.0..f64::INFINITY).contains(factor));
-        factor.map(Self).ok_or_else(|| "expected a factor, such as 2 or 0.5".to_owned())
+        match text.trim().trim_end_matches(['x', '×']).parse() {
+            Ok(factor) if (0.0..f64::INFINITY).contains(&factor) => Ok(Self(factor)),
+            _ => Err("expected a factor, such as 2 or 0.5".to_owned()),
+        }
     }
 }
 
@@ -261,10 +263,10 @@ impl FromStr for TrafficRate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let rate = text.trim().parse().ok();
-        let rate = rate.filter(|rate| (0.0..f64::INFINITY).contains(rate));
-        rate.map(Self)
-            .ok_or_else(|| "expected transactions per second, such as 0, 0.5 or 20".to_owned())
+        match text.trim().parse() {
+            Ok(rate) if (0.0..f64::INFINITY).contains(&rate) => Ok(Self(rate)),
+            _ => Err("expected transactions per second, such as 0, 0.5 or 20".to_owned()),
+        }
     }
 }
 

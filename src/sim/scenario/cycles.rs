@@ -46,7 +46,7 @@ pub(crate) fn classify(
     roster: &Roster,
 ) -> Vec<Mined> {
     // Every block counts as stale until it is seen in the main chain.
-    let mut stale_depths = tree.each(1);
+    let mut stale_depths = tree.window_of(1);
     for block in best.into_iter().flat_map(|tip| tree.chain(tip)) {
         stale_depths[block] = 0;
     }

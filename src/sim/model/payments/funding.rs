@@ -7,11 +7,14 @@ use super::transaction::{Utxo, size, total, unsigned};
 /// Fee rate of a payment in satoshis per byte. A double spend pays twice its rival's fee, which
 /// lets it replace the rival in a mempool.
 const FEE_RATE: u64 = 2;
+/// The outputs of a payment: the amount and the change.
+const OUTPUTS: usize = 2;
 
 /// The coins and the fee of a payment.
 #[derive(Debug, Clone)]
 pub struct Funding {
     pub inputs: Vec<Utxo>,
+    /// In satoshis.
     pub fee: u64,
 }
 
@@ -23,16 +26,17 @@ impl Funding {
         amount: Amount,
         fee: Option<Amount>,
     ) -> Result<Self, Amount> {
-        let fee = fee.map(Amount::units);
+        let chosen_fee = fee.map(Amount::units);
         utxos.sort_by_key(|utxo| utxo.amount);
         let mut inputs = Vec::new();
         while let Some(utxo) = utxos.pop() {
             inputs.push(utxo);
             // The network's minimum fee is zero, so a node can pay all that it has.
-            if let Some(left) = total(&inputs).checked_sub(amount.units())
-                && left >= fee.unwrap_or(0)
+            if let Some(surplus) = total(&inputs).checked_sub(amount.units())
+                && surplus >= chosen_fee.unwrap_or(0)
             {
-                let fee = fee.unwrap_or_else(|| left.min(FEE_RATE * size(inputs.len(), 2)));
+                let usual_fee = FEE_RATE * size(inputs.len(), OUTPUTS);
+                let fee = chosen_fee.unwrap_or(surplus.min(usual_fee));
                 return Ok(Self { inputs, fee });
             }
         }

@@ -24,42 +24,52 @@ pub struct Made {
     pub hex: String,
 }
 
+impl Made {
+    fn outpoints(&self) -> impl Iterator<Item = OutPoint> {
+        self.funding.inputs.iter().map(|utxo| utxo.outpoint)
+    }
+}
+
 /// The recent payments, whose coins can be spent again.
 #[derive(Default)]
-pub struct History(VecDeque<Made>);
+pub struct History {
+    /// The latest comes first.
+    payments: VecDeque<Made>,
+}
 
 impl History {
-    pub fn add(&mut self, made: Made) {
-        self.0.truncate(REMEMBERED - 1);
-        self.0.push_front(made);
+    pub fn add(&mut self, payment: Made) {
+        self.payments.truncate(REMEMBERED - 1);
+        self.payments.push_front(payment);
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Made> {
-        self.0.iter()
+        self.payments.iter()
     }
 
     /// Returns the latest payment with this txid or label.
-    pub fn find(&self, payment: &str) -> Result<&Made, LabError> {
-        let txid = payment.trim().parse().ok();
-        let is_meant =
-            |made: &&Made| Some(made.txid) == txid || made.label.as_deref() == Some(payment);
-        (self.0.iter().find(is_meant)).ok_or_else(|| LabError::unknown_payment(payment))
+    pub fn find(&self, name: &str) -> Result<&Made, LabError> {
+        let txid = name.trim().parse().ok();
+        self.iter()
+            .find(|payment| Some(payment.txid) == txid || payment.label.as_deref() == Some(name))
+            .ok_or_else(|| LabError::unknown_payment(name))
     }
 
     /// Fails if a higher fee for this payment would reverse another one: a later payment that spends
     /// its outputs, or its coins. Bitcoin Core's `bumpfee` has the first rule too.
     pub fn check_fee_bump(&self, payment: &str) -> Result<(), LabError> {
         let original = self.find(payment)?;
-        let coins = |made: &Made| -> Vec<OutPoint> {
-            made.funding.inputs.iter().map(|coin| coin.outpoint).collect()
-        };
-        let (spent, mut versions) = (coins(original), vec![original.txid]);
-        for later in self.0.iter().rev().skip_while(|made| made.txid != original.txid) {
-            let is_rival = coins(later).iter().any(|coin| spent.contains(coin));
-            if is_rival && (later.recipient, later.amount) == (original.recipient, original.amount)
-            {
+        let spent: Vec<OutPoint> = original.outpoints().collect();
+        // The original, and the payments that have replaced it with another fee.
+        let mut versions = vec![original.txid];
+        for later in self.payments.iter().rev().skip_while(|other| other.txid != original.txid) {
+            let is_rival = later.outpoints().any(|outpoint| spent.contains(&outpoint));
+            let pays_the_same =
+                later.recipient == original.recipient && later.amount == original.amount;
+            let is_child = later.outpoints().any(|outpoint| versions.contains(&outpoint.txid));
+            if is_rival && pays_the_same {
                 versions.push(later.txid);
-            } else if is_rival || coins(later).iter().any(|coin| versions.contains(&coin.txid)) {
+            } else if is_rival || is_child {
                 return Err(LabError::Rejected(
                     "a later payment spends coins from this one, and a higher fee would cancel it; \
                      raise the fee of the later payment, or wait for a block"
@@ -87,13 +97,14 @@ impl History {
         if total(&inputs) < needed.units() {
             return Err(LabError::rival_too_large(needed));
         }
-        let doubled = (total(&inputs) - amount.units()).min(earlier.funding.fee.saturating_mul(2));
-        let fee = fee.map_or(doubled, Amount::units);
+        let surplus = total(&inputs) - amount.units();
+        let default_fee = earlier.funding.fee.saturating_mul(2).min(surplus);
+        let fee = fee.map_or(default_fee, Amount::units);
         Ok(Funding { inputs, fee })
     }
 }
 
 /// Returns what a payment costs, if the user has chosen its fee.
 pub fn with_fee(amount: Amount, fee: Option<Amount>) -> Amount {
-    (amount.checked_add(fee.unwrap_or(Amount::ZERO))).unwrap_or(Amount::MAX)
+    amount.checked_add(fee.unwrap_or(Amount::ZERO)).unwrap_or(Amount::MAX)
 }

@@ -28,9 +28,9 @@ const REPLACEMENT_FEE: u64 = 1_000;
 /// Maximum hashes for mining a block: about a minute of one core.
 const MAX_ATTEMPTS: u32 = 200_000_000;
 /// The hashes between two checks of whether the lab is stopping.
-const ROUND: u32 = 100_000;
+const ATTEMPTS_PER_ROUND: u32 = 100_000;
 /// The number of later blocks that an inspection describes. More do not fit on a projector.
-const FOLLOWING: usize = 2;
+const FOLLOWING_BLOCKS: usize = 2;
 
 /// BIP22's response to a block that is stored on a side branch.
 pub(crate) const SIDE_BRANCH: &str = "inconclusive";
@@ -51,24 +51,33 @@ pub trait InspectedNode {
 }
 
 /// A block, and where a payment is in it.
-struct Containing {
+struct ContainingBlock {
     block: Block,
     height: u32,
     index: usize,
+    /// The hashes that it took to mine a falsified block again.
     attempts: Option<u64>,
     payments: Vec<ListedPayment>,
     following: Vec<FollowingBlock>,
 }
 
-/// A payment of the lab, as it was made.
+/// Who has paid how much to whom.
+#[derive(Clone, Copy)]
+struct Transfer {
+    from: usize,
+    to: usize,
+    amount: Amount,
+}
+
+/// Describes and falsifies one payment of the lab.
 pub struct Inspector<'a> {
     spec: &'a ChainSpec,
     stop: &'a CancellationToken,
-    /// The sender, the recipient and the amount of each recent payment.
-    known: BTreeMap<Txid, (usize, usize, Amount)>,
-    made: Made,
+    /// The recent payments, by which those in a block are recognised.
+    transfers: BTreeMap<Txid, Transfer>,
+    payment: Made,
     tx: Transaction,
-    /// The owner of the first coin that it spends.
+    /// The owner of the first coin that the payment spends.
     owner: PubkeyHash,
 }
 
@@ -78,8 +87,7 @@ fn decode<T: Decode>(hex: &str) -> Result<T, LabError> {
 }
 
 fn target(block: &Block) -> Result<Target, LabError> {
-    let target = block.header.bits.to_target();
-    target.map_err(LabError::invalid)
+    block.header.bits.to_target().map_err(LabError::invalid)
 }
 
 fn not_p2pkh() -> LabError {
@@ -91,21 +99,19 @@ impl<'a> Inspector<'a> {
         spec: &'a ChainSpec,
         stop: &'a CancellationToken,
         history: &History,
-        payment: &str,
+        name: &str,
     ) -> Result<Self, LabError> {
-        let made = history.find(payment)?.clone();
-        let script = hex::decode(&made.funding.inputs[0].script).unwrap_or_default();
-        Ok(Self {
-            spec,
-            stop,
-            known: history
-                .iter()
-                .map(|made| (made.txid, (made.sender, made.recipient, made.amount)))
-                .collect(),
-            tx: decode(&made.hex)?,
-            owner: Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?,
-            made,
-        })
+        let payment = history.find(name)?.clone();
+        let tx = decode(&payment.hex)?;
+        let script = hex::decode(&payment.funding.inputs[0].script).unwrap_or_default();
+        let owner = Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?;
+        let transfers = history
+            .iter()
+            .map(|&Made { txid, sender, recipient, amount, .. }| {
+                (txid, Transfer { from: sender, to: recipient, amount })
+            })
+            .collect();
+        Ok(Self { spec, stop, transfers, payment, tx, owner })
     }
 
     /// Describes the original payment, with its block at the first of `nodes` that has one.
@@ -115,28 +121,28 @@ impl<'a> Inspector<'a> {
     ) -> Result<(Outcome, Vec<Event>), LabError> {
         let block = nodes.find_map(|node| self.block_at(&node));
         let outcome = Outcome {
-            txid: Some(self.made.txid),
+            txid: Some(self.payment.txid),
             ..Outcome::done("the dashboard shows the payment")
         };
-        Ok((outcome, vec![self.event(None, &self.tx, block.as_ref(), None)?]))
+        Ok((outcome, vec![self.original_event(block.as_ref())?]))
     }
 
     /// Submits a falsified copy to `node`, and describes the original and the copy.
     pub fn tamper(
         &self,
-        what: Forgery,
+        forgery: Forgery,
         amount: Amount,
         node: &dyn InspectedNode,
     ) -> Result<(Outcome, Vec<Event>), LabError> {
-        if what != Forgery::Key && self.tx.outputs[0].value == amount.into() {
+        if forgery != Forgery::Key && self.tx.outputs[0].value == amount.into() {
             return Err(LabError::invalid(format!(
                 "the payment's amount is {amount} already; choose another"
             )));
         }
         let original = self.block_at(node);
-        let (tx, block, reason) = match what {
+        let (tx, block, reason) = match forgery {
             Forgery::Amount | Forgery::Key => {
-                let tx = self.falsified_transaction(what, amount)?;
+                let tx = self.falsified_transaction(forgery, amount)?;
                 let reason = node.submit_transaction(&tx)?;
                 (tx, None, reason)
             }
@@ -147,12 +153,13 @@ impl<'a> Inspector<'a> {
                         node.number()
                     ))
                 })?;
-                let copy = self.falsified_block(original, what, amount)?;
+                let copy = self.falsified_block(original, forgery, amount)?;
                 let reason = node.submit_block(&copy.block)?;
                 let tx = copy.block.transactions[copy.index].clone();
                 (tx, Some(copy), reason)
             }
         };
+
         let response = NodeResponse {
             node: node.number(),
             accepted: matches!(reason.as_deref(), None | Some(SIDE_BRANCH | "duplicate")),
@@ -163,15 +170,20 @@ impl<'a> Inspector<'a> {
             (_, Some(_)) => format!("node {} stores the copy on a side branch", node.number()),
             (_, None) => format!("node {} accepts the copy", node.number()),
         };
-        let original = self.event(None, &self.tx, original.as_ref(), None)?;
-        let copy = self.event(Some(what), &tx, block.as_ref(), Some(response))?;
+        let original = self.original_event(original.as_ref())?;
+        let copy = Event::Inspection(Box::new(Inspection {
+            kind: Some(forgery),
+            block: block.as_ref().map(describe_block).transpose()?,
+            response: Some(response),
+            ..self.describe_version(&tx)?
+        }));
         Ok((Outcome::done(done), vec![original, copy]))
     }
 
     /// Returns the block of a node's chain that contains the payment.
-    fn block_at(&self, node: &dyn InspectedNode) -> Option<Containing> {
-        let txid = self.made.txid;
-        let (height, blocks) = node.blocks_from(txid, 1 + FOLLOWING)?;
+    fn block_at(&self, node: &dyn InspectedNode) -> Option<ContainingBlock> {
+        let txid = self.payment.txid;
+        let (height, blocks) = node.blocks_from(txid, 1 + FOLLOWING_BLOCKS)?;
         let mut chain = blocks.into_iter();
         let block = chain.next()?;
         let following = chain.zip(height + 1..).map(|(block, height)| FollowingBlock {
@@ -180,7 +192,7 @@ impl<'a> Inspector<'a> {
             header: hex::encode(block.header.to_array()),
             payments: self.payments_in(&block),
         });
-        Some(Containing {
+        Some(ContainingBlock {
             index: block.transactions.iter().position(|tx| tx.txid() == txid)?,
             payments: self.payments_in(&block),
             following: following.collect(),
@@ -192,7 +204,7 @@ impl<'a> Inspector<'a> {
 
     fn payments_in(&self, block: &Block) -> Vec<ListedPayment> {
         let list = |txid| {
-            let &(from, to, amount) = self.known.get(&txid)?;
+            let &Transfer { from, to, amount } = self.transfers.get(&txid)?;
             Some(ListedPayment { txid, from, to, amount: amount.to_decimal_string8() })
         };
         block.transactions.iter().map(Transaction::txid).filter_map(list).collect()
@@ -200,23 +212,23 @@ impl<'a> Inspector<'a> {
 
     fn falsified_transaction(
         &self,
-        what: Forgery,
+        forgery: Forgery,
         amount: Amount,
     ) -> Result<Transaction, LabError> {
-        let (coins, fee) = (&self.made.funding.inputs, self.made.funding.fee);
+        let coins = &self.payment.funding.inputs;
+        let fee = self.payment.funding.fee;
         let cost = amount.units() + fee + REPLACEMENT_FEE * coins.len() as u64;
-        let change = (total(coins).checked_sub(cost)).ok_or_else(|| {
+        let change = total(coins).checked_sub(cost).ok_or_else(|| {
             LabError::invalid(format!(
                 "the coins of that payment do not cover {amount} and a fee; choose a smaller amount"
             ))
         })?;
-        let recipient = self.tx.outputs[0].script_pubkey.as_p2pkh();
-        let recipient = recipient.ok_or_else(not_p2pkh)?;
+        let recipient = self.tx.outputs[0].script_pubkey.as_p2pkh().ok_or_else(not_p2pkh)?;
         let mut tx = unsigned(coins, &[(recipient, amount.units()), (self.owner, change)]);
-        let key = SecretKey::from_bytes(&sha256(b"Quarry lab forger"));
-        let key = key.expect("this hash is below the group order");
+        let key = SecretKey::from_bytes(&sha256(b"Quarry lab forger"))
+            .expect("this hash is below the group order");
         for (index, original) in self.tx.inputs.iter().enumerate() {
-            tx.inputs[index].script_sig = match what {
+            tx.inputs[index].script_sig = match forgery {
                 Forgery::Key => self.forged_script(&tx, index, &key),
                 _ => original.script_sig.clone(),
             };
@@ -234,30 +246,27 @@ impl<'a> Inspector<'a> {
 
     fn falsified_block(
         &self,
-        original: &Containing,
-        what: Forgery,
+        original: &ContainingBlock,
+        forgery: Forgery,
         amount: Amount,
-    ) -> Result<Containing, LabError> {
+    ) -> Result<ContainingBlock, LabError> {
         let mut block = original.block.clone();
         block.transactions[original.index].outputs[0].value = amount.into();
-        block.header.merkle_root = block.compute_merkle_root().0;
-        let attempts = (what == Forgery::MinedBlock).then(|| solve(&mut block, self.stop));
+        (block.header.merkle_root, _) = block.compute_merkle_root();
+        let attempts = match forgery {
+            Forgery::MinedBlock => Some(solve(&mut block, self.stop)?),
+            _ => None,
+        };
         let mut payments = original.payments.clone();
-        for payment in payments.iter_mut().filter(|payment| payment.txid == self.made.txid) {
+        for payment in payments.iter_mut().filter(|payment| payment.txid == self.payment.txid) {
             payment.amount = amount.to_decimal_string8();
         }
-        Ok(Containing {
-            block,
-            payments,
-            following: Vec::new(),
-            attempts: attempts.transpose()?,
-            ..*original
-        })
+        Ok(ContainingBlock { block, payments, following: Vec::new(), attempts, ..*original })
     }
 
     fn check_signature(&self, tx: &Transaction) -> Result<SignatureCheck, LabError> {
-        let parsed = parse_script_sig(&tx.inputs[0].script_sig);
-        let (signature, key) = parsed.map_err(|_| not_p2pkh())?;
+        let (signature, key) =
+            parse_script_sig(&tx.inputs[0].script_sig).map_err(|_| not_p2pkh())?;
         let digest = signature_hash(tx, 0, &Script::p2pkh(&self.owner));
         let version = self.spec.address_version;
         Ok(SignatureCheck {
@@ -271,19 +280,9 @@ impl<'a> Inspector<'a> {
         })
     }
 
-    fn event(
-        &self,
-        kind: Option<Forgery>,
-        tx: &Transaction,
-        block: Option<&Containing>,
-        response: Option<NodeResponse>,
-    ) -> Result<Event, LabError> {
-        let inspection = Inspection {
-            kind,
-            block: block.map(describe).transpose()?,
-            response,
-            ..self.describe_version(tx)?
-        };
+    fn original_event(&self, block: Option<&ContainingBlock>) -> Result<Event, LabError> {
+        let inspection =
+            Inspection { block: block.map(describe_block).transpose()?, ..self.describe()? };
         Ok(Event::Inspection(Box::new(inspection)))
     }
 
@@ -293,24 +292,26 @@ impl<'a> Inspector<'a> {
     }
 
     fn describe_version(&self, tx: &Transaction) -> Result<Inspection, LabError> {
-        let (bytes, coins) = (tx.to_bytes(), &self.made.funding.inputs);
-        let outputs: usize = tx.outputs.iter().map(|output| output.to_bytes().len()).sum();
+        let bytes = tx.to_bytes();
+        let coins = &self.payment.funding.inputs;
+        let outputs_size: usize = tx.outputs.iter().map(|output| output.to_bytes().len()).sum();
         let amounts: Vec<_> =
             tx.outputs.iter().map(|output| output.value.check().unwrap_or(Amount::MAX)).collect();
-        let fee = total(coins).checked_sub(amounts.iter().map(|amount| amount.units()).sum());
+        let paid_out = amounts.iter().map(|amount| amount.units()).sum();
+        let fee = total(coins).checked_sub(paid_out).and_then(|fee| Amount::from_units(fee).ok());
         Ok(Inspection {
             kind: None,
-            payment: self.made.txid,
-            from: self.made.sender,
-            to: self.made.recipient,
+            payment: self.payment.txid,
+            from: self.payment.sender,
+            to: self.payment.recipient,
             txid: tx.txid(),
             amount: amounts[0].to_decimal_string8(),
             // Only the lock time follows the outputs.
-            amount_offset: bytes.len() - outputs - size_of::<u32>(),
+            amount_offset: bytes.len() - outputs_size - size_of::<u32>(),
             transaction: hex::encode(bytes),
             coins: coins.iter().map(|coin| coin.amount.to_decimal_string8()).collect(),
             change: amounts.get(1).map(|change| change.to_decimal_string8()),
-            fee: fee.and_then(|units| Some(Amount::from_units(units).ok()?.to_decimal_string8())),
+            fee: fee.map(|fee| fee.to_decimal_string8()),
             signature: self.check_signature(tx)?,
             block: None,
             response: None,
@@ -321,11 +322,11 @@ impl<'a> Inspector<'a> {
 /// Finds a nonce for a block, and returns the number of hashes that this took.
 pub(crate) fn solve(block: &mut Block, stop: &CancellationToken) -> Result<u64, LabError> {
     let target = target(block)?;
-    for first in (0..MAX_ATTEMPTS).step_by(ROUND as usize) {
+    for first in (0..MAX_ATTEMPTS).step_by(ATTEMPTS_PER_ROUND as usize) {
         if stop.is_cancelled() {
             return Err(LabError::Stopping);
         }
-        if let Some(nonce) = find_nonce(&block.header, target, first..first + ROUND) {
+        if let Some(nonce) = find_nonce(&block.header, target, first..first + ATTEMPTS_PER_ROUND) {
             block.header.nonce = nonce;
             return Ok(u64::from(nonce) + 1);
         }
@@ -333,8 +334,9 @@ pub(crate) fn solve(block: &mut Block, stop: &CancellationToken) -> Result<u64, 
     Err(LabError::invalid("this chain's difficulty is too high to mine the block again"))
 }
 
-fn describe(containing: &Containing) -> Result<InspectedBlock, LabError> {
-    let (block, target) = (&containing.block, target(&containing.block)?);
+fn describe_block(containing: &ContainingBlock) -> Result<InspectedBlock, LabError> {
+    let block = &containing.block;
+    let target = target(block)?;
     Ok(InspectedBlock {
         hash: block.hash(),
         height: containing.height,

@@ -4,6 +4,12 @@ use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
 
+/// An upper bound of the bytes of a transaction besides its inputs and outputs.
+const OVERHEAD_SIZE: usize = 14;
+/// The bytes of a signed P2PKH input, and of a P2PKH output.
+const INPUT_SIZE: usize = 148;
+const OUTPUT_SIZE: usize = 34;
+
 /// An unspent output.
 #[derive(Debug, Clone)]
 pub struct Utxo {
@@ -27,7 +33,7 @@ pub fn total(utxos: &[Utxo]) -> u64 {
 
 /// Returns an upper bound of the size in bytes of a signed P2PKH transaction.
 pub const fn size(inputs: usize, outputs: usize) -> u64 {
-    (14 + 148 * inputs + 34 * outputs) as u64
+    (OVERHEAD_SIZE + INPUT_SIZE * inputs + OUTPUT_SIZE * outputs) as u64
 }
 
 /// Builds an unsigned transaction. Amounts are in satoshis, and empty outputs are left out.
