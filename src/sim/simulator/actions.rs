@@ -1,8 +1,11 @@
 //! The lab's actions on a simulated network. Each takes effect at once.
 
+use std::iter;
+
 use quarry_core::primitives::{Amount, Encode};
 use quarry_core::util::format;
 
+use super::network::Network;
 use super::payments::{Rejection, Terms};
 use super::signed::{Ledger, SimulatedNode};
 use super::world::World;
@@ -10,12 +13,12 @@ use crate::error::LabError;
 use crate::model::action::{Action, Outcome, Payment, check_label};
 use crate::model::chain_event::simulated_outpoint;
 use crate::model::desired::DesiredState;
-use crate::model::event::{Event, Level, Output};
+use crate::model::event::{Event, Level, NodeState, Output};
 use crate::model::limits::{NO_TRANSACTIONS, NOT_WITH_TRANSACTIONS};
 use crate::model::payments::{Funding, with_fee};
 use crate::model::values::NodeRef;
 
-/// Maximum blocks of one action. They are all in flight together.
+/// Maximum number of blocks that one action mines. They are all in flight together.
 const MAX_MINED: u32 = 10_000;
 
 /// Whether a step with this action lasts until the nodes have the best chain, as on real nodes.
@@ -26,11 +29,11 @@ pub(super) const fn waits_for_sync(action: &Action) -> bool {
     )
 }
 
-/// The nodes must be up to date; see [`World::resume_nodes`].
+/// Applies an action. The nodes must be up to date; see [`World::resume_nodes`].
 pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabError> {
     match action {
         Action::Cut { groups, .. } => {
-            let running = Vec::from_iter(world.running().map(|node| node + 1));
+            let running: Vec<usize> = world.running().map(|node| node + 1).collect();
             change(world, |desired| match groups[..] {
                 [] => desired.cut_in_halves(&running),
                 _ => desired.cut(groups),
@@ -39,7 +42,8 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             Ok(world.desired.cut_outcome(&world.desired.groups, &running))
         }
         Action::Heal { .. } => {
-            let was_cut = change(world, |desired| Ok(desired.heal(true)))?;
+            let with_students = true;
+            let was_cut = change(world, |desired| Ok(desired.heal(with_students)))?;
             world.follow_desired();
             Ok(Outcome::done(if was_cut { "healed" } else { "not cut" }))
         }
@@ -67,31 +71,34 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             world.set_traffic(rate.0);
             Ok(Outcome::traffic(*rate))
         }
-        Action::Mine { node, count } => mine(world, running(world, node)?, count.get()),
-        Action::Fund { node } => mine(world, running(world, node)?, world.spec.wallet_maturity()),
+        Action::Mine { node, count } => mine(world, running_node(world, node)?, count.get()),
+        Action::Fund { node } => {
+            mine(world, running_node(world, node)?, world.spec.wallet_maturity())
+        }
         Action::Pay(payment) => pay(world, payment),
         Action::Add {} => add(world),
-        Action::Start { node } => {
-            let node = world.desired.resolve(node)? - 1;
-            if world.network.nodes[node].is_up {
-                let number = node + 1;
-                return Err(LabError::invalid(format!("node {number} is running already")));
-            }
-            Ok(set_up(world, node, true, "started"))
+        Action::Start { node } => start(world, node),
+        Action::Stop { node } => {
+            Ok(set_state(world, running_node(world, node)?, NodeState::Stopped, "stopped"))
         }
-        Action::Stop { node } => Ok(set_up(world, running(world, node)?, false, "stopped")),
-        Action::Kill { node } => Ok(set_up(world, running(world, node)?, false, "killed")),
+        Action::Kill { node } => {
+            Ok(set_state(world, running_node(world, node)?, NodeState::Stopped, "killed"))
+        }
         Action::Inspect { payment } => {
-            let (ledger, network) = (ledger(world)?, &world.network);
+            let ledger = ledger(world)?;
+            let network = &world.network;
             let nodes = world.running().map(|node| SimulatedNode { ledger, network, node });
-            let inspected = ledger.inspector(payment)?.inspect(nodes)?;
-            Ok(report(world, inspected))
+            let (outcome, events) = ledger.inspector(payment)?.inspect(nodes)?;
+            record_all(world, events);
+            Ok(outcome)
         }
         Action::Tamper { payment, what, amount, via } => {
-            let (ledger, network, node) = (ledger(world)?, &world.network, running(world, via)?);
-            let node = SimulatedNode { ledger, network, node };
-            let tampered = ledger.inspector(payment)?.tamper(*what, amount.0, &node)?;
-            Ok(report(world, tampered))
+            let ledger = ledger(world)?;
+            let node =
+                SimulatedNode { ledger, network: &world.network, node: running_node(world, via)? };
+            let (outcome, events) = ledger.inspector(payment)?.tamper(*what, amount.0, &node)?;
+            record_all(world, events);
+            Ok(outcome)
         }
         Action::Class(_) | Action::Student(_) | Action::Leave { .. } | Action::Return { .. } => {
             Err(LabError::no_class())
@@ -112,11 +119,10 @@ fn ledger(world: &World) -> Result<&Ledger, LabError> {
     world.ledger.as_deref().ok_or_else(|| LabError::invalid(NO_TRANSACTIONS))
 }
 
-fn report(world: &mut World, (outcome, events): (Outcome, Vec<Event>)) -> Outcome {
+fn record_all(world: &mut World, events: Vec<Event>) {
     for event in events {
         world.network.output.record(event);
     }
-    outcome
 }
 
 /// Changes the desired state, and reports the difference.
@@ -126,9 +132,7 @@ fn change<T>(
 ) -> Result<T, LabError> {
     let before = world.desired.clone();
     let result = edit(&mut world.desired)?;
-    for event in world.desired.events_since(Some(&before)) {
-        world.network.output.record(event);
-    }
+    record_all(world, world.desired.events_since(Some(&before)));
     Ok(result)
 }
 
@@ -145,38 +149,49 @@ fn change_miners(
 }
 
 /// Returns the index of a node that is up.
-fn running(world: &World, node: &NodeRef) -> Result<usize, LabError> {
+fn running_node(world: &World, node: &NodeRef) -> Result<usize, LabError> {
     let number = world.desired.resolve(node)?;
-    let is_up = world.network.nodes[number - 1].is_up;
-    is_up.then_some(number - 1).ok_or(LabError::NodeDown(number))
+    if !world.network.nodes[number - 1].is_up {
+        return Err(LabError::NodeDown(number));
+    }
+    Ok(number - 1)
 }
 
-fn set_up(world: &mut World, node: usize, is_up: bool, verb: &str) -> Outcome {
+fn start(world: &mut World, node: &NodeRef) -> Result<Outcome, LabError> {
+    let number = world.desired.resolve(node)?;
+    if world.network.nodes[number - 1].is_up {
+        return Err(LabError::invalid(format!("node {number} is running already")));
+    }
+    Ok(set_state(world, number - 1, NodeState::Up, "started"))
+}
+
+/// Starts or stops a node. `verb` describes that in the outcome.
+fn set_state(world: &mut World, node: usize, state: NodeState, verb: &str) -> Outcome {
     let network = &mut world.network;
-    network.nodes[node].is_up = is_up;
+    network.nodes[node].is_up = state == NodeState::Up;
     network.payments.on_stop(node, &mut network.output);
     world.report_node(node);
     world.follow_desired();
-    let (number, name) = (node + 1, &world.desired.names[node]);
+    let number = node + 1;
+    let name = &world.desired.names[node];
     Outcome::done(format!("{verb} node {number} ({name})"))
 }
 
 /// Adds a node, which has the blocks that all other nodes have.
 fn add(world: &mut World) -> Result<Outcome, LabError> {
-    let shared = world.shared_block([].into_iter());
-    let shared = shared.expect("all tips descend from the oldest block");
+    let shared = world.shared_block(iter::empty()).expect("all tips descend from the oldest block");
     let before = world.desired.clone();
     let number = world.desired.add_node(None)?;
+    let node = number - 1;
     world.network.add_node(shared);
-    world.report_node(number - 1);
+    world.report_node(node);
+
     let network = &mut world.network;
-    (network.output).tip(&network.blocks, number - 1, shared, shared);
-    (network.payments).on_tip(&network.blocks.tree, number - 1, shared, &mut network.output);
-    for event in world.desired.events_since(Some(&before)) {
-        world.network.output.record(event);
-    }
+    network.output.tip(&network.blocks, node, shared, shared);
+    network.payments.on_tip(&network.blocks.tree, node, shared, &mut network.output);
+    record_all(world, world.desired.events_since(Some(&before)));
     world.follow_desired();
-    let name = &world.desired.names[number - 1];
+    let name = &world.desired.names[node];
     Ok(Outcome { node: Some(number), ..Outcome::done(format!("added node {number} ({name})")) })
 }
 
@@ -210,30 +225,38 @@ pub(super) fn balance(world: &World, node: usize) -> u64 {
 /// The satoshis that the payments in a node's mempool pay it.
 pub(super) fn pending(world: &World, node: usize) -> u64 {
     let payments = &world.network.payments;
-    let mempool = payments.in_mempool(node).into_iter();
-    let incoming = mempool.map(|at| &payments.all[at].terms);
-    let incoming = incoming.filter(|terms| terms.to == node);
-    incoming.fold(0, |sum, terms| sum.saturating_add(terms.amount))
+    payments
+        .in_mempool(node)
+        .into_iter()
+        .map(|number| &payments.all[number].terms)
+        .filter(|terms| terms.to == node)
+        .fold(0, |sum, terms| sum.saturating_add(terms.amount))
 }
 
-pub(super) fn coins(satoshis: u64) -> Amount {
+fn saturating_amount(satoshis: u64) -> Amount {
     Amount::from_units(satoshis).unwrap_or(Amount::MAX)
+}
+
+/// Formats satoshis as coins with eight decimals.
+pub(super) fn format_coins(satoshis: u64) -> String {
+    saturating_amount(satoshis).to_decimal_string8()
 }
 
 /// Makes sure that a node can pay `amount`. If one block reward would help, the node mines it first.
 fn fund_payment(world: &mut World, node: usize, amount: Amount) -> Result<(), LabError> {
-    let (number, had) = (node + 1, balance(world, node));
-    let reward = world.spec.subsidy_at(world.tip(node).height + 1);
-    if had >= amount.units() {
+    let number = node + 1;
+    let available = balance(world, node);
+    if available >= amount.units() {
         return Ok(());
-    } else if had.saturating_add(reward.units()) < amount.units() {
-        return Err(LabError::too_poor(number, coins(had), amount));
+    }
+    let reward = world.spec.subsidy_at(world.tip(node).height + 1);
+    if available.saturating_add(reward.units()) < amount.units() {
+        return Err(LabError::too_poor(number, saturating_amount(available), amount));
     }
     mine(world, node, world.spec.wallet_maturity())?;
     let blocks = format::count(world.spec.wallet_maturity(), "block");
     let text = format!("node {number} had too few coins for a payment, and mined {blocks}");
-    let level = Level::Info;
-    world.network.output.record(Event::Note { level, text });
+    world.network.output.record(Event::Note { level: Level::Info, text });
     Ok(())
 }
 
@@ -244,12 +267,14 @@ fn rival_of(
     from: usize,
     amount: Amount,
 ) -> Result<(usize, u64), LabError> {
-    let (txid, output) = (name.trim().parse().ok(), &world.network.output);
-    let mut all = world.network.payments.all.iter().enumerate();
-    let earlier = all.rfind(|(number, payment)| {
+    let Network { payments, output, .. } = &world.network;
+    let txid = name.trim().parse().ok();
+    let earlier = payments.all.iter().enumerate().rfind(|(number, payment)| {
         Some(output.txid(*number)) == txid || payment.terms.label.as_deref() == Some(name)
     });
-    let terms = &earlier.ok_or_else(|| LabError::unknown_payment(name))?.1.terms;
+    let (_, earlier) = earlier.ok_or_else(|| LabError::unknown_payment(name))?;
+
+    let terms = &earlier.terms;
     if terms.from != from {
         return Err(LabError::other_sender(terms.from + 1));
     }
@@ -261,99 +286,127 @@ fn rival_of(
 
 /// Selects the coins of a signed payment.
 fn select_coins(world: &mut World, from: usize, payment: &Payment) -> Result<Funding, LabError> {
-    let (amount, fee) = (payment.amount.0, payment.fee.map(|fee| fee.0));
-    let (history, cost) = (&ledger(world)?.history, with_fee(amount, fee));
+    let amount = payment.amount.0;
+    let fee = payment.fee.map(|fee| fee.0);
+    let history = &ledger(world)?.history;
     if let Some(name) = &payment.double_spend {
         return history.funding_of_rival(name, from + 1, amount, fee);
     }
+
+    let cost = with_fee(amount, fee);
     fund_payment(world, from, cost)?;
-    let coins = ledger(world)?.spendable(&world.network, from).cloned();
-    Funding::select(coins.collect(), amount, fee)
-        .map_err(|had| LabError::too_poor(from + 1, had, cost))
+    let utxos = ledger(world)?.spendable(&world.network, from).cloned().collect();
+    Funding::select(utxos, amount, fee)
+        .map_err(|available| LabError::too_poor(from + 1, available, cost))
 }
 
 /// The outpoints that a payment spends, and its outputs.
 pub(super) fn inputs_and_outputs(world: &World, payment: usize) -> (Vec<String>, Vec<Output>) {
     if let Some(ledger) = &world.ledger {
-        let (tx, _) = &ledger.payments[payment];
+        let tx = &ledger.payments[payment].tx;
         let inputs = tx.inputs.iter().map(|input| input.previous_output.to_string());
         return (inputs.collect(), ledger.outputs(tx));
     }
     let terms = &world.network.payments.all[payment].terms;
     let input = simulated_outpoint(world.network.output.seed, terms.coin);
-    (vec![input], vec![output(terms.to, terms.amount)])
+    (vec![input], vec![output_to(terms.to, terms.amount)])
 }
 
-/// An output without an address.
-pub(super) fn output(node: usize, satoshis: u64) -> Output {
-    Output { address: None, amount: coins(satoshis).to_decimal_string8(), node: Some(node + 1) }
+/// An output that pays a node, without an address.
+pub(super) fn output_to(node: usize, satoshis: u64) -> Output {
+    Output { address: None, amount: format_coins(satoshis), node: Some(node + 1) }
+}
+
+/// Completes `terms` with what the payment spends. Returns its coins if it is signed.
+fn choose_inputs(
+    world: &mut World,
+    payment: &Payment,
+    terms: &mut Terms,
+) -> Result<Option<Funding>, LabError> {
+    let is_signed = world.ledger.is_some() || payment.fee.is_some();
+    if is_signed {
+        let funding = select_coins(world, terms.from, payment)?;
+        ledger(world)?.complete_terms(terms, &funding, &world.network.payments);
+        return Ok(Some(funding));
+    }
+    let amount = payment.amount.0;
+    match &payment.double_spend {
+        Some(name) => (terms.coin, terms.fee) = rival_of(world, name, terms.from, amount)?,
+        None => fund_payment(world, terms.from, amount)?,
+    }
+    Ok(None)
+}
+
+/// Adds a payment that no node has yet, and returns its number. A signed payment that equals an earlier
+/// one keeps the earlier number.
+fn add_payment(world: &mut World, terms: Terms, funding: Option<Funding>, amount: Amount) -> usize {
+    let network = &mut world.network;
+    let (Some(ledger), Some(funding)) = (&mut world.ledger, funding) else {
+        return network.payments.add(terms);
+    };
+    let number = ledger.sign(&terms, funding, amount);
+    let is_new = number == network.payments.all.len();
+    if is_new {
+        network.payments.add(terms);
+        network.output.txids.push(ledger.payments[number].tx.txid());
+    }
+    number
+}
+
+fn rejection_error(rejection: Rejection, node: usize) -> LabError {
+    let why = match rejection {
+        Rejection::RivalInChain => {
+            "a block of its chain has spent these coins already. Split the network before you \
+             pay, and spend again through a node on the other side"
+        }
+        Rejection::Known | Rejection::RivalInMempool => {
+            "it already has a transaction that spends these coins and pays as much. Choose a \
+             node that has not seen that transaction"
+        }
+    };
+    LabError::Rejected(format!("node {} rejects the payment: {why}", node + 1))
 }
 
 fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
-    let (from, to) = (running(world, &payment.from)?, running(world, &payment.to)?);
-    let relay = running(world, payment.via.as_ref().unwrap_or(&payment.from))?;
-    let (amount, label) = (payment.amount.0, payment.label.clone());
-    label.as_deref().map_or(Ok(()), check_label)?;
+    let from = running_node(world, &payment.from)?;
+    let to = running_node(world, &payment.to)?;
+    let via = running_node(world, payment.via.as_ref().unwrap_or(&payment.from))?;
+    let amount = payment.amount.0;
+    if let Some(label) = &payment.label {
+        check_label(label)?;
+    }
+
     let mut terms = Terms {
         from,
         to,
         amount: amount.units(),
-        label: label.clone(),
+        label: payment.label.clone(),
         coin: world.network.payments.all.len(),
         fee: 0,
         parents: Vec::new(),
         rewards: Vec::new(),
     };
-    let is_signed = world.ledger.is_some() || payment.fee.is_some();
-    let funding = is_signed.then(|| select_coins(world, from, payment)).transpose()?;
-    match (&funding, &payment.double_spend) {
-        (Some(funding), _) => {
-            ledger(world)?.complete_terms(&mut terms, funding, &world.network.payments)
-        }
-        (None, Some(name)) => (terms.coin, terms.fee) = rival_of(world, name, from, amount)?,
-        (None, None) => fund_payment(world, from, amount)?,
-    }
-    let network = &mut world.network;
-    let rejected = |rejection| {
-        let why = match rejection {
-            Rejection::RivalInChain => {
-                "a block of its chain has spent these coins already. Split the network before you \
-                 pay, and spend again through a node on the other side"
-            }
-            Rejection::Known | Rejection::RivalInMempool => {
-                "it already has a transaction that spends these coins and pays as much. Choose a \
-                 node that has not seen that transaction"
-            }
-        };
-        LabError::Rejected(format!("node {} rejects the payment: {why}", relay + 1))
-    };
-    network.payments.check(&terms, relay).map_err(rejected)?;
-    let (number, fee, size) = match world.ledger.as_mut().zip(funding) {
-        Some((ledger, funding)) => {
-            let number = ledger.sign(&terms, funding, amount);
-            let (tx, fee) = &ledger.payments[number];
-            if number == network.payments.all.len() {
-                network.payments.add(terms);
-                network.output.txids.push(tx.txid());
-            }
-            (number, Some(coins(*fee).to_decimal_string8()), Some(tx.encoded_len()))
-        }
-        None => (network.payments.add(terms), None, None),
-    };
+    let funding = choose_inputs(world, payment, &mut terms)?;
+    let rejected = |rejection| rejection_error(rejection, via);
+    world.network.payments.check(&terms, via).map_err(rejected)?;
+    let number = add_payment(world, terms, funding, amount);
+
     let (inputs, outputs) = inputs_and_outputs(world, number);
     let network = &mut world.network;
     let txid = network.output.txid(number);
     network.output.record(Event::Transaction { txid, inputs, outputs });
-    (network.payments.accept(number, relay, &mut network.output)).map_err(rejected)?;
-    network.relay_payment(relay, number, None);
+    network.payments.accept(number, via, &mut network.output).map_err(rejected)?;
+    network.relay_payment(via, number, None);
+
+    let signed = world.ledger.as_ref().map(|ledger| &ledger.payments[number]);
     network.output.record(Event::Payment {
         txid,
         from: from + 1,
         to: to + 1,
         amount: amount.to_decimal_string8(),
-        label,
-        fee,
-        size,
+        label: payment.label.clone(),
+        fee: signed.map(|signed| format_coins(signed.fee)),
+        size: signed.map(|signed| signed.tx.encoded_len()),
     });
     Ok(Outcome::paid(txid, from + 1, to + 1, amount))
 }

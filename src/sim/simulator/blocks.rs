@@ -14,10 +14,11 @@ pub(super) struct Body {
     pub(super) miner: u32,
     /// The expected hashes for this block.
     pub(super) work: u32,
-    /// With the coinbase.
+    /// The number of transactions, including the coinbase.
     pub(super) transactions: u32,
     /// In bytes.
     pub(super) size: u32,
+    /// Whether the block belongs to the sample from which delays are measured.
     pub(super) is_sampled: bool,
     pub(super) has_payments: bool,
     /// The bytes of this block and its ancestors.
@@ -37,15 +38,11 @@ pub(super) struct Blocks {
 
 impl Blocks {
     pub(super) fn new() -> Self {
-        let mut blocks = Self {
-            tree: Tree::default(),
-            bodies: Window::default(),
-            root: GENESIS,
-            final_rewards: Vec::new(),
-        };
-        blocks.tree.add(None, 0, BLOCK_WORK);
-        blocks.bodies.push(Body::default());
-        blocks
+        let mut tree = Tree::default();
+        tree.add(None, 0, BLOCK_WORK);
+        let mut bodies = Window::default();
+        bodies.push(Body::default());
+        Self { tree, bodies, root: GENESIS, final_rewards: Vec::new() }
     }
 
     pub(super) fn add(&mut self, parent: BlockId, body: Body) -> BlockId {
@@ -69,8 +66,7 @@ impl Blocks {
 
     /// The miner and the reward of each block of `tip`'s chain above the root.
     fn rewards_in(&self, tip: BlockId, spec: &ChainSpec) -> impl Iterator<Item = (usize, u64)> {
-        let chain = self.tree.chain(tip).take_while(|block| *block != self.root);
-        chain.map(|block| {
+        self.tree.chain(tip).take_while(|block| *block != self.root).map(|block| {
             let reward = spec.subsidy_at(self.tree.height(block));
             (self.bodies[block].miner as usize, reward.units())
         })
@@ -78,9 +74,10 @@ impl Blocks {
 
     /// The satoshis that `node` has mined in `tip`'s chain.
     pub(super) fn rewards(&self, node: usize, tip: BlockId, spec: &ChainSpec) -> u64 {
-        let own = self.rewards_in(tip, spec).filter(|(miner, _)| *miner == node);
-        let earlier = self.final_rewards.get(node).copied().unwrap_or(0);
-        own.fold(earlier, |sum, (_, reward)| sum.saturating_add(reward))
+        let final_rewards = self.final_rewards.get(node).copied().unwrap_or(0);
+        self.rewards_in(tip, spec)
+            .filter(|(miner, _)| *miner == node)
+            .fold(final_rewards, |sum, (_, reward)| sum.saturating_add(reward))
     }
 
     /// Makes `root` the oldest block, in a network of `nodes` nodes.
@@ -90,7 +87,8 @@ impl Blocks {
         for (miner, reward) in self.rewards_in(root, spec) {
             rewards[miner] = rewards[miner].saturating_add(reward);
         }
-        (self.final_rewards, self.root) = (rewards, root);
+        self.final_rewards = rewards;
+        self.root = root;
         self.tree.drop_before(root);
         self.bodies.drop_before(root);
     }

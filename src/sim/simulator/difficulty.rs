@@ -16,7 +16,7 @@ use crate::model::chain::{BITCOIN_PERIOD, BLOCK_WORK, Retargeting, TARGET};
 use crate::model::config::LabConfig;
 use crate::model::window::{BlockId, Window};
 
-/// The least work of a block, which a real lab's easiest target has too.
+/// The least work of a block. A real lab's easiest target needs the same work.
 const MIN_WORK: u32 = 256;
 /// The most work of a block. The chain work of the longest run then fits into 64 bits.
 const MAX_WORK: u32 = 1 << 31;
@@ -26,22 +26,48 @@ const SECOND: Micros = 1_000_000;
 /// The list of possible tips is cleaned at every find while it is shorter than this.
 const SHORT_LIST: usize = 64;
 
-/// What a block determines about its children.
+/// What a block determines about the difficulty of its children.
 #[derive(Debug, Clone, Copy)]
-struct Next {
-    /// Their work without an emergency adjustment.
+struct ChildDifficulty {
+    /// The work of a child without an emergency adjustment.
     work: u32,
-    /// Their target in that case, for Quarry's rule.
+    /// For Quarry's rule, the target of a child without an emergency adjustment.
     base: CompactTarget,
-    /// When this block was found, for Quarry's rule. For Bitcoin's, when the first block of its period
-    /// was.
+    /// For Quarry's rule, when the block was found. For Bitcoin's rule, when the first block of its
+    /// period was found.
     time: Micros,
+}
+
+/// A block on which a node mines, or may come to mine.
+struct PossibleTip {
+    chain_work: u64,
+    child: ChildDifficulty,
+}
+
+/// The least work and the earliest time among the children of some tips.
+#[derive(Clone, Copy)]
+struct Easiest {
+    work: u32,
+    time: Micros,
+}
+
+impl Easiest {
+    fn including(self, child: ChildDifficulty) -> Self {
+        Self { work: self.work.min(child.work), time: self.time.min(child.time) }
+    }
+}
+
+/// The timing of the emergency adjustment, in seconds.
+struct Emergency {
+    /// The wait for a block after which the adjustment begins.
+    stall_after: u64,
+    /// The time in which the adjustment doubles the target.
+    doubling: u64,
 }
 
 enum Rule {
     Quarry(Box<ChainSpec>),
-    /// With the intended duration of a period, in microseconds.
-    Bitcoin(f64),
+    Bitcoin { intended_period_micros: f64 },
 }
 
 /// No miner's next block needs less than `work` before the time `until`.
@@ -53,17 +79,16 @@ pub(super) struct Bound {
 
 pub(super) struct Difficulty {
     rule: Rule,
-    next: Window<Next>,
-    /// The blocks on which a node mines or may come to mine, with their chain work.
-    possible_tips: Vec<(u64, Next)>,
-    /// The length of that list at which it is cleaned, unless it is short.
+    children: Window<ChildDifficulty>,
+    possible_tips: Vec<PossibleTip>,
+    /// The length of `possible_tips` at which it is cleaned, unless it is short.
     clean_at: usize,
-    /// The least work and the earliest time in that list.
-    easiest: (u32, Micros),
+    /// The minimum over `possible_tips`.
+    easiest: Easiest,
 }
 
 fn work_of(bits: CompactTarget) -> u32 {
-    let work = (bits.to_target()).map_or(f64::MAX, |target| target.work().to_f64());
+    let work = bits.to_target().map_or(f64::MAX, |target| target.work().to_f64());
     (work as u32).clamp(MIN_WORK, MAX_WORK)
 }
 
@@ -97,29 +122,31 @@ impl Difficulty {
             Retargeting::Bitcoin => {
                 let spacing = Duration::from_secs(config.chain.target_spacing.into());
                 let interval = config.interval().unwrap_or(spacing);
-                Rule::Bitcoin(interval.as_micros() as f64 * f64::from(BITCOIN_PERIOD))
+                let intended_period_micros =
+                    interval.as_micros() as f64 * f64::from(BITCOIN_PERIOD);
+                Rule::Bitcoin { intended_period_micros }
             }
         };
-        let genesis = Next { work: BLOCK_WORK as u32, base: TARGET, time: 0 };
-        let mut next = Window::default();
-        next.push(genesis);
+        let genesis = ChildDifficulty { work: BLOCK_WORK as u32, base: TARGET, time: 0 };
+        let mut children = Window::default();
+        children.push(genesis);
         Some(Self {
             rule,
-            next,
-            possible_tips: vec![(BLOCK_WORK, genesis)],
+            children,
+            possible_tips: vec![PossibleTip { chain_work: BLOCK_WORK, child: genesis }],
             clean_at: 0,
-            easiest: (genesis.work, 0),
+            easiest: Easiest { work: genesis.work, time: 0 },
         })
     }
 
-    /// The seconds before the emergency adjustment begins, and between its steps.
-    fn emergency(&self) -> Option<(u64, u64)> {
+    /// Returns `None` if the rule has no emergency adjustment.
+    fn emergency(&self) -> Option<Emergency> {
         let Rule::Quarry(spec) = &self.rule else {
             return None;
         };
         match spec.retarget {
             Retarget::Exponential { stall_after, stall_doubling, .. } => {
-                Some((stall_after.into(), stall_doubling.into()))
+                Some(Emergency { stall_after: stall_after.into(), doubling: stall_doubling.into() })
             }
             Retarget::Fixed => None,
         }
@@ -127,80 +154,93 @@ impl Difficulty {
 
     /// The work of a child of `parent` that is found at `now`.
     pub(super) fn work(&self, parent: BlockId, now: Micros) -> u32 {
-        let next = self.next[parent];
-        let wait = now / SECOND - next.time / SECOND;
+        let child = self.children[parent];
+        let wait = now / SECOND - child.time / SECOND;
         match (&self.rule, self.emergency()) {
-            (Rule::Quarry(spec), Some((stall_after, _))) if wait > stall_after => {
-                work_of(quarry_bits(spec, next.base, None, wait))
+            (Rule::Quarry(spec), Some(emergency)) if wait > emergency.stall_after => {
+                // `child.base` accounts for the parent's solve time already.
+                let solve = None;
+                work_of(quarry_bits(spec, child.base, solve, wait))
             }
-            _ => next.work,
+            _ => child.work,
         }
     }
 
     /// Adds the next block, which is a child of `parent`.
     pub(super) fn add(&mut self, block: Ranked, parent: BlockId, now: Micros) {
-        let mut next = self.next[parent];
+        let mut child = self.children[parent];
         match &self.rule {
             Rule::Quarry(spec) => {
-                let solve = now / SECOND - next.time / SECOND;
-                next.base = quarry_bits(spec, next.base, Some(solve), 0);
-                (next.work, next.time) = (work_of(next.base), now);
+                let solve = now / SECOND - child.time / SECOND;
+                let wait = 0;
+                child.base = quarry_bits(spec, child.base, Some(solve), wait);
+                child.work = work_of(child.base);
+                child.time = now;
             }
             // As in Bitcoin, the time of a period leaves out the interval before its first block.
-            Rule::Bitcoin(intended) => match block.height % BITCOIN_PERIOD {
-                0 => next.time = now,
-                last if last == BITCOIN_PERIOD - 1 => {
-                    let step = intended / (now - next.time) as f64;
-                    let step = step.clamp(1.0 / MAX_BITCOIN_STEP, MAX_BITCOIN_STEP);
-                    let work = (f64::from(next.work) * step).round() as u32;
-                    next.work = work.clamp(MIN_WORK, MAX_WORK);
+            Rule::Bitcoin { intended_period_micros } => {
+                let position = block.height % BITCOIN_PERIOD;
+                if position == 0 {
+                    child.time = now;
+                } else if position == BITCOIN_PERIOD - 1 {
+                    let speedup = intended_period_micros / (now - child.time) as f64;
+                    let step = speedup.clamp(1.0 / MAX_BITCOIN_STEP, MAX_BITCOIN_STEP);
+                    let work = (f64::from(child.work) * step).round() as u32;
+                    child.work = work.clamp(MIN_WORK, MAX_WORK);
                 }
-                _ => {}
-            },
+            }
         }
-        self.next.push(next);
-        self.add_possible_tip(block.work, next);
+        self.children.push(child);
+        self.add_possible_tip(block.work, child);
     }
 
-    fn add_possible_tip(&mut self, chain_work: u64, next: Next) {
-        self.possible_tips.push((chain_work, next));
-        self.easiest = (self.easiest.0.min(next.work), self.easiest.1.min(next.time));
+    fn add_possible_tip(&mut self, chain_work: u64, child: ChildDifficulty) {
+        self.possible_tips.push(PossibleTip { chain_work, child });
+        self.easiest = self.easiest.including(child);
     }
 
     /// Lists the possible tips again, because a node with an old tip may have begun to mine.
     pub(super) fn reset_tips(&mut self, blocks: impl Iterator<Item = Ranked>) {
         self.possible_tips.clear();
-        (self.easiest, self.clean_at) = ((MAX_WORK, NEVER), 0);
+        self.easiest = Easiest { work: MAX_WORK, time: NEVER };
+        self.clean_at = 0;
         for block in blocks {
-            self.add_possible_tip(block.work, self.next[block.block]);
+            self.add_possible_tip(block.work, self.children[block.block]);
         }
     }
 
     /// Returns the bound from `now` on. `lowest_tip` is the least chain work on which a node mines; a
     /// node never moves to a tip with less.
     pub(super) fn bound(&mut self, now: Micros, lowest_tip: u64) -> Bound {
-        if !(SHORT_LIST..self.clean_at).contains(&self.possible_tips.len()) {
-            self.possible_tips.retain(|(work, _)| *work >= lowest_tip);
-            self.clean_at = 2 * self.possible_tips.len();
-            let lower = |(work, time): (u32, Micros), (_, next): &(u64, Next)| {
-                (work.min(next.work), time.min(next.time))
-            };
-            self.easiest = self.possible_tips.iter().fold((MAX_WORK, now), lower);
+        let tip_count = self.possible_tips.len();
+        if tip_count < SHORT_LIST || tip_count >= self.clean_at {
+            self.clean_possible_tips(now, lowest_tip);
         }
-        let (work, since) = (self.easiest.0, self.easiest.1.min(now) / SECOND);
-        let Some((stall_after, step)) = self.emergency() else {
-            return Bound { work, until: NEVER };
+        let Some(Emergency { stall_after, doubling }) = self.emergency() else {
+            return Bound { work: self.easiest.work, until: NEVER };
         };
-        let doublings = (now / SECOND - since).saturating_sub(stall_after) / step;
-        let work = (work >> doublings.min(31)).max(MIN_WORK);
+
+        let since = self.easiest.time.min(now) / SECOND;
+        let doublings = (now / SECOND - since).saturating_sub(stall_after) / doubling;
+        let shift = doublings.min(u64::from(u32::BITS - 1));
+        let work = (self.easiest.work >> shift).max(MIN_WORK);
         let until = match work {
             MIN_WORK => NEVER,
-            _ => (since + stall_after + (doublings + 1) * step) * SECOND,
+            _ => (since + stall_after + (doublings + 1) * doubling) * SECOND,
         };
         Bound { work, until }
     }
 
+    /// Removes the tips that no node can move to any more.
+    fn clean_possible_tips(&mut self, now: Micros, lowest_tip: u64) {
+        self.possible_tips.retain(|tip| tip.chain_work >= lowest_tip);
+        self.clean_at = 2 * self.possible_tips.len();
+        let hardest = Easiest { work: MAX_WORK, time: now };
+        self.easiest =
+            self.possible_tips.iter().fold(hardest, |easiest, tip| easiest.including(tip.child));
+    }
+
     pub(super) fn drop_before(&mut self, block: BlockId) {
-        self.next.drop_before(block);
+        self.children.drop_before(block);
     }
 }

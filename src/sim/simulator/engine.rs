@@ -10,6 +10,7 @@ use quarry_core::util::build;
 use tokio_util::sync::CancellationToken;
 
 use super::actions;
+use super::blocks::GENESIS;
 use super::finds::Finds;
 use super::network::Network;
 use super::options::Options;
@@ -38,6 +39,13 @@ enum Goal {
     Failed(LabError),
 }
 
+/// The coins of one node, in satoshis.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Balance {
+    confirmed: u64,
+    pending: u64,
+}
+
 /// A simulated network.
 pub struct Simulator {
     pub(super) world: World,
@@ -45,9 +53,47 @@ pub struct Simulator {
     goal: Option<Goal>,
     follows_arrivals: bool,
     /// The balances that were reported last, if the player wants them.
-    balances: Option<Vec<Option<[u64; 2]>>>,
+    balances: Option<Vec<Option<Balance>>>,
     stop: CancellationToken,
+    /// Counts the instants, and wraps around.
     instants: u32,
+}
+
+/// Records the lab's parameters and the genesis block, with which every log begins.
+fn report_lab(config: &LabConfig, output: &mut Output) {
+    output.record(Event::Lab {
+        chain: config.chain.name.clone(),
+        block_time: config.interval().map(|interval| interval.as_secs_f64()),
+        seed: config.seed,
+        topology: config.topology.to_string(),
+        started_at: 0.0,
+        version: build::VERSION,
+        attached: false,
+    });
+    output.record(Event::Block {
+        hash: output.hash(GENESIS),
+        parent: BlockHash::ZERO,
+        height: 0,
+        transactions: 1,
+        size: EMPTY_BLOCK_SIZE as usize,
+        payments: Vec::new(),
+        chain_work: BLOCK_WORK,
+    });
+}
+
+/// Records the nodes with their tips, and the desired state.
+fn report_initial_state(world: &mut World) {
+    for node in 0..world.network.nodes.len() {
+        world.report_node(node);
+        let output = &mut world.network.output;
+        output.record(Event::Tip { node: node + 1, hash: output.hash(GENESIS), height: 0 });
+    }
+    for event in world.desired.events_since(None) {
+        match event {
+            Event::Link { .. } => world.network.output.detail(|_| event),
+            _ => world.network.output.record(event),
+        }
+    }
 }
 
 impl Simulator {
@@ -61,44 +107,18 @@ impl Simulator {
             options.shortcuts.drop_final_blocks = false;
             output.hashes.push(config.chain.genesis_block().hash());
         }
-        output.record(Event::Lab {
-            chain: config.chain.name.clone(),
-            block_time: config.interval().map(|interval| interval.as_secs_f64()),
-            seed: config.seed,
-            topology: config.topology.to_string(),
-            started_at: 0.0,
-            version: build::VERSION,
-            attached: false,
-        });
-        output.record(Event::Block {
-            hash: output.hash(0),
-            parent: BlockHash::ZERO,
-            height: 0,
-            transactions: 1,
-            size: EMPTY_BLOCK_SIZE as usize,
-            payments: Vec::new(),
-            chain_work: BLOCK_WORK,
-        });
+        report_lab(config, &mut output);
+
         let network = Network::new(desired.names.len(), &config.model, &options, output);
         let block_time = config.interval().unwrap_or(Duration::MAX);
         let finds = Finds::new(options.finds.clone(), config.seed, block_time);
         let mut world = World::new(config, desired, network, finds, &options);
-        for node in 0..world.network.nodes.len() {
-            world.report_node(node);
-            let (node, hash, height) = (node + 1, world.network.output.hash(0), 0);
-            (world.network.output).record(Event::Tip { node, hash, height });
-        }
-        for event in world.desired.events_since(None) {
-            match event {
-                Event::Link { .. } => world.network.output.detail(|_| event),
-                _ => world.network.output.record(event),
-            }
-        }
+        report_initial_state(&mut world);
+
         world.follow_desired();
         world.set_traffic(config.traffic);
         if config.retargeting != Retargeting::None {
-            let work = BLOCK_WORK;
-            world.network.output.record(Event::Difficulty { work });
+            world.network.output.record(Event::Difficulty { work: BLOCK_WORK });
         }
         world.network.output.record(Event::Started);
         Ok(Self {
@@ -120,13 +140,21 @@ impl Simulator {
     /// Reports the balances that have changed, and returns the first of those records.
     #[cold]
     fn report_balances(&mut self) -> Option<Update> {
-        let (world, reported) = (&mut self.world, self.balances.as_mut()?);
+        let reported = self.balances.as_mut()?;
+        let world = &mut self.world;
         reported.resize(world.network.nodes.len(), None);
-        for (node, old) in reported.iter_mut().enumerate() {
-            let new = [actions::balance(world, node), actions::pending(world, node)];
-            if old.replace(new) != Some(new) {
-                let [confirmed, pending] = new.map(|own| actions::coins(own).to_decimal_string8());
-                world.network.output.record(Event::Balance { node: node + 1, confirmed, pending });
+        for (node, last_reported) in reported.iter_mut().enumerate() {
+            let balance = Balance {
+                confirmed: actions::balance(world, node),
+                pending: actions::pending(world, node),
+            };
+            if *last_reported != Some(balance) {
+                *last_reported = Some(balance);
+                world.network.output.record(Event::Balance {
+                    node: node + 1,
+                    confirmed: actions::format_coins(balance.confirmed),
+                    pending: actions::format_coins(balance.pending),
+                });
             }
         }
         world.network.output.take()
@@ -145,16 +173,20 @@ impl Simulator {
     /// Runs the instants before `limit` until there is something to report.
     fn advance(&mut self, limit: Micros) -> Result<(), LabError> {
         let may_skip = !self.follows_arrivals && self.goal.is_none();
-        self.world.release_find(if may_skip { limit } else { 0 });
-        // No condition waits for a block that has spread in one step, so it is reported with the next.
-        let spread = self.world.network.output.len();
-        while self.world.network.output.len() == spread {
+        let skip_until = if may_skip { limit } else { 0 };
+        self.world.release_find(skip_until);
+
+        // No condition waits for a block that has spread in one step, so the loop runs on, and that
+        // block is reported together with the next update.
+        let earlier_updates = self.world.network.output.len();
+        while self.world.network.output.len() == earlier_updates {
             self.instants = self.instants.wrapping_add(1);
             if self.instants.is_multiple_of(STOP_INTERVAL) && self.stop.is_cancelled() {
                 return Err(LabError::Stopping);
             }
             let World { network, finds, .. } = &mut self.world;
-            let (arrival, find) = (network.next_time(), finds.next_time());
+            let arrival = network.next_time();
+            let find = finds.next_time();
             let limit = match self.goal {
                 Some(Goal::Quiet) if find == NEVER => limit.min(network.quiet_at),
                 _ => limit,
@@ -167,6 +199,7 @@ impl Simulator {
                     "the run has passed 146,000 years, which is the limit; give it an earlier [end]"
                 }));
             }
+
             network.output.advance_to(time);
             if time == limit {
                 break;
@@ -223,8 +256,7 @@ impl Backend for Simulator {
 
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
         let network = &mut self.world.network;
-        let mut ends = [from, to].into_iter();
-        if let Some(down) = ends.find(|node| !network.nodes[node - 1].is_up) {
+        if let Some(down) = [from, to].into_iter().find(|node| !network.nodes[node - 1].is_up) {
             return Err(LabError::NodeDown(down));
         }
         network.carry(network.output.block(&block), to - 1);

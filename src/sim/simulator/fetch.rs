@@ -15,20 +15,25 @@ const SHORT_ID_SIZE: u32 = 6;
 /// The stream of random numbers that decides whether a receiver lacks transactions.
 const MISSES: u64 = 1 << 62;
 
-/// The blocks that each node has requested, with the peers that it has asked.
+#[derive(Debug, Clone, Copy)]
+struct Request {
+    block: u32,
+    peer: u32,
+}
+
+/// The blocks that each node has requested, with the peers from which it has requested them.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// One block and its peer for each node. Most nodes have no more, and this list fits into the
-    /// processor's cache.
-    first: Vec<Option<(u32, u32)>>,
-    /// The peers of the others, by node and block.
+    /// One request for each node. Most nodes have no more, and this list fits into the processor's cache.
+    first: Vec<Option<Request>>,
+    /// The peer of each further request, by node and block.
     more: BTreeMap<(usize, BlockId), u32>,
 }
 
 impl Requests {
     fn first(&self, node: usize) -> Option<BlockId> {
-        let (block, _) = (*self.first.get(node)?)?;
-        Some(block as BlockId)
+        let request = self.first.get(node)?.as_ref()?;
+        Some(request.block as BlockId)
     }
 
     pub(super) fn has(&self, node: usize, block: BlockId) -> bool {
@@ -43,9 +48,10 @@ impl Requests {
         if node >= self.first.len() {
             self.first.resize(node + 1, None);
         }
-        match &mut self.first[node] {
-            Some(_) => drop(self.more.insert((node, block), peer)),
-            free => *free = Some((block as u32, peer)),
+        if self.first[node].is_none() {
+            self.first[node] = Some(Request { block: block as u32, peer });
+        } else {
+            self.more.insert((node, block), peer);
         }
     }
 
@@ -59,13 +65,14 @@ impl Requests {
 
     /// Keeps the requests for whose node and peer `is_linked` is true.
     pub(super) fn retain(&mut self, is_linked: impl Fn(usize, usize) -> bool) {
-        for (node, request) in self.first.iter_mut().enumerate() {
-            request.take_if(|(_, peer)| !is_linked(node, *peer as usize));
+        for (node, slot) in self.first.iter_mut().enumerate() {
+            slot.take_if(|request| !is_linked(node, request.peer as usize));
         }
-        (self.more).retain(|(node, _), peer| is_linked(*node, *peer as usize));
+        self.more.retain(|(node, _), peer| is_linked(*node, *peer as usize));
     }
 }
 
+/// Decides what a node sends in response to a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Responder {
     is_compact: bool,
@@ -99,8 +106,8 @@ impl Responder {
         if request == Kind::GetMissing {
             return (Kind::Block, self.missing_bytes(size));
         }
-        let chance = to_fraction(keyed(self.seed, MISSES | block as u64, receiver as u64));
-        let misses = size > EMPTY_BLOCK_SIZE && chance < self.miss_rate;
+        let draw = to_fraction(keyed(self.seed, MISSES | block as u64, receiver as u64));
+        let misses = size > EMPTY_BLOCK_SIZE && draw < self.miss_rate;
         let kind = if misses { Kind::Incomplete } else { Kind::Block };
         (kind, compact_bytes(size))
     }
@@ -110,11 +117,13 @@ impl Responder {
     }
 
     /// The most bytes that one node gets for a block of `size`, and the most round trips for them.
-    pub(super) fn most(self, size: u32) -> (u64, u64) {
-        match (self.is_compact, self.miss_rate > 0.0) {
-            (false, _) => (size.into(), 1),
-            (true, false) => (compact_bytes(size), 1),
-            (true, true) => (compact_bytes(size) + self.missing_bytes(size), 2),
+    pub(super) fn worst_case(self, size: u32) -> (u64, u64) {
+        if !self.is_compact {
+            (size.into(), 1)
+        } else if self.miss_rate > 0.0 {
+            (compact_bytes(size) + self.missing_bytes(size), 2)
+        } else {
+            (compact_bytes(size), 1)
         }
     }
 }

@@ -12,15 +12,24 @@ use crate::model::random::{keyed, to_fraction};
 const INTERVALS: u64 = u64::MAX - 1;
 const MINERS: u64 = u64::MAX - 2;
 const THINNING: u64 = u64::MAX - 3;
+/// With fewer miners than this, independent comparisons are faster than a binary search.
 const SHORT_LIST: usize = 16;
 
-/// A find that does not come from chance.
+/// A find that the caller dictates, instead of a random one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GivenFind {
-    /// From the start.
+    /// The time since the start.
     pub time: Duration,
     /// The node's number.
     pub miner: usize,
+}
+
+/// A node that mines.
+#[derive(PartialEq)]
+struct Miner {
+    node: usize,
+    /// The hash rate of this miner and of those before it in the list.
+    cumulative_share: f64,
 }
 
 /// A Poisson process, or a list of given finds.
@@ -33,8 +42,7 @@ pub(super) struct Finds {
     block_time: f64,
     /// The difficulty at which finds are drawn.
     bound: Bound,
-    /// The nodes that mine, and the running total of their hash rates.
-    miners: Vec<(usize, f64)>,
+    miners: Vec<Miner>,
     next_time: Micros,
 }
 
@@ -59,11 +67,12 @@ impl Finds {
 
     /// Sets the hash rate of each node that mines now, as a fraction of the total at the start.
     pub(super) fn set_miners(&mut self, now: Micros, shares: impl Iterator<Item = (usize, f64)>) {
-        let mining = shares.filter(|(_, share)| *share > 0.0);
-        let miners = Vec::from_iter(mining.scan(0.0, |total, (node, share)| {
-            *total += share;
-            Some((node, *total))
-        }));
+        let mut miners = Vec::new();
+        let mut cumulative_share = 0.0;
+        for (node, share) in shares.filter(|(_, share)| *share > 0.0) {
+            cumulative_share += share;
+            miners.push(Miner { node, cumulative_share });
+        }
         if miners != self.miners && self.given.is_none() {
             // The process has no memory, so the next find can be drawn again.
             self.miners = miners;
@@ -83,8 +92,8 @@ impl Finds {
 
     /// Whether the find that was just taken also holds for a block that needs `work`.
     pub(super) fn is_enough_for(&self, work: u32) -> bool {
-        let chance = to_fraction(keyed(self.seed, THINNING, self.count));
-        self.given.is_some() || chance * f64::from(work) < f64::from(self.bound.work)
+        let draw = to_fraction(keyed(self.seed, THINNING, self.count));
+        self.given.is_some() || draw * f64::from(work) < f64::from(self.bound.work)
     }
 
     /// Returns the index of the node that makes the next find, and schedules the one after it. Returns
@@ -93,37 +102,49 @@ impl Finds {
         if self.next_time >= self.bound.until {
             return None;
         }
-        let miner = if let Some(given) = &self.given {
-            given[self.count as usize].miner - 1
-        } else {
-            let (last, others) = self.miners.split_last().expect("a find is scheduled");
-            let point = to_fraction(keyed(self.seed, MINERS, self.count)) * last.1;
-            let is_before = |(_, total): &(usize, f64)| *total <= point;
-            // Independent comparisons are faster than a short binary search.
-            let index = match others.len() {
-                ..SHORT_LIST => others.iter().filter(|miner| is_before(miner)).count(),
-                _ => others.partition_point(is_before),
-            };
-            self.miners[index].0
+        let miner = match &self.given {
+            Some(given) => given[self.count as usize].miner - 1,
+            None => self.draw_miner(),
         };
         self.count += 1;
         self.schedule(self.next_time);
         Some(miner)
     }
 
-    fn schedule(&mut self, now: Micros) {
-        let time = if let Some(given) = &self.given {
-            let find = given.get(self.count as usize);
-            find.map(|find| find.time.as_micros().min(LATEST.into()) as Micros)
+    /// Draws a node in proportion to its hash rate.
+    #[inline]
+    fn draw_miner(&self) -> usize {
+        let (last, others) = self.miners.split_last().expect("a find is scheduled");
+        let point = to_fraction(keyed(self.seed, MINERS, self.count)) * last.cumulative_share;
+        let is_before = |miner: &Miner| miner.cumulative_share <= point;
+        let index = if others.len() < SHORT_LIST {
+            others.iter().filter(|miner| is_before(miner)).count()
         } else {
-            self.miners.last().map(|(_, total)| {
-                let chance = 1.0 - to_fraction(keyed(self.seed, INTERVALS, self.count));
-                let difficulty = f64::from(self.bound.work) / BLOCK_WORK as f64;
-                let interval = -libm::log(chance) * self.block_time / total * difficulty;
-                now.saturating_add(((interval + 0.5) as Micros).max(1))
-                    .min(LATEST.min(self.bound.until))
-            })
+            others.partition_point(is_before)
         };
-        self.next_time = time.unwrap_or(NEVER);
+        self.miners[index].node
+    }
+
+    fn schedule(&mut self, now: Micros) {
+        self.next_time = match &self.given {
+            Some(given) => given
+                .get(self.count as usize)
+                .map_or(NEVER, |find| find.time.as_micros().min(LATEST.into()) as Micros),
+            None => self.draw_time(now),
+        };
+    }
+
+    /// Draws the time of the next find, after an exponential interval.
+    #[inline]
+    fn draw_time(&self, now: Micros) -> Micros {
+        let Some(last) = self.miners.last() else {
+            return NEVER;
+        };
+        let hash_rate = last.cumulative_share;
+        let draw = 1.0 - to_fraction(keyed(self.seed, INTERVALS, self.count));
+        let difficulty = f64::from(self.bound.work) / BLOCK_WORK as f64;
+        let interval = -libm::log(draw) * self.block_time / hash_rate * difficulty;
+        let rounded = ((interval + 0.5) as Micros).max(1);
+        now.saturating_add(rounded).min(LATEST.min(self.bound.until))
     }
 }

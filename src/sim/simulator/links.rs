@@ -12,9 +12,27 @@ use crate::model::values::{LinkShape, NodeBandwidth};
 /// positions depends on nothing else.
 pub(super) type LinkId = usize;
 
+/// Multiplies bytes so that a division by bits per second gives microseconds.
+const BIT_MICROS_PER_BYTE: u64 = 8 * 1_000_000;
+
+/// The links of one node on which it sends a message.
+#[derive(Debug, Clone)]
+pub(super) struct Fanout {
+    pub(super) links: Range<LinkId>,
+    /// A link that is left out.
+    pub(super) except: Option<LinkId>,
+}
+
+impl Fanout {
+    #[inline(always)]
+    pub(super) const fn single(link: LinkId) -> Self {
+        Self { links: link..link + 1, except: None }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Shape {
-    /// The latency and the delay of a hop.
+    /// The latency plus the delay of a hop.
     delay: Micros,
     latency: Micros,
     jitter: Micros,
@@ -22,22 +40,39 @@ struct Shape {
     bandwidth: Option<u64>,
 }
 
+impl Shape {
+    const fn longest_delay(&self) -> Micros {
+        self.delay + self.jitter
+    }
+
+    /// The delay with a jitter that is uniform in both directions. The latency cannot fall below zero.
+    #[inline(always)]
+    fn jittered_delay(&self, random_bits: u64) -> Micros {
+        let offset = (u128::from(random_bits) * u128::from(2 * self.jitter + 1)) >> 64;
+        let latency = (self.latency + offset as Micros).saturating_sub(self.jitter);
+        self.delay - self.latency + latency
+    }
+}
+
 /// The time for `bytes` at a bandwidth in bits per second.
 #[inline]
 fn sending_time(bandwidth: Option<u64>, bytes: u64) -> Micros {
-    bandwidth.map_or(0, |bits| match bytes.checked_mul(8_000_000) {
-        Some(scaled) => scaled.div_ceil(bits),
-        None => (bytes / bits).saturating_mul(8_000_000),
-    })
+    let Some(bits_per_second) = bandwidth else {
+        return 0;
+    };
+    match bytes.checked_mul(BIT_MICROS_PER_BYTE) {
+        Some(scaled) => scaled.div_ceil(bits_per_second),
+        None => (bytes / bits_per_second).saturating_mul(BIT_MICROS_PER_BYTE),
+    }
 }
 
 /// A node's own bandwidth, which its transfers use one after another.
 #[derive(Debug, Clone, Copy, Default)]
 struct Interface {
     bandwidth: NodeBandwidth,
-    /// When it has sent all that it was given.
+    /// When the node has sent all its queued data.
     sent_at: Micros,
-    /// When it can have received all that was addressed to it, without the latency.
+    /// The earliest time at which the node has received all data addressed to it, without the latency.
     received_at: Micros,
 }
 
@@ -49,19 +84,47 @@ pub(super) struct Link {
     /// The other direction.
     pub(super) back: u32,
     shape: u32,
-    /// When it has sent all that it was given.
+    /// When the link has sent all its queued data.
     free_at: Micros,
-    /// When the last of that arrives.
+    /// When the last of that data arrives.
     pub(super) last_arrival: Micros,
+}
+
+/// Queues a transfer at the interfaces of both ends of a link, and returns its start and its end.
+#[inline(always)]
+fn occupy_interfaces(
+    interfaces: &mut [Interface],
+    link: &Link,
+    now: Micros,
+    bytes: u64,
+) -> Range<Micros> {
+    let sender = &mut interfaces[link.node as usize];
+    let start = link.free_at.max(now).max(sender.sent_at);
+    let sent_at = start.saturating_add(sending_time(sender.bandwidth.upload, bytes));
+    sender.sent_at = sent_at;
+
+    let receiver = &mut interfaces[link.peer as usize];
+    let download_time = sending_time(receiver.bandwidth.download, bytes);
+    receiver.received_at = receiver.received_at.max(now).saturating_add(download_time);
+
+    let end = sent_at.max(receiver.received_at).max(start.saturating_add(download_time));
+    start..end
+}
+
+/// The length of a path, with each link at its longest delay.
+#[derive(Debug, Clone, Copy)]
+struct Distance {
+    delay: Micros,
+    hops: u64,
 }
 
 /// Upper bounds on the time that a single block needs to cross an idle network.
 #[derive(Debug)]
 pub(super) struct Reach {
-    /// The longest delay and the hops of one path from each node to a common root.
-    paths: Vec<(Micros, u64)>,
-    /// The same from the root to any node and one hop beyond, to a peer that has the block.
-    onwards: (Micros, u64),
+    /// The distance from each node to a common root.
+    to_root: Vec<Distance>,
+    /// The greatest distance from the root to any node and one hop beyond, to a peer that has the block.
+    from_root: Distance,
     longest_link: Micros,
     /// The lowest bandwidth of a link or a node.
     slowest: Option<u64>,
@@ -72,11 +135,14 @@ pub(super) struct Reach {
 impl Reach {
     /// By this time after its find, every message about a flooded block of `bytes` has arrived.
     pub(super) fn longest(&self, miner: usize, bytes: u64) -> Micros {
-        self.longest_on_request(miner, bytes, 0, 0)
+        // A flooded block is not requested, and is passed on before it is validated.
+        let round_trips = 0;
+        let validation = 0;
+        self.longest_on_request(miner, bytes, round_trips, validation)
     }
 
-    /// The same if each node takes `round_trips` on any of its links to get the bytes, and validates
-    /// the block before it announces it.
+    /// Like [`Self::longest`], if each node takes `round_trips` on any of its links to get the bytes, and
+    /// validates the block before it announces it.
     pub(super) fn longest_on_request(
         &self,
         miner: usize,
@@ -84,13 +150,15 @@ impl Reach {
         round_trips: u64,
         validation: Micros,
     ) -> Micros {
-        let (delay, hops) = self.paths[miner];
+        let to_root = self.to_root[miner];
+        let delay = to_root.delay.saturating_add(self.from_root.delay);
+        let hops = to_root.hops + self.from_root.hops;
+
         // Each response is rounded up to a microsecond.
         let transfer = sending_time(self.slowest, bytes).saturating_add(round_trips);
-        let hop = (transfer.saturating_mul(self.transfers))
-            .saturating_add(2 * round_trips * self.longest_link + validation);
-        (delay.saturating_add(self.onwards.0))
-            .saturating_add(hop.saturating_mul(hops + self.onwards.1))
+        let overhead = 2 * round_trips * self.longest_link + validation;
+        let per_hop = transfer.saturating_mul(self.transfers).saturating_add(overhead);
+        delay.saturating_add(per_hop.saturating_mul(hops))
     }
 }
 
@@ -114,15 +182,13 @@ impl Links {
         hop: Micros,
         bandwidths: &[NodeBandwidth],
     ) -> Self {
-        let (mut new, mut indices) = (Self::default(), BTreeMap::new());
-        let interface = |(node, bandwidth): (usize, &NodeBandwidth)| {
-            self.interfaces
-                .get(node)
-                .copied()
-                .unwrap_or(Interface { bandwidth: *bandwidth, ..Interface::default() })
-        };
-        let repeated = bandwidths.iter().cycle().take(nodes);
-        new.interfaces = repeated.enumerate().map(interface).collect();
+        let mut new = Self::default();
+        for (node, &bandwidth) in bandwidths.iter().cycle().take(nodes).enumerate() {
+            let idle = Interface { bandwidth, ..Interface::default() };
+            new.interfaces.push(self.interfaces.get(node).copied().unwrap_or(idle));
+        }
+
+        let mut shape_indices = BTreeMap::new();
         for ((a, b), shape) in open {
             let shape = Shape {
                 delay: micros(shape.latency) + hop,
@@ -130,7 +196,7 @@ impl Links {
                 jitter: micros(shape.jitter),
                 bandwidth: shape.bandwidth,
             };
-            let shape = *indices.entry(shape).or_insert_with(|| {
+            let shape = *shape_indices.entry(shape).or_insert_with(|| {
                 new.shapes.push(shape);
                 new.shapes.len() as u32 - 1
             });
@@ -146,15 +212,20 @@ impl Links {
                 });
             }
         }
-        new.all.sort_unstable_by_key(|link| (link.node, link.peer));
-        let start = |node| new.all.partition_point(|link| (link.node as usize) < node) as u32;
-        new.starts = (0..=nodes).map(start).collect();
-        for index in 0..new.all.len() {
-            let Link { node, peer, .. } = new.all[index];
-            let back = new.find(peer as usize, node as usize);
-            new.all[index].back = back.expect("both directions were added") as u32;
-        }
+        new.index(nodes);
         new
+    }
+
+    /// Sorts the links, and finds each node's first link and each link's other direction.
+    fn index(&mut self, nodes: usize) {
+        self.all.sort_unstable_by_key(|link| (link.node, link.peer));
+        let start = |node| self.all.partition_point(|link| (link.node as usize) < node) as u32;
+        self.starts = (0..=nodes).map(start).collect();
+        for id in 0..self.all.len() {
+            let Link { node, peer, .. } = self.all[id];
+            let back = self.find(peer as usize, node as usize).expect("both directions were added");
+            self.all[id].back = back as u32;
+        }
     }
 
     pub(super) fn all(&self) -> &[Link] {
@@ -173,16 +244,19 @@ impl Links {
     }
 
     pub(super) fn find(&self, node: usize, peer: usize) -> Option<LinkId> {
-        let own = self.of(node);
-        let found = self.all[own.clone()].binary_search_by_key(&(peer as u32), |link| link.peer);
-        Some(own.start + found.ok()?)
+        let ids = self.of(node);
+        let links = &self.all[ids.clone()];
+        let position = links.binary_search_by_key(&(peer as u32), |link| link.peer).ok()?;
+        Some(ids.start + position)
     }
 
     /// The links that `other` lacks, as pairs of node numbers.
     pub(super) fn without(&self, other: &Self) -> impl Iterator<Item = Edge> {
-        let pairs = (self.all.iter()).map(|link| (link.node as usize, link.peer as usize));
-        let only_here = pairs.filter(|(a, b)| a < b && other.find(*a, *b).is_none());
-        only_here.map(|(a, b)| (a + 1, b + 1))
+        self.all
+            .iter()
+            .map(|link| (link.node as usize, link.peer as usize))
+            .filter(|(a, b)| a < b && other.find(*a, *b).is_none())
+            .map(|(a, b)| (a + 1, b + 1))
     }
 
     /// Whether a transfer can delay those on the sender's other links.
@@ -195,42 +269,37 @@ impl Links {
         self.shapes[self.all[link].shape as usize].delay
     }
 
-    /// Puts a message into the queue of each of `links`, except `skipped`, and returns when the last
-    /// copy arrives. [`Link::last_arrival`] has each time. `random` is asked only if a link has jitter.
+    /// Puts a message into the queue of each link of `fanout`, and returns when the last copy arrives.
+    /// [`Link::last_arrival`] has each time. `jitter_bits` is called only for a link with jitter.
     #[inline(always)]
     pub(super) fn transmit(
         &mut self,
-        (links, skipped): (Range<LinkId>, Option<LinkId>),
+        fanout: Fanout,
         now: Micros,
         bytes: u64,
-        random: impl Fn(&Link) -> u64,
+        jitter_bits: impl Fn(&Link) -> u64,
     ) -> Micros {
-        let (shapes, interfaces) = (&self.shapes[..], &mut self.interfaces[..]);
+        let shapes = &self.shapes[..];
+        let interfaces = &mut self.interfaces[..];
         let mut latest = 0;
-        for (id, link) in links.clone().zip(&mut self.all[links]) {
-            if Some(id) == skipped {
+        for (id, link) in fanout.links.clone().zip(&mut self.all[fanout.links]) {
+            if Some(id) == fanout.except {
                 continue;
             }
             let shape = &shapes[link.shape as usize];
-            let mut start = link.free_at.max(now);
-            let mut end = start;
-            if bytes > 0 && !interfaces.is_empty() {
-                let sender = &mut interfaces[link.node as usize];
-                start = start.max(sender.sent_at);
-                let sent_at = start.saturating_add(sending_time(sender.bandwidth.upload, bytes));
-                sender.sent_at = sent_at;
-                let receiver = &mut interfaces[link.peer as usize];
-                let receiving = sending_time(receiver.bandwidth.download, bytes);
-                receiver.received_at = receiver.received_at.max(now).saturating_add(receiving);
-                end = (sent_at.max(receiver.received_at)).max(start.saturating_add(receiving));
-            }
+            let Range { start, end } = if bytes > 0 && !interfaces.is_empty() {
+                occupy_interfaces(interfaces, link, now, bytes)
+            } else {
+                let start = link.free_at.max(now);
+                start..start
+            };
             link.free_at = end.max(start.saturating_add(sending_time(shape.bandwidth, bytes)));
-            let mut delay = shape.delay;
-            if shape.jitter > 0 {
-                let offset = (u128::from(random(link)) * u128::from(2 * shape.jitter + 1)) >> 64;
-                let latency = (shape.latency + offset as Micros).saturating_sub(shape.jitter);
-                delay = delay - shape.latency + latency;
-            }
+
+            let delay = if shape.jitter > 0 {
+                shape.jittered_delay(jitter_bits(link))
+            } else {
+                shape.delay
+            };
             link.last_arrival = link.last_arrival.max(link.free_at.saturating_add(delay));
             latest = latest.max(link.last_arrival);
         }
@@ -239,39 +308,55 @@ impl Links {
 
     /// Returns the bounds for the network of the `running` nodes, if all can reach each other.
     pub(super) fn reach(&self, running: &[usize]) -> Option<Reach> {
-        let longest = |shape: &Shape| shape.delay + shape.jitter;
-        let mut paths = vec![(NEVER, 0); self.starts.len() - 1];
+        let root = *running.first()?;
+        let mut to_root = vec![Distance { delay: NEVER, hops: 0 }; self.starts.len() - 1];
+        let mut farthest = Distance { delay: 0, hops: 0 };
+        let mut reached = 0;
+
         // Dijkstra's algorithm, with each link at its longest delay.
-        let mut pending = BinaryHeap::from([Reverse((0, 0, *running.first()?))]);
-        let (mut reached, mut farthest) = (0, (0, 0));
+        let mut pending = BinaryHeap::from([Reverse((0, 0, root))]);
         while let Some(Reverse((delay, hops, node))) = pending.pop() {
-            if paths[node].0 != NEVER {
+            if to_root[node].delay != NEVER {
                 continue;
             }
-            paths[node] = (delay, hops);
+            to_root[node] = Distance { delay, hops };
             reached += 1;
-            farthest = (delay, hops.max(farthest.1));
+            farthest = Distance { delay, hops: hops.max(farthest.hops) };
             for link in &self.all[self.of(node)] {
-                let step = longest(&self.shapes[link.shape as usize]);
-                if paths[link.peer as usize].0 == NEVER {
+                let step = self.shapes[link.shape as usize].longest_delay();
+                if to_root[link.peer as usize].delay == NEVER {
                     let delay = delay.saturating_add(step).min(NEVER - 1);
                     pending.push(Reverse((delay, hops + 1, link.peer as usize)));
                 }
             }
         }
-        let last_hop = self.shapes.iter().map(longest).max().unwrap_or(0);
-        let of_nodes = self.interfaces.iter().map(|interface| interface.bandwidth);
-        let of_nodes = of_nodes.flat_map(|bandwidth| [bandwidth.upload, bandwidth.download]);
-        let bandwidths = self.shapes.iter().map(|shape| shape.bandwidth).chain(of_nodes);
+        if reached != running.len() {
+            return None;
+        }
+
+        let longest_link = self.shapes.iter().map(Shape::longest_delay).max().unwrap_or(0);
         let degree = running.iter().map(|node| self.of(*node).len()).max()? as u64;
-        (reached == running.len()).then(|| Reach {
-            paths,
-            onwards: (farthest.0.saturating_add(last_hop), farthest.1 + 1),
-            longest_link: last_hop,
-            slowest: bandwidths.flatten().min(),
+        Some(Reach {
+            to_root,
+            from_root: Distance {
+                delay: farthest.delay.saturating_add(longest_link),
+                hops: farthest.hops + 1,
+            },
+            longest_link,
+            slowest: self.lowest_bandwidth(),
             // The sender's other transfers and the receiver's can all come first.
             transfers: if self.interfaces.is_empty() { 1 } else { 2 * degree },
         })
+    }
+
+    /// The lowest bandwidth of a link or a node, unless all are unlimited.
+    fn lowest_bandwidth(&self) -> Option<u64> {
+        let of_links = self.shapes.iter().map(|shape| shape.bandwidth);
+        let of_nodes = self
+            .interfaces
+            .iter()
+            .flat_map(|interface| [interface.bandwidth.upload, interface.bandwidth.download]);
+        of_links.chain(of_nodes).flatten().min()
     }
 
     /// A tighter bound than [`Reach::longest`], if all links are alike. It takes a breadth-first search,
@@ -283,18 +368,26 @@ impl Links {
         let mut is_reached = vec![false; self.starts.len() - 1];
         is_reached[miner] = true;
         // The last level sends too, although all its peers have the block.
-        let (mut level, mut hops) = (vec![miner], 0);
+        let mut level = vec![miner];
+        let mut hops = 0;
         while !level.is_empty() {
-            let links = level.iter().flat_map(|node| &self.all[self.of(*node)]);
-            let peers = links.map(|link| link.peer as usize);
-            level = Vec::from_iter(
-                peers.filter(|peer| !std::mem::replace(&mut is_reached[*peer], true)),
-            );
+            let mut next_level = Vec::new();
+            for node in level {
+                for link in &self.all[self.of(node)] {
+                    let peer = link.peer as usize;
+                    if !is_reached[peer] {
+                        is_reached[peer] = true;
+                        next_level.push(peer);
+                    }
+                }
+            }
+            level = next_level;
             hops += 1;
         }
-        let hop = (shape.delay + shape.jitter)
-            .saturating_add(sending_time(shape.bandwidth, bytes.into()));
-        Some(hop.saturating_mul(hops))
+
+        let transfer = sending_time(shape.bandwidth, bytes.into());
+        let per_hop = shape.longest_delay().saturating_add(transfer);
+        Some(per_hop.saturating_mul(hops))
     }
 
     /// Returns for each node the lowest index of a node that it can reach. A node for which `relays` is
@@ -304,14 +397,13 @@ impl Links {
         for first in 0..lowest.len() {
             let mut pending = vec![first];
             while let Some(node) = pending.pop() {
-                if lowest[node] == usize::MAX {
-                    lowest[node] = first;
-                    pending.extend(
-                        self.all[self.of(node)]
-                            .iter()
-                            .map(|link| link.peer as usize)
-                            .filter(|peer| relays(node) && relays(*peer)),
-                    );
+                if lowest[node] != usize::MAX {
+                    continue;
+                }
+                lowest[node] = first;
+                if relays(node) {
+                    let peers = self.all[self.of(node)].iter().map(|link| link.peer as usize);
+                    pending.extend(peers.filter(|peer| relays(*peer)));
                 }
             }
         }

@@ -7,12 +7,15 @@
 //! strategy moves its tip, and decides what it announces.
 
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::mem;
 
+use super::announcement_filter::{Announcement, AnnouncementFilter};
 use super::blocks::{Blocks, GENESIS};
+use super::catch_up::CatchUp;
 use super::fetch::{Requests, Responder};
-use super::links::{Link, LinkId, Links};
-use super::node_chain::{NodeChain, Ranked};
+use super::links::{Fanout, Link, LinkId, Links};
+use super::node::{Node, Orphan};
+use super::node_chain::Ranked;
 use super::options::Options;
 use super::output::Output;
 use super::payments::{Holding, PAYMENT_SIZE, Payments};
@@ -28,73 +31,34 @@ use crate::model::values::{LinkShape, NodeBandwidth};
 use crate::model::window::BlockId;
 
 /// A node that connects up to this many blocks at once announces each of them, and otherwise only
-/// the last. Both limits are those of a real node.
+/// the last. A real node has the same limit.
 const MAX_ANNOUNCED: usize = 9;
-const MAX_WAITING: usize = 64;
 /// The stream of random numbers that orders a sender's peers.
 const SENDING_ORDER: u64 = 1 << 61;
+/// The one-way trips until a peer has the request for a download: a round trip for the headers, and
+/// then the request for the blocks.
+const DOWNLOAD_REQUEST_TRIPS: u64 = 3;
+/// The one-way trips until a peer has a node's status: one round trip.
+const STATUS_TRIPS: u64 = 2;
 
-#[derive(Debug, Clone)]
-pub(super) struct Node {
-    chain: NodeChain,
-    /// The block on which it mines. It follows the best block after the validation delay.
-    pub(super) tip: Ranked,
-    pub(super) is_up: bool,
-    ties: TieRule,
-    /// Set for an attacker with links: the best block that it has announced.
-    disclosed: Option<u32>,
-    /// The peer from which it downloads blocks.
-    syncs_from: Option<u32>,
-    /// The announced blocks above its best whose parents it lacks, with their senders.
-    waiting: Vec<(Ranked, usize)>,
-}
-
-impl Node {
-    const fn new(tip: Ranked, ties: TieRule) -> Self {
-        Self {
-            chain: NodeChain::new(tip),
-            tip,
-            is_up: true,
-            ties,
-            disclosed: None,
-            syncs_from: None,
-            waiting: Vec::new(),
-        }
-    }
-
-    const fn is_linked_attacker(&self) -> bool {
-        self.disclosed.is_some()
-    }
-
-    /// The best block that its peers can download.
-    fn served(&self) -> BlockId {
-        self.disclosed.map_or(self.chain.best.block, |block| block as BlockId)
-    }
-
-    /// Whether chance decides between two of its blocks.
-    fn draws_between(&self, block: Ranked, rival: Ranked) -> bool {
-        self.ties == TieRule::Uniform && block.work == rival.work
-    }
-}
-
-/// The nodes that have yet to reach the work that the best node in their part of the network had.
-#[derive(Debug, Default)]
-struct CatchUp {
-    goals: Vec<u64>,
-    behind: usize,
+/// A block that a node is validating.
+#[derive(Clone, Copy)]
+struct Validation {
+    ends_at: Micros,
+    node: usize,
+    block: Ranked,
 }
 
 pub(super) struct Network {
     pub(super) blocks: Blocks,
     pub(super) nodes: Vec<Node>,
-    /// A copy of each node's best block. Unlike `nodes`, it fits into the processor's cache.
-    bests: Vec<u32>,
     pub(super) links: Links,
     pub(super) payments: Payments,
     pub(super) output: Output,
     queue: Queue,
-    /// When a node will have validated a block. All validations take equally long, so this is sorted.
-    validations: VecDeque<(Micros, usize, Ranked)>,
+    filter: AnnouncementFilter,
+    /// All validations take equally long, so these are sorted by their ends.
+    validations: VecDeque<Validation>,
     hop_delay: Micros,
     pub(super) validation_delay: Micros,
     reaction_delay: Micros,
@@ -103,7 +67,6 @@ pub(super) struct Network {
     pub(super) responder: Option<Responder>,
     requests: Requests,
     bandwidths: Vec<NodeBandwidth>,
-    drops_messages: bool,
     /// From this time on, all that was sent has arrived, whether it was scheduled or not.
     pub(super) quiet_at: Micros,
     catch_up: CatchUp,
@@ -113,9 +76,10 @@ pub(super) struct Network {
 
 impl Network {
     /// Creates nodes that have the genesis block and no links.
-    pub(super) fn new(nodes: usize, model: &Model, options: &Options, output: Output) -> Self {
+    pub(super) fn new(node_count: usize, model: &Model, options: &Options, output: Output) -> Self {
         let blocks = Blocks::new();
-        let mut nodes = vec![Node::new(Ranked::new(&blocks.tree, GENESIS), model.ties); nodes];
+        let genesis = Ranked::new(&blocks.tree, GENESIS);
+        let mut nodes = vec![Node::new(genesis, model.ties); node_count];
         for number in &options.attackers {
             nodes[number - 1].ties = TieRule::FirstSeen;
         }
@@ -123,7 +87,7 @@ impl Network {
             nodes[number - 1].disclosed = Some(GENESIS as u32);
         }
         Self {
-            bests: vec![GENESIS as u32; nodes.len()],
+            filter: AnnouncementFilter::new(&nodes, options.shortcuts.drop_messages),
             nodes,
             blocks,
             ties: model.ties,
@@ -138,7 +102,6 @@ impl Network {
             validation_delay: micros(model.validation),
             reaction_delay: micros(model.reaction),
             bandwidths: model.bandwidths.clone(),
-            drops_messages: options.shortcuts.drop_messages,
             quiet_at: 0,
             catch_up: CatchUp::default(),
             imported: Vec::new(),
@@ -147,7 +110,7 @@ impl Network {
 
     /// The time of the next arrival or validation.
     pub(super) fn next_time(&self) -> Micros {
-        let validation = self.validations.front().map_or(NEVER, |(time, ..)| *time);
+        let validation = self.validations.front().map_or(NEVER, |validation| validation.ends_at);
         validation.min(self.queue.next_time())
     }
 
@@ -155,52 +118,67 @@ impl Network {
     pub(super) fn run_instant(&mut self) {
         let now = self.output.now();
         while let Some(message) = self.queue.pop(now) {
-            // The cache miss for the next message's link then overlaps with those of this message.
-            let next = self.queue.peek().and_then(|next| self.links.all().get(next.route()));
-            std::hint::black_box(next.map(|link| link.node));
+            self.prefetch_next_link();
             self.receive(message);
         }
-        while let Some((_, node, block)) = self.validations.pop_front_if(|(time, ..)| *time == now)
-        {
-            let entry = &self.nodes[node];
-            let is_better = block.work > entry.tip.work;
-            if entry.is_linked_attacker() {
-                let (block, node) = (block.block, node + 1);
-                self.output.chain(ChainEvent::Learned { block, node });
-            } else if is_better || entry.draws_between(block, entry.tip) {
-                if is_better || wins_draw(self.output.seed, node, block, entry.tip) {
-                    self.set_tip(node, block);
-                }
-                if self.responder.is_some() {
-                    self.announce(node, block, None);
-                }
-            }
+        while let Some(validation) = self.validations.pop_front_if(|next| next.ends_at == now) {
+            self.on_validated(validation.node, validation.block);
+        }
+    }
+
+    /// Reads the next message's link, so that this cache miss overlaps with those of the current message.
+    #[inline(always)]
+    fn prefetch_next_link(&self) {
+        let link = self.queue.peek().and_then(|message| self.links.all().get(message.route()));
+        std::hint::black_box(link.map(|link| link.node));
+    }
+
+    /// Lets a node mine on a block that it has validated. Unless blocks are flooded, the node announces
+    /// the block only now.
+    #[inline(always)]
+    fn on_validated(&mut self, node: usize, block: Ranked) {
+        let state = &self.nodes[node];
+        if state.is_linked_attacker() {
+            self.output.chain(ChainEvent::Learned { block: block.block, node: node + 1 });
+            return;
+        }
+        let is_better = block.work > state.tip.work;
+        if !is_better && !state.draws_between(block, state.tip) {
+            return;
+        }
+        if is_better || wins_draw(self.output.seed, node, block, state.tip) {
+            self.set_tip(node, block);
+        }
+        if self.responder.is_some() {
+            self.announce(node, block, None);
         }
     }
 
     fn receive(&mut self, message: Message) {
-        let (kind, item, link) = (message.kind(), message.item(), message.route());
-        if kind == Kind::Carried && self.nodes[link].is_linked_attacker() {
-            return self.disclose(link, item);
-        } else if kind == Kind::Carried {
-            return self.import(link, item, None);
+        let kind = message.kind();
+        let item = message.item();
+        if kind == Kind::Carried {
+            self.on_carried(message.route(), item);
+            return;
         }
+
+        let link = message.route();
         let node = self.links.get(link).node as usize;
         match kind {
             Kind::Announcement if self.responder.is_some() => self.request(node, item, link),
             Kind::Announcement => self.on_block(node, item, link),
             Kind::GetBlock | Kind::GetMissing => self.respond(kind, item, link),
-            Kind::Incomplete => self.send(link, Kind::GetMissing, item, 0),
+            Kind::Incomplete => self.send_request(link, Kind::GetMissing, item),
             Kind::Block => {
                 self.requests.remove(node, item);
                 self.on_block(node, item, link);
                 // A download may have waited for this request.
-                self.check_waiting(node);
+                self.process_orphans(node);
             }
-            Kind::Status => self.want(node, Ranked::new(&self.blocks.tree, item), link),
+            Kind::Status => self.download(node, Ranked::new(&self.blocks.tree, item), link),
             Kind::Request => self.serve(node, link),
             Kind::Blocks | Kind::Carried => {
-                self.nodes[node].syncs_from = None;
+                self.nodes[node].sync_peer = None;
                 self.import(node, item, Some(link));
             }
             Kind::Payment => {
@@ -211,29 +189,46 @@ impl Network {
         }
     }
 
-    /// See [`NodeChain::store`]. Also returns true if `end` ties under the uniform rule, because the node
-    /// validates and relays such a block too.
-    fn store(&mut self, node: usize, base: BlockId, end: Ranked) -> bool {
-        let (tree, entry) = (&self.blocks.tree, &mut self.nodes[node]);
-        let is_best = entry.chain.store(tree, base, end);
-        let is_tied = !is_best && entry.draws_between(end, entry.chain.best);
-        if is_tied && wins_draw(self.output.seed, node, end, entry.chain.best) {
-            entry.chain.switch_to(tree, end);
+    /// Handles a block that a strategy has handed to a node.
+    #[inline]
+    fn on_carried(&mut self, node: usize, block: BlockId) {
+        if self.nodes[node].is_linked_attacker() {
+            self.disclose(node, block);
+        } else {
+            self.import(node, block, None);
         }
-        self.bests[node] = entry.chain.best.block as u32;
+    }
+
+    /// Stores `end` with its ancestors above `base`. Returns true if the node validates and relays `end`:
+    /// if it has become the best block, or ties with the best block under the uniform rule.
+    fn store(&mut self, node: usize, base: BlockId, end: Ranked) -> bool {
+        let tree = &self.blocks.tree;
+        let state = &mut self.nodes[node];
+        let is_best = state.chain.store(tree, base, end);
+        let is_tied = !is_best && state.draws_between(end, state.chain.best);
+        if is_tied && wins_draw(self.output.seed, node, end, state.chain.best) {
+            state.chain.switch_to(tree, end);
+        }
+        self.filter.set_best(node, state.chain.best.block);
         is_best || is_tied
     }
 
     /// Lets an attacker with links announce a branch that it publishes or adopts.
     #[cold]
     fn disclose(&mut self, node: usize, block: BlockId) {
-        let (tree, entry) = (&self.blocks.tree, &self.nodes[node]);
-        let (block, old) = (Ranked::new(tree, block), entry.served());
+        let tree = &self.blocks.tree;
+        let state = &self.nodes[node];
+        let block = Ranked::new(tree, block);
+        let old = state.served_block();
         if block.work < tree.work(old) || block.block == old {
             return;
         }
-        let base = tree.chain(block.block).find(|at| entry.chain.has(tree, Ranked::new(tree, *at)));
-        if let Some(base) = base.filter(|base| *base != block.block) {
+
+        let is_stored = |ancestor: &BlockId| state.chain.has(tree, Ranked::new(tree, *ancestor));
+        let highest_stored = tree.chain(block.block).find(is_stored);
+        if let Some(base) = highest_stored
+            && base != block.block
+        {
             self.store(node, base, block);
         }
         self.nodes[node].disclosed = Some(block.block as u32);
@@ -251,51 +246,54 @@ impl Network {
     /// Adds a node that has `tip` and its ancestors.
     pub(super) fn add_node(&mut self, tip: BlockId) {
         self.nodes.push(Node::new(Ranked::new(&self.blocks.tree, tip), self.ties));
-        self.bests.push(tip as u32);
+        self.filter.add_node(tip);
     }
 
     /// Moves an idle node to a descendant of its tip, without any message or report.
     pub(super) fn extend(&mut self, node: usize, tip: Ranked) {
-        let old = std::mem::replace(&mut self.nodes[node].tip, tip);
+        let old = mem::replace(&mut self.nodes[node].tip, tip);
         self.store(node, old.block, tip);
     }
 
     fn parent_of(&self, block: Ranked) -> Ranked {
-        let parent = self.blocks.tree.parent(block.block);
-        let parent = parent.expect("a block in flight is above the oldest block");
-        Ranked::new(&self.blocks.tree, parent)
+        let tree = &self.blocks.tree;
+        let parent = tree.parent(block.block).expect("a block in flight is above the oldest block");
+        Ranked::new(tree, parent)
     }
 
     /// Requests an announced block from the first peer that announces it. As in Bitcoin Core, a block
     /// with less work than the best is not requested.
     fn request(&mut self, node: usize, block: BlockId, link: LinkId) {
-        let (tree, entry) = (&self.blocks.tree, &self.nodes[node]);
+        let tree = &self.blocks.tree;
+        let state = &self.nodes[node];
         let block = Ranked::new(tree, block);
-        let is_coming = |block: Ranked| {
-            self.requests.has(node, block.block)
-                || entry.waiting.iter().any(|(other, _)| *other == block)
+        let has_or_expects = |block: Ranked| {
+            state.chain.has(tree, block)
+                || self.requests.has(node, block.block)
+                || state.has_orphan(block)
         };
-        if block.work < entry.chain.best.work || entry.chain.has(tree, block) || is_coming(block) {
+        if block.work < state.chain.best.work || has_or_expects(block) {
             return;
         }
-        let parent = self.parent_of(block);
-        if entry.chain.has(tree, parent) || is_coming(parent) {
+        if has_or_expects(self.parent_of(block)) {
             self.requests.add(node, block.block, self.links.get(link).peer);
-            self.send(link, Kind::GetBlock, block.block, 0);
+            self.send_request(link, Kind::GetBlock, block.block);
         } else {
-            self.want(node, block, link);
+            self.download(node, block, link);
         }
     }
 
     fn respond(&mut self, request: Kind, block: BlockId, link: LinkId) {
         let responder = self.responder.expect("only such a network has requests");
-        let (size, peer) = (self.blocks.body(block).size, self.links.get(link).peer);
+        let size = self.blocks.body(block).size;
+        let peer = self.links.get(link).peer;
         let (kind, bytes) = responder.respond(request, block, size, peer as usize);
         self.send(link, kind, block, bytes);
     }
 
     fn on_block(&mut self, node: usize, block: BlockId, link: LinkId) {
-        let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
+        let tree = &self.blocks.tree;
+        let chain = &self.nodes[node].chain;
         let block = Ranked::new(tree, block);
         let parent = self.parent_of(block);
         if chain.has(tree, block) || chain.is_too_old(tree, parent) {
@@ -303,9 +301,9 @@ impl Network {
         }
         if chain.has(tree, parent) {
             self.accept(node, block, link);
-            self.check_waiting(node);
+            self.process_orphans(node);
         } else {
-            self.want(node, block, link);
+            self.download(node, block, link);
         }
     }
 
@@ -322,74 +320,73 @@ impl Network {
     }
 
     /// Downloads a better block with its ancestors over `link`, after the downloads in progress.
-    fn want(&mut self, node: usize, block: Ranked, link: LinkId) {
-        let (entry, peer) = (&mut self.nodes[node], self.links.get(link).peer);
-        if block.work <= entry.chain.best.work {
+    fn download(&mut self, node: usize, block: Ranked, link: LinkId) {
+        let state = &mut self.nodes[node];
+        let peer = self.links.get(link).peer;
+        if block.work <= state.chain.best.work {
             return;
         }
-        if entry.syncs_from.is_none() && !self.requests.has_any(node) {
-            entry.syncs_from = Some(peer);
-            // A round trip for the headers, and then the request for the blocks.
-            self.send_after(link, 3, Kind::Request, block.block);
+        if state.sync_peer.is_none() && !self.requests.has_any(node) {
+            state.sync_peer = Some(peer);
+            self.send_after(link, DOWNLOAD_REQUEST_TRIPS, Kind::Request, block.block);
         }
-        let waiting = &mut self.nodes[node].waiting;
-        if waiting.iter().all(|(known, _)| *known != block) {
-            waiting.insert(
-                waiting.partition_point(|(lower, _)| lower.work <= block.work),
-                (block, peer as usize),
-            );
-            if waiting.len() > MAX_WAITING {
-                waiting.remove(0);
-            }
-        }
+        self.nodes[node].add_orphan(Orphan { block, peer: peer as usize });
     }
 
-    /// Accepts the waiting blocks whose parents have arrived, and downloads the best of the others.
-    fn check_waiting(&mut self, node: usize) {
-        if self.nodes[node].waiting.is_empty() {
+    /// Accepts the orphans whose parents have arrived, and downloads the best of the others.
+    fn process_orphans(&mut self, node: usize) {
+        if self.nodes[node].orphans.is_empty() {
             return;
         }
-        // They are sorted by work, so a parent comes before its child.
-        for (block, peer) in std::mem::take(&mut self.nodes[node].waiting) {
-            let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
-            let link = self.links.find(node, peer);
-            match link.filter(|_| block.work > chain.best.work) {
-                Some(link) if chain.has(tree, self.parent_of(block)) => {
-                    self.accept(node, block, link)
-                }
-                Some(_) => self.nodes[node].waiting.push((block, peer)),
-                None => {}
+        // The orphans are sorted by work, so a parent comes before its child.
+        for orphan in mem::take(&mut self.nodes[node].orphans) {
+            let Some(link) = self.links.find(node, orphan.peer) else {
+                continue;
+            };
+            let chain = &self.nodes[node].chain;
+            if orphan.block.work <= chain.best.work {
+                continue;
+            }
+            if chain.has(&self.blocks.tree, self.parent_of(orphan.block)) {
+                self.accept(node, orphan.block, link);
+            } else {
+                self.nodes[node].orphans.push(orphan);
             }
         }
-        let entry = &mut self.nodes[node];
-        let work = entry.chain.best.work;
-        entry.waiting.retain(|(block, _)| block.work > work);
-        if let Some(&(block, peer)) = entry.waiting.last()
+
+        let state = &mut self.nodes[node];
+        let best_work = state.chain.best.work;
+        state.orphans.retain(|orphan| orphan.block.work > best_work);
+        if let Some(&Orphan { block, peer }) = state.orphans.last()
             && let Some(link) = self.links.find(node, peer)
         {
-            self.want(node, block, link);
+            self.download(node, block, link);
         }
     }
 
     /// Sends a peer the blocks that it lacks of the node's best chain.
     fn serve(&mut self, node: usize, link: LinkId) {
         let peer = self.links.get(link).peer as usize;
-        let (best, theirs) = (self.nodes[node].served(), self.nodes[peer].chain.best.block);
-        let size = |block| self.blocks.body(block).chain_size;
-        let bytes = size(best) - self.blocks.tree.fork(best, theirs).map_or(0, size);
+        let best = self.nodes[node].served_block();
+        let fork = self.blocks.tree.fork(best, self.nodes[peer].chain.best.block);
+        let chain_size = |block| self.blocks.body(block).chain_size;
+        let bytes = chain_size(best) - fork.map_or(0, chain_size);
         self.send(link, Kind::Blocks, best, bytes);
     }
 
     /// Stores a block with the ancestors that the node lacks. `source` is the link that brought them.
     fn import(&mut self, node: usize, block: BlockId, source: Option<LinkId>) {
-        let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
-        let mut imported = std::mem::take(&mut self.imported);
+        let tree = &self.blocks.tree;
+        let chain = &self.nodes[node].chain;
+        let mut imported = mem::take(&mut self.imported);
         imported.clear();
-        imported
-            .extend((tree.chain(block)).take_while(|at| !chain.has(tree, Ranked::new(tree, *at))));
+        let is_missing = |ancestor: &BlockId| !chain.has(tree, Ranked::new(tree, *ancestor));
+        imported.extend(tree.chain(block).take_while(is_missing));
+
         if let Some(&lowest) = imported.last() {
             let base = self.parent_of(Ranked::new(tree, lowest)).block;
-            let (old, block) = (chain.best.block, Ranked::new(tree, block));
+            let old = chain.best.block;
+            let block = Ranked::new(tree, block);
             for missing in imported.iter().rev() {
                 self.output.received(&self.blocks, *missing, node);
             }
@@ -401,7 +398,7 @@ impl Network {
             }
         }
         self.imported = imported;
-        self.check_waiting(node);
+        self.process_orphans(node);
     }
 
     /// Announces the blocks with which a node has switched from `old` to `best`.
@@ -410,8 +407,8 @@ impl Network {
             return;
         }
         let connected = self.blocks.tree.branch_length(best.block, old);
-        let earlier = if connected <= MAX_ANNOUNCED { connected as u32 - 1 } else { 0 };
-        for height in best.height - earlier..=best.height {
+        let announced_ancestors = if connected <= MAX_ANNOUNCED { connected as u32 - 1 } else { 0 };
+        for height in best.height - announced_ancestors..=best.height {
             if let Some(block) = self.blocks.tree.ancestor(best.block, height) {
                 self.announce(node, Ranked::new(&self.blocks.tree, block), source);
             }
@@ -424,42 +421,25 @@ impl Network {
         if links.is_empty() {
             return;
         }
-        let (parent, now) = (self.parent_of(block), self.output.now());
-        let floods = self.responder.is_none();
-        let bytes = u64::from(floods) * u64::from(self.blocks.body(block.block).size);
-        let kind = Kind::Announcement;
-        if floods && self.links.share_bandwidth() {
+        let parent = self.parent_of(block);
+        let carries_block = self.responder.is_none();
+        let bytes = if carries_block { self.blocks.body(block.block).size.into() } else { 0 };
+        let fanout = Fanout { links, except: source };
+
+        if carries_block && self.links.share_bandwidth() {
+            // The copies leave one after another, so their order matters.
             for link in self.sending_order(node, block.block) {
-                self.transmit((link..link + 1, source), kind, block.block, bytes);
+                let single = Fanout { except: source, ..Fanout::single(link) };
+                self.transmit(single, Kind::Announcement, block.block, bytes);
             }
         } else {
-            self.transmit((links.clone(), source), kind, block.block, bytes);
+            self.transmit(fanout.clone(), Kind::Announcement, block.block, bytes);
         }
-        let all = &self.links.all()[links.clone()];
-        (self.queue).prefetch(block.block, all.iter().map(|link| link.peer as usize));
-        for (id, link) in links.zip(all) {
-            let peer = link.peer as usize;
-            let is_useless = self.drops_messages && self.bests[peer] as BlockId == block.block;
-            if is_useless || Some(id) == source {
-                continue;
-            }
-            let route = link.back as usize;
-            let message = Message::new(link.last_arrival, block.block, Kind::Announcement, route);
-            // A request can be lost with its link, and a later announcement then causes another.
-            let may_lack = !floods;
-            if !self.drops_messages {
-                self.queue.push(message);
-            } else if !self.queue.push_further(message, peer, now, may_lack) {
-                let tree = &self.blocks.tree;
-                let has = |block| self.nodes[peer].chain.has(tree, block);
-                if self.bests[peer] as BlockId == parent.block || has(parent) && !has(block) {
-                    self.queue.push_first(message, peer);
-                } else if !has(parent) {
-                    // The peer may have the parent when a later announcement arrives.
-                    self.queue.push(message);
-                }
-            }
-        }
+
+        let sent_at = self.output.now();
+        let announcement = Announcement { block, parent, fanout, sent_at, carries_block };
+        let tree = &self.blocks.tree;
+        self.filter.schedule(announcement, &mut self.queue, &self.links, &self.nodes, tree);
     }
 
     /// A node's links in a random order, which differs for each block or payment.
@@ -472,9 +452,10 @@ impl Network {
 
     /// Sends a payment to the peers of a node that do not have it.
     pub(super) fn relay_payment(&mut self, node: usize, payment: usize, source: Option<LinkId>) {
-        let links = self.sending_order(node, payment).into_iter();
-        for link in links.filter(|link| Some(*link) != source) {
-            self.send_payment(link, payment);
+        for link in self.sending_order(node, payment) {
+            if Some(link) != source {
+                self.send_payment(link, payment);
+            }
         }
     }
 
@@ -485,30 +466,33 @@ impl Network {
         }
     }
 
+    /// Sends a request, which is too small to use any bandwidth.
+    #[inline]
+    fn send_request(&mut self, link: LinkId, kind: Kind, block: BlockId) {
+        self.send(link, kind, block, 0);
+    }
+
     fn send(&mut self, link: LinkId, kind: Kind, item: usize, bytes: u64) {
-        let time = self.transmit((link..link + 1, None), kind, item, bytes);
+        let time = self.transmit(Fanout::single(link), kind, item, bytes);
         let route = self.links.get(link).back as usize;
         self.queue.push(Message::new(time, item, kind, route));
     }
 
     /// Occupies links with a message, which the caller may then schedule. See [`Links::transmit`].
     #[inline(always)]
-    fn transmit(
-        &mut self,
-        links: (Range<LinkId>, Option<LinkId>),
-        kind: Kind,
-        item: usize,
-        bytes: u64,
-    ) -> Micros {
-        let (seed, content) = (self.output.seed, (kind as u64) << 32 | item as u64);
-        let random =
-            |link: &Link| keyed(seed, content, u64::from(link.node) << 32 | u64::from(link.peer));
-        let time = self.links.transmit(links, self.output.now(), bytes, random);
+    fn transmit(&mut self, fanout: Fanout, kind: Kind, item: usize, bytes: u64) -> Micros {
+        let seed = self.output.seed;
+        let content = ((kind as u64) << 32) | item as u64;
+        let jitter_bits = |link: &Link| {
+            let ends = (u64::from(link.node) << 32) | u64::from(link.peer);
+            keyed(seed, content, ends)
+        };
+        let time = self.links.transmit(fanout, self.output.now(), bytes, jitter_bits);
         self.stay_busy(time);
         time
     }
 
-    /// Sends a message that arrives after some small requests and responses.
+    /// Sends a message that arrives after `trips` small requests and responses.
     fn send_after(&mut self, link: LinkId, trips: u64, kind: Kind, block: BlockId) {
         let time = self.output.now() + trips * self.links.one_way(link);
         self.stay_busy(time);
@@ -523,20 +507,21 @@ impl Network {
         self.queue.push(Message::new(time, block, Kind::Carried, node));
     }
 
+    /// Notes that something is in flight until `time`.
     fn stay_busy(&mut self, time: Micros) {
         self.quiet_at = self.quiet_at.max(time.saturating_add(1));
     }
 
     fn validate(&mut self, node: usize, block: Ranked) {
-        let time = self.output.now() + self.validation_delay;
-        self.stay_busy(time);
-        self.validations.push_back((time, node, block));
+        let ends_at = self.output.now() + self.validation_delay;
+        self.stay_busy(ends_at);
+        self.validations.push_back(Validation { ends_at, node, block });
     }
 
-    /// Stores a block that the node has found itself. Returns false if it has a rival already, which
-    /// it is still validating. It then keeps its own block to itself, as a real node does, and as an
-    /// attacker with links always does.
-    pub(super) fn store_own(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
+    /// Stores a block that the node has mined, and returns whether the node announces it. Like a real
+    /// node, it does not if it has a rival already, which it is still validating. An attacker with links
+    /// never does.
+    pub(super) fn store_mined(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
         if self.nodes[node].is_linked_attacker() {
             self.set_tip(node, block);
             return false;
@@ -544,7 +529,7 @@ impl Network {
         let is_best = self.store(node, parent, block);
         if is_best {
             self.set_tip(node, block);
-            self.check_waiting(node);
+            self.process_orphans(node);
         }
         is_best
     }
@@ -554,13 +539,15 @@ impl Network {
     pub(super) fn switch_side(&mut self, node: usize, block: Ranked, may_fetch: bool) {
         if !self.blocks.tree.has(block.block) {
             return;
-        } else if may_fetch {
+        }
+        if may_fetch {
             self.import(node, block.block, None);
         }
-        let (tree, entry) = (&self.blocks.tree, &mut self.nodes[node]);
-        if entry.chain.best == entry.tip && entry.chain.has(tree, block) {
-            entry.chain.switch_to(tree, block);
-            self.bests[node] = block.block as u32;
+        let tree = &self.blocks.tree;
+        let state = &mut self.nodes[node];
+        if state.chain.best == state.tip && state.chain.has(tree, block) {
+            state.chain.switch_to(tree, block);
+            self.filter.set_best(node, block.block);
             self.set_tip(node, block);
         }
     }
@@ -574,15 +561,13 @@ impl Network {
     }
 
     fn set_tip(&mut self, node: usize, block: Ranked) {
-        let old = std::mem::replace(&mut self.nodes[node].tip, block);
+        let old = mem::replace(&mut self.nodes[node].tip, block);
         self.output.tip(&self.blocks, node, old.block, block.block);
-        if self.catch_up.behind > 0 {
-            let goal = self.catch_up.goals[node];
-            self.catch_up.behind -= usize::from(old.work < goal && goal <= block.work);
-        }
+        self.catch_up.on_tip(node, old.work, block.work);
         if self.payments.has_open() {
-            let (tree, output) = (&self.blocks.tree, &mut self.output);
-            for payment in self.payments.on_tip(tree, node, block.block, output) {
+            let unconfirmed =
+                self.payments.on_tip(&self.blocks.tree, node, block.block, &mut self.output);
+            for payment in unconfirmed {
                 self.relay_payment(node, payment, None);
             }
         }
@@ -593,12 +578,31 @@ impl Network {
         let is_up = |number: usize| self.nodes[number - 1].is_up;
         let open = open.filter(|((a, b), _)| is_up(*a) && is_up(*b));
         let new = self.links.rebuilt(self.nodes.len(), open, self.hop_delay, &self.bandwidths);
-        let old = std::mem::replace(&mut self.links, new);
-        for (from, to, connected) in [(&old, &self.links, false), (&self.links, &old, true)] {
-            for (a, b) in from.without(to) {
-                self.output.record(Event::Connection { a, b, connected });
-            }
+        let old = mem::replace(&mut self.links, new);
+
+        self.report_connections(&old);
+        self.reroute_messages(&old);
+        self.forget_disconnected_peers();
+        for link in 0..self.links.all().len() {
+            self.send_status(link);
         }
+        if !self.has_caught_up() {
+            self.begin_catch_up();
+        }
+    }
+
+    /// Reports the links that have closed, and then the links that have opened.
+    fn report_connections(&mut self, old: &Links) {
+        for (a, b) in old.without(&self.links) {
+            self.output.record(Event::Connection { a, b, connected: false });
+        }
+        for (a, b) in self.links.without(old) {
+            self.output.record(Event::Connection { a, b, connected: true });
+        }
+    }
+
+    /// Moves the messages in flight from the `old` links to the current ones.
+    fn reroute_messages(&mut self, old: &Links) {
         self.queue.rebuild(self.output.now(), self.nodes.len(), |message| {
             let route = message.route();
             if message.kind() == Kind::Carried {
@@ -607,26 +611,24 @@ impl Network {
             let link = old.get(route);
             self.links.find(link.node as usize, link.peer as usize)
         });
-        for (index, node) in self.nodes.iter_mut().enumerate() {
-            let is_linked = |peer| self.links.find(index, peer).is_some();
-            node.syncs_from.take_if(|peer| !is_linked(*peer as usize));
-            node.waiting.retain(|(_, peer)| is_linked(*peer));
+    }
+
+    /// Drops the downloads, orphans and requests that depend on a closed link.
+    fn forget_disconnected_peers(&mut self) {
+        let are_linked = |node, peer| self.links.find(node, peer).is_some();
+        for (node, state) in self.nodes.iter_mut().enumerate() {
+            state.sync_peer.take_if(|peer| !are_linked(node, *peer as usize));
+            state.orphans.retain(|orphan| are_linked(node, orphan.peer));
         }
-        (self.requests).retain(|node, peer| self.links.find(node, peer).is_some());
-        for link in 0..self.links.all().len() {
-            self.send_status(link);
-        }
-        if self.catch_up.behind > 0 {
-            self.begin_catch_up();
-        }
+        self.requests.retain(are_linked);
     }
 
     /// Reports the best block to a peer that is behind, after a round trip, and sends it the mempool.
     fn send_status(&mut self, link: LinkId) {
         let ends = *self.links.get(link);
-        let served = self.nodes[ends.node as usize].served();
+        let served = self.nodes[ends.node as usize].served_block();
         if self.blocks.tree.work(served) > self.nodes[ends.peer as usize].chain.best.work {
-            self.send_after(link, 2, Kind::Status, served);
+            self.send_after(link, STATUS_TRIPS, Kind::Status, served);
         }
         for payment in self.payments.in_mempool(ends.node as usize) {
             self.send_payment(link, payment);
@@ -635,31 +637,25 @@ impl Network {
 
     /// Starts to count the nodes that are behind the best node that they can reach.
     pub(super) fn begin_catch_up(&mut self) {
-        let components = self.links.components(|node| !self.nodes[node].is_linked_attacker());
-        let mut best = vec![0; self.nodes.len()];
-        let pairs = self.nodes.iter().zip(&components);
-        for (node, component) in pairs.filter(|(node, _)| !node.is_linked_attacker()) {
-            best[*component] = node.chain.best.work.max(best[*component]);
-        }
-        let goals = Vec::from_iter(components.iter().map(|component| best[*component]));
-        let pairs = self.nodes.iter().zip(&goals);
-        let behind = pairs.filter(|(node, goal)| node.tip.work < **goal).count();
-        self.catch_up = CatchUp { goals, behind };
+        self.catch_up = CatchUp::begin(&self.nodes, &self.links);
     }
 
     pub(super) const fn has_caught_up(&self) -> bool {
-        self.catch_up.behind == 0
+        self.catch_up.is_complete()
     }
 
-    /// The blocks that messages, validations, waiting announcements and attackers with links refer to.
+    /// The blocks that messages, validations, orphans and attackers with links refer to.
     pub(super) fn blocks_in_flight(&self) -> impl Iterator<Item = BlockId> {
-        let messages = self.queue.in_flight(self.output.now());
-        let messages = messages.filter(|message| message.kind() != Kind::Payment);
-        let waiting = self.nodes.iter().flat_map(|node| &node.waiting);
+        let messages = self
+            .queue
+            .in_flight(self.output.now())
+            .filter(|message| message.kind() != Kind::Payment);
         let attackers = self.nodes.iter().filter(|node| node.is_linked_attacker());
-        (messages.map(Message::item))
-            .chain(attackers.flat_map(|node| [node.served(), node.chain.best.block]))
-            .chain(self.validations.iter().map(|(_, _, block)| block.block))
-            .chain(waiting.map(|(block, _)| block.block))
+        let orphans = self.nodes.iter().flat_map(|node| &node.orphans);
+        messages
+            .map(Message::item)
+            .chain(attackers.flat_map(|node| [node.served_block(), node.chain.best.block]))
+            .chain(self.validations.iter().map(|validation| validation.block.block))
+            .chain(orphans.map(|orphan| orphan.block.block))
     }
 }

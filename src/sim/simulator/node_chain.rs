@@ -23,12 +23,12 @@ impl Ranked {
 /// A node has a block only with all its ancestors, so the ends of its branches say what it has.
 #[derive(Debug, Clone)]
 pub struct NodeChain {
-    /// The first block that it has received with the most work.
+    /// Of the blocks with the most work, the one that the node received first.
     pub best: Ranked,
-    /// The ends of its other branches. It forgets those that it would no longer relay.
+    /// The ends of the node's other branches. It forgets the branches that it would no longer relay.
     sides: Vec<Ranked>,
-    /// The limit for relay before its last reorg. A reorg to harder blocks could lower the limit, and
-    /// a message that was left out as useless would then have had an effect.
+    /// The result of [`Self::min_relay_work`] before the last reorg. A reorg to harder blocks could lower
+    /// that limit, and a message that was left out as useless would then have had an effect.
     earlier_relay_work: u64,
 }
 
@@ -42,9 +42,9 @@ impl NodeChain {
     pub fn has(&self, tree: &Tree, wanted: Ranked) -> bool {
         let contains = |end: &Ranked| {
             end.block == wanted.block
-                || end.height > wanted.height && tree.contains(end.block, wanted.block)
+                || (end.height > wanted.height && tree.contains(end.block, wanted.block))
         };
-        contains(&self.best) || self.best.work >= wanted.work && self.sides.iter().any(contains)
+        contains(&self.best) || (self.best.work >= wanted.work && self.sides.iter().any(contains))
     }
 
     /// The chain work that the parent of a block needs, for the block to be stored or relayed.
@@ -79,8 +79,8 @@ impl NodeChain {
             self.switch_to(tree, end);
         }
         if !self.sides.is_empty() {
-            let least = self.min_relay_work(tree);
-            (self.sides).retain(|side| side.block != base && side.work >= least);
+            let min_work = self.min_relay_work(tree);
+            self.sides.retain(|side| side.block != base && side.work >= min_work);
         }
         is_best
     }

@@ -37,7 +37,7 @@ pub struct Options {
     /// propagated.
     pub writes_records: bool,
     pub shortcuts: Shortcuts,
-    /// The finds in the order of their times, if they do not come from chance.
+    /// The finds in the order of their times, unless they are drawn at random.
     pub finds: Option<Arc<[GivenFind]>>,
     pub stop: CancellationToken,
 }

@@ -16,9 +16,9 @@ use crate::model::window::BlockId;
 #[derive(Default)]
 pub(super) struct Output {
     now: Micros,
-    /// The same time in seconds.
+    /// `now` in seconds.
     seconds: f64,
-    /// In their order. `None` stands for the next of `records`, which are slower to move.
+    /// The queued updates in order. `None` stands for the next of `records`, which are slower to move.
     updates: VecDeque<Option<ChainEvent>>,
     records: VecDeque<Update>,
     pub(super) seed: u64,
@@ -44,10 +44,11 @@ impl Output {
     }
 
     pub(super) fn advance_to(&mut self, time: Micros) {
-        (self.now, self.seconds) = (time, seconds(time));
+        self.now = time;
+        self.seconds = seconds(time);
     }
 
-    /// The number of updates that wait.
+    /// The number of queued updates.
     pub(super) fn len(&self) -> usize {
         self.updates.len()
     }
@@ -79,28 +80,38 @@ impl Output {
     }
 
     pub(super) fn record(&mut self, event: Event) {
-        let t = self.seconds;
-        self.push_record(Update::Record(Arc::new(Record { t, event })));
+        let record = Arc::new(Record { t: self.seconds, event });
+        self.push_record(Update::Record(record));
+    }
+
+    /// Whether the player reads the blocks from records. See [`Self::hashes`].
+    #[inline(always)]
+    const fn has_real_hashes(&self) -> bool {
+        !self.hashes.is_empty()
     }
 
     /// Adds a record that repeats a [`ChainEvent`] or the configuration, if records are wanted.
     pub(super) fn detail(&mut self, event: impl FnOnce(&Self) -> Event) {
         if self.writes_records {
-            let (t, event) = (self.seconds, event(self));
-            let update = if self.hashes.is_empty() { Update::Detail } else { Update::Record };
-            self.push_record(update(Arc::new(Record { t, event })));
+            let record = Arc::new(Record { t: self.seconds, event: event(self) });
+            let update = if self.has_real_hashes() {
+                Update::Record(record)
+            } else {
+                Update::Detail(record)
+            };
+            self.push_record(update);
         }
     }
 
     #[inline(always)]
     pub(super) fn chain(&mut self, event: ChainEvent) {
-        if self.hashes.is_empty() || matches!(event, ChainEvent::Learned { .. }) {
+        if !self.has_real_hashes() || matches!(event, ChainEvent::Learned { .. }) {
             self.updates.push_back(Some(event));
         }
     }
 
     /// Reports a new block, which contains the payments with these numbers.
-    pub(super) fn found(
+    pub(super) fn mined(
         &mut self,
         blocks: &Blocks,
         block: BlockId,
@@ -119,7 +130,7 @@ impl Output {
             height: blocks.tree.height(block),
             transactions: transactions as usize,
             size: size as usize,
-            payments: Vec::from_iter(payments.iter().map(|at| output.txid(*at))),
+            payments: payments.iter().map(|payment| output.txid(*payment)).collect(),
             chain_work: blocks.tree.work(block),
         });
         self.detail(|output| Event::BlockSeen {
@@ -130,7 +141,8 @@ impl Output {
     }
 
     pub(super) fn received(&mut self, blocks: &Blocks, block: BlockId, node: usize) {
-        let (node, body) = (node + 1, blocks.body(block));
+        let node = node + 1;
+        let body = blocks.body(block);
         if body.is_sampled || body.has_payments {
             self.chain(ChainEvent::Received { block, node });
         }
@@ -139,7 +151,8 @@ impl Output {
 
     /// Reports that a node's tip has changed from `old` to `block`.
     pub(super) fn tip(&mut self, blocks: &Blocks, node: usize, old: BlockId, block: BlockId) {
-        let (node, tree) = (node + 1, &blocks.tree);
+        let node = node + 1;
+        let tree = &blocks.tree;
         let extends = tree.parent(block) == Some(old);
         let disconnected = if extends { 0 } else { tree.branch_length(old, block) as u32 };
         self.chain(ChainEvent::Tip { block, node, disconnected });

@@ -20,7 +20,7 @@ pub(super) enum Holding {
     Chain,
 }
 
-/// Why a node does not take a payment into its mempool.
+/// Why a node does not accept a payment into its mempool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rejection {
     Known,
@@ -28,6 +28,7 @@ pub(super) enum Rejection {
     RivalInMempool,
 }
 
+/// What a payment pays, and what it spends.
 #[derive(Debug, Clone)]
 pub(super) struct Terms {
     pub(super) from: usize,
@@ -35,24 +36,24 @@ pub(super) struct Terms {
     /// In satoshis.
     pub(super) amount: u64,
     pub(super) label: Option<String>,
-    /// The first payment among it and its rivals.
+    /// Identifies the coin that the payment spends: the lowest number among it and its rivals.
     pub(super) coin: usize,
-    /// A payment replaces a rival with a lower value.
+    /// A payment replaces a rival with a lower fee.
     pub(super) fee: u64,
     /// The payments whose outputs a signed payment spends.
     pub(super) parents: Vec<usize>,
-    /// The blocks whose rewards it spends.
+    /// The blocks whose rewards a signed payment spends.
     pub(super) rewards: Vec<BlockId>,
 }
 
 #[derive(Debug)]
 pub(super) struct Payment {
     pub(super) terms: Terms,
-    /// The blocks that contain it, with their heights.
+    /// The blocks that contain the payment, with their heights.
     pub(super) blocks: Vec<(BlockId, u32)>,
-    /// Whether its only block is final.
+    /// Whether the payment is in a final block, which is then its only one.
     is_final: bool,
-    /// By node. It ends after the last node that has had the payment.
+    /// Where each node has the payment. The list ends after the last node that has had it.
     holdings: Vec<Holding>,
 }
 
@@ -62,10 +63,17 @@ impl Payment {
         self.holdings.get(node).copied().unwrap_or(unlisted)
     }
 
-    /// The block of `tip`'s chain that contains it, with its height.
+    /// Returns where the node had the payment before.
+    fn set_holding(&mut self, node: usize, holding: Holding) -> Holding {
+        if node >= self.holdings.len() {
+            self.holdings.resize(node + 1, Holding::Nowhere);
+        }
+        std::mem::replace(&mut self.holdings[node], holding)
+    }
+
+    /// The block of `tip`'s chain that contains the payment, with its height.
     pub(super) fn block_in(&self, tree: &Tree, tip: BlockId) -> Option<(BlockId, u32)> {
-        let mut blocks = self.blocks.iter().copied();
-        blocks.find(|(block, _)| self.is_final || tree.contains(tip, *block))
+        self.blocks.iter().copied().find(|(block, _)| self.is_final || tree.contains(tip, *block))
     }
 }
 
@@ -73,9 +81,9 @@ impl Payment {
 pub(super) struct Payments {
     /// A payment's index is its number.
     pub(super) all: Vec<Payment>,
-    /// Those that a reorg or a new block can still affect.
+    /// The numbers of the payments that a reorg or a new block can still affect.
     open: Vec<usize>,
-    /// The entries of all mempools.
+    /// The number of entries in all mempools together.
     in_mempools: usize,
 }
 
@@ -90,28 +98,34 @@ impl Payments {
 
     /// Adds a payment that no node has yet, and returns its number.
     pub(super) fn add(&mut self, terms: Terms) -> usize {
+        let number = self.all.len();
         self.all.push(Payment { terms, blocks: Vec::new(), is_final: false, holdings: Vec::new() });
-        self.open.push(self.all.len() - 1);
-        self.all.len() - 1
+        self.open.push(number);
+        number
     }
 
     pub(super) fn in_mempool(&self, node: usize) -> Vec<usize> {
-        let open = self.open.iter().copied();
-        open.filter(|payment| self.all[*payment].holding(node) == Holding::Mempool).collect()
+        self.open
+            .iter()
+            .copied()
+            .filter(|payment| self.all[*payment].holding(node) == Holding::Mempool)
+            .collect()
     }
 
-    /// The payment of `coin` that a node has in this place.
-    fn held(&self, coin: usize, node: usize, holding: Holding) -> Option<usize> {
-        let mut spends = (coin..self.all.len()).filter(|at| self.all[*at].terms.coin == coin);
-        spends.find(|payment| self.all[*payment].holding(node) == holding)
+    /// The payment that spends `coin`, among those that a node has in its mempool or in its chain.
+    fn spender(&self, coin: usize, node: usize, holding: Holding) -> Option<usize> {
+        (coin..self.all.len()).find(|number| {
+            let payment = &self.all[*number];
+            payment.terms.coin == coin && payment.holding(node) == holding
+        })
     }
 
     /// Returns the payment that one with these terms would replace in a node's mempool.
     pub(super) fn check(&self, terms: &Terms, node: usize) -> Result<Option<usize>, Rejection> {
-        if self.held(terms.coin, node, Holding::Chain).is_some() {
+        if self.spender(terms.coin, node, Holding::Chain).is_some() {
             return Err(Rejection::RivalInChain);
         }
-        match self.held(terms.coin, node, Holding::Mempool) {
+        match self.spender(terms.coin, node, Holding::Mempool) {
             Some(rival) if self.all[rival].terms.fee >= terms.fee => Err(Rejection::RivalInMempool),
             rival => Ok(rival),
         }
@@ -150,14 +164,12 @@ impl Payments {
 
     /// Moves a payment, and reports `state` if it has entered or left the mempool.
     fn set(&mut self, payment: usize, node: usize, new: Holding, state: &str, output: &mut Output) {
-        let holdings = &mut self.all[payment].holdings;
-        if node >= holdings.len() {
-            holdings.resize(node + 1, Holding::Nowhere);
-        }
-        let old = std::mem::replace(&mut holdings[node], new);
-        self.in_mempools += usize::from(new == Holding::Mempool);
-        self.in_mempools -= usize::from(old == Holding::Mempool);
-        if (old == Holding::Mempool) != (new == Holding::Mempool) {
+        let old = self.all[payment].set_holding(node, new);
+        let was_in_mempool = old == Holding::Mempool;
+        let is_in_mempool = new == Holding::Mempool;
+        self.in_mempools += usize::from(is_in_mempool);
+        self.in_mempools -= usize::from(was_in_mempool);
+        if was_in_mempool != is_in_mempool {
             output.record(Event::Mempool {
                 txid: output.txid(payment),
                 node: node + 1,
@@ -174,33 +186,49 @@ impl Payments {
         tip: BlockId,
         output: &mut Output,
     ) -> Vec<usize> {
-        let (mut confirmed, mut disconnected) = (Vec::new(), Vec::new());
-        for &payment in &self.open {
-            let entry = &self.all[payment];
-            match (entry.holding(node) == Holding::Chain, entry.block_in(tree, tip)) {
-                (false, Some(_)) => confirmed.push(payment),
-                (true, None) => disconnected.push(payment),
-                _ => {}
+        let mut confirmed = Vec::new();
+        let mut disconnected = Vec::new();
+        for &number in &self.open {
+            let payment = &self.all[number];
+            let was_in_chain = payment.holding(node) == Holding::Chain;
+            let is_in_chain = payment.block_in(tree, tip).is_some();
+            if is_in_chain && !was_in_chain {
+                confirmed.push(number);
+            } else if was_in_chain && !is_in_chain {
+                disconnected.push(number);
             }
         }
+
         for payment in &disconnected {
-            self.set(*payment, node, Holding::Nowhere, "", output);
+            // The mempool does not change, so there is nothing to report.
+            self.all[*payment].set_holding(node, Holding::Nowhere);
         }
         for payment in confirmed {
             self.set(payment, node, Holding::Chain, "confirmed", output);
-            if let Some(rival) = self.held(self.all[payment].terms.coin, node, Holding::Mempool) {
+            if let Some(rival) = self.spender(self.all[payment].terms.coin, node, Holding::Mempool)
+            {
                 self.evict(rival, node, "conflict", output);
             }
         }
         disconnected.retain(|payment| self.accept(*payment, node, output).is_ok());
+        self.evict_spenders_of_stale_rewards(tree, node, tip, output);
+        disconnected
+    }
+
+    fn evict_spenders_of_stale_rewards(
+        &mut self,
+        tree: &Tree,
+        node: usize,
+        tip: BlockId,
+        output: &mut Output,
+    ) {
+        let is_stale =
+            |block: &BlockId| tree.work(*block) < tree.work(tip) && !tree.contains(tip, *block);
         for payment in self.in_mempool(node) {
-            let is_stale =
-                |block: &BlockId| tree.work(*block) < tree.work(tip) && !tree.contains(tip, *block);
             if self.all[payment].terms.rewards.iter().any(is_stale) {
                 self.evict(payment, node, "conflict", output);
             }
         }
-        disconnected
     }
 
     /// Empties the mempool of a node that has stopped.
@@ -212,11 +240,12 @@ impl Payments {
 
     /// Closes the payments whose coin a final block has spent. `root` is the latest final block.
     pub(super) fn on_final(&mut self, tree: &Tree, root: BlockId) {
-        for index in self.open.clone() {
-            let payment = &mut self.all[index];
+        for number in self.open.clone() {
+            let payment = &mut self.all[number];
             if let Some(block) = payment.block_in(tree, root) {
-                (payment.blocks, payment.is_final, payment.holdings) =
-                    (vec![block], true, Vec::new());
+                payment.blocks = vec![block];
+                payment.is_final = true;
+                payment.holdings = Vec::new();
                 let coin = payment.terms.coin;
                 self.open.retain(|other| self.all[*other].terms.coin != coin);
             }
@@ -225,15 +254,18 @@ impl Payments {
 
     /// The satoshis that `node` has received in its chain, and those that it has paid or tried to.
     pub(super) fn received_and_paid(&self, node: usize) -> (u64, u64) {
-        let (mut received, mut paid) = (0_u64, 0_u64);
-        for (index, payment) in self.all.iter().enumerate() {
+        let mut received = 0_u64;
+        let mut paid = 0_u64;
+        for (number, payment) in self.all.iter().enumerate() {
             let Terms { from, to, amount, coin, .. } = payment.terms;
             if to == node && payment.holding(node) == Holding::Chain {
                 received = received.saturating_add(amount);
             }
             if from == node {
-                let held = |holding| self.held(coin, node, holding);
-                if held(Holding::Chain).or(held(Holding::Mempool)).unwrap_or(coin) == index {
+                // Of several rivals only one counts: the one that the node has, or else the first.
+                let in_chain = self.spender(coin, node, Holding::Chain);
+                let in_mempool = self.spender(coin, node, Holding::Mempool);
+                if in_chain.or(in_mempool).unwrap_or(coin) == number {
                     paid = paid.saturating_add(amount);
                 }
             }

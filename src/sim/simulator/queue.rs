@@ -9,16 +9,22 @@ use std::collections::BinaryHeap;
 
 use super::time::{Micros, NEVER};
 
-/// The blocks for which each node's first message is remembered. One more in flight only costs time.
+/// The number of blocks for which each node's first announcement is remembered. If more blocks are in
+/// flight, the run only takes longer.
 const SLOTS: usize = 2;
 /// The list of late messages is not cleaned while it is shorter than this.
 const MIN_LATE: usize = 256;
 /// The first messages of this many nodes stay in the processor's cache anyway.
 const CACHED_NODES: usize = 1_000;
+/// The bits of a [`Message`] that hold its route.
 const ROUTE_BITS: u32 = 28;
 const ROUTE_MASK: u32 = (1 << ROUTE_BITS) - 1;
-/// An odd multiplier, and its inverse modulo 2^32.
-const MULTIPLIERS: [u32; 2] = [0x9e37_79b1, 0x0e8b_2f51];
+/// An odd multiplier, which permutes the numbers modulo 2^32.
+const MULTIPLIER: u32 = 0x9e37_79b1;
+/// The inverse of [`MULTIPLIER`] modulo 2^32.
+const INVERSE_MULTIPLIER: u32 = 0x0e8b_2f51;
+/// 2^64 divided by the golden ratio, the usual factor of multiplicative hashing.
+const GOLDEN_RATIO: u128 = 0x9e37_79b9_7f4a_7c15;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::FromRepr)]
 #[repr(u8)]
@@ -36,9 +42,9 @@ pub(super) enum Kind {
     Payment,
     /// The sender requests one announced block.
     GetBlock,
-    /// The response to that, as a compact block for which the receiver lacks transactions.
+    /// The response to [`Self::GetBlock`], as a compact block for which the receiver lacks transactions.
     Incomplete,
-    /// The sender requests those transactions.
+    /// The sender requests the transactions that it lacks of a compact block.
     GetMissing,
     /// The response that completes a requested block.
     Block,
@@ -46,37 +52,40 @@ pub(super) enum Kind {
 
 /// A permutation of the routes that differs for each time and item. The times follow from the seed.
 #[derive(Clone, Copy)]
-struct Shuffle([u32; 2]);
+struct Shuffle {
+    offset: u32,
+    xor_key: u32,
+}
 
 impl Shuffle {
     #[inline]
     const fn new(time: Micros, item: usize) -> Self {
-        let bits = (time ^ (item as u64) << 40) as u128 * 0x9e37_79b9_7f4a_7c15;
-        Self([(bits >> 36) as u32, (bits >> 8 ^ bits >> 64) as u32])
+        let hash = (time ^ ((item as u64) << 40)) as u128 * GOLDEN_RATIO;
+        Self { offset: (hash >> 36) as u32, xor_key: ((hash >> 8) ^ (hash >> 64)) as u32 }
     }
 
-    /// This is its own inverse.
+    /// Mixes the upper half of a route's bits into the lower half. This is its own inverse.
     const fn fold(bits: u32) -> u32 {
         let bits = bits & ROUTE_MASK;
-        bits ^ bits >> (ROUTE_BITS / 2)
+        bits ^ (bits >> (ROUTE_BITS / 2))
     }
 
     #[inline]
     const fn apply(self, route: u32) -> u32 {
-        let bits = Self::fold(route.wrapping_add(self.0[0]).wrapping_mul(MULTIPLIERS[0]));
-        (bits ^ self.0[1]).wrapping_mul(MULTIPLIERS[0]) & ROUTE_MASK
+        let bits = Self::fold(route.wrapping_add(self.offset).wrapping_mul(MULTIPLIER));
+        (bits ^ self.xor_key).wrapping_mul(MULTIPLIER) & ROUTE_MASK
     }
 
     #[inline]
     const fn undo(self, bits: u32) -> u32 {
-        let bits = Self::fold(bits.wrapping_mul(MULTIPLIERS[1]) ^ self.0[1]);
-        bits.wrapping_mul(MULTIPLIERS[1]).wrapping_sub(self.0[0]) & ROUTE_MASK
+        let bits = Self::fold(bits.wrapping_mul(INVERSE_MULTIPLIER) ^ self.xor_key);
+        bits.wrapping_mul(INVERSE_MULTIPLIER).wrapping_sub(self.offset) & ROUTE_MASK
     }
 }
 
-/// One message. Its bits are its time and then its content, so simultaneous messages have an order
-/// that does not depend on when they were sent. The route is shuffled, or the nodes with low numbers
-/// would always be served first.
+/// One message. From the highest bit, it holds its time (64 bits), item (32), kind (4) and route (28).
+/// Simultaneous messages therefore have an order that does not depend on when they were sent. The route
+/// is shuffled, or the nodes with low numbers would always be served first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Message(u128);
 
@@ -88,8 +97,14 @@ impl Message {
     #[inline]
     pub(super) const fn new(time: Micros, item: usize, kind: Kind, route: usize) -> Self {
         let route = Shuffle::new(time, item).apply(route as u32);
-        let content = (item as u64) << 32 | (kind as u64) << ROUTE_BITS | route as u64;
-        Self((time as u128) << 64 | content as u128)
+        let content = ((item as u64) << 32) | ((kind as u64) << ROUTE_BITS) | route as u64;
+        Self(((time as u128) << 64) | content as u128)
+    }
+
+    /// All bits but those of the time.
+    #[inline(always)]
+    const fn content(self) -> u64 {
+        self.0 as u64
     }
 
     pub(super) const fn time(self) -> Micros {
@@ -110,8 +125,8 @@ impl Message {
     }
 }
 
-/// Messages in the order of their bits. On equal links, thousands arrive at the same time. Those of one
-/// time are collected and sorted once, which is several times faster than the heap.
+/// Messages in the order of their bits. On equal links, thousands arrive at the same time. Such
+/// messages are collected and sorted once, which is several times faster than the heap.
 #[derive(Debug, Default)]
 struct Schedule {
     heap: BinaryHeap<Reverse<Message>>,
@@ -124,34 +139,36 @@ struct Schedule {
 impl Schedule {
     #[inline]
     fn next_time(&self) -> Micros {
-        let heap = self.heap.peek().map_or(NEVER, |first| first.0.time());
-        (self.collected.first()).map_or(heap, |any| heap.min(any.time()))
+        let heap_time = self.heap.peek().map_or(NEVER, |Reverse(first)| first.time());
+        match self.collected.first() {
+            Some(collected) => heap_time.min(collected.time()),
+            None => heap_time,
+        }
     }
 
     fn push(&mut self, message: Message) {
         match self.collected.first() {
-            Some(any) if any.time() != message.time() => self.heap.push(Reverse(message)),
+            Some(collected) if collected.time() != message.time() => {
+                self.heap.push(Reverse(message))
+            }
             _ => self.collected.push(message),
         }
     }
 
     fn pop(&mut self, now: Micros) -> Option<Message> {
-        if self.collected.first().is_some_and(|any| any.time() == now) {
+        if self.collected.first().is_some_and(|collected| collected.time() == now) {
             if self.sorted.is_empty() {
                 std::mem::swap(&mut self.sorted, &mut self.collected);
-                self.sorted.sort_unstable_by_key(|message| !(message.0 as u64));
+                self.sorted.sort_unstable_by_key(|message| Reverse(message.content()));
             } else {
                 // These were sent just now, over links without any delay.
                 self.heap.extend(self.collected.drain(..).map(Reverse));
             }
         }
-        let due = self.heap.peek().filter(|first| first.0.time() == now);
-        match (due, self.sorted.last()) {
-            (Some(first), other) if other.is_none_or(|other| first.0 < *other) => {
-                self.heap.pop().map(|first| first.0)
-            }
-            _ => self.sorted.pop(),
-        }
+        let heap_is_next = self.heap.peek().is_some_and(|Reverse(first)| {
+            first.time() == now && self.sorted.last().is_none_or(|sorted| first < sorted)
+        });
+        if heap_is_next { self.heap.pop().map(|Reverse(first)| first) } else { self.sorted.pop() }
     }
 }
 
@@ -160,9 +177,9 @@ pub(super) struct Queue {
     schedule: Schedule,
     /// For some recent blocks, each node's first scheduled announcement.
     first: [Vec<Message>; SLOTS],
-    /// The announcements that arrive after such a first one. Some of them have arrived already.
+    /// The announcements that arrive after their receiver's first one. Some of them have arrived already.
     late: Vec<Message>,
-    /// The length at which those are removed.
+    /// The length of `late` at which the messages that have arrived are removed from it.
     late_limit: usize,
 }
 
@@ -180,15 +197,15 @@ impl Queue {
 
     /// A message that will probably be the next.
     pub(super) fn peek(&self) -> Option<Message> {
-        let first = || self.schedule.heap.peek().map(|first| first.0);
-        self.schedule.sorted.last().copied().or_else(first)
+        let Schedule { sorted, heap, .. } = &self.schedule;
+        sorted.last().copied().or_else(|| heap.peek().map(|Reverse(first)| *first))
     }
 
     pub(super) fn push(&mut self, message: Message) {
         self.schedule.push(message);
     }
 
-    /// Loads what [`Self::push_further`] will need for these receivers into the processor's cache. In
+    /// Loads what [`Self::try_push_duplicate`] will need for these receivers into the processor's cache. In
     /// a loop without branches, the cache misses overlap.
     pub(super) fn prefetch(&self, block: usize, receivers: impl Iterator<Item = usize>) {
         let first = &self.first[block % SLOTS];
@@ -204,16 +221,16 @@ impl Queue {
         self.push(message);
     }
 
-    /// Handles an announcement of a block for which [`Self::push_first`] has been called. Returns false
-    /// if that is not known, and does nothing. `may_lack` says whether the receiver can still lack the
-    /// block after the first announcement has arrived.
+    /// Handles an announcement for a receiver that has a first announcement of the same block, from
+    /// [`Self::push_first`]. If none is remembered, does nothing and returns false. `may_still_lack` says
+    /// whether the receiver can lack the block even after the first announcement has arrived.
     #[inline]
-    pub(super) fn push_further(
+    pub(super) fn try_push_duplicate(
         &mut self,
         message: Message,
         receiver: usize,
         now: Micros,
-        may_lack: bool,
+        may_still_lack: bool,
     ) -> bool {
         let first = self.first[message.item() % SLOTS][receiver];
         if first.item() != message.item() {
@@ -221,7 +238,7 @@ impl Queue {
         }
         if message < first {
             self.push_first(message, receiver);
-        } else if first.time() >= now || may_lack {
+        } else if first.time() >= now || may_still_lack {
             self.push_late(message, now);
         }
         true
@@ -237,10 +254,10 @@ impl Queue {
 
     /// The messages that have not arrived before `now`, in no particular order.
     pub(super) fn in_flight(&self, now: Micros) -> impl Iterator<Item = Message> {
-        let late = self.late.iter().copied();
-        let heap = self.schedule.heap.iter().map(|message| message.0);
-        let scheduled = heap.chain(self.schedule.collected.iter().copied());
-        scheduled.chain(late.filter(move |message| message.time() >= now))
+        let heap = self.schedule.heap.iter().map(|Reverse(message)| *message);
+        let collected = self.schedule.collected.iter().copied();
+        let late = self.late.iter().copied().filter(move |message| message.time() >= now);
+        heap.chain(collected).chain(late)
     }
 
     /// Schedules all messages in flight again, for a network of `nodes` nodes. `reroute` returns a
@@ -251,13 +268,13 @@ impl Queue {
         nodes: usize,
         reroute: impl Fn(Message) -> Option<usize>,
     ) {
-        let kept = self.in_flight(now).filter_map(|old| {
+        let rerouted = self.in_flight(now).filter_map(|old| {
             let new = Message::new(old.time(), old.item(), old.kind(), reroute(old)?);
             Some(Reverse(new))
         });
-        self.schedule = Schedule { heap: kept.collect(), ..Schedule::default() };
+        self.schedule = Schedule { heap: rerouted.collect(), ..Schedule::default() };
         self.late.clear();
-        self.first = [(); SLOTS].map(|()| vec![Message::NONE; nodes]);
+        self.first = std::array::from_fn(|_| vec![Message::NONE; nodes]);
     }
 }
 

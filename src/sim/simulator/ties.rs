@@ -16,11 +16,13 @@ pub(super) fn wins_draw(seed: u64, node: usize, block: Ranked, rival: Ranked) ->
     priority(block) > priority(rival)
 }
 
-/// Blocks with the same work: a public one, and those with which attackers have answered it.
+/// Blocks with the same work.
 #[derive(Debug)]
 struct Tie {
+    /// The public block.
     rival: Ranked,
-    answers: Vec<Ranked>,
+    /// The blocks with which attackers have matched it.
+    attacker_blocks: Vec<Ranked>,
 }
 
 #[derive(Debug)]
@@ -38,28 +40,27 @@ impl Ties {
 
     pub(super) fn add(&mut self, block: Ranked, rival: Ranked) {
         if let Some(tie) = self.recent.last_mut().filter(|tie| tie.rival == rival) {
-            return tie.answers.push(block);
+            tie.attacker_blocks.push(block);
+            return;
         }
         if self.recent.len() == 2 * MAX_TIES {
             self.recent.drain(..MAX_TIES);
         }
-        let answers = vec![block];
-        self.recent.push(Tie { rival, answers });
+        self.recent.push(Tie { rival, attacker_blocks: vec![block] });
     }
 
     /// Returns the parent of the block with number `find`, if its honest miner has `tip` in a tie and
     /// takes another side. The attackers share γ equally.
     pub(super) fn other_side(&self, tip: Ranked, find: usize) -> Option<Ranked> {
-        let mut ties = self.recent.iter().rev();
-        let tie = ties.find(|tie| tie.rival.work <= tip.work)?;
+        let tie = self.recent.iter().rev().find(|tie| tie.rival.work <= tip.work)?;
         if tie.rival.work != tip.work {
             return None;
         }
-        let chance = to_fraction(keyed(self.seed, SIDES, find as u64));
-        let side = if chance < self.gamma {
-            let index = (chance / self.gamma * tie.answers.len() as f64) as usize;
-            *tie.answers.get(index)?
-        } else if tie.answers.contains(&tip) {
+        let draw = to_fraction(keyed(self.seed, SIDES, find as u64));
+        let side = if draw < self.gamma {
+            let index = (draw / self.gamma * tie.attacker_blocks.len() as f64) as usize;
+            *tie.attacker_blocks.get(index)?
+        } else if tie.attacker_blocks.contains(&tip) {
             tie.rival
         } else {
             tip

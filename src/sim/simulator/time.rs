@@ -9,8 +9,12 @@ pub(super) const NEVER: Micros = Micros::MAX;
 /// The latest time of a run, about 146,000 years. Adding delays to it cannot overflow.
 pub(super) const LATEST: Micros = 1 << 62;
 
+/// The longest single delay, about 36 years. Thousands of them can be added to [`LATEST`].
+const MAX_DELAY: Micros = LATEST >> 12;
+
+/// Converts a delay, and caps it at [`MAX_DELAY`].
 pub(super) fn micros(duration: Duration) -> Micros {
-    duration.as_micros().min(u128::from(LATEST >> 12)) as Micros
+    duration.as_micros().min(u128::from(MAX_DELAY)) as Micros
 }
 
 #[inline]
@@ -26,7 +30,7 @@ pub(super) fn not_before(deadline: f64) -> Micros {
     let mut time = (deadline * 1e6) as Micros;
     // Rounding is off by at most a few units in the last place.
     while seconds(time) < deadline {
-        time += 1 + (time >> 53);
+        time += 1 + (time >> f64::MANTISSA_DIGITS);
     }
     time
 }

@@ -17,7 +17,7 @@ pub(super) struct Traffic {
 
 impl Traffic {
     pub(super) fn set_rate(&mut self, now: Micros, rate: f64) {
-        (self.earlier, self.since, self.rate) = (self.sent(now), now, rate);
+        *self = Self { rate, since: now, earlier: self.sent(now) };
     }
 
     /// The number of payments so far.

@@ -8,7 +8,8 @@ use super::blocks::Body;
 use super::difficulty::Difficulty;
 use super::finds::Finds;
 use super::links::Reach;
-use super::network::{Network, Node};
+use super::network::Network;
+use super::node::Node;
 use super::node_chain::Ranked;
 use super::options::Options;
 use super::payments::PAYMENT_SIZE;
@@ -28,18 +29,27 @@ use crate::model::window::BlockId;
 /// The delay statistics come from at least this many blocks.
 const SAMPLED_BLOCKS: u64 = 50;
 /// Final blocks are dropped when this many blocks are in memory, or as many as there are nodes.
-const MIN_KEPT: usize = 512;
+const MIN_IN_MEMORY: usize = 512;
 /// A block is final when all chains agree on this many after it. Nodes and strategies may still
-/// refer to these.
+/// refer to those later blocks.
 const FINAL_DEPTH: u32 = 16;
 /// Maximum number of blocks that are not final. They hold about 1 GB.
-const MAX_KEPT: usize = 4_000_000;
+const MAX_IN_MEMORY: usize = 4_000_000;
 
 /// A block that has been found, and not announced yet.
 #[derive(Debug, Clone, Copy)]
 struct Unannounced {
     miner: usize,
     block: Ranked,
+}
+
+/// The bounds on how long a block takes to reach all running nodes.
+enum CachedReach {
+    /// The bounds have not been computed since the links changed.
+    Unknown,
+    /// Some running nodes cannot reach each other.
+    Disconnected,
+    Connected(Reach),
 }
 
 pub(super) struct World {
@@ -63,12 +73,11 @@ pub(super) struct World {
     /// One block in this many is sampled.
     sample_stride: usize,
     max_blocks: u64,
+    /// Whether a block may reach all nodes in one step.
     may_skip: bool,
     /// The number of blocks in memory at which the final ones are dropped.
     drop_at: usize,
-    /// How long a block can take. The outer `None` means that this has not been computed since the
-    /// links changed, and the inner one that the network is not connected.
-    reach: Option<Option<Reach>>,
+    reach: CachedReach,
     /// The tip of all running nodes while blocks are skipped. The nodes themselves are then outdated,
     /// until [`Self::resume_nodes`].
     common: Option<Ranked>,
@@ -83,7 +92,8 @@ impl World {
         finds: Finds,
         options: &Options,
     ) -> Self {
-        let sampled = SAMPLED_BLOCKS.max(options.sampled_arrivals / network.nodes.len() as u64);
+        let sampled_blocks =
+            SAMPLED_BLOCKS.max(options.sampled_arrivals / network.nodes.len() as u64);
         let shortcuts = options.shortcuts;
         Self {
             network,
@@ -98,23 +108,23 @@ impl World {
             traffic: Traffic::default(),
             block_size: config.model.block_size,
             difficulty: Difficulty::new(config),
-            ties: (config.model.gamma).map(|gamma| Ties::new(gamma, config.seed)),
+            ties: config.model.gamma.map(|gamma| Ties::new(gamma, config.seed)),
             attackers: options.attackers.clone(),
-            sample_stride: (options.expected_blocks / sampled).max(1) as usize,
+            sample_stride: (options.expected_blocks / sampled_blocks).max(1) as usize,
             max_blocks: options.max_blocks,
             may_skip: shortcuts.skip_propagation
                 && options.attackers.is_empty()
                 && !options.writes_records,
-            drop_at: if shortcuts.drop_final_blocks { MIN_KEPT } else { MAX_KEPT },
-            reach: None,
+            drop_at: if shortcuts.drop_final_blocks { MIN_IN_MEMORY } else { MAX_IN_MEMORY },
+            reach: CachedReach::Unknown,
             common: None,
             unannounced: None,
         }
     }
 
+    /// The indices of the nodes that are up.
     pub(super) fn running(&self) -> impl Iterator<Item = usize> {
-        let nodes = self.network.nodes.iter().enumerate();
-        nodes.filter(|(_, node)| node.is_up).map(|(index, _)| index)
+        self.network.nodes.iter().enumerate().filter(|(_, node)| node.is_up).map(|(index, _)| index)
     }
 
     pub(super) fn node_event(&self, node: usize) -> Event {
@@ -136,30 +146,42 @@ impl World {
     /// Makes the links and the miners follow the desired state and the nodes that are up.
     pub(super) fn follow_desired(&mut self) {
         self.network.set_links(self.desired.open_links());
-        self.reach = None;
+        self.reach = CachedReach::Unknown;
         self.follow_shares();
     }
 
+    /// Makes the miners follow the desired shares and the nodes that are up.
     pub(super) fn follow_shares(&mut self) {
-        let (desired, nodes) = (&self.desired, &self.network.nodes);
-        let shares = desired.shares.iter().map(|share| share * desired.hash_rate).enumerate();
-        let mining = shares.filter(|(node, _)| desired.mining && nodes[*node].is_up);
-        self.finds.set_miners(self.network.output.now(), mining);
-        let lowest = self.difficulty.is_some().then(|| self.lowest_tip());
-        if let (Some(difficulty), Some(lowest)) = (&mut self.difficulty, lowest) {
+        let desired = &self.desired;
+        let nodes = &self.network.nodes;
+        let hash_rates = desired.shares.iter().map(|share| share * desired.hash_rate);
+        let miners =
+            hash_rates.enumerate().filter(|(node, _)| desired.mining && nodes[*node].is_up);
+        self.finds.set_miners(self.network.output.now(), miners);
+
+        if self.difficulty.is_some() {
+            let lowest_tip = self.lowest_tip();
+            self.reset_possible_tips(lowest_tip);
+            self.bound_finds(lowest_tip);
+        }
+    }
+
+    /// Treats every block with at least the chain work `lowest_tip` as a block that a node may mine on.
+    fn reset_possible_tips(&mut self, lowest_tip: u64) {
+        if let Some(difficulty) = &mut self.difficulty {
             let blocks = &self.network.blocks;
-            let all = blocks.end() - blocks.len()..blocks.end();
-            let all = all.map(|block| Ranked::new(&blocks.tree, block));
-            difficulty.reset_tips(all.filter(|block| block.work >= lowest));
-            self.bound_finds(lowest);
+            let in_memory = blocks.end() - blocks.len()..blocks.end();
+            let ranked = in_memory.map(|block| Ranked::new(&blocks.tree, block));
+            difficulty.reset_tips(ranked.filter(|block| block.work >= lowest_tip));
         }
     }
 
     /// The least chain work on which a running node mines.
     fn lowest_tip(&self) -> u64 {
-        let of_nodes = || self.running().map(|node| self.tip(node).work).min();
-        let lowest = self.common.map(|common| common.work).or_else(of_nodes);
-        lowest.unwrap_or(u64::MAX)
+        match self.common {
+            Some(common) => common.work,
+            None => self.running().map(|node| self.tip(node).work).min().unwrap_or(u64::MAX),
+        }
     }
 
     /// Draws the next find at the lowest difficulty that a miner can have.
@@ -184,13 +206,7 @@ impl World {
             return Ok(());
         };
         if miner < self.network.nodes.len() {
-            let (tip, next) = (self.tip(miner), self.network.blocks.end());
-            let ties = self.ties.as_ref();
-            let side = ties.and_then(|ties| ties.other_side(tip, next));
-            if let Some(side) = side.filter(|_| self.attackers.binary_search(&(miner + 1)).is_err())
-            {
-                (self.network).switch_side(miner, side, self.desired.groups.is_empty());
-            }
+            self.choose_side_of_tie(miner);
             if let Some(difficulty) = &self.difficulty {
                 let work = difficulty.work(self.tip(miner).block, self.network.output.now());
                 if !self.finds.is_enough_for(work) {
@@ -198,7 +214,25 @@ impl World {
                 }
             }
         }
-        self.find(miner).map(drop)
+        self.find(miner)?;
+        Ok(())
+    }
+
+    /// If γ is given, moves an honest miner in a tie to the side on which it finds the next block.
+    #[inline]
+    fn choose_side_of_tie(&mut self, miner: usize) {
+        let Some(ties) = &self.ties else {
+            return;
+        };
+        let Some(side) = ties.other_side(self.tip(miner), self.network.blocks.end()) else {
+            return;
+        };
+        let is_honest = self.attackers.binary_search(&(miner + 1)).is_err();
+        if is_honest {
+            // A block must not cross a partition.
+            let may_fetch = self.desired.groups.is_empty();
+            self.network.switch_side(miner, side, may_fetch);
+        }
     }
 
     pub(super) fn set_traffic(&mut self, rate: f64) {
@@ -209,7 +243,7 @@ impl World {
     /// Lets a node find a block on its tip. [`Self::release_find`] or [`Self::resume_nodes`] must
     /// follow before time passes.
     pub(super) fn find(&mut self, miner: usize) -> Result<BlockId, LabError> {
-        self.make_room()?;
+        self.enforce_block_limits()?;
         let Some(node) = self.network.nodes.get(miner) else {
             let miner = miner + 1;
             return Err(LabError::invalid(format!(
@@ -222,61 +256,91 @@ impl World {
             self.common = self.only_tip();
         }
         let parent = self.common.unwrap_or(self.network.nodes[miner].tip);
-        let lowest_tip = self.difficulty.as_ref().map_or(0, |_| self.lowest_tip());
+        let lowest_tip = if self.difficulty.is_some() { self.lowest_tip() } else { 0 };
         let block = self.create_block(miner, parent)?;
         self.bound_finds(lowest_tip);
+
         let network = &mut self.network;
-        if self.common.is_some() {
-            (network.output).tip(&network.blocks, miner, parent.block, block.block);
-        } else if !network.store_own(miner, parent.block, block) {
-            return Ok(block.block);
+        let will_announce = if self.common.is_some() {
+            network.output.tip(&network.blocks, miner, parent.block, block.block);
+            true
+        } else {
+            network.store_mined(miner, parent.block, block)
+        };
+        if will_announce {
+            self.unannounced = Some(Unannounced { miner, block });
         }
-        self.unannounced = Some(Unannounced { miner, block });
         Ok(block.block)
     }
 
     fn create_block(&mut self, miner: usize, parent: Ranked) -> Result<Ranked, LabError> {
+        let (included, base_size) = self.select_payments(miner, parent.block)?;
+        let body = self.new_body(miner, parent.block, included.len() as u32, base_size);
+
         let Network { blocks, payments, output, .. } = &mut self.network;
-        let space_after = |size| self.spec.max_block_size.saturating_sub(size);
+        let block = blocks.add(parent.block, body);
+        for payment in &included {
+            payments.all[*payment].blocks.push((block, parent.height + 1));
+        }
+        output.mined(blocks, block, parent.block, &included);
+
+        let block = Ranked::new(&blocks.tree, block);
+        if let Some(difficulty) = &mut self.difficulty {
+            difficulty.add(block, parent.block, output.now());
+        }
+        Ok(block)
+    }
+
+    /// Returns the payments of a miner's next block, and the block's size without background payments.
+    /// If payments are signed, this also mines the real block.
+    #[inline(always)]
+    fn select_payments(
+        &mut self,
+        miner: usize,
+        parent: BlockId,
+    ) -> Result<(Vec<usize>, u32), LabError> {
+        let Network { blocks, payments, output, .. } = &mut self.network;
         let mut included = payments.in_mempool(miner);
-        let least = if let Some(ledger) = &mut self.ledger {
-            let block = ledger.mine(&blocks.tree, parent.block, miner, &mut included)?;
+        let size = if let Some(ledger) = &mut self.ledger {
+            let block = ledger.mine(&blocks.tree, parent, miner, &mut included)?;
             output.hashes.push(block.hash());
             block.encoded_len() as u32
         } else {
-            included.truncate((space_after(EMPTY_BLOCK_SIZE) / PAYMENT_SIZE) as usize);
+            let space = self.spec.max_block_size.saturating_sub(EMPTY_BLOCK_SIZE);
+            included.truncate((space / PAYMENT_SIZE) as usize);
             EMPTY_BLOCK_SIZE + included.len() as u32 * PAYMENT_SIZE
         };
-        let (count, space) = (included.len() as u32, space_after(least));
-        let (now, before) = (output.now(), blocks.body(parent.block));
+        Ok((included, size))
+    }
+
+    /// Describes the next block, which has `base_size` bytes before background payments fill it up.
+    #[inline(always)]
+    fn new_body(&self, miner: usize, parent: BlockId, payment_count: u32, base_size: u32) -> Body {
+        let blocks = &self.network.blocks;
+        let now = self.network.output.now();
+        let parent_body = blocks.body(parent);
         let (size, traffic) = if let Some(size) = self.block_size {
-            (size.max(least), 0)
+            (size.max(base_size), 0)
         } else {
-            let waiting = self.traffic.sent(now) - before.chain_traffic;
-            let traffic = waiting.min((space / TRAFFIC_SIZE).into()) as u32;
-            (least + traffic * TRAFFIC_SIZE, traffic)
+            let unconfirmed = self.traffic.sent(now) - parent_body.chain_traffic;
+            let capacity = self.spec.max_block_size.saturating_sub(base_size) / TRAFFIC_SIZE;
+            let traffic = unconfirmed.min(capacity.into()) as u32;
+            (base_size + traffic * TRAFFIC_SIZE, traffic)
         };
-        let difficulty = self.difficulty.as_ref();
-        let body = Body {
+        let work = match &self.difficulty {
+            Some(difficulty) => difficulty.work(parent, now),
+            None => BLOCK_WORK as u32,
+        };
+        Body {
             miner: miner as u32,
-            work: difficulty.map_or(BLOCK_WORK as u32, |rule| rule.work(parent.block, now)),
-            transactions: 1 + count + (size - least) / TRAFFIC_SIZE,
+            work,
+            transactions: 1 + payment_count + (size - base_size) / TRAFFIC_SIZE,
             size,
             is_sampled: (blocks.end() - 1).is_multiple_of(self.sample_stride),
-            has_payments: count > 0,
-            chain_size: before.chain_size + u64::from(size),
-            chain_traffic: before.chain_traffic + u64::from(traffic),
-        };
-        let (block, height) = (blocks.add(parent.block, body), parent.height + 1);
-        for payment in &included {
-            payments.all[*payment].blocks.push((block, height));
+            has_payments: payment_count > 0,
+            chain_size: parent_body.chain_size + u64::from(size),
+            chain_traffic: parent_body.chain_traffic + u64::from(traffic),
         }
-        output.found(blocks, block, parent.block, &included);
-        let block = Ranked::new(&blocks.tree, block);
-        if let Some(difficulty) = &mut self.difficulty {
-            difficulty.add(block, parent.block, now);
-        }
-        Ok(block)
     }
 
     /// The tip of all running nodes, if they have the same, can reach each other and have nothing to do.
@@ -285,10 +349,16 @@ impl World {
         if network.output.now() < network.quiet_at || !network.payments.are_mempools_empty() {
             return None;
         }
-        if self.reach.is_none() {
-            self.reach = Some(network.links.reach(&Vec::from_iter(self.running())));
+        if matches!(self.reach, CachedReach::Unknown) {
+            let running: Vec<usize> = self.running().collect();
+            self.reach = match network.links.reach(&running) {
+                Some(reach) => CachedReach::Connected(reach),
+                None => CachedReach::Disconnected,
+            };
         }
-        self.reach.as_ref()?.as_ref()?;
+        if matches!(self.reach, CachedReach::Disconnected) {
+            return None;
+        }
         let mut tips = self.running().map(|node| network.nodes[node].tip);
         let first = tips.next()?;
         tips.all(|tip| tip == first).then_some(first)
@@ -300,35 +370,48 @@ impl World {
         let Some(Unannounced { miner, block }) = self.unannounced else {
             return;
         };
-        let Network { blocks, output, links, validation_delay, responder, .. } = &mut self.network;
-        let body = blocks.body(block.block);
-        if let (Some(_), Some(Some(reach)), false) = (self.common, &self.reach, body.is_sampled) {
-            let (start, limit) =
-                (output.now() + *validation_delay, limit.min(self.finds.next_time()));
-            let end_after = |time| Some(start.saturating_add(time)).filter(|end| *end < limit);
-            let longest = match responder {
-                Some(responder) => {
-                    let (bytes, round_trips) = responder.most(body.size);
-                    reach.longest_on_request(miner, bytes, round_trips, *validation_delay)
-                }
-                None => reach.longest(miner, body.size.into()),
-            };
-            let tighter = || {
-                let flooded = responder.is_none().then_some(body.size)?;
-                end_after(links.longest_on_equal_links(miner, flooded)?)
-            };
-            if let Some(end) = end_after(longest).or_else(tighter) {
-                (self.common, self.unannounced) = (Some(block), None);
-                output.advance_to(end);
-                return output.chain(ChainEvent::Spread { block: block.block });
-            }
+        let Some(end) = self.end_of_propagation(miner, block.block, limit) else {
+            self.resume_nodes();
+            return;
+        };
+        self.common = Some(block);
+        self.unannounced = None;
+        self.network.output.advance_to(end);
+        self.network.output.chain(ChainEvent::Spread { block: block.block });
+    }
+
+    /// Returns a time by which all nodes mine on a new block, if its propagation can be skipped.
+    #[inline(always)]
+    fn end_of_propagation(&self, miner: usize, block: BlockId, limit: Micros) -> Option<Micros> {
+        let Network { blocks, output, links, validation_delay, responder, .. } = &self.network;
+        let body = blocks.body(block);
+        if self.common.is_none() || body.is_sampled {
+            return None;
         }
-        self.resume_nodes();
+        let CachedReach::Connected(reach) = &self.reach else {
+            return None;
+        };
+
+        let start = output.now() + *validation_delay;
+        let deadline = limit.min(self.finds.next_time());
+        let end_in_time = |duration| {
+            let end = start.saturating_add(duration);
+            (end < deadline).then_some(end)
+        };
+        match responder {
+            Some(responder) => {
+                let (bytes, round_trips) = responder.worst_case(body.size);
+                end_in_time(reach.longest_on_request(miner, bytes, round_trips, *validation_delay))
+            }
+            // The second bound is tighter, but takes longer to compute.
+            None => end_in_time(reach.longest(miner, body.size.into()))
+                .or_else(|| end_in_time(links.longest_on_equal_links(miner, body.size)?)),
+        }
     }
 
     /// Brings the nodes up to date after skipped blocks, and announces a block that was just found.
     pub(super) fn resume_nodes(&mut self) {
-        let found = self.unannounced.take();
+        let unannounced = self.unannounced.take();
         if let Some(common) = self.common.take() {
             for node in 0..self.network.nodes.len() {
                 let Node { is_up, tip, .. } = self.network.nodes[node];
@@ -336,22 +419,22 @@ impl World {
                     self.network.extend(node, common);
                 }
             }
-            if let Some(Unannounced { miner, block }) = found {
+            if let Some(Unannounced { miner, block }) = unannounced {
                 self.network.extend(miner, block);
             }
         }
-        if let Some(Unannounced { miner, block }) = found {
+        if let Some(Unannounced { miner, block }) = unannounced {
             self.network.announce(miner, block, None);
         }
     }
 
     /// The block on which a node mines.
     pub(super) fn tip(&self, node: usize) -> Ranked {
-        let own = &self.network.nodes[node];
+        let state = &self.network.nodes[node];
         match (self.unannounced, self.common) {
-            (Some(found), _) if found.miner == node => found.block,
-            (_, Some(common)) if own.is_up => common,
-            _ => own.tip,
+            (Some(unannounced), _) if unannounced.miner == node => unannounced.block,
+            (_, Some(common)) if state.is_up => common,
+            _ => state.tip,
         }
     }
 
@@ -360,16 +443,30 @@ impl World {
         let tree = &self.network.blocks.tree;
         let mut ends = (0..self.network.nodes.len()).map(|node| self.tip(node).block);
         let first = ends.next()?;
-        let mut last = first;
-        ends.chain(others).try_fold(first, |shared, end| {
-            let is_repeated = std::mem::replace(&mut last, end) == end;
-            if is_repeated { Some(shared) } else { tree.fork(shared, end) }
-        })
+        let mut shared = first;
+        let mut previous = first;
+        for end in ends.chain(others) {
+            // Most ends are equal, and need no search.
+            if end != previous {
+                shared = tree.fork(shared, end)?;
+                previous = end;
+            }
+        }
+        Some(shared)
+    }
+
+    /// The highest final block, if the tree has one.
+    fn latest_final_block(&self) -> Option<BlockId> {
+        let tree = &self.network.blocks.tree;
+        let shared = self.shared_block(self.network.blocks_in_flight())?;
+        let height = tree.height(shared).checked_sub(FINAL_DEPTH)?;
+        tree.ancestor(shared, height)
     }
 
     /// Drops the final blocks if there are enough, and fails if the run has too many blocks.
-    fn make_room(&mut self) -> Result<(), LabError> {
-        let (blocks, nodes) = (&self.network.blocks, self.network.nodes.len());
+    fn enforce_block_limits(&mut self) -> Result<(), LabError> {
+        let blocks = &self.network.blocks;
+        let nodes = self.network.nodes.len();
         if blocks.end() as u64 > self.max_blocks {
             return Err(LabError::invalid(format!(
                 "the run has passed {} blocks; give it an [end] that it reaches",
@@ -379,13 +476,9 @@ impl World {
         if blocks.len() < self.drop_at.max(nodes) {
             return Ok(());
         }
-        let shared = self.shared_block(self.network.blocks_in_flight());
-        let root = shared.and_then(|shared| {
-            let height = blocks.tree.height(shared).checked_sub(FINAL_DEPTH)?;
-            blocks.tree.ancestor(shared, height)
-        });
-        let network = &mut self.network;
-        if let Some(block) = root {
+
+        if let Some(block) = self.latest_final_block() {
+            let network = &mut self.network;
             network.payments.on_final(&network.blocks.tree, block);
             network.blocks.drop_before(block, nodes, &self.spec);
             if let Some(difficulty) = &mut self.difficulty {
@@ -393,11 +486,12 @@ impl World {
             }
             network.output.chain(ChainEvent::Final { block });
         }
-        let kept = network.blocks.len();
-        self.drop_at = (2 * kept).clamp(MIN_KEPT, MAX_KEPT);
-        if kept > MAX_KEPT - MIN_KEPT {
+
+        let in_memory = self.network.blocks.len();
+        self.drop_at = (2 * in_memory).clamp(MIN_IN_MEMORY, MAX_IN_MEMORY);
+        if in_memory > MAX_IN_MEMORY - MIN_IN_MEMORY {
             return Err(LabError::invalid(format!(
-                "the nodes have not agreed on a chain for {kept} blocks, which is the limit; the \
+                "the nodes have not agreed on a chain for {in_memory} blocks, which is the limit; the \
                  cause is a lasting partition, a stopped node, an attacker with half of the hash rate \
                  or a strategy that never adopts"
             )));

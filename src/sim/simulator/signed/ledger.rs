@@ -22,15 +22,17 @@ use crate::model::payments::{Funding, History, Inspector, Made, Utxo, solve};
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
 
-/// Each block takes 65,537 hashes on average, and all stay in memory.
+/// Maximum number of blocks. Each takes 65,537 hashes on average, and all stay in memory.
 const MAX_BLOCKS: usize = 10_000;
-/// The bytes by which a block's number of transactions can grow.
+/// The bytes by which the encoding of a block's transaction count can grow.
 const COUNT_RESERVE: usize = 2;
+/// The precision of the fixed-point numbers in which fee rates are compared.
+const FEE_RATE_FRACTION_BITS: u32 = 32;
 
 /// The coins that the next block of a chain can spend.
 pub(super) struct Coins {
     unspent: BTreeMap<OutPoint, Coin>,
-    /// That of the next block.
+    /// The height of the next block.
     height: u32,
 }
 
@@ -60,15 +62,25 @@ impl Coins {
     }
 }
 
+pub(in crate::simulator) struct SignedPayment {
+    pub(in crate::simulator) tx: Transaction,
+    /// In satoshis.
+    pub(in crate::simulator) fee: u64,
+}
+
+/// The numbers of a payment and of its unconfirmed ancestors.
+type Package = BTreeSet<usize>;
+
+/// The real blocks and transactions behind the simulated ones.
 pub(in crate::simulator) struct Ledger {
     pub(super) spec: ChainSpec,
     stop: CancellationToken,
     wallets: Wallets,
     pub(in crate::simulator) history: History,
-    /// By their numbers.
+    /// A block's index is its number.
     pub(in crate::simulator) blocks: Vec<Block>,
-    /// By their numbers, each with its fee in satoshis.
-    pub(in crate::simulator) payments: Vec<(Transaction, u64)>,
+    /// A payment's index is its number.
+    pub(in crate::simulator) payments: Vec<SignedPayment>,
 }
 
 impl Ledger {
@@ -124,7 +136,8 @@ impl Ledger {
         }
     }
 
-    /// Signs a payment, and returns its number. That is an earlier one if the transaction is the same.
+    /// Signs a payment, and returns its number. If an earlier payment has the same transaction, that
+    /// payment's number is returned.
     pub(in crate::simulator) fn sign(
         &mut self,
         terms: &Terms,
@@ -145,31 +158,35 @@ impl Ledger {
             funding,
             hex: hex::encode(tx.to_bytes()),
         });
-        let earlier = self.payments.iter().position(|(other, _)| *other == tx);
-        earlier.unwrap_or_else(|| {
-            let number = self.payments.len();
-            self.wallets.spend(terms.from, &tx, number);
-            self.wallets.receive(&tx, Origin::Payment(number));
-            self.payments.push((tx, terms.fee));
-            number
-        })
+        if let Some(earlier) = self.payments.iter().position(|payment| payment.tx == tx) {
+            return earlier;
+        }
+
+        let number = self.payments.len();
+        self.wallets.spend(terms.from, &tx, number);
+        self.wallets.receive(&tx, Origin::Payment(number));
+        self.payments.push(SignedPayment { tx, fee: terms.fee });
+        number
     }
 
     pub(super) fn coins_after(&self, tree: &Tree, tip: BlockId) -> Coins {
         let mut coins = Coins { unspent: BTreeMap::new(), height: 0 };
-        for block in tree.chain(tip).collect::<Vec<_>>().into_iter().rev() {
-            self.blocks[block].transactions.iter().for_each(|tx| coins.apply(tx));
+        let chain: Vec<BlockId> = tree.chain(tip).collect();
+        for block in chain.into_iter().rev() {
+            for tx in &self.blocks[block].transactions {
+                coins.apply(tx);
+            }
             coins.height += 1;
         }
         coins
     }
 
     /// Returns each valid payment together with its unconfirmed ancestors, which have lower numbers.
-    fn packages(&self, mut coins: Coins, waiting: &[usize]) -> Vec<BTreeSet<usize>> {
-        let mut packages: Vec<BTreeSet<usize>> = Vec::new();
+    fn packages(&self, mut coins: Coins, mempool: &[usize]) -> Vec<Package> {
+        let mut packages: Vec<Package> = Vec::new();
         let mut positions: BTreeMap<_, usize> = BTreeMap::new();
-        for &number in waiting {
-            let (tx, _) = &self.payments[number];
+        for &number in mempool {
+            let tx = &self.payments[number].tx;
             if coins.check(&self.spec, tx).is_err() {
                 continue;
             }
@@ -186,20 +203,27 @@ impl Ledger {
         packages
     }
 
-    /// Chooses the packages with the highest fee rates that fit into `space` bytes, as a real node does.
-    fn select(&self, mut packages: Vec<BTreeSet<usize>>, mut space: usize) -> Vec<usize> {
-        let total = |package: &BTreeSet<usize>| {
+    /// Returns the position and the size of the first package with the highest fee rate, among those that
+    /// fit into `space` bytes.
+    fn best_package(&self, packages: &[Package], space: usize) -> Option<(usize, usize)> {
+        let candidates = packages.iter().enumerate().filter_map(|(position, package)| {
             let payments = package.iter().map(|number| &self.payments[*number]);
-            payments.fold((0, 0), |(fees, size), (tx, fee)| {
-                (fees + u128::from(*fee), size + tx.encoded_len())
-            })
-        };
+            let size: usize = payments.clone().map(|payment| payment.tx.encoded_len()).sum();
+            if size == 0 || size > space {
+                return None;
+            }
+            let fees: u128 = payments.map(|payment| u128::from(payment.fee)).sum();
+            let fee_rate = (fees << FEE_RATE_FRACTION_BITS) / size as u128;
+            Some((fee_rate, (position, size)))
+        });
+        candidates.min_by_key(|(fee_rate, _)| Reverse(*fee_rate)).map(|(_, best)| best)
+    }
+
+    /// Chooses the packages with the highest fee rates that fit into `space` bytes, as a real node does.
+    fn select(&self, mut packages: Vec<Package>, mut space: usize) -> Vec<usize> {
         let mut chosen = Vec::new();
-        while let Some((best, (_, size))) = (packages.iter().map(total).enumerate())
-            .filter(|(_, (_, size))| (1..=space).contains(size))
-            .min_by_key(|(_, (fees, size))| Reverse((fees << 32) / *size as u128))
-        {
-            let best = packages.remove(best);
+        while let Some((position, size)) = self.best_package(&packages, space) {
+            let best = packages.remove(position);
             for package in &mut packages {
                 package.retain(|number| !best.contains(number));
             }
@@ -218,7 +242,8 @@ impl Ledger {
         miner: usize,
         payments: &mut Vec<usize>,
     ) -> Result<&Block, LabError> {
-        let (number, height) = (self.blocks.len(), tree.height(parent) + 1);
+        let number = self.blocks.len();
+        let height = tree.height(parent) + 1;
         if number > MAX_BLOCKS {
             return Err(LabError::invalid(format!(
                 "a simulation with `fee`, `inspect` or `tamper` can have at most {MAX_BLOCKS} blocks"
@@ -241,11 +266,13 @@ impl Ledger {
             let packages = self.packages(self.coins_after(tree, parent), payments);
             *payments = self.select(packages, space);
         }
-        for (tx, fee) in payments.iter().map(|number| &self.payments[*number]) {
-            block.transactions[0].outputs[0].value.0 += fee;
-            block.transactions.push(tx.clone());
+        for payment in payments.iter().map(|number| &self.payments[*number]) {
+            let coinbase_output = &mut block.transactions[0].outputs[0];
+            coinbase_output.value.0 += payment.fee;
+            block.transactions.push(payment.tx.clone());
         }
-        block.header.merkle_root = block.compute_merkle_root().0;
+
+        (block.header.merkle_root, _) = block.compute_merkle_root();
         solve(&mut block, &self.stop)?;
         self.wallets.receive(&block.transactions[0], Origin::Reward(number));
         self.blocks.push(block);
@@ -254,7 +281,8 @@ impl Ledger {
 
     /// Returns the next block's coinbase without the fees. The block's number is its extra nonce.
     fn coinbase(&mut self, miner: usize, height: u32) -> Transaction {
-        let (extra_nonce, reward) = (self.blocks.len() as u64, self.spec.subsidy_at(height));
+        let extra_nonce = self.blocks.len() as u64;
+        let reward = self.spec.subsidy_at(height);
         coinbase(height, extra_nonce, reward, &self.wallets.address(miner))
     }
 }

@@ -1,4 +1,4 @@
-//! A simulated node's verdict on a falsified copy, by the consensus rules.
+//! How a simulated node validates a falsified transaction or block, by the consensus rules.
 
 use std::sync::Arc;
 
@@ -25,9 +25,10 @@ impl SimulatedNode<'_> {
         check_transaction_context_free(&ledger.spec, tx)?;
         let mut coins = ledger.coins_after(&network.blocks.tree, network.nodes[node].tip.block);
         for payment in network.payments.in_mempool(node) {
-            coins.add_unconfirmed(&ledger.payments[payment].0);
+            coins.add_unconfirmed(&ledger.payments[payment].tx);
         }
-        ScriptChecks::new(tx, &coins.check(&ledger.spec, tx)?).verify()
+        let spent = coins.check(&ledger.spec, tx)?;
+        ScriptChecks::new(tx, &spent).verify()
     }
 }
 
@@ -38,11 +39,14 @@ impl InspectedNode for SimulatedNode<'_> {
 
     fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)> {
         let Self { ledger, network, node } = *self;
-        let (tree, tip) = (&network.blocks.tree, network.nodes[node].tip);
+        let tree = &network.blocks.tree;
+        let tip = network.nodes[node].tip;
         let payment = network.output.txids.iter().position(|known| *known == txid)?;
-        let (_, first) = network.payments.all[payment].block_in(tree, tip.block)?;
-        let chain = (first..=tip.height).filter_map(|height| tree.ancestor(tip.block, height));
-        Some((first, chain.take(count).map(|block| ledger.blocks[block].clone()).collect()))
+        let (_, first_height) = network.payments.all[payment].block_in(tree, tip.block)?;
+        let chain =
+            (first_height..=tip.height).filter_map(|height| tree.ancestor(tip.block, height));
+        let blocks = chain.take(count).map(|block| ledger.blocks[block].clone()).collect();
+        Some((first_height, blocks))
     }
 
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
@@ -55,6 +59,10 @@ impl InspectedNode for SimulatedNode<'_> {
         let spec = &self.ledger.spec;
         let checked = check_header_context_free(spec, &block.header, &block.hash())
             .and_then(|()| check_block_context_free(spec, Arc::new(block.clone())));
-        Ok(Some(checked.map_or_else(|error| error.reject_reason(), |_| SIDE_BRANCH).to_owned()))
+        let response = match checked {
+            Ok(_) => SIDE_BRANCH,
+            Err(error) => error.reject_reason(),
+        };
+        Ok(Some(response.to_owned()))
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct OwnedCoin {
 pub(super) struct Wallets {
     seed: u64,
     owners: BTreeMap<PubkeyHash, usize>,
-    /// By their owners.
+    /// The coins of each node.
     coins: BTreeMap<usize, BTreeMap<OutPoint, OwnedCoin>>,
 }
 
@@ -82,21 +82,23 @@ impl Wallets {
         node: usize,
         maturity: u32,
     ) -> impl Iterator<Item = &Utxo> {
-        let (tree, tip) = (&network.blocks.tree, network.nodes[node].tip);
+        let tree = &network.blocks.tree;
+        let tip = network.nodes[node].tip;
         let payments = &network.payments.all;
-        let exists = move |coin: &&OwnedCoin| match coin.origin {
+        let is_available = move |coin: &&OwnedCoin| match coin.origin {
             Origin::Reward(block) => {
                 tree.contains(tip.block, block) && tip.height - tree.height(block) + 1 >= maturity
             }
             Origin::Payment(number) => match payments[number].holding(node) {
                 Holding::Mempool => payments[number].terms.from == node,
-                other => other == Holding::Chain,
+                Holding::Chain => true,
+                Holding::Nowhere => false,
             },
         };
         let is_unspent = move |coin: &&OwnedCoin| {
             coin.spenders.iter().all(|number| payments[*number].holding(node) == Holding::Nowhere)
         };
         let coins = self.coins.get(&node).into_iter().flat_map(BTreeMap::values);
-        coins.filter(is_unspent).filter(exists).map(|coin| &coin.utxo)
+        coins.filter(is_unspent).filter(is_available).map(|coin| &coin.utxo)
     }
 }
