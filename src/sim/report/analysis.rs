@@ -36,83 +36,49 @@ pub struct Analysis {
 impl Analysis {
     pub fn new(scenario: &Scenario, seen: &Observations) -> Self {
         let config = &scenario.config;
-        let mut actions = scenario.actions();
-        let mines = config.mining || actions.any(|action| *action == Action::Mining { on: true });
+        let mines = config.mining
+            || scenario.actions().any(|action| *action == Action::Mining { on: true });
         let Some(block_time) = config.block_time.filter(|_| mines) else {
             return Self::default();
         };
-        let (block_time, tally) = (block_time.as_secs_f64(), &seen.tally());
-        let run = Conditions { scenario, seen, tally, block_time };
+        let tally = &seen.tally();
+        let run = Conditions { scenario, seen, tally, block_time: block_time.as_secs_f64() };
         let sampling = Sampling::new(scenario, seen, tally);
+
         let (mut measurements, comparison) = main_results(&run, &sampling);
-        let interval = Measurement {
-            unit: Unit::Seconds,
-            ..Measurement::fraction(
-                MEAN_INTERVAL,
-                "Mean block interval",
-                Sample::Mean(tally.intervals),
-            )
-        };
-        let interval = sampling.timed(interval, None, None);
-        measurements.push(run.attach(interval, OF_INTERVAL, || Some(block_time)));
-        measurements.extend(miners(config, seen).map(|miner| {
-            let share = Measurement::fraction(
-                format!("{SHARE_PREFIX}{}", miner.name),
-                format!("Blocks found by {}", miner.name),
-                Sample::proportion(miner.found(seen), seen.found),
-            );
-            run.attach(share, OF_SHARE, || miner.share(config))
-        }));
-        // The ties of the other strategies include blocks that they never published.
-        if let [role] = &scenario.attackers[..]
-            && let Kind::Selfish | Kind::LeadStubborn | Kind::EqualForkStubborn = role.kind
-        {
-            let label = "Ties won by the selfish block, γ";
-            let gamma = Measurement {
-                counts: "tie".into(),
-                ..Measurement::fraction(GAMMA, label, tally.contests.gamma())
-            };
-            measurements.push(run.attach(gamma, OF_GAMMA, || config.model.known_gamma()));
-        }
+        measurements.push(mean_interval(&run, &sampling));
+        measurements.extend(shares_of_finds(&run));
+        measurements.extend(measured_gamma(&run));
         measurements.extend(miner_results::measure(&run, &sampling));
-        measurements.extend(tally.reorg_rates().map(|(depth, sample)| {
-            let label = format!("Reorg events of depth {depth} or more");
-            let key = format!("{REORG_RATE_PREFIX}{depth}");
-            let rate = if depth < scenario.least_reorg_depth() {
-                Measurement {
-                    too_short: Some(GIVEN_TIES.to_owned()),
-                    ..Measurement::fraction(key, label, Sample::proportion(0, 0))
-                }
-            } else {
-                sampling.stale_rate(key, label, sample)
-            };
-            Measurement { prominence: Prominence::Reorgs, ..rate }
-        }));
+        measurements.extend(reorg_rates(&run, &sampling));
         for measurement in &mut measurements {
             measurement.uncertainty.has_random_network = scenario.has_random_network;
             if scenario.given_finds.is_some() {
                 measurement.rule_out_repeats();
             }
         }
-        Self { comparison: comparison.filter(|_| measurements[0].theory.is_some()), measurements }
+
+        let main_result = &measurements[0];
+        let comparison = comparison.filter(|_| main_result.theory.is_some());
+        Self { measurements, comparison }
     }
 
     /// Adds the rate of the background payments, if there were any.
     pub fn with_traffic(mut self, traffic: &TrafficPeriods, backend: BackendKind) -> Self {
-        let Some((sample, set)) = traffic.achieved() else {
+        let Some((sample, set_rate)) = traffic.achieved() else {
             return self;
         };
         let mut achieved = Measurement {
-            unit: Unit::PerSecond,
             counts: "payment".into(),
-            theory: Some(set),
-            ..Measurement::fraction(TRAFFIC_RATE, "Traffic achieved", sample)
+            theory: Some(set_rate),
+            ..Measurement::new(TRAFFIC_RATE, "Traffic achieved", Unit::PerSecond, sample)
         };
         // The simulator keeps the rate exactly, so the time of its whole payments is known.
-        if let (BackendKind::Simulator, Sample::Rate { count, seconds }) =
-            (backend, &mut achieved.sample)
+        if backend == BackendKind::Simulator
+            && let Sample::Rate { count, seconds } = &mut achieved.sample
         {
-            (*seconds, achieved.uncertainty.variance) = (*count as f64 / set, 0.0);
+            *seconds = *count as f64 / set_rate;
+            achieved.uncertainty.variance = 0.0;
         }
         self.measurements.push(achieved);
         self
@@ -120,9 +86,10 @@ impl Analysis {
 
     /// Adds the fraction of a real run's blocks to which the simulator has given the same parent.
     pub fn with_agreement(mut self, agreement: Option<Sample>) -> Self {
-        let label = "Blocks with the same parent in the simulator";
-        (self.measurements)
-            .extend(agreement.map(|sample| Measurement::fraction(MODEL_AGREEMENT, label, sample)));
+        if let Some(sample) = agreement {
+            let label = "Blocks with the same parent in the simulator";
+            self.measurements.push(Measurement::fraction(MODEL_AGREEMENT, label, sample));
+        }
         self
     }
 
@@ -133,17 +100,16 @@ impl Analysis {
     /// Says how well the simulator has reproduced a real run and, if badly, what can explain that.
     pub(crate) fn cross_check(&self, is_overloaded: bool) -> Option<String> {
         let agreement = find(&self.measurements, MODEL_AGREEMENT)?;
-        let cause = match (agreement.sample.value()? < GOOD_AGREEMENT, is_overloaded) {
-            (false, _) => "",
-            (true, true) => {
-                " The machine was overloaded, which explains the low value: the nodes took longer \
-                 than the model assumes."
-            }
-            (true, false) => {
-                " The lab detected no overload, but other programs may have delayed the nodes. If \
-                 the value stays low on an idle machine, the run depends on something that the \
-                 model leaves out, or the delays in [model] do not fit this machine."
-            }
+        let is_poor = agreement.sample.value()? < GOOD_AGREEMENT;
+        let cause = if !is_poor {
+            ""
+        } else if is_overloaded {
+            " The machine was overloaded, which explains the low value: the nodes took longer \
+             than the model assumes."
+        } else {
+            " The lab detected no overload, but other programs may have delayed the nodes. If \
+             the value stays low on an idle machine, the run depends on something that the \
+             model leaves out, or the delays in [model] do not fit this machine."
         };
         Some(format!(
             "From the same finds, the simulator gives {} of the blocks the same parent.{cause}",
@@ -154,8 +120,10 @@ impl Analysis {
     /// Says whether the main result agrees with its theory and, if not, what was measured that
     /// accounts for the difference.
     pub(crate) fn explanation(&self) -> Option<String> {
-        let (result, comparison) = (self.headline()?, self.comparison.as_ref()?);
-        let (theory, interval) = (result.format(result.theory), result.interval());
+        let result = self.headline()?;
+        let comparison = self.comparison.as_ref()?;
+        let theory = result.format(result.theory);
+        let interval = result.interval();
         if let Some(reason) = result.too_few_samples() {
             return Some(format!(
                 "There are too few samples to test the theory, {theory}. {reason}"
@@ -169,17 +137,71 @@ impl Analysis {
         let mut sentences =
             vec![format!("The theory, {theory}, lies outside the 95 % interval, {interval}.")];
         if let Some(adjusted) = comparison.adjusted {
-            let verdict = match result.contains(adjusted, Level::P95) {
+            let position = match result.contains(adjusted, Level::P95) {
                 Some(true) => "lies inside the interval",
                 _ => "is outside the interval too",
             };
-            let (inputs, adjusted) = (&comparison.inputs, result.format(adjusted));
+            let inputs = &comparison.inputs;
+            let adjusted = result.format(adjusted);
             sentences
-                .push(format!("With {inputs}, the formula gives {adjusted}, which {verdict}."));
+                .push(format!("With {inputs}, the formula gives {adjusted}, which {position}."));
         }
         sentences.extend(comparison.remark.clone());
         Some(sentences.join(" "))
     }
+}
+
+fn mean_interval(run: &Conditions<'_>, sampling: &Sampling<'_>) -> Measurement {
+    let sample = Sample::Mean(run.tally.intervals);
+    let interval = Measurement::new(MEAN_INTERVAL, "Mean block interval", Unit::Seconds, sample);
+    run.attach(sampling.timed_finds(interval), OF_INTERVAL, || Some(run.block_time))
+}
+
+/// Each miner's fraction of the blocks that were found.
+fn shares_of_finds(run: &Conditions<'_>) -> impl Iterator<Item = Measurement> {
+    let config = &run.scenario.config;
+    miners(config, run.seen).map(move |miner| {
+        let share = Measurement::fraction(
+            format!("{SHARE_PREFIX}{}", miner.name),
+            format!("Blocks found by {}", miner.name),
+            Sample::proportion(miner.blocks_found(run.seen), run.seen.found),
+        );
+        run.attach(share, OF_SHARE, || miner.share(config))
+    })
+}
+
+/// The fraction of the ties that the only attacker has won.
+fn measured_gamma(run: &Conditions<'_>) -> Option<Measurement> {
+    let [role] = &run.scenario.attackers[..] else {
+        return None;
+    };
+    // The ties of the other strategies include blocks that they never published.
+    if !matches!(role.kind, Kind::Selfish | Kind::LeadStubborn | Kind::EqualForkStubborn) {
+        return None;
+    }
+    let label = "Ties won by the selfish block, γ";
+    let gamma = Measurement {
+        counts: "tie".into(),
+        ..Measurement::fraction(GAMMA, label, run.tally.contests.gamma())
+    };
+    Some(run.attach(gamma, OF_GAMMA, || run.scenario.config.model.known_gamma()))
+}
+
+/// The rate of the reorg events that reach each depth.
+fn reorg_rates(run: &Conditions<'_>, sampling: &Sampling<'_>) -> impl Iterator<Item = Measurement> {
+    run.tally.reorg_rates().map(move |(depth, sample)| {
+        let label = format!("Reorg events of depth {depth} or more");
+        let key = format!("{REORG_RATE_PREFIX}{depth}");
+        let rate = if depth < run.scenario.least_reorg_depth() {
+            Measurement {
+                too_short: Some(GIVEN_TIES.to_owned()),
+                ..Measurement::fraction(key, label, Sample::proportion(0, 0))
+            }
+        } else {
+            sampling.stale_rate(key, label, sample)
+        };
+        Measurement { prominence: Prominence::Reorgs, ..rate }
+    })
 }
 
 /// The results of the attackers and then the stale rate, with the formula for the first of them.
@@ -187,7 +209,8 @@ fn main_results(
     run: &Conditions<'_>,
     sampling: &Sampling<'_>,
 ) -> (Vec<Measurement>, Option<Comparison>) {
-    let (config, seen, tally) = (&run.scenario.config, run.seen, run.tally);
+    let Conditions { scenario, seen, tally, block_time } = *run;
+    let config = &scenario.config;
     let shares: Vec<_> = config.nodes.iter().map(|node| node.share).collect();
     let stale_rate =
         sampling.stale_rate("stale_rate".into(), "Stale rate".into(), tally.stale_rate.clone());
@@ -196,9 +219,10 @@ fn main_results(
         counts: "trial".into(),
         ..sampling.of_cycles("success_rate", "Successful attacks", seen.success_rate())
     };
-    let role = match &run.scenario.attackers[..] {
+
+    let role = match &scenario.attackers[..] {
         [] => {
-            let formula = comparison::stale(seen, tally, &shares, run.link_delay(), run.block_time);
+            let formula = comparison::stale(seen, tally, &shares, run.link_delay(), block_time);
             let result = run.attach(stale_rate, OF_STALE_RATE, || Some(formula.theory()));
             return (vec![result], Some(formula));
         }
@@ -209,7 +233,9 @@ fn main_results(
             return (races.into_iter().chain(others).collect(), None);
         }
     };
-    let (share, gamma) = (shares[role.node - 1], config.model.known_gamma().unwrap_or(0.0));
+
+    let share = shares[role.node - 1];
+    let gamma = config.model.known_gamma().unwrap_or(0.0);
     let with_theory = |label| {
         run.attach(revenue(label), OF_REVENUE, || theory::revenue(&role.kind, share, gamma))
     };

@@ -65,29 +65,38 @@ enum Departure {
     Partial(String),
 }
 
+impl Departure {
+    fn total_unless(holds: bool) -> Option<Self> {
+        (!holds).then_some(Self::Total)
+    }
+
+    fn partial_unless(holds: bool, text: &str) -> Option<Self> {
+        (!holds).then(|| Self::Partial(text.to_owned()))
+    }
+}
+
 /// What the strategy `optimal` assumes and the run does not meet, if a node follows it.
 pub(super) fn unmet_by_optimal(scenario: &Scenario, seen: &Observations) -> Option<&'static str> {
-    let (model, roles) = (&scenario.config.model, &scenario.attackers);
+    let model = &scenario.config.model;
+    let roles = &scenario.attackers;
     let role = roles.iter().find(|role| matches!(role.kind, Kind::Optimal { .. }))?;
     // At γ = 0 the strategy starts no ties, so the ties of the run do not show whether it could win them.
     let slowest = seen.arrival_delays.quantile(1.0 - NEGLIGIBLE);
     let can_win_ties =
         slowest.is_some_and(|delay| role.is_linked || delay >= model.reaction.as_secs_f64());
-    [
-        (
-            model.known_gamma().is_none() && can_win_ties,
-            "γ = 0 (the delays of this network can let an attacker win ties)",
-        ),
-        (
-            model.ties == TieRule::Uniform,
-            "that a late match wins no tie (with uniform ties it can)",
-        ),
-        (roles.len() > 1, "a single attacker"),
-        (!scenario.is_steady(), "that no step changes the network"),
-        (scenario.config.retargeting == Retargeting::Quarry, "that all blocks have the same work"),
-    ]
-    .into_iter()
-    .find_map(|(is_unmet, text)| is_unmet.then_some(text))
+    if model.known_gamma().is_none() && can_win_ties {
+        Some("γ = 0 (the delays of this network can let an attacker win ties)")
+    } else if model.ties == TieRule::Uniform {
+        Some("that a late match wins no tie (with uniform ties it can)")
+    } else if roles.len() > 1 {
+        Some("a single attacker")
+    } else if !scenario.is_steady() {
+        Some("that no step changes the network")
+    } else if scenario.config.retargeting == Retargeting::Quarry {
+        Some("that all blocks have the same work")
+    } else {
+        None
+    }
 }
 
 /// The conditions under which a run took place.
@@ -116,12 +125,9 @@ impl Conditions<'_> {
             }
         }
         let theory = theory();
-        let caveat = theory.filter(|_| !unmet.is_empty());
-        Measurement {
-            theory,
-            caveat: caveat.map(|_| format!("assumes {}", unmet.join(", and "))),
-            ..measurement
-        }
+        let has_caveat = theory.is_some() && !unmet.is_empty();
+        let caveat = has_caveat.then(|| format!("assumes {}", unmet.join(", and ")));
+        Measurement { theory, caveat, ..measurement }
     }
 
     /// The seconds from a find until a peer on a default link mines on the block.
@@ -137,94 +143,109 @@ impl Conditions<'_> {
         self.seen.switch_delays.mean().unwrap_or(0.0).max(of_attacker) / self.block_time
     }
 
+    /// Returns `None` if the run meets the assumption.
     fn departure(&self, assumption: Assumption) -> Option<Departure> {
-        let (scenario, config) = (self.scenario, &self.scenario.config);
-        let needs = |holds: bool| (!holds).then_some(Departure::Total);
-        let prefers =
-            |holds: bool, text: &str| (!holds).then(|| Departure::Partial(text.to_owned()));
+        let scenario = self.scenario;
+        let config = &scenario.config;
         match assumption {
-            RandomFinds => prefers(
+            RandomFinds => Departure::partial_unless(
                 scenario.given_finds.is_none(),
                 "random finds with the scenario's shares and block time",
             ),
-            FixedHashRates => needs(scenario.actions().all(|action| {
-                matches!(
-                    action,
-                    Action::Traffic { .. }
-                        | Action::Cut { .. }
-                        | Action::Heal { .. }
-                        | Action::Link(_)
-                )
-            })),
-            FixedNetwork => needs(scenario.is_steady()),
-            FixedDifficulty => needs(config.retargeting == Retargeting::None),
-            EqualWork => needs(config.retargeting != Retargeting::Quarry),
-            EqualDifficulties => prefers(
-                match config.retargeting {
-                    Retargeting::None => true,
-                    Retargeting::Bitcoin => scenario.is_steady(),
-                    Retargeting::Quarry => {
-                        scenario.is_steady()
-                            && scenario.attackers.is_empty()
-                            && self.relative_delay() <= SHORT_DELAY
-                    }
-                },
+            FixedHashRates => Departure::total_unless(self.has_fixed_hash_rates()),
+            FixedNetwork => Departure::total_unless(scenario.is_steady()),
+            FixedDifficulty => Departure::total_unless(config.retargeting == Retargeting::None),
+            EqualWork => Departure::total_unless(config.retargeting != Retargeting::Quarry),
+            EqualDifficulties => Departure::partial_unless(
+                self.has_equal_difficulties(),
                 "one difficulty on all branches",
             ),
-            // Jitter changes the delay, because data stays in order and the fastest path wins. With a
-            // bandwidth, it depends on the block.
-            EqualDelays => needs(
-                config.topology == Topology::Mesh
-                    && config.nodes.len() > 1
-                    && config.links.is_empty()
-                    && config.link.jitter.is_zero()
-                    && config.link.bandwidth.is_none()
-                    && config.placement.is_none()
-                    && config.model.relay == Relay::Flood
-                    && config.model.bandwidths.is_empty(),
-            ),
-            ShortDelays => prefers(
+            EqualDelays => Departure::total_unless(self.has_equal_delays()),
+            ShortDelays => Departure::partial_unless(
                 self.link_delay() <= SHORT_DELAY * self.block_time,
                 "a delay below 2 % of the block time",
             ),
             NoDelays if !config.model.linked_attackers.is_empty() => {
-                prefers(false, "an attacker without the delays of links")
+                Some(Departure::Partial("an attacker without the delays of links".to_owned()))
             }
-            NoDelays => {
-                prefers(self.relative_delay() <= NO_DELAY, "delays below 0.1 % of the block time")
-            }
-            KnownGamma
-                if scenario
-                    .attackers
-                    .iter()
-                    .any(|role| matches!(role.kind, Kind::Optimal { .. })) =>
-            {
-                prefers(false, unmet_by_optimal(scenario, self.seen)?)
-            }
-            // These strategies can also tie from behind, which only the uniform rule rewards.
-            KnownGamma if config.model.ties == TieRule::Uniform => needs(
-                !scenario
-                    .attackers
-                    .iter()
-                    .any(|role| matches!(role.kind, Kind::TrailStubborn { .. } | Kind::Rules(_))),
+            NoDelays => Departure::partial_unless(
+                self.relative_delay() <= NO_DELAY,
+                "delays below 0.1 % of the block time",
             ),
-            KnownGamma => prefers(
-                config.model.gamma.is_some()
-                    || self.tally.contests.gamma().value() <= Some(NEGLIGIBLE),
-                "γ = 0 (the attacker has won ties)",
-            ),
-            NoGivingUp => scenario.attackers.iter().find_map(|role| {
-                let Kind::Race { confirmations, give_up } = role.kind else {
-                    return None;
-                };
-                let success =
-                    |limit| race_success(config.nodes[role.node - 1].share, confirmations, limit);
-                let text = format!(
-                    "an attacker who never gives up (with give_up = {give_up}, it is {} %)",
-                    format::significant(100.0 * success(Some(give_up)), 1, 3)
-                );
-                prefers(success(Some(give_up)) >= (1.0 - NEGLIGIBLE) * success(None), &text)
-            }),
+            KnownGamma => self.departure_from_known_gamma(),
+            NoGivingUp => self.departure_by_giving_up(),
         }
+    }
+
+    fn has_fixed_hash_rates(&self) -> bool {
+        self.scenario.actions().all(|action| {
+            matches!(
+                action,
+                Action::Traffic { .. } | Action::Cut { .. } | Action::Heal { .. } | Action::Link(_)
+            )
+        })
+    }
+
+    fn has_equal_difficulties(&self) -> bool {
+        let scenario = self.scenario;
+        match scenario.config.retargeting {
+            Retargeting::None => true,
+            Retargeting::Bitcoin => scenario.is_steady(),
+            Retargeting::Quarry => {
+                scenario.is_steady()
+                    && scenario.attackers.is_empty()
+                    && self.relative_delay() <= SHORT_DELAY
+            }
+        }
+    }
+
+    /// Jitter changes the delay, because data stays in order and the fastest path wins. With a
+    /// bandwidth, the delay depends on the block.
+    fn has_equal_delays(&self) -> bool {
+        let config = &self.scenario.config;
+        config.topology == Topology::Mesh
+            && config.nodes.len() > 1
+            && config.links.is_empty()
+            && config.link.jitter.is_zero()
+            && config.link.bandwidth.is_none()
+            && config.placement.is_none()
+            && config.model.relay == Relay::Flood
+            && config.model.bandwidths.is_empty()
+    }
+
+    fn departure_from_known_gamma(&self) -> Option<Departure> {
+        let model = &self.scenario.config.model;
+        let roles = &self.scenario.attackers;
+        if roles.iter().any(|role| matches!(role.kind, Kind::Optimal { .. })) {
+            let unmet = unmet_by_optimal(self.scenario, self.seen)?;
+            return Some(Departure::Partial(unmet.to_owned()));
+        }
+        if model.ties == TieRule::Uniform {
+            // These strategies can also tie from behind, which only the uniform rule rewards.
+            let ties_from_behind = roles
+                .iter()
+                .any(|role| matches!(role.kind, Kind::TrailStubborn { .. } | Kind::Rules(_)));
+            return ties_from_behind.then_some(Departure::Total);
+        }
+        let is_known =
+            model.gamma.is_some() || self.tally.contests.gamma().value() <= Some(NEGLIGIBLE);
+        Departure::partial_unless(is_known, "γ = 0 (the attacker has won ties)")
+    }
+
+    /// Describes the first race attacker that loses a noticeable part of its successes by giving up.
+    fn departure_by_giving_up(&self) -> Option<Departure> {
+        self.scenario.attackers.iter().find_map(|role| {
+            let Kind::Race { confirmations, give_up } = role.kind else {
+                return None;
+            };
+            let share = self.scenario.config.nodes[role.node - 1].share;
+            let limited = race_success(share, confirmations, Some(give_up));
+            let unlimited = race_success(share, confirmations, None);
+            let text = format!(
+                "an attacker who never gives up (with give_up = {give_up}, it is {} %)",
+                format::significant(100.0 * limited, 1, 3)
+            );
+            Departure::partial_unless(limited >= (1.0 - NEGLIGIBLE) * unlimited, &text)
+        })
     }
 }

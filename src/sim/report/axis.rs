@@ -1,7 +1,19 @@
 //! The axes of a plot: their scales and their ticks.
 
+use std::ops::RangeInclusive;
+
 /// The most labels that fit beside each other on the horizontal axis.
 const MAX_LABELS: usize = 8;
+/// The characters that the names on a categorical axis can have together.
+const MAX_CATEGORY_CHARS: usize = 60;
+/// The most steps between the ticks of a linear axis.
+const MAX_STEPS: f64 = 6.0;
+/// A linear axis that reaches this value has labels with exponents. Longer numbers would overlap.
+const SCIENTIFIC_FROM: f64 = 1e6;
+/// The powers of ten that a logarithmic axis writes out.
+const PLAIN_EXPONENTS: RangeInclusive<i32> = -3..=5;
+/// Keeps a rounding error from adding a step, a decade or a decimal.
+const EPSILON: f64 = 1e-9;
 
 /// Whether the values span two decades, and half of them would crowd into a fifth of a linear axis.
 pub(super) fn spans_decades(values: &[f64]) -> bool {
@@ -10,16 +22,31 @@ pub(super) fn spans_decades(values: &[f64]) -> bool {
     let [least, .., most] = positive[..] else {
         return false;
     };
-    most >= 99.9 * least && most >= 5.0 * positive[(positive.len() - 1) / 2]
+    let median = positive[(positive.len() - 1) / 2];
+    most >= 99.9 * least && most >= 5.0 * median
+}
+
+/// The smallest of 1, 2 or 5 times a power of ten that reaches `most` in [`MAX_STEPS`] steps.
+fn round_step(most: f64) -> f64 {
+    let power = libm::exp10(libm::log10(most / MAX_STEPS).floor());
+    let candidates = [1.0, 2.0, 5.0].map(|factor| factor * power);
+    candidates.into_iter().find(|step| most / step <= MAX_STEPS).unwrap_or(10.0 * power)
+}
+
+fn least_above(values: &[f64], limit: f64) -> f64 {
+    values.iter().copied().filter(|value| *value > limit).fold(f64::MAX, f64::min)
 }
 
 /// Maps values to coordinates.
 pub(super) struct Axis {
+    /// The lowest and the highest value.
     range: [f64; 2],
+    /// The coordinates of those two values.
     pixels: [f64; 2],
     /// Set on a logarithmic axis: its lowest power of ten. `range` then counts decades from there. The
     /// values from 0 to that power are linear, and take the length of one decade.
     lowest_power: Option<f64>,
+    /// The value and the label of each tick.
     pub(super) ticks: Vec<(f64, String)>,
 }
 
@@ -30,44 +57,42 @@ impl Axis {
         let most = values.iter().copied().fold(0.0, f64::max);
         let most = if most > 0.0 { most } else { 1.0 };
         let is_whole = values.iter().all(|value| value.fract() == 0.0);
-        let power = libm::exp10(libm::log10(most / 6.0).floor());
-        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
-        let step = steps.find(|step| most / step <= 6.0).unwrap_or(10.0 * power);
-        let step = if is_whole { step.max(1.0) } else { step };
-        let count = (most / step - 1e-9).ceil().max(1.0);
-        let decimals = (-libm::log10(step) - 1e-9).ceil().max(0.0) as usize;
-        let values = (0..=count as u32).map(|tick| f64::from(tick) * step);
-        // Longer numbers would overlap.
-        let label = |at: f64| match at > 0.0 && count * step >= 1e6 {
-            true => format!("{at:e}"),
-            false => format!("{at:.decimals$}"),
+        let step = if is_whole { round_step(most).max(1.0) } else { round_step(most) };
+        let steps = (most / step - EPSILON).ceil().max(1.0);
+        let end = steps * step;
+
+        let decimals = (-libm::log10(step) - EPSILON).ceil().max(0.0) as usize;
+        let tick = |index: u32| {
+            let value = f64::from(index) * step;
+            if value > 0.0 && end >= SCIENTIFIC_FROM {
+                (value, format!("{value:e}"))
+            } else {
+                (value, format!("{value:.decimals$}"))
+            }
         };
-        Self {
-            range: [0.0, count * step],
-            pixels,
-            lowest_power: None,
-            ticks: values.map(|at| (at, label(at))).collect(),
-        }
+        let ticks = (0..=steps as u32).map(tick).collect();
+        Self { range: [0.0, end], pixels, lowest_power: None, ticks }
     }
 
     /// An axis of whole decades. It includes 0 only if a value is far below all `measured` ones.
     pub(super) fn logarithmic(measured: &[f64], values: &[f64], pixels: [f64; 2]) -> Self {
-        let least = |values: &[f64], above: f64| {
-            values.iter().copied().filter(|value| *value > above).fold(f64::MAX, f64::min)
-        };
-        let least = least(values, least(measured, 0.0) / 10.0);
+        let least_measured = least_above(measured, 0.0);
+        let least = least_above(values, least_measured / 10.0);
         let most = values.iter().copied().fold(least, f64::max);
-        let (first, last) =
-            ((libm::log10(least) + 1e-9).floor() as i32, (libm::log10(most) - 1e-9).ceil() as i32);
+        let first = (libm::log10(least) + EPSILON).floor() as i32;
+        let last = (libm::log10(most) - EPSILON).ceil() as i32;
         let has_zero = values.iter().any(|value| *value < least);
+
+        let is_plain = first >= *PLAIN_EXPONENTS.start() && last <= *PLAIN_EXPONENTS.end();
         let tick = |exponent: i32| {
-            let (value, decimals) = (libm::exp10(exponent.into()), (-exponent).max(0) as usize);
-            match first >= -3 && last <= 5 {
-                true => (value, format!("{value:.decimals$}")),
-                false => (value, format!("1e{exponent}")),
-            }
+            let value = libm::exp10(exponent.into());
+            let decimals = (-exponent).max(0) as usize;
+            let label =
+                if is_plain { format!("{value:.decimals$}") } else { format!("1e{exponent}") };
+            (value, label)
         };
-        let exponents = (first..=last).step_by(((last - first) as usize + 1).div_ceil(MAX_LABELS));
+        let powers = (last - first) as usize + 1;
+        let exponents = (first..=last).step_by(powers.div_ceil(MAX_LABELS));
         let zero = has_zero.then(|| (0.0, "0".to_owned()));
         Self {
             range: [-f64::from(has_zero), (last - first).into()],
@@ -78,21 +103,28 @@ impl Axis {
     }
 
     /// The values between the powers of ten, whose short ticks show that an axis is logarithmic.
-    pub(super) fn minor_ticks(&self) -> impl Iterator<Item = f64> {
-        let lowest = self.lowest_power.filter(|_| self.range[1] < MAX_LABELS as f64);
-        let ticks = lowest.map(|lowest| {
-            let powers =
-                (0..self.range[1] as i32).map(move |decade| lowest * libm::exp10(decade.into()));
-            powers.flat_map(|power| (2..10).map(move |factor| power * f64::from(factor)))
-        });
-        ticks.into_iter().flatten()
+    pub(super) fn minor_ticks(&self) -> Vec<f64> {
+        let [_, decades] = self.range;
+        let mut ticks = Vec::new();
+        if let Some(lowest) = self.lowest_power
+            && decades < MAX_LABELS as f64
+        {
+            for decade in 0..decades as i32 {
+                let power = lowest * libm::exp10(decade.into());
+                ticks.extend((2..10).map(|factor| power * f64::from(factor)));
+            }
+        }
+        ticks
     }
 
+    /// An axis with `names` at the values 0, 1, 2 and so on.
     pub(super) fn categorical(names: &[String], pixels: [f64; 2]) -> Self {
-        let shown = names.iter().enumerate();
-        let shown = shown.step_by(names.len().div_ceil(MAX_LABELS));
-        let width = 60 / names.len().min(MAX_LABELS);
-        let ticks = shown.map(|(index, name)| (index as f64, shorten(name, width)));
+        let width = MAX_CATEGORY_CHARS / names.len().min(MAX_LABELS);
+        let ticks = names
+            .iter()
+            .enumerate()
+            .step_by(names.len().div_ceil(MAX_LABELS))
+            .map(|(index, name)| (index as f64, shorten(name, width)));
         Self {
             range: [-0.5, names.len() as f64 - 0.5],
             pixels,
@@ -103,18 +135,20 @@ impl Axis {
 
     /// The coordinate of a value, rounded to keep the file small.
     pub(super) fn at(&self, value: f64) -> f64 {
-        let ([least, most], [start, end]) = (self.range, self.pixels);
+        let [least, most] = self.range;
+        let [start, end] = self.pixels;
         let value = match self.lowest_power {
             Some(lowest) if value < lowest => value / lowest - 1.0,
             Some(lowest) => libm::log10(value / lowest),
             None => value,
         };
-        ((start + (end - start) * (value - least) / (most - least)) * 10.0).round() / 10.0
+        let coordinate = start + (end - start) * (value - least) / (most - least);
+        (coordinate * 10.0).round() / 10.0
     }
 }
 
-/// Cuts `text` to `width` characters, of which one is then an ellipsis. Peer IDs, paths and the members of
-/// a group differ at their ends.
+/// Cuts `text` to `width` characters, with an ellipsis in the middle. The end stays, because peer IDs,
+/// paths and the members of a group differ there.
 pub(super) fn shorten(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();

@@ -32,6 +32,20 @@ impl Factor {
     ) -> Self {
         Self { key: key.to_owned(), label: label.into(), unit: Unit::Fraction, measured, assumed }
     }
+
+    fn seconds(key: &str, label: &str, measured: Option<f64>, assumed: f64) -> Self {
+        Self { unit: Unit::Seconds, ..Self::fraction(key, label, measured, Some(assumed)) }
+    }
+
+    /// A result that is calculated from the run, and for which the theory assumes no value.
+    fn calculated(key: &str, label: &str, value: Option<f64>) -> Self {
+        Self::fraction(key, label, value, None)
+    }
+
+    /// An effect that the theory assumes not to exist.
+    fn neglected(key: &str, label: impl Into<String>, measured: Option<f64>) -> Self {
+        Self::fraction(key, label, measured, Some(0.0))
+    }
 }
 
 /// The theory of the main result, and how this run departed from its assumptions.
@@ -62,7 +76,7 @@ pub(super) enum Formula {
 }
 
 impl Formula {
-    /// Where it comes from, and what it assumes.
+    /// Where the formula comes from, and what it assumes.
     pub(super) const fn source(self) -> &'static str {
         match self {
             Self::Stale { .. } => {
@@ -80,7 +94,7 @@ impl Formula {
         }
     }
 
-    /// The name and the unit of the input along which it is plotted.
+    /// The name and the unit of the input along which the formula is plotted.
     pub(super) const fn axis(self) -> (&'static str, Unit) {
         match self {
             Self::Stale { .. } => ("Latency with hop and validation", Unit::Seconds),
@@ -89,6 +103,7 @@ impl Formula {
         }
     }
 
+    /// Evaluates the formula. Only that of a selfish miner uses `gamma`.
     pub(super) fn at(self, input: f64, gamma: f64) -> f64 {
         match self {
             Self::Stale { others, block_time } => theory::stale_rate(others, input, block_time),
@@ -118,19 +133,19 @@ impl Comparison {
             _ => self.position.max(0.5),
         };
         let assumed = curve(end, |input| self.formula.at(input, self.gamma));
-        let Formula::Selfish = self.formula else {
+        if self.formula != Formula::Selfish {
             return vec![("Theory".to_owned(), assumed)];
-        };
-        let measured =
-            gamma.filter(|gamma| (gamma - self.gamma).abs() >= MIN_PLOTTED_GAMMA).map(|gamma| {
-                let name = format!("Theory at the measured γ = {}", Unit::Fraction.format(gamma));
-                (name, curve(end, |alpha| theory::selfish_revenue(alpha, gamma)))
-            });
-        let others = [
-            (format!("Theory, γ = {}", self.gamma), assumed),
-            ("Honest mining".to_owned(), curve(end, |alpha| alpha)),
-        ];
-        measured.into_iter().chain(others).collect()
+        }
+        let mut curves = Vec::new();
+        if let Some(gamma) = gamma
+            && (gamma - self.gamma).abs() >= MIN_PLOTTED_GAMMA
+        {
+            let name = format!("Theory at the measured γ = {}", Unit::Fraction.format(gamma));
+            curves.push((name, curve(end, |alpha| theory::selfish_revenue(alpha, gamma))));
+        }
+        curves.push((format!("Theory, γ = {}", self.gamma), assumed));
+        curves.push(("Honest mining".to_owned(), curve(end, |alpha| alpha)));
+        curves
     }
 }
 
@@ -147,32 +162,28 @@ pub(super) fn stale(
     assumed_delay: f64,
     block_time: f64,
 ) -> Comparison {
-    let (delay, interval) = (seen.switch_delays.mean(), tally.intervals.mean());
-    let seconds = |key, label: &str, measured, assumed| Factor {
-        unit: Unit::Seconds,
-        ..Factor::fraction(key, label, measured, Some(assumed))
-    };
+    let delay = seen.switch_delays.mean();
+    let interval = tally.intervals.mean();
+    let measured = delay.zip(interval);
     let others = theory::other_miners(shares);
     Comparison {
         formula: Formula::Stale { others, block_time },
         factors: vec![
-            seconds(
+            Factor::seconds(
                 "delay",
                 "Mean delay until another node mines on a new block",
                 delay,
                 assumed_delay,
             ),
-            seconds("interval", "Mean block interval", interval, block_time),
+            Factor::seconds("interval", "Mean block interval", interval, block_time),
         ],
-        adjusted: delay
-            .zip(interval)
-            .map(|(delay, interval)| theory::stale_rate(others, delay, interval)),
+        adjusted: measured.map(|(delay, interval)| theory::stale_rate(others, delay, interval)),
         inputs: format!(
             "the measured delay of {} and the measured interval of {}",
             Unit::Seconds.format(delay),
             Unit::Seconds.format(interval)
         ),
-        remark: delay.zip(interval).map(|(delay, interval)| {
+        remark: measured.map(|(delay, interval)| {
             let part = Unit::Fraction.format(delay / interval);
             if delay > interval / 3.0 {
                 format!("The delay is {part} of the interval, too much for this approximation.")
@@ -206,12 +217,11 @@ pub(super) fn race(
         formula: Formula::Race { confirmations },
         factors: vec![
             Factor::fraction("q", "The attacker's share of the blocks found, q", measured, Some(q)),
-            Factor::fraction("give_up_loss", loss, Some(formula(q) - limited(q)), Some(0.0)),
-            Factor::fraction(
+            Factor::neglected("give_up_loss", loss, Some(formula(q) - limited(q))),
+            Factor::calculated(
                 "success_without_delays",
                 "Success of the same sequence of finds without delays (calculated)",
                 ideal,
-                None,
             ),
         ],
         adjusted: measured.map(limited),
@@ -243,9 +253,9 @@ pub(super) fn selfish(
     let measured = seen.share(node).value();
     let gamma = contests.gamma().value();
     let replayed = tally.ideal_selfish.revenue(gamma.unwrap_or(0.0));
-    let own = seen.node(node).map_or(0, |node| node.found);
-    let natural = Sample::proportion(contests.late_honest, seen.found - own).value();
-    let late = Sample::proportion(contests.late_selfish, own).value();
+    let selfish_blocks = seen.node(node).map_or(0, |node| node.found);
+    let natural = Sample::proportion(contests.late_honest, seen.found - selfish_blocks).value();
+    let late = Sample::proportion(contests.late_selfish, selfish_blocks).value();
     let percent = |value| Unit::Fraction.format(value);
     let ties = format!(
         "Ties in which honest miners built on the selfish block, γ ({} of {})",
@@ -261,23 +271,16 @@ pub(super) fn selfish(
                 Some(alpha),
             ),
             Factor::fraction(GAMMA, ties, gamma, Some(assumed_gamma)),
-            Factor::fraction(
+            Factor::neglected(
                 "natural_stale_rate",
                 "Honest blocks found after an honest rival (natural stale rate)",
                 natural,
-                Some(0.0),
             ),
-            Factor::fraction(
-                "late_blocks",
-                "Selfish blocks found after an honest rival",
-                late,
-                Some(0.0),
-            ),
-            Factor::fraction(
+            Factor::neglected("late_blocks", "Selfish blocks found after an honest rival", late),
+            Factor::calculated(
                 "revenue_without_delays",
                 "Revenue of the same sequence of finds without delays (calculated)",
                 replayed,
-                None,
             ),
         ],
         adjusted: measured.map(|alpha| theory::selfish_revenue(alpha, gamma.unwrap_or(0.0))),

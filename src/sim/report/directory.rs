@@ -16,6 +16,13 @@ use crate::error::LabError;
 
 const RUN_PREFIX: &str = "run-";
 
+/// Whether other processes can lock a directory at the same time.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum LockMode {
+    Exclusive,
+    Shared,
+}
+
 /// The subdirectory of one of several runs. The numbers start at 1 and sort as text.
 pub fn run_directory(number: usize, runs: usize) -> String {
     format!("{RUN_PREFIX}{number:0width$}", width = runs.to_string().len())
@@ -49,15 +56,36 @@ pub fn would_replace(out: &Path, file: &Path) -> bool {
         let name = directory.file_name().and_then(|name| name.to_str());
         directory.parent() == Some(&out) && name.and_then(run_number).is_some()
     };
-    let mut parent = file.parent().into_iter();
-    parent.any(|parent| (parent == out || is_run(parent)) && results_in(parent).contains(&file))
+    let Some(parent) = file.parent() else {
+        return false;
+    };
+    (parent == out || is_run(parent)) && results_in(parent).contains(&file)
 }
 
-/// Creates a directory and locks it. Several processes can hold a shared lock at once.
-pub(super) fn lock(directory: &Path, is_shared: bool) -> Result<File, LabError> {
+/// Whether something other than a directory, such as a symlink, has this path.
+pub(super) fn is_non_directory(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|metadata| !metadata.is_dir())
+}
+
+/// Returns the results in a directory, with their plots. Plots without any other result are left out,
+/// because a user has kept them.
+fn results_with_plots(directory: &Path) -> Vec<PathBuf> {
+    let mut results = results_in(directory);
+    if !results.is_empty() {
+        let was_killed = false;
+        results.extend(plot_files::all_in(directory, was_killed));
+    }
+    results
+}
+
+/// Creates a directory and locks it.
+pub(super) fn lock(directory: &Path, mode: LockMode) -> Result<File, LabError> {
     fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
     let lock = File::open(directory).map_err(LabError::file("open", directory))?;
-    let locked = if is_shared { lock.try_lock_shared() } else { lock.try_lock() };
+    let locked = match mode {
+        LockMode::Exclusive => lock.try_lock(),
+        LockMode::Shared => lock.try_lock_shared(),
+    };
     // Any other error means that the file system has no locks, which must not prevent a run.
     if matches!(locked, Err(TryLockError::WouldBlock)) {
         return Err(LabError::invalid(format!(
@@ -94,13 +122,13 @@ pub struct OutputDirectory {
 
 impl OutputDirectory {
     /// Creates and locks `out` for an experiment of `runs` runs. The shards of a sweep share it.
-    pub(super) fn open(out: &Path, runs: usize, is_shared: bool) -> Result<Self, LabError> {
-        Ok(Self { _lock: lock(out, is_shared)?, out: out.to_owned(), runs, staging: None })
+    pub(super) fn open(out: &Path, runs: usize, mode: LockMode) -> Result<Self, LabError> {
+        Ok(Self { _lock: lock(out, mode)?, out: out.to_owned(), runs, staging: None })
     }
 
     /// Sends the new results to a subdirectory, which may exist.
     pub(super) fn stage_in(&mut self, staging: PathBuf) -> Result<(), LabError> {
-        if !staging.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+        if !staging.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
             fs::create_dir(&staging).map_err(LabError::file("create", &staging))?;
         }
         self.staging = Some(staging);
@@ -109,7 +137,7 @@ impl OutputDirectory {
 
     /// Creates `out` for an experiment of `runs` runs. Nothing in it is changed yet.
     pub fn prepare(out: &Path, runs: usize, overwrite: bool) -> Result<Self, LabError> {
-        let mut directory = Self::open(out, runs, false)?;
+        let mut directory = Self::open(out, runs, LockMode::Exclusive)?;
         let Some(earlier) = directory.earlier_results()?.into_iter().next() else {
             return Ok(directory);
         };
@@ -120,9 +148,10 @@ impl OutputDirectory {
                 earlier.display()
             )));
         }
-        let name = getrandom::u32().map_err(|error| io::Error::other(error.to_string()));
-        let name = name.map_err(LabError::file("create a directory in", out))?;
-        let staging = out.join(format!("unfinished-{name:08x}"));
+        let suffix = getrandom::u32()
+            .map_err(|error| io::Error::other(error.to_string()))
+            .map_err(LabError::file("create a directory in", out))?;
+        let staging = out.join(format!("unfinished-{suffix:08x}"));
         fs::create_dir(&staging).map_err(LabError::file("create", &staging))?;
         directory.staging = Some(staging);
         Ok(directory)
@@ -166,7 +195,8 @@ impl OutputDirectory {
             }
         }
         for file in self.new_files() {
-            let (from, to) = (staging.join(&file), self.out.join(&file));
+            let from = staging.join(&file);
+            let to = self.out.join(&file);
             if from.exists() {
                 let parent = to.parent().unwrap_or(&self.out);
                 fs::create_dir_all(parent).map_err(LabError::file("create", parent))?;
@@ -182,20 +212,17 @@ impl OutputDirectory {
         fs::remove_dir(staging).map_err(LabError::file("delete", staging))
     }
 
+    /// The subdirectories of the runs, relative to the experiment's directory. A single run has none.
     fn new_directories(&self) -> impl Iterator<Item = PathBuf> {
-        let numbers = (1..=self.runs).filter(|_| self.runs > 1);
-        numbers.map(|number| run_directory(number, self.runs).into())
+        let count = if self.runs > 1 { self.runs } else { 0 };
+        (1..=count).map(|number| run_directory(number, self.runs).into())
     }
 
     /// The files that the experiment writes, relative to its directory.
     fn new_files(&self) -> impl Iterator<Item = PathBuf> {
-        let top: &[&str] = match self.runs {
-            1 => &RUN_FILES,
-            _ => &SWEEP_FILES,
-        };
-        let runs = self.new_directories();
+        let top: &[&str] = if self.runs == 1 { &RUN_FILES } else { &SWEEP_FILES };
         // A run's state is moved first, so that a run never counts as finished without its files.
-        let in_runs = runs.flat_map(|run| {
+        let in_runs = self.new_directories().flat_map(|run| {
             let names = [STATE].into_iter().chain(RUN_FILES);
             names.map(move |name| run.join(name))
         });
@@ -206,26 +233,23 @@ impl OutputDirectory {
     /// this experiment's files.
     pub(super) fn earlier_results(&self) -> Result<Vec<PathBuf>, LabError> {
         let out = &self.out;
-        // Plots without their report are those that a user has kept.
-        let with_plots = |directory: &Path| match results_in(directory) {
-            results if results.is_empty() => results,
-            results => [results, plot_files::all_in(directory, false)].concat(),
-        };
-        let mut earlier = with_plots(out);
+        let mut earlier = results_with_plots(out);
         for run in run_directories(out)? {
-            earlier.extend(with_plots(&out.join(run)));
+            earlier.extend(results_with_plots(&out.join(run)));
         }
         earlier.sort();
-        let mut directories = self.new_directories().map(|run| out.join(run));
-        let mut files = self.new_files().map(|file| out.join(file));
-        let in_the_way = directories
-            .find(|run| run.symlink_metadata().is_ok_and(|found| !found.is_dir()))
-            .or_else(|| {
-                files.find(|file| {
-                    file.symlink_metadata().is_ok() && earlier.binary_search(file).is_err()
-                })
-            });
-        in_the_way.map_or(Ok(earlier), |path| Err(foreign(&path)))
+
+        for directory in self.new_directories().map(|run| out.join(run)) {
+            if is_non_directory(&directory) {
+                return Err(foreign(&directory));
+            }
+        }
+        for file in self.new_files().map(|file| out.join(file)) {
+            if file.symlink_metadata().is_ok() && earlier.binary_search(&file).is_err() {
+                return Err(foreign(&file));
+            }
+        }
+        Ok(earlier)
     }
 }
 

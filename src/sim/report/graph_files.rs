@@ -11,11 +11,8 @@ use crate::model::desired::{DesiredState, millis};
 use crate::model::spreadsheet::cell;
 
 /// Like [`cell`], but also keeps a name from being read as a comment.
-fn name(text: &str) -> Cow<'_, str> {
-    match text.starts_with('#') {
-        true => cell(&format!("'{text}")).into_owned().into(),
-        false => cell(text),
-    }
+fn name_cell(text: &str) -> Cow<'_, str> {
+    if text.starts_with('#') { cell(&format!("'{text}")).into_owned().into() } else { cell(text) }
 }
 
 /// An unlimited bandwidth is `inf`, which pandas reads as a number.
@@ -24,18 +21,27 @@ fn megabits(bits: Option<u64>) -> f64 {
 }
 
 pub(super) fn write(directory: &Path, config: &LabConfig) -> Result<(), LabError> {
+    write_links(directory, config)?;
+    write_nodes(directory, config)
+}
+
+fn write_links(directory: &Path, config: &LabConfig) -> Result<(), LabError> {
     let mut links = Output::csv(directory, GRAPH_LINKS, LINK_COLUMNS)?;
     for ((a, b), shape) in DesiredState::initial(config)?.open_links() {
-        let [a, b] = [a, b].map(|node| name(&config.nodes[node - 1].name));
+        let [a, b] = [a, b].map(|node| name_cell(&config.nodes[node - 1].name));
         let [latency, jitter] = [shape.latency, shape.jitter].map(millis);
         links.line(format_args!("{a},{b},{latency},{jitter},{}", megabits(shape.bandwidth)))?;
     }
-    links.flush()?;
+    links.flush()
+}
+
+fn write_nodes(directory: &Path, config: &LabConfig) -> Result<(), LabError> {
     let mut nodes = Output::csv(directory, GRAPH_NODES, NODE_COLUMNS)?;
     for (number, node) in (1..).zip(&config.nodes) {
         let group = config.group_of(number).map_or("", |group| &group.name);
-        let region = config.placement.as_ref().map_or("", |all| &all.region(number).name);
-        let [label, group, region] = [&node.name, group, region].map(name);
+        let region =
+            config.placement.as_ref().map_or("", |placement| &placement.region(number).name);
+        let [label, group, region] = [&node.name, group, region].map(name_cell);
         let bandwidth = config.model.bandwidths.get(number - 1).copied().unwrap_or_default();
         let [upload, download] = [bandwidth.upload, bandwidth.download].map(megabits);
         nodes.line(format_args!("{label},{group},{},{region},{upload},{download}", node.share))?;

@@ -9,7 +9,7 @@ const MAX_ENTRIES: usize = 200;
 
 /// Something in a run that a reader wants to know about.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub(super) struct Entry {
     pub(super) time: f64,
     pub(super) title: String,
     pub(super) text: String,
@@ -18,11 +18,14 @@ pub struct Entry {
 
 /// The captions, warnings and changes of a run.
 #[derive(Debug, Clone, Default)]
-pub struct Highlights(pub Vec<Entry>);
+pub struct Highlights {
+    pub(super) entries: Vec<Entry>,
+}
 
 impl Highlights {
     pub fn add(&mut self, record: &Record, seen: &Observations) {
-        let (mut title, mut is_warning) = (String::new(), false);
+        let mut title = String::new();
+        let mut is_warning = false;
         let text = match &record.event {
             Event::Note { level, text } => {
                 is_warning = *level == Level::Warning;
@@ -58,8 +61,9 @@ impl Highlights {
             }
             _ => return,
         };
-        if self.0.len() < MAX_ENTRIES * (1 + usize::from(is_warning)) {
-            self.0.push(Entry { time: record.t, title, text, is_warning });
+        let limit = if is_warning { 2 * MAX_ENTRIES } else { MAX_ENTRIES };
+        if self.entries.len() < limit {
+            self.entries.push(Entry { time: record.t, title, text, is_warning });
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::scenario::{Effect, Scenario};
 
 /// A real node relays a larger block in compact form.
 const MAX_WHOLE_BLOCK: usize = 1 << 10;
+/// A median delay below that of this many hops depends on the model's own delays.
+const FEW_HOPS: f64 = 5.0;
 
 pub(super) const SHARED_SEEDS: &str =
     "The points of the sweep share their seeds, so they tend to err in the same direction.";
@@ -22,10 +24,11 @@ pub(super) const GIVEN_TIES: &str = "A given gamma moves miners between tied blo
 type Limit = (bool, &'static str);
 
 pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>> {
-    let all = [of_attackers(scenario), of_links(scenario, seen), of_timeline(scenario)];
+    let candidates = [of_attackers(scenario), of_links(scenario, seen), of_timeline(scenario)];
     // An experiment accepts such a setting only in a control, or if a flag has overridden the file.
     let absences = scenario.inputs.effects.iter().filter_map(Effect::absence);
-    all.into_iter()
+    candidates
+        .into_iter()
         .flatten()
         .filter_map(|(applies, text)| applies.then_some(text.into()))
         .chain(absences.map(|text| format!("The setting {text}.").into()))
@@ -33,7 +36,8 @@ pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>
 }
 
 fn of_attackers(scenario: &Scenario) -> Vec<Limit> {
-    let (config, roles) = (&scenario.config, &scenario.attackers);
+    let config = &scenario.config;
+    let roles = &scenario.attackers;
     let withholds = roles.iter().any(|role| !role.kind.is_race());
     let races = roles.iter().any(|role| role.kind.is_race());
     vec![
@@ -70,13 +74,15 @@ fn of_attackers(scenario: &Scenario) -> Vec<Limit> {
 }
 
 fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
-    let (config, model) = (&scenario.config, &scenario.config.model);
+    let config = &scenario.config;
+    let model = &config.model;
     let is_simulated = config.backend == BackendKind::Simulator;
     let has_bandwidth = has_limited_link(scenario) || !model.bandwidths.is_empty();
     let BlockSize { bytes: size, transactions } = seen.largest.unwrap_or_default();
-    let hop = Model::default().hop;
-    let is_near =
-        seen.arrival_delays.quantile(0.5).is_some_and(|delay| delay < 5.0 * hop.as_secs_f64());
+    let default_hop = Model::default().hop;
+    let short_delay = FEW_HOPS * default_hop.as_secs_f64();
+    let has_short_delays =
+        seen.arrival_delays.quantile(0.5).is_some_and(|delay| delay < short_delay);
     vec![
         (
             scenario.has_random_network,
@@ -117,7 +123,7 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
              bandwidth.",
         ),
         (
-            is_simulated && model.hop == hop && is_near,
+            is_simulated && model.hop == default_hop && has_short_delays,
             "The delays depend on the defaults of [model], which describe empty blocks on an idle \
              machine.",
         ),
@@ -135,17 +141,18 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
 
 fn of_timeline(scenario: &Scenario) -> Vec<Limit> {
     let config = &scenario.config;
-    let has = |wanted: fn(&Action) -> bool| scenario.actions().any(wanted);
-    let stops = has(|action| matches!(action, Action::Stop { .. } | Action::Kill { .. }));
+    let has_action = |wanted: fn(&Action) -> bool| scenario.actions().any(wanted);
+    let stops = has_action(|action| matches!(action, Action::Stop { .. } | Action::Kill { .. }));
     let splits = stops
-        || has(|action| match action {
+        || has_action(|action| match action {
             Action::Link(change) => change.up == Some(false),
             other => matches!(other, Action::Cut { .. }),
         });
-    let changes_rate = splits || has(|action| matches!(action, Action::HashRate { .. }));
-    let pays =
-        config.backend == BackendKind::Simulator && has(|action| matches!(action, Action::Pay(_)));
-    let (mines, is_fixed) = (config.block_time.is_some(), config.retargeting == Retargeting::None);
+    let changes_rate = splits || has_action(|action| matches!(action, Action::HashRate { .. }));
+    let pays = config.backend == BackendKind::Simulator
+        && has_action(|action| matches!(action, Action::Pay(_)));
+    let mines = config.block_time.is_some();
+    let is_fixed = config.retargeting == Retargeting::None;
     vec![
         (
             splits,

@@ -28,6 +28,11 @@ pub(super) const TRAFFIC_RATE: &str = "traffic_rate";
 
 /// Times from this many seconds on are shown in seconds, and not in milliseconds.
 const LONG_TIME: f64 = 10.0;
+/// What stands for a value that does not exist.
+const NO_VALUE: &str = "–";
+/// The fewest significant digits and the fewest decimals with which a value is shown.
+const MIN_DIGITS: usize = 2;
+const MIN_DECIMALS: usize = 1;
 /// Maximum decimals of a value whose interval is narrow.
 const MAX_DECIMALS: usize = 6;
 /// The relative error of floating-point sums, which matters for a value that is exact.
@@ -42,36 +47,49 @@ pub(super) enum Unit {
     PerHour,
 }
 
+/// The unit in which a report shows a value.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DisplayUnit {
+    /// Converts from the unit of `summary.json`.
+    pub(super) factor: f64,
+    pub(super) symbol: &'static str,
+}
+
+impl DisplayUnit {
+    fn number(self, value: f64, decimals: usize) -> String {
+        significant(value * self.factor, decimals, MIN_DIGITS)
+    }
+
+    fn format(self, value: Option<f64>, decimals: usize) -> String {
+        match value {
+            Some(value) => format!("{} {}", self.number(value, decimals), self.symbol),
+            None => NO_VALUE.to_owned(),
+        }
+    }
+}
+
 impl Unit {
-    /// The factor from the unit of `summary.json` to the one that is shown, and its symbol.
-    pub(super) const fn shown(self) -> (f64, &'static str) {
+    pub(super) const fn shown(self) -> DisplayUnit {
         match self {
-            Self::Fraction => (100.0, "%"),
-            Self::Seconds => (1000.0, "ms"),
-            Self::PerSecond => (1.0, "per second"),
-            Self::PerHour => (1.0, "per hour"),
+            Self::Fraction => DisplayUnit { factor: 100.0, symbol: "%" },
+            Self::Seconds => DisplayUnit { factor: 1000.0, symbol: "ms" },
+            Self::PerSecond => DisplayUnit { factor: 1.0, symbol: "per second" },
+            Self::PerHour => DisplayUnit { factor: 1.0, symbol: "per hour" },
         }
     }
 
-    /// The same for values of about this size.
-    pub(super) fn shown_near(self, value: f64) -> (f64, &'static str) {
+    /// The unit in which values of about this size are shown.
+    pub(super) fn shown_near(self, value: f64) -> DisplayUnit {
         match self {
-            Self::Seconds if value >= LONG_TIME => (1.0, "s"),
+            Self::Seconds if value >= LONG_TIME => DisplayUnit { factor: 1.0, symbol: "s" },
             _ => self.shown(),
         }
     }
 
     pub(super) fn format(self, value: impl Into<Option<f64>>) -> String {
         let value = value.into();
-        format(value, self.shown_near(value.unwrap_or(0.0)), 1)
+        self.shown_near(value.unwrap_or(0.0)).format(value, MIN_DECIMALS)
     }
-}
-
-fn format(value: Option<f64>, (factor, symbol): (f64, &str), decimals: usize) -> String {
-    value.map_or_else(
-        || "–".to_owned(),
-        |value| format!("{} {symbol}", significant(value * factor, decimals, 2)),
-    )
 }
 
 /// A measured value with its uncertainty. Pages and the terminal show only the 95 % level.
@@ -112,62 +130,76 @@ pub(super) enum Prominence {
 }
 
 /// Returns the measurement with this key.
-pub(super) fn find<'a>(all: &'a [Measurement], key: &str) -> Option<&'a Measurement> {
-    all.iter().find(|found| found.key == key)
+pub(super) fn find<'a>(measurements: &'a [Measurement], key: &str) -> Option<&'a Measurement> {
+    measurements.iter().find(|measurement| measurement.key == key)
 }
 
 /// Returns the main result. The cross-check describes the model, and is no result of the scenario.
-pub(super) fn headline(all: &[Measurement]) -> Option<&Measurement> {
-    all.iter().find(|found| found.key != MODEL_AGREEMENT)
+pub(super) fn headline(measurements: &[Measurement]) -> Option<&Measurement> {
+    measurements.iter().find(|measurement| measurement.key != MODEL_AGREEMENT)
 }
 
 /// Returns the main result, and then the other results that the terminal shows.
-pub(super) fn featured(all: &[Measurement]) -> impl Iterator<Item = &Measurement> {
-    let others = all.iter().filter(|found| found.prominence == Prominence::Featured);
-    headline(all).into_iter().chain(others)
+pub(super) fn featured(measurements: &[Measurement]) -> impl Iterator<Item = &Measurement> {
+    let others =
+        measurements.iter().filter(|measurement| measurement.prominence == Prominence::Featured);
+    headline(measurements).into_iter().chain(others)
 }
 
 /// Returns the rates of reorg events with their depths, up to the first that no event has reached.
-pub(super) fn reorg_rates(all: &[Measurement]) -> impl Iterator<Item = (u32, &Measurement)> {
-    let rates = all.iter().filter_map(|found| {
-        Some((found.key.strip_prefix(REORG_RATE_PREFIX)?.parse().ok()?, found))
-    });
-    rates
-        .filter(|(_, found)| found.sample.size() > 0)
-        .take_while_inclusive(|(_, found)| found.sample.value() > Some(0.0))
+pub(super) fn reorg_rates(
+    measurements: &[Measurement],
+) -> impl Iterator<Item = (u32, &Measurement)> {
+    measurements
+        .iter()
+        .filter_map(|measurement| {
+            let depth = measurement.key.strip_prefix(REORG_RATE_PREFIX)?.parse().ok()?;
+            Some((depth, measurement))
+        })
+        .filter(|(_, measurement)| measurement.sample.size() > 0)
+        .take_while_inclusive(|(_, measurement)| measurement.sample.value() > Some(0.0))
 }
 
-/// Returns each measurement of some repeats as one.
-pub fn pool<'a>(all: impl Iterator<Item = &'a Measurement>) -> Vec<Measurement> {
+/// Merges the measurements of several repeats that have the same key.
+pub fn pool<'a>(measurements: impl Iterator<Item = &'a Measurement>) -> Vec<Measurement> {
     let mut by_key: IndexMap<&str, Vec<&Measurement>> = IndexMap::new();
-    for found in all {
-        by_key.entry(&found.key).or_default().push(found);
+    for measurement in measurements {
+        by_key.entry(&measurement.key).or_default().push(measurement);
     }
-    let pooled = by_key.values().map(|runs| {
-        let mut pooled = Measurement {
-            too_short: runs.iter().find_map(|run| run.too_short.clone()),
-            caveat: runs.iter().flat_map(|run| &run.caveat).max_by_key(|text| text.len()).cloned(),
-            uncertainty: Uncertainty::pooled(
-                runs.iter().map(|run| (&run.uncertainty, &run.sample)),
-            ),
-            ..runs[0].clone()
-        };
-        runs[1..].iter().for_each(|run| pooled.sample.merge(&run.sample));
-        pooled
-    });
-    pooled.collect()
+    by_key.values().map(|repeats| merge(repeats)).collect()
+}
+
+/// Merges the repeats of one measurement. There must be at least one.
+fn merge(repeats: &[&Measurement]) -> Measurement {
+    let (&first, others) = repeats.split_first().expect("each key has a measurement");
+    let longest_caveat =
+        repeats.iter().flat_map(|repeat| &repeat.caveat).max_by_key(|text| text.len());
+    let mut merged = Measurement {
+        too_short: repeats.iter().find_map(|repeat| repeat.too_short.clone()),
+        caveat: longest_caveat.cloned(),
+        uncertainty: Uncertainty::pooled(
+            repeats.iter().map(|repeat| (&repeat.uncertainty, &repeat.sample)),
+        ),
+        ..first.clone()
+    };
+    for repeat in others {
+        merged.sample.merge(&repeat.sample);
+    }
+    merged
 }
 
 impl Measurement {
-    pub(super) fn fraction(
+    /// Creates a measurement that counts blocks, and has no theory.
+    pub(super) fn new(
         key: impl Into<String>,
         label: impl Into<String>,
+        unit: Unit,
         sample: Sample,
     ) -> Self {
         Self {
             key: key.into(),
             label: label.into(),
-            unit: Unit::Fraction,
+            unit,
             sample,
             counts: "block".into(),
             theory: None,
@@ -178,6 +210,14 @@ impl Measurement {
         }
     }
 
+    pub(super) fn fraction(
+        key: impl Into<String>,
+        label: impl Into<String>,
+        sample: Sample,
+    ) -> Self {
+        Self::new(key, label, Unit::Fraction, sample)
+    }
+
     /// The confidence interval for the long-run value.
     pub fn bounds(&self, level: Level) -> Option<[f64; 2]> {
         self.uncertainty.interval(&self.sample, level)
@@ -185,7 +225,8 @@ impl Measurement {
 
     /// Whether the interval contains `value`, or `None` if the sample is too small to have one.
     pub fn contains(&self, value: f64, level: Level) -> Option<bool> {
-        let ([low, high], rounding) = (self.bounds(level)?, ROUNDING * value);
+        let [low, high] = self.bounds(level)?;
+        let rounding = ROUNDING * value;
         Some((low - rounding..=high + rounding).contains(&value))
     }
 
@@ -193,8 +234,8 @@ impl Measurement {
         let interval = self.bounds(Level::P95);
         // Deep reorgs are so rare that even a fraction of a percentage point is a wide interval.
         let exceeds_value = interval.map(|[low, high]| high - low) > self.sample.value();
-        self.sample.is_imprecise(interval)
-            || exceeds_value && self.key.starts_with(REORG_RATE_PREFIX)
+        let is_reorg_rate = self.key.starts_with(REORG_RATE_PREFIX);
+        self.sample.is_imprecise(interval) || (is_reorg_rate && exceeds_value)
     }
 
     /// Says that only more finds can narrow a wide interval, because the finds were given.
@@ -211,10 +252,16 @@ impl Measurement {
             "Very different values would fit this result. Run for longer, or add --repeat.";
         const FEW_CYCLES: &str =
             "The miners agreed on a tip too rarely for the interval to be reliable.";
-        (self.too_short.as_deref())
+        self.too_short
+            .as_deref()
             .or_else(|| self.uncertainty.doubt(&self.sample))
             .or_else(|| self.is_imprecise().then_some(WIDE))
             .or_else(|| self.sample.lacks_cycles().then_some(FEW_CYCLES))
+    }
+
+    /// The caveat as a footnote.
+    pub(super) fn caveat_sentence(&self) -> Option<String> {
+        self.caveat.as_ref().map(|caveat| format!("This theory {caveat}."))
     }
 
     /// Whether the theory lies in the interval, if there is a theory and enough data to test it.
@@ -223,22 +270,23 @@ impl Measurement {
         self.contains(theory, Level::P95)
     }
 
-    /// The unit in which it is shown, and enough decimals to tell the ends of its interval apart.
-    fn style(&self) -> ((f64, &'static str), usize) {
-        let shown = self.unit.shown_near(self.sample.value().unwrap_or(0.0));
-        let ends = self.bounds(Level::P95);
-        let mut width = ends.map_or(0.0, |[low, high]| (high - low) * shown.0);
-        let mut decimals = 1;
+    /// The unit in which the value is shown, and enough decimals to tell the ends of its interval apart.
+    fn style(&self) -> (DisplayUnit, usize) {
+        let unit = self.unit.shown_near(self.sample.value().unwrap_or(0.0));
+        let mut width =
+            self.bounds(Level::P95).map_or(0.0, |[low, high]| (high - low) * unit.factor);
+        let mut decimals = MIN_DECIMALS;
         while width > ROUNDING && width < 0.5 && decimals < MAX_DECIMALS {
-            (width, decimals) = (10.0 * width, decimals + 1);
+            width *= 10.0;
+            decimals += 1;
         }
-        (shown, decimals)
+        (unit, decimals)
     }
 
     /// Formats a value that is compared with this measurement.
     pub(super) fn format(&self, value: impl Into<Option<f64>>) -> String {
-        let (shown, decimals) = self.style();
-        format(value.into(), shown, decimals)
+        let (unit, decimals) = self.style();
+        unit.format(value.into(), decimals)
     }
 
     pub(super) fn value(&self) -> String {
@@ -246,13 +294,11 @@ impl Measurement {
     }
 
     pub(super) fn interval(&self) -> String {
-        let ((factor, _), decimals) = self.style();
-        self.bounds(Level::P95).map_or_else(
-            || "–".to_owned(),
-            |[low, high]| {
-                format!("{} to {}", significant(low * factor, decimals, 2), self.format(high))
-            },
-        )
+        let Some([low, high]) = self.bounds(Level::P95) else {
+            return NO_VALUE.to_owned();
+        };
+        let (unit, decimals) = self.style();
+        format!("{} to {}", unit.number(low, decimals), unit.format(Some(high), decimals))
     }
 
     pub(super) fn size(&self) -> String {
@@ -263,18 +309,23 @@ impl Measurement {
 /// The alternate form leaves the caveat to a footnote.
 impl Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (value, interval, size) = (self.value(), self.interval(), self.size());
+        let value = self.value();
+        let interval = self.interval();
+        let size = self.size();
         write!(f, "{}: {value} (95 % interval {interval}, {size}", self.label)?;
         if self.too_few_samples().is_some() {
             write!(f, ", {TOO_FEW}")?;
         }
-        match (
-            self.theory.map(|theory| self.format(theory)),
-            self.caveat.as_ref().filter(|_| !f.alternate()),
-        ) {
-            (Some(theory), Some(caveat)) => write!(f, "), theory {theory}, which {caveat}"),
-            (Some(theory), None) => write!(f, "), theory {theory}"),
-            (None, _) => write!(f, ")"),
+        write!(f, ")")?;
+
+        if let Some(theory) = self.theory {
+            write!(f, ", theory {}", self.format(theory))?;
+            if let Some(caveat) = &self.caveat
+                && !f.alternate()
+            {
+                write!(f, ", which {caveat}")?;
+            }
         }
+        Ok(())
     }
 }

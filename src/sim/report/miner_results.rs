@@ -14,73 +14,88 @@ use crate::scenario::strategy::Kind;
 
 /// With more miners than this, the terminal shows none of them.
 const MAX_FEATURED: usize = 10;
+/// Shares that differ by no more than this are equal.
+const SHARE_TOLERANCE: f64 = 1e-9;
 
-/// The blocks per hour that the only attacker earns before and after Bitcoin's first retarget, if it is
+/// The blocks per hour that the only attacker earns before or after Bitcoin's first retarget, if it is
 /// selfish. The retarget makes up for the stale blocks.
-fn selfish_per_hour(scenario: &Scenario) -> Option<[f64; 2]> {
-    let ([role], config) = (&scenario.attackers[..], &scenario.config) else {
+fn selfish_per_hour(scenario: &Scenario, phase: Phase) -> Option<f64> {
+    let config = &scenario.config;
+    let [role] = &scenario.attackers[..] else {
         return None;
     };
     let share = config.nodes[role.node - 1].share;
+    let has_formula = matches!(role.kind, Kind::Selfish) && share < 0.5;
+    if !has_formula {
+        return None;
+    }
+
     let revenue = theory::selfish_revenue(share, config.model.known_gamma().unwrap_or(0.0));
     let intended = revenue * 3_600.0 / config.block_time?.as_secs_f64();
-    // Bitcoin times one interval too few, and divides by that random time. Each costs one block.
-    let after = intended * f64::from(BITCOIN_PERIOD - 2) / f64::from(BITCOIN_PERIOD);
-    (matches!(role.kind, Kind::Selfish) && share < 0.5)
-        .then(|| [intended * theory::selfish_main_fraction(share), after])
+    Some(match phase {
+        Phase::BeforeRetarget => intended * theory::selfish_main_fraction(share),
+        // Bitcoin times one interval too few, and divides by that random time. Each costs one block.
+        Phase::AfterRetarget => {
+            intended * f64::from(BITCOIN_PERIOD - 2) / f64::from(BITCOIN_PERIOD)
+        }
+    })
 }
 
 pub(super) fn measure(run: &Conditions<'_>, sampling: &Sampling<'_>) -> Vec<Measurement> {
-    let (scenario, seen, tally) = (run.scenario, run.seen, run.tally);
-    let (config, mut all) = (&scenario.config, Vec::new());
-    let is_few = miners(config, seen).count() <= MAX_FEATURED;
-    let prominence = |is_featured: bool, otherwise| match is_featured && is_few {
-        true => Prominence::Featured,
-        false => otherwise,
+    let Conditions { scenario, seen, tally, .. } = *run;
+    let config = &scenario.config;
+    let has_few_miners = miners(config, seen).count() <= MAX_FEATURED;
+    let featured_if = |is_of_interest: bool, otherwise| {
+        if is_of_interest && has_few_miners { Prominence::Featured } else { otherwise }
     };
-    let mut shares = config.nodes.iter().map(|node| node.share);
-    let is_unequal = shares.any(|share| (share - config.nodes[0].share).abs() > 1e-9);
-    let is_compared = scenario.attackers.is_empty() && is_unequal;
+    let has_unequal_shares = config
+        .nodes
+        .iter()
+        .any(|node| (node.share - config.nodes[0].share).abs() > SHARE_TOLERANCE);
+    let compares_honest_miners = scenario.attackers.is_empty() && has_unequal_shares;
+
+    let mut measurements = Vec::new();
     for miner in miners(config, seen) {
-        let (name, node) = (miner.name, *miner.nodes.start());
-        let (is_attacker, revenue) = (!seen.is_public(node), tally.revenue_of(node));
-        all.push(Measurement {
-            prominence: prominence(is_compared, Prominence::Miner),
+        let name = miner.name;
+        let node = *miner.nodes.start();
+        let is_attacker = !seen.is_public(node);
+        let revenue = tally.revenue_of(node);
+        measurements.push(Measurement {
+            prominence: featured_if(compares_honest_miners, Prominence::Miner),
             ..sampling.stale_rate(
                 format!("{STALE_RATE_PREFIX}{name}"),
                 format!("Stale rate of {name}"),
                 tally.stale_rate_of(node),
             )
         });
-        all.push(Measurement {
-            prominence: prominence(is_attacker && scenario.attackers.len() > 1, Prominence::Miner),
+        measurements.push(Measurement {
+            prominence: featured_if(is_attacker && scenario.attackers.len() > 1, Prominence::Miner),
             ..sampling.of_cycles(
                 format!("{REVENUE_PREFIX}{name}"),
                 format!("Revenue of {name}"),
                 revenue.clone(),
             )
         });
-        let per_hour = |key: String, when: &str, phase, prominence| {
-            let label = format!("Main-chain blocks of {name}{when}");
+
+        let per_hour = |key: String, label: String, phase: Option<Phase>| {
             let rate = sampling.of_cycles(key, label, tally.revenue_per_hour(node, phase));
-            Measurement {
-                unit: Unit::PerHour,
-                prominence,
-                ..sampling.timed(rate, Some(&revenue), phase)
-            }
+            Measurement { unit: Unit::PerHour, ..sampling.timed(rate, Some(&revenue), phase) }
         };
         let key = format!("{REVENUE_PER_HOUR_PREFIX}{name}");
-        all.push(per_hour(key, "", None, Prominence::Miner));
+        let whole_run = per_hour(key, format!("Main-chain blocks of {name}"), None);
+        measurements.push(Measurement { prominence: Prominence::Miner, ..whole_run });
         if config.retargeting != Retargeting::Bitcoin {
             continue;
         }
-        let theory = selfish_per_hour(scenario).filter(|_| is_attacker);
-        let shown = prominence(is_attacker || is_compared, Prominence::Listed);
-        for (word, phase) in [("before", Phase::BeforeRetarget), ("after", Phase::AfterRetarget)] {
-            let key = format!("revenue_per_hour_{word}_retarget.{name}");
-            let rate = per_hour(key, &format!(" {word} the first retarget"), Some(phase), shown);
-            all.push(run.attach(rate, OF_REVENUE, || Some(theory?[phase as usize])));
+
+        let prominence = featured_if(is_attacker || compares_honest_miners, Prominence::Listed);
+        for (when, phase) in [("before", Phase::BeforeRetarget), ("after", Phase::AfterRetarget)] {
+            let key = format!("revenue_per_hour_{when}_retarget.{name}");
+            let label = format!("Main-chain blocks of {name} {when} the first retarget");
+            let rate = Measurement { prominence, ..per_hour(key, label, Some(phase)) };
+            let theory = || if is_attacker { selfish_per_hour(scenario, phase) } else { None };
+            measurements.push(run.attach(rate, OF_REVENUE, theory));
         }
     }
-    all
+    measurements
 }

@@ -13,7 +13,7 @@ pub(super) struct Miner<'a> {
 }
 
 impl Miner<'_> {
-    /// Its fraction of the hash rate at the start, unless it was added later.
+    /// The miner's fraction of the hash rate at the start, unless it was added later.
     pub(super) fn share(&self, config: &LabConfig) -> Option<f64> {
         let members = config.nodes.get(self.nodes.start() - 1..*self.nodes.end())?;
         // A product has a smaller rounding error than a long sum.
@@ -21,14 +21,21 @@ impl Miner<'_> {
         Some(equal.map(|nodes| nodes[0].share * nodes.len() as f64).sum())
     }
 
-    pub(super) fn found(&self, seen: &Observations) -> usize {
-        let nodes = self.nodes.clone().filter_map(|number| seen.node(number));
-        nodes.map(|node| node.found).sum()
+    /// The name of the miner's region, if all its nodes are in the same one.
+    pub(super) fn region<'a>(&self, config: &'a LabConfig) -> Option<&'a str> {
+        let placement = config.placement.as_ref()?;
+        let first = *self.nodes.start();
+        let is_shared =
+            self.nodes.clone().all(|node| placement.index(node) == placement.index(first));
+        is_shared.then(|| placement.region(first).name.as_str())
+    }
+
+    pub(super) fn blocks_found(&self, seen: &Observations) -> usize {
+        self.nodes.clone().filter_map(|number| seen.node(number)).map(|node| node.found).sum()
     }
 
     pub(super) fn main_chain_blocks(&self, tally: &Tally) -> usize {
-        let blocks = |node| tally.main_chain_blocks(Some(node));
-        self.nodes.clone().map(blocks).sum()
+        self.nodes.clone().map(|node| tally.main_chain_blocks(Some(node))).sum()
     }
 }
 
@@ -38,8 +45,10 @@ pub(super) fn miners<'a>(
     seen: &'a Observations,
 ) -> impl Iterator<Item = Miner<'a>> {
     seen.numbered().filter_map(|(number, node)| match config.group_of(number) {
-        Some(group) => (*group.nodes.start() == number)
-            .then(|| Miner { name: &group.name, nodes: group.nodes.clone() }),
+        Some(group) if *group.nodes.start() == number => {
+            Some(Miner { name: &group.name, nodes: group.nodes.clone() })
+        }
+        Some(_) => None,
         None => Some(Miner { name: &node.name, nodes: number..=number }),
     })
 }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `theory`, `assumptions` | the published formulas, and where each applies |
 //! | `uncertainty`, `sampling` | the errors that a sample does not show, and their size in a run |
-//! | `measurement`, `analysis`, `miners`, `miner_results` | a measured value; the measurements of a run; its miners, and theirs |
+//! | `measurement`, `analysis`, `miners`, `miner_results` | a measured value; the measurements of a run; its miners; their measurements |
 //! | `comparison` | a theory with the measured inputs |
 //! | `traffic`, `highlights`, `warnings`, `limits` | the rate of payments; notable events; likely mistakes; what the model leaves out |
 //! | `status`, `run`, `sweep` | the results of one run, and of several |

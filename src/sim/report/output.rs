@@ -11,17 +11,20 @@ use super::files::SUMMARY;
 use crate::error::LabError;
 
 /// A file with the number of bytes that were written to it.
-struct Counted(File, u64);
+struct Counted {
+    file: File,
+    bytes_written: u64,
+}
 
 impl Write for Counted {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.0.write(bytes)?;
-        self.1 += written as u64;
+        let written = self.file.write(bytes)?;
+        self.bytes_written += written as u64;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.file.flush()
     }
 }
 
@@ -36,7 +39,7 @@ impl Output {
     pub(super) fn create(directory: &Path, name: &str) -> Result<Self, LabError> {
         let path = directory.join(name);
         let file = File::create_new(&path).map_err(LabError::file("create", &path))?;
-        let file = BufWriter::new(Counted(file, 0));
+        let file = BufWriter::new(Counted { file, bytes_written: 0 });
         Ok(Self { path, file })
     }
 
@@ -58,7 +61,7 @@ impl Output {
 
     /// The size of the file, without what is still buffered.
     pub(super) fn size(&self) -> u64 {
-        self.file.get_ref().1
+        self.file.get_ref().bytes_written
     }
 
     pub(super) fn flush(&mut self) -> Result<(), LabError> {

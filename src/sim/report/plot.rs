@@ -45,11 +45,11 @@ pub(super) enum Mark {
     /// Measured values with their intervals.
     Points(Vec<Point>),
     /// One series of a sweep: measured values, the predictions for them, and the curve through those.
-    Series(Vec<Point>, Vec<(f64, f64)>, Vec<(f64, f64)>),
+    Series { measured: Vec<Point>, expected: Vec<(f64, f64)>, curve: Vec<(f64, f64)> },
     /// A measured curve.
     Line(Vec<(f64, f64)>),
     /// A histogram: the width of the bars, and the centre and height of each.
-    Bars(f64, Vec<(f64, f64)>),
+    Bars { width: f64, bars: Vec<(f64, f64)> },
     /// A predicted curve.
     Theory(Vec<(f64, f64)>),
     /// Predictions for single values.
@@ -67,10 +67,10 @@ impl Mark {
         };
         match self {
             Self::Points(points) => points.iter().flat_map(ends).collect(),
-            Self::Series(points, expected, _) => {
-                (points.iter().flat_map(ends)).chain(expected.iter().copied()).collect()
+            Self::Series { measured, expected, .. } => {
+                measured.iter().flat_map(ends).chain(expected.iter().copied()).collect()
             }
-            Self::Bars(width, bars) => bars.iter().map(|(x, y)| (x + width / 2.0, *y)).collect(),
+            Self::Bars { width, bars } => bars.iter().map(|(x, y)| (x + width / 2.0, *y)).collect(),
             Self::Line(points)
             | Self::Theory(points)
             | Self::Expected(points)
@@ -94,10 +94,11 @@ pub(super) struct Plot {
 impl Plot {
     /// For each axis, the measured values if they call for a logarithmic scale.
     fn logarithmic(&self) -> [Option<Vec<f64>>; 2] {
-        let (mut xs, mut ys) = (Vec::new(), Vec::new());
+        let mut xs = Vec::new();
+        let mut ys = Vec::new();
         for (_, mark) in &self.marks {
             match mark {
-                Mark::Points(points) | Mark::Series(points, ..) => {
+                Mark::Points(points) | Mark::Series { measured: points, .. } => {
                     xs.extend(points.iter().map(|point| point.x));
                     ys.extend(points.iter().map(|point| point.y));
                 }
@@ -117,9 +118,11 @@ impl Plot {
 
     /// The label and the symbol of each entry of the legend.
     fn legend(&self) -> Vec<(&str, Markup)> {
-        let marks = self.marks.iter().zip(self.classes()).rev();
-        let labelled = marks.filter(|((label, _), _)| !label.is_empty());
-        labelled
+        self.marks
+            .iter()
+            .zip(self.classes())
+            .rev()
+            .filter(|((label, _), _)| !label.is_empty())
             .map(|((label, mark), class)| {
                 (label.as_str(), html! { g class=(class) { (symbol(mark, &class)) } })
             })
@@ -130,7 +133,9 @@ impl Plot {
         html! {
             figure.card {
                 figcaption { (self.title) }
-                svg.plot viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(self.title) { (self.drawing()) }
+                svg.plot viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(self.title) {
+                    (self.drawing())
+                }
                 ul.legend { @for (label, symbol) in self.legend() {
                     li { svg.plot viewBox="0 0 24 14" aria-hidden="true" { (symbol) } (label) }
                 } }
@@ -144,50 +149,74 @@ impl Plot {
         let top = |row: usize| HEIGHT + 6.0 + LEGEND_ROW * row as f64;
         let height = top(legend.len());
         let svg = html! {
-            svg.plot xmlns="http://www.w3.org/2000/svg" width=(WIDTH) height=(height) viewBox={ "0 0 " (WIDTH) " " (height) } font-family="Helvetica, Arial, sans-serif" {
+            svg.plot xmlns="http://www.w3.org/2000/svg" width=(WIDTH) height=(height)
+                viewBox={ "0 0 " (WIDTH) " " (height) } font-family="Helvetica, Arial, sans-serif" {
                 title { (self.title) }
                 style { (PreEscaped(include_str!("plot.css"))) }
                 rect width=(WIDTH) height=(height) fill="white" {}
                 (self.drawing())
                 @for (row, (label, symbol)) in legend.iter().enumerate() {
-                    g transform={ "translate(" (LEFT) " " (top(row)) ")" } { (symbol) text x="30" y="11" { (shorten(label, LEGEND_CHARS)) } }
+                    g transform={ "translate(" (LEFT) " " (top(row)) ")" } {
+                        (symbol)
+                        text x="30" y="11" { (shorten(label, LEGEND_CHARS)) }
+                    }
                 }
             }
         };
-        // XML has no way to write these characters.
-        svg.0.replace(
-            |c: char| c.is_control() && c != '\n' || matches!(c, '\u{fffe}' | '\u{ffff}'),
-            "\u{fffd}",
-        )
+        svg.into_string().replace(is_invalid_in_xml, "\u{fffd}")
     }
 
-    /// The axes and the marks.
-    fn drawing(&self) -> Markup {
+    /// Whether a mark is moved sideways by a multiple of [`SERIES_GAP`].
+    fn is_shifted(&self, mark: &Mark) -> bool {
+        !self.categories.is_empty() && matches!(mark, Mark::Series { .. })
+    }
+
+    /// The distance from the middle of a category to its outermost series.
+    fn spread(&self) -> f64 {
+        let shifted = self.marks.iter().filter(|(_, mark)| self.is_shifted(mark)).count();
+        SERIES_GAP * shifted.saturating_sub(1) as f64 / 2.0
+    }
+
+    /// The `transform` of each mark. The top series comes first in the legend, and is drawn furthest to
+    /// the left.
+    fn transforms(&self) -> Vec<Option<String>> {
+        let mut shift = self.spread();
+        let mut transforms = Vec::new();
+        for (_, mark) in &self.marks {
+            if self.is_shifted(mark) {
+                transforms.push(Some(format!("translate({shift})")));
+                shift -= SERIES_GAP;
+            } else {
+                transforms.push(None);
+            }
+        }
+        transforms
+    }
+
+    /// The horizontal and the vertical axis.
+    fn axes(&self) -> (Axis, Axis) {
         let [log_x, log_y] = self.logarithmic();
         let numeric = |measured: Option<Vec<f64>>, values: &[f64], pixels| match measured {
             Some(measured) => Axis::logarithmic(&measured, values, pixels),
             None => Axis::linear(values, pixels),
         };
-        let extent = self.marks.iter().flat_map(|(_, mark)| mark.extent());
-        let (xs, ys): (Vec<_>, Vec<_>) = extent.unzip();
-        let is_shifted =
-            |mark: &Mark| !self.categories.is_empty() && matches!(mark, Mark::Series(..));
-        let series = self.marks.iter().filter(|(_, mark)| is_shifted(mark)).count();
-        let spread = SERIES_GAP * series.saturating_sub(1) as f64 / 2.0;
-        let pixels = [LEFT + spread, RIGHT - spread];
-        let x = match self.categories.is_empty() {
-            true => numeric(log_x, &xs, pixels),
-            false => Axis::categorical(&self.categories, pixels),
+        let (xs, ys): (Vec<_>, Vec<_>) =
+            self.marks.iter().flat_map(|(_, mark)| mark.extent()).unzip();
+        let spread = self.spread();
+        let x_pixels = [LEFT + spread, RIGHT - spread];
+        let x = if self.categories.is_empty() {
+            numeric(log_x, &xs, x_pixels)
+        } else {
+            Axis::categorical(&self.categories, x_pixels)
         };
-        let y = numeric(log_y, &ys, [BOTTOM, TOP]);
-        // The top series comes first in the legend, and is drawn furthest to the left.
-        let shifts = self.marks.iter().scan(spread + SERIES_GAP, |shift, (_, mark)| {
-            Some(is_shifted(mark).then(|| {
-                *shift -= SERIES_GAP;
-                format!("translate({shift})")
-            }))
-        });
+        (x, numeric(log_y, &ys, [BOTTOM, TOP]))
+    }
+
+    /// The axes and the marks.
+    fn drawing(&self) -> Markup {
+        let (x, y) = self.axes();
         let classes = self.classes();
+        let transforms = self.transforms();
         html! {
             @for (value, label) in &y.ticks {
                 path.rule d={ "M" (LEFT) " " (y.at(*value)) "H" (RIGHT) } {}
@@ -206,28 +235,46 @@ impl Plot {
             text transform={ "translate(13 " ((TOP + BOTTOM) / 2.0) ") rotate(-90)" } text-anchor="middle" {
                 (self.y_label)
             }
-            @for (((_, mark), class), shift) in self.marks.iter().zip(&classes).zip(shifts) {
-                g class=(class) transform=[shift] { (draw(mark, class, &x, &y)) }
+            @for (index, (_, mark)) in self.marks.iter().enumerate() {
+                @let class = &classes[index];
+                g class=(class) transform=[transforms[index].as_ref()] { (draw(mark, class, &x, &y)) }
             }
         }
     }
 
+    /// The CSS class of each mark.
     fn classes(&self) -> Vec<String> {
-        let (mut series, mut references) = ((0..COLOURS).cycle(), 0..);
-        // The series of a sweep take their colours in the order of the legend.
-        let in_sweep = self.marks.iter().filter(|(_, mark)| matches!(mark, Mark::Series(..)));
-        let mut from_top = (0..in_sweep.count()).rev();
-        let class = |(_, mark): &(String, Mark)| match mark {
-            Mark::Expected(points) if points.is_empty() => "muted".to_owned(),
-            Mark::Theory(_) | Mark::Expected(_) => "theory".to_owned(),
-            Mark::Reference(_) => format!("reference-{}", references.next().unwrap_or(0)),
-            Mark::Series(..) => format!("series-{}", from_top.next().unwrap_or_default()),
-            Mark::Points(_) | Mark::Line(_) | Mark::Bars(..) => {
-                format!("series-{}", series.next().unwrap_or_default())
+        // The series of a sweep take their colours in the order of the legend, which starts at the top.
+        let mut series_above =
+            self.marks.iter().filter(|(_, mark)| matches!(mark, Mark::Series { .. })).count();
+        let mut references = 0;
+        let mut measured = 0;
+        let mut classes = Vec::new();
+        for (_, mark) in &self.marks {
+            match mark {
+                Mark::Expected(points) if points.is_empty() => classes.push("muted".to_owned()),
+                Mark::Theory(_) | Mark::Expected(_) => classes.push("theory".to_owned()),
+                Mark::Reference(_) => {
+                    classes.push(format!("reference-{references}"));
+                    references += 1;
+                }
+                Mark::Series { .. } => {
+                    series_above -= 1;
+                    classes.push(format!("series-{series_above}"));
+                }
+                Mark::Points(_) | Mark::Line(_) | Mark::Bars { .. } => {
+                    classes.push(format!("series-{}", measured % COLOURS));
+                    measured += 1;
+                }
             }
-        };
-        self.marks.iter().map(class).collect()
+        }
+        classes
     }
+}
+
+/// Whether XML has no way to write a character.
+fn is_invalid_in_xml(c: char) -> bool {
+    (c.is_control() && c != '\n') || matches!(c, '\u{fffe}' | '\u{ffff}')
 }
 
 fn marker(class: &str, left: f64, top: f64) -> Markup {
@@ -240,7 +287,8 @@ fn marker(class: &str, left: f64, top: f64) -> Markup {
 fn draw_points(points: &[Point], class: &str, x: &Axis, y: &Axis) -> Markup {
     html! {
         @for point in points {
-            @let (left, top) = (x.at(point.x), y.at(point.y));
+            @let left = x.at(point.x);
+            @let top = y.at(point.y);
             @if let Some([low, high]) = point.interval {
                 path d={ "M" (left) " " (y.at(low)) "m-4 0h8m-4 0V" (y.at(high)) "m-4 0h8" } {}
             }
@@ -258,21 +306,28 @@ fn draw_expected(points: &[(f64, f64)], x: &Axis, y: &Axis) -> Markup {
     }
 }
 
+/// The value of a polyline's `points`.
+fn coordinates(points: &[(f64, f64)], x: &Axis, y: &Axis) -> Markup {
+    html! { @for (left, top) in points { (x.at(*left)) "," (y.at(*top)) " " } }
+}
+
 fn draw(mark: &Mark, class: &str, x: &Axis, y: &Axis) -> Markup {
     html! {
         @match mark {
             Mark::Points(points) => (draw_points(points, class, x, y)),
-            Mark::Series(points, expected, curve) => {
-                @if curve.len() > 1 { polyline.curve points={ @for (left, top) in curve { (x.at(*left)) "," (y.at(*top)) " " } } {} }
-                (draw_points(points, class, x, y)) (draw_expected(expected, x, y))
+            Mark::Series { measured, expected, curve } => {
+                @if curve.len() > 1 { polyline.curve points=(coordinates(curve, x, y)) {} }
+                (draw_points(measured, class, x, y))
+                (draw_expected(expected, x, y))
             },
-            Mark::Bars(width, bars) => @for (centre, height) in bars {
-                @let (left, right) = (x.at(centre - width / 2.0), x.at(centre + width / 2.0));
+            Mark::Bars { width, bars } => @for (centre, height) in bars {
+                @let left = x.at(centre - width / 2.0);
+                @let right = x.at(centre + width / 2.0);
                 path.bar d={ "M" (left) " " (BOTTOM) "V" (y.at(*height)) "H" (right) "V" (BOTTOM) "z" } {}
             },
             Mark::Expected(points) => (draw_expected(points, x, y)),
             Mark::Line(points) | Mark::Theory(points) | Mark::Reference(points) => {
-                polyline points={ @for (left, top) in points { (x.at(*left)) "," (y.at(*top)) " " } } {}
+                polyline points=(coordinates(points, x, y)) {}
             },
         }
     }
@@ -281,8 +336,8 @@ fn draw(mark: &Mark, class: &str, x: &Axis, y: &Axis) -> Markup {
 fn symbol(mark: &Mark, class: &str) -> Markup {
     html! {
         @match mark {
-            Mark::Points(_) | Mark::Series(..) => { path d="M2 7h20" {} (marker(class, 12.0, 7.0)) },
-            Mark::Bars(..) => { path.bar d="M5 1h14v12H5z" {} },
+            Mark::Points(_) | Mark::Series { .. } => { path d="M2 7h20" {} (marker(class, 12.0, 7.0)) },
+            Mark::Bars { .. } => { path.bar d="M5 1h14v12H5z" {} },
             Mark::Expected(_) => { path.expected d={ "M12 7" (CROSS) } {} },
             Mark::Line(_) | Mark::Theory(_) | Mark::Reference(_) => { polyline points="1,7 23,7" {} },
         }

@@ -20,6 +20,7 @@ const MAX_CHARS: usize = 60;
 /// A larger file is not read.
 const MAX_BYTES: u64 = 64 << 20;
 
+/// The checksum with which a plot's file ends.
 fn last_line(name: &str, svg: &str) -> String {
     let key = SipHasher13::new().hash(name.as_bytes());
     format!("<!-- Quarry {:016x} -->", SipHasher13::new_with_keys(key, 0).hash(svg.as_bytes()))
@@ -28,8 +29,8 @@ fn last_line(name: &str, svg: &str) -> String {
 /// Writes `STEM.svg` or, if that exists, `STEM.2.svg` and so on.
 fn save(directory: &Path, stem: &str, svg: &str) -> Result<(), LabError> {
     let numbered = (2..u32::MAX).map(|number| format!("{stem}.{number}.svg"));
-    let mut names = std::iter::once(format!("{stem}.svg")).chain(numbered);
-    let name = names
+    let name = std::iter::once(format!("{stem}.svg"))
+        .chain(numbered)
         .find(|name| directory.join(name).symlink_metadata().is_err())
         .expect("no directory has so many files");
     output::write(directory, &name, format!("{svg}\n{}", last_line(&name, svg)))
@@ -44,22 +45,27 @@ pub(super) fn write(directory: &Path, plots: &[Plot]) -> Result<(), LabError> {
     Ok(())
 }
 
-/// Returns the name and the SVG of each plot that Quarry wrote, and of each empty file with such a name.
+/// Returns the name and the SVG of a plot that Quarry wrote, or of an empty file with such a name.
+fn read_plot(entry: &fs::DirEntry) -> Option<(String, String)> {
+    let name = entry.file_name().into_string().ok()?;
+    if !name.starts_with(PREFIX) || !name.ends_with(".svg") {
+        return None;
+    }
+    // This does not follow a symlink.
+    let metadata = entry.metadata().ok()?;
+    if !metadata.is_file() || metadata.len() > MAX_BYTES {
+        return None;
+    }
+    let text = fs::read_to_string(entry.path()).ok()?;
+    let (svg, checksum) = text.trim_end().rsplit_once('\n').unwrap_or_default();
+    let is_ours = text.is_empty() || checksum == last_line(&name, svg);
+    is_ours.then(|| (name, svg.to_owned()))
+}
+
+/// Returns each file that [`read_plot`] accepts, sorted by name.
 fn read_all(directory: &Path) -> impl Iterator<Item = (String, String)> {
-    let read = |entry: fs::DirEntry| {
-        let name = entry
-            .file_name()
-            .into_string()
-            .ok()
-            .filter(|name| name.starts_with(PREFIX) && name.ends_with(".svg"))?;
-        // This does not follow a symlink.
-        entry.metadata().ok().filter(|file| file.is_file() && file.len() <= MAX_BYTES)?;
-        let text = fs::read_to_string(entry.path()).ok()?;
-        let (svg, last) = text.trim_end().rsplit_once('\n').unwrap_or_default();
-        (text.is_empty() || last == last_line(&name, svg)).then(|| (name, svg.to_owned()))
-    };
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.filter_map(read).sorted()
+    entries.filter_map(|entry| read_plot(&entry)).sorted()
 }
 
 /// Returns Quarry's plots. A writer that `was_killed` can have left an empty one.

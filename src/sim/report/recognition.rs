@@ -1,6 +1,6 @@
 //! Recognises the result files of `network run` by their content, whichever release wrote them.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -33,36 +33,39 @@ const MAX_START_BYTES: u64 = 2 << 20;
 /// Whether `text` is the start of a summary, as Quarry indents it.
 fn starts_summary(text: &str) -> bool {
     let has = |key: &str| text.contains(&format!("\n  \"{key}\": "));
-    text.starts_with("{\n  \"scenario\": ")
-        && ["title", "version", "status"].into_iter().all(has)
-        && (has("swept") && has("points") || has("mining_started") && has("nodes"))
+    if !text.starts_with("{\n  \"scenario\": ") {
+        return false;
+    }
+    let is_of_sweep = has("swept") && has("points");
+    let is_of_run = has("mining_started") && has("nodes");
+    ["title", "version", "status"].into_iter().all(has) && (is_of_sweep || is_of_run)
 }
 
 /// Whether `text` is the content, or the start, of the result file with this name.
 fn is_result(name: &str, text: &str) -> bool {
-    let first = text.lines().next().unwrap_or_default();
+    let first_line = text.lines().next().unwrap_or_default();
     let has_keys = |json: &str, keys: &[&str]| {
         let value = serde_json::from_str::<Value>(json).unwrap_or_default();
         keys.iter().all(|key| value.get(key).is_some())
     };
     match name {
-        ARRIVALS => first == ARRIVAL_COLUMNS,
-        BLOCKS => first == BLOCK_COLUMNS || OLD_BLOCK_COLUMNS.contains(&first),
-        GRAPH_LINKS => first == LINK_COLUMNS,
-        GRAPH_NODES => first == NODE_COLUMNS,
-        REORGS => first == REORG_COLUMNS,
-        TIPS => first == TIP_COLUMNS,
-        TRAFFIC => first == TRAFFIC_COLUMNS,
-        TRIALS => first == TRIAL_COLUMNS,
+        ARRIVALS => first_line == ARRIVAL_COLUMNS,
+        BLOCKS => first_line == BLOCK_COLUMNS || OLD_BLOCK_COLUMNS.contains(&first_line),
+        GRAPH_LINKS => first_line == LINK_COLUMNS,
+        GRAPH_NODES => first_line == NODE_COLUMNS,
+        REORGS => first_line == REORG_COLUMNS,
+        TIPS => first_line == TIP_COLUMNS,
+        TRAFFIC => first_line == TRAFFIC_COLUMNS,
+        TRIALS => first_line == TRIAL_COLUMNS,
         RESULTS => {
-            first.starts_with("run,")
-                && (first.ends_with(RESULT_COLUMNS)
-                    || OLD_RESULT_COLUMNS.iter().any(|old| first.ends_with(old)))
+            first_line.starts_with("run,")
+                && (first_line.ends_with(RESULT_COLUMNS)
+                    || OLD_RESULT_COLUMNS.iter().any(|old| first_line.ends_with(old)))
         }
-        RUNS => first.starts_with("run,") && first.contains(RUN_COLUMNS),
+        RUNS => first_line.starts_with("run,") && first_line.contains(RUN_COLUMNS),
         EVENTS => {
-            first.contains(r#""type":"lab""#)
-                && has_keys(first, &["t", "chain", "seed", "topology", "started_at"])
+            first_line.contains(r#""type":"lab""#)
+                && has_keys(first_line, &["t", "chain", "seed", "topology", "started_at"])
         }
         STATE => text.starts_with(r#"{"quarry_state":"#),
         SUMMARY if text.len() as u64 >= MAX_START_BYTES => starts_summary(text),
@@ -79,7 +82,9 @@ fn is_result(name: &str, text: &str) -> bool {
 
 /// Reads the start of a regular file. A symlink is not followed.
 fn read_start(path: &Path) -> Option<String> {
-    path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
+    if !path.symlink_metadata().ok()?.is_file() {
+        return None;
+    }
     let mut bytes = Vec::new();
     File::open(path).ok()?.take(MAX_START_BYTES).read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
@@ -88,9 +93,9 @@ fn read_start(path: &Path) -> Option<String> {
 /// Returns the files in `directory` whose name and content show that `network run` wrote them,
 /// except for the plots.
 pub(super) fn results_in(directory: &Path) -> Vec<PathBuf> {
-    let (mut results, mut empty) = (Vec::new(), Vec::new());
     let markers = Marker::all_in(directory);
-    results.extend(markers.iter().map(|marker| marker.path(directory)));
+    let mut results: Vec<_> = markers.iter().map(|marker| marker.path(directory)).collect();
+    let mut empty = Vec::new();
     for name in RUN_FILES.into_iter().chain([RESULTS, RUNS, STATE]) {
         let path = directory.join(name);
         let is_claimed = markers.iter().any(|marker| marker.files().contains(&name));

@@ -9,6 +9,9 @@ use std::io::{BufRead, BufReader};
 
 use siphasher::sip::SipHasher13;
 
+/// The bytes of the executable that are read at once.
+const BUFFER_SIZE: usize = 1 << 16;
+
 /// What a sweep knows about the things that its fingerprint leaves out.
 #[derive(Debug, Clone, Default)]
 pub struct Reuse {
@@ -16,7 +19,7 @@ pub struct Reuse {
     pub(super) build: Option<u64>,
     /// Whether a strategy is a program, which can read any file.
     pub(super) has_programs: bool,
-    /// Whether the user has confirmed that these give the same results as before.
+    /// Whether the user has confirmed that the build and the programs give the same results as before.
     pub(super) is_confirmed: bool,
 }
 
@@ -41,7 +44,8 @@ impl Reuse {
 
 fn executable_checksum() -> Option<u64> {
     let file = File::open(env::current_exe().ok()?).ok()?;
-    let (mut reader, mut hasher) = (BufReader::with_capacity(1 << 16, file), SipHasher13::new());
+    let mut reader = BufReader::with_capacity(BUFFER_SIZE, file);
+    let mut hasher = SipHasher13::new();
     while let bytes @ [_, ..] = reader.fill_buf().ok()? {
         hasher.write(bytes);
         let length = bytes.len();

@@ -63,20 +63,22 @@ pub struct Totals {
 
 impl Totals {
     pub fn new(scenario: &Scenario, seen: &Observations) -> Self {
-        let reorgs = (!scenario.has_given_ties()).then_some(seen.reorgs.count);
-        let percentile =
-            |rank| Some((rank, seen.arrival_delays.quantile(f64::from(rank) / 100.0)?));
+        let counts_reorgs = !scenario.has_given_ties();
+        let percentile = |rank: u8| {
+            let delay = seen.arrival_delays.quantile(f64::from(rank) / 100.0)?;
+            Some((rank, delay))
+        };
         Self {
             blocks: seen.found,
             stale_blocks: seen.stale_blocks(),
             height: seen.best_tip().map(|tip| seen.tree.height(tip)),
-            reorgs,
+            reorgs: counts_reorgs.then_some(seen.reorgs.count),
             deepest_reorg: seen.reorgs.deepest,
             median_delay: seen.arrival_delays.quantile(0.5),
             p95_delay: seen.arrival_delays.quantile(0.95),
             largest_block: seen.largest.map(|size| size.bytes),
             difficulty: seen.tip_difficulty(),
-            reorg_depths: reorgs.map(|_| seen.reorg_depths.clone()).unwrap_or_default(),
+            reorg_depths: if counts_reorgs { seen.reorg_depths.clone() } else { BTreeMap::new() },
             mean_delay: seen.arrival_delays.mean(),
             delay_percentiles: PERCENTILES.into_iter().filter_map(percentile).collect(),
             reorg_events: seen

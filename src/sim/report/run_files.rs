@@ -14,6 +14,7 @@ use super::output::{Output, write, write_summary};
 use super::record_level::RecordLevel;
 use super::run::Run;
 use super::summary::RunSummary;
+use super::traffic::Period;
 use super::{graph_files, plot_files, run_page};
 use crate::error::LabError;
 use crate::model::config::LabConfig;
@@ -49,11 +50,9 @@ fn line(output: &mut Option<Output>, line: Arguments<'_>) -> Result<(), LabError
 impl RunFiles {
     pub fn create(directory: &Path, level: RecordLevel) -> Result<Self, LabError> {
         fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
-        let csv = |least, name, header| {
-            let output = (level >= least).then(|| Output::csv(directory, name, header));
-            output.transpose()
+        let csv = |min_level, name, header| {
+            (level >= min_level).then(|| Output::csv(directory, name, header)).transpose()
         };
-        let events = || (level >= RecordLevel::Events).then(|| Output::create(directory, EVENTS));
         Ok(Self {
             directory: directory.to_owned(),
             blocks: csv(RecordLevel::Blocks, BLOCKS, BLOCK_COLUMNS)?,
@@ -62,7 +61,9 @@ impl RunFiles {
             arrivals: csv(RecordLevel::Arrivals, ARRIVALS, ARRIVAL_COLUMNS)?,
             tips: csv(RecordLevel::Arrivals, TIPS, TIP_COLUMNS)?,
             reorgs: csv(RecordLevel::Arrivals, REORGS, REORG_COLUMNS)?,
-            events: events().transpose()?,
+            events: (level >= RecordLevel::Events)
+                .then(|| Output::create(directory, EVENTS))
+                .transpose()?,
             cycle: 1,
             max_bytes: None,
             has_report: true,
@@ -92,16 +93,19 @@ impl RunFiles {
     }
 
     fn check_size(&self) -> Result<(), LabError> {
+        let Some(limit) = self.max_bytes else {
+            return Ok(());
+        };
         let growing = [&self.events, &self.arrivals, &self.tips, &self.reorgs, &self.blocks];
-        let size = || growing.into_iter().flatten().map(Output::size).sum::<u64>();
-        match self.max_bytes {
-            Some(limit) if size() > limit => Err(LabError::invalid(format!(
+        let size: u64 = growing.into_iter().flatten().map(Output::size).sum();
+        if size > limit {
+            return Err(LabError::invalid(format!(
                 "the run has written more than {}, which is far more than Quarry expected when it \
                  chose what to record; choose that yourself, as in --record summary --overwrite",
                 format::bytes(limit)
-            ))),
-            _ => Ok(()),
+            )));
         }
+        Ok(())
     }
 
     pub fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
@@ -109,9 +113,12 @@ impl RunFiles {
         if let Some(events) = &mut self.events {
             events.line(serde_json::to_string(record).expect("a record has only text keys"))?;
         }
+        if seen.started.is_none() {
+            return Ok(());
+        }
+
         let time = record.t;
         let (output, hash, node) = match &record.event {
-            _ if seen.started.is_none() => return Ok(()),
             Event::BlockSeen { hash, node, .. } => (&mut self.arrivals, hash, node),
             Event::Tip { hash, node, .. } => (&mut self.tips, hash, node),
             Event::Reorg { node, fork_height, disconnected, connected, .. } => {
@@ -161,9 +168,8 @@ impl RunFiles {
         // A run that has reached its end keeps its results.
         self.max_bytes = None;
         self.blocks(&run.seen.unsettled(), run.seen)?;
-        for period in &run.traffic.periods {
-            let (start, end) = (period.start, period.end);
-            let row = format_args!("{start:.6},{end:.6},{},{}", period.rate, period.sent);
+        for Period { start, end, rate, sent } in &run.traffic.periods {
+            let row = format_args!("{start:.6},{end:.6},{rate},{sent}");
             line(&mut self.traffic, row)?;
         }
         let outputs = [

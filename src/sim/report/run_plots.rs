@@ -1,7 +1,7 @@
 //! The plots of one run: its block intervals, delays, reorgs, shares, growth and difficulty.
 
 use super::analysis::Analysis;
-use super::measurement::{Measurement, SHARE_PREFIX, Unit, reorg_rates};
+use super::measurement::{DisplayUnit, Measurement, SHARE_PREFIX, Unit, reorg_rates};
 use super::plot::{COLOURS, Mark, Plot};
 use super::theory_plot::{MEASURED, point};
 use crate::scenario::Scenario;
@@ -15,24 +15,36 @@ const BAR_WIDTH: f64 = 0.25;
 const PLOTTED_DELAYS: f64 = 0.99;
 /// Deeper reorgs share the last bar.
 const MAX_PLOTTED_DEPTH: u32 = 30;
+/// The plot of reorg depths has at least this many depths on its axis.
+const MIN_PLOTTED_DEPTHS: u32 = 4;
+/// The width of a bar in that plot, as a fraction of the distance between two depths.
+const DEPTH_BAR_WIDTH: f64 = 0.8;
+/// A time axis uses the largest unit of which it spans at least this many.
+const MIN_TIME_UNITS: f64 = 3.0;
 
 pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot> {
     let mean = expected.or(tally.intervals.mean()).filter(|mean| *mean > 0.0)?;
-    let (width, mut before) = (mean * BAR_WIDTH, 0.0);
-    let (factor, symbol) = Unit::Seconds.shown_near(mean);
+    let width = mean * BAR_WIDTH;
+    let DisplayUnit { factor, symbol } = Unit::Seconds.shown_near(mean);
     let mut bars: Vec<_> =
         (0..BARS).map(|bar| ((bar as f64 + 0.5) * width * factor, 0.0)).collect();
+    let mut before = 0.0;
     for (interval, below) in tally.interval_distribution.cumulative() {
         if let Some((_, height)) = bars.get_mut((interval / width) as usize) {
             *height += 100.0 * (below - before);
         }
         before = below;
     }
-    // The chance that an exponential interval falls into each bar.
-    let chance = |bar: usize| libm::exp(-(bar as f64) * BAR_WIDTH) * (1.0 - libm::exp(-BAR_WIDTH));
-    let theory = bars.iter().enumerate().map(|(bar, (x, _))| (*x, 100.0 * chance(bar))).collect();
-    let mut marks = vec![("Measured".to_owned(), Mark::Bars(width * factor, bars))];
-    marks.extend(expected.map(|_| ("Exponential distribution".to_owned(), Mark::Theory(theory))));
+
+    // The probability that an exponential interval falls into each bar.
+    let probability =
+        |bar: usize| libm::exp(-(bar as f64) * BAR_WIDTH) * (1.0 - libm::exp(-BAR_WIDTH));
+    let theory =
+        bars.iter().enumerate().map(|(bar, (x, _))| (*x, 100.0 * probability(bar))).collect();
+    let mut marks = vec![("Measured".to_owned(), Mark::Bars { width: width * factor, bars })];
+    if expected.is_some() {
+        marks.push(("Exponential distribution".to_owned(), Mark::Theory(theory)));
+    }
     Some(Plot {
         title: "Block intervals".to_owned(),
         x_label: format!("Time since the previous find ({symbol})"),
@@ -44,10 +56,14 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
 
 pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     let end = seen.arrival_delays.quantile(PLOTTED_DELAYS)?;
-    let (factor, symbol) = Unit::Seconds.shown_near(end);
+    let DisplayUnit { factor, symbol } = Unit::Seconds.shown_near(end);
     let mut points = vec![(0.0, 0.0)];
+    let mut percent = 0.0;
     for (delay, below) in seen.arrival_delays.cumulative().take_while(|(delay, _)| *delay <= end) {
-        points.extend([(delay * factor, points.last()?.1), (delay * factor, below * 100.0)]);
+        // Each delay is a vertical step.
+        points.push((delay * factor, percent));
+        percent = below * 100.0;
+        points.push((delay * factor, percent));
     }
     Some(Plot {
         title: "Propagation".to_owned(),
@@ -59,37 +75,49 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
 }
 
 pub(super) fn share_plot(analysis: &Analysis) -> Plot {
-    let shares = || {
-        let all = analysis.measurements.iter();
-        (0..).map(f64::from).zip(all.filter(|found| found.key.starts_with(SHARE_PREFIX)))
-    };
-    let expected: Vec<_> =
-        shares().filter_map(|(x, found)| Some((x, found.theory? * 100.0))).collect();
-    let expected = (!expected.is_empty())
-        .then(|| ("Share of the hash rate".to_owned(), Mark::Expected(expected)));
-    let points = Mark::Points(shares().filter_map(|(x, found)| point(x, found)).collect());
+    let mut categories = Vec::new();
+    let mut expected = Vec::new();
+    let mut points = Vec::new();
+    for measurement in &analysis.measurements {
+        let Some(miner) = measurement.key.strip_prefix(SHARE_PREFIX) else {
+            continue;
+        };
+        let x = categories.len() as f64;
+        categories.push(miner.to_owned());
+        expected.extend(measurement.theory.map(|share| (x, share * 100.0)));
+        points.extend(point(x, measurement));
+    }
+
+    let mut marks = Vec::new();
+    if !expected.is_empty() {
+        marks.push(("Share of the hash rate".to_owned(), Mark::Expected(expected)));
+    }
+    marks.push((MEASURED.to_owned(), Mark::Points(points)));
     Plot {
         title: "Blocks found against share".to_owned(),
         x_label: "Miner".to_owned(),
         y_label: "Blocks found (%)".to_owned(),
-        categories: shares().map(|(_, found)| found.key[SHARE_PREFIX.len()..].to_owned()).collect(),
-        marks: expected.into_iter().chain([(MEASURED.to_owned(), points)]).collect(),
+        categories,
+        marks,
     }
 }
 
 /// The main-chain blocks and the stale blocks found up to each moment.
 pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
-    let mut before = [0; 2];
     let (unit, x_label) = time_axis(tally);
-    let mut lines = [(); 2].map(|()| vec![(seen.started.unwrap_or_default() / unit, 0.0)]);
-    for GrowthPoint { time, main_blocks, stale_blocks, .. } in tally.growth.points() {
-        let counts = [main_blocks, stale_blocks];
-        for ((line, before), count) in lines.iter_mut().zip(before).zip(counts) {
-            line.extend([before, count].map(|blocks| (time / unit, blocks as f64)));
+    let steps = |count: fn(GrowthPoint) -> f64| {
+        let mut blocks = 0.0;
+        let mut line = vec![(seen.started.unwrap_or_default() / unit, blocks)];
+        for point in tally.growth.points() {
+            let x = point.time / unit;
+            line.push((x, blocks));
+            blocks = count(point);
+            line.push((x, blocks));
         }
-        before = counts;
-    }
-    let [main, stale] = lines.map(Mark::Line);
+        Mark::Line(line)
+    };
+    let main = steps(|point| point.main_blocks as f64);
+    let stale = steps(|point| point.stale_blocks as f64);
     Plot {
         title: "Blocks over time".to_owned(),
         x_label,
@@ -102,15 +130,19 @@ pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
 /// The seconds of the unit in which a time axis of this length is shown, and the axis's label.
 fn time_axis(tally: &Tally) -> (f64, String) {
     let end = tally.growth.points().last().map_or(0.0, |last| last.time);
-    let mut units = [(86_400.0, "days"), (3_600.0, "hours")].into_iter();
-    let (seconds, name) = units.find(|(unit, _)| end >= 3.0 * unit).unwrap_or((1.0, "s"));
+    let units = [(86_400.0, "days"), (3_600.0, "hours")];
+    let (seconds, name) =
+        units.into_iter().find(|(unit, _)| end >= MIN_TIME_UNITS * unit).unwrap_or((1.0, "s"));
     (seconds, format!("Time ({name})"))
 }
 
 pub(super) fn difficulty_plot(seen: &Observations, tally: &Tally) -> Option<Plot> {
     let (unit, x_label) = time_axis(tally);
-    let points = tally.growth.points().filter(|point| point.work > 0);
-    let points = points.map(|point| (point.time / unit, seen.difficulty(point.work)));
+    let points = tally
+        .growth
+        .points()
+        .filter(|point| point.work > 0)
+        .map(|point| (point.time / unit, seen.difficulty(point.work)));
     seen.retargets().then(|| Plot {
         title: "Difficulty".to_owned(),
         x_label,
@@ -126,25 +158,24 @@ pub(super) fn earnings_plot(
     seen: &Observations,
     tally: &Tally,
 ) -> Option<Plot> {
-    let (config, started) = (&scenario.config, seen.started?);
+    let config = &scenario.config;
+    let started = seen.started?;
     let shares = scenario.attackers.iter().map(|role| config.nodes[role.node - 1].share);
     let per_second = shares.reduce(|sum, share| sum + share)? / config.block_time?.as_secs_f64();
     let (unit, x_label) = time_axis(tally);
     let line = |value: &dyn Fn(GrowthPoint) -> f64| {
         let points = tally.growth.points().map(|point| (point.time / unit, value(point)));
-        Vec::from_iter([(started / unit, 0.0)].into_iter().chain(points))
+        std::iter::once((started / unit, 0.0)).chain(points).collect::<Vec<_>>()
     };
     let honest = line(&|point| (point.time - started) * per_second);
+    let earned = line(&|point| point.attacker_blocks as f64);
     Some(Plot {
         title: "Revenue over time".to_owned(),
         x_label,
         y_label: "Blocks in the main chain".to_owned(),
         marks: vec![
             ("Honest mining with the first share".to_owned(), Mark::Reference(honest)),
-            (
-                "With the strategy".to_owned(),
-                Mark::Line(line(&|point| point.attacker_blocks as f64)),
-            ),
+            ("With the strategy".to_owned(), Mark::Line(earned)),
         ],
         ..Plot::default()
     })
@@ -165,16 +196,16 @@ pub(super) fn reorg_plot(seen: &Observations) -> Option<Plot> {
         1..=MAX_PLOTTED_DEPTH => "Measured".to_owned(),
         _ => format!("Measured; the last bar has all from {MAX_PLOTTED_DEPTH} on"),
     };
-    let last = bars.last()?.0 as u32;
+    let &(deepest, _) = bars.last()?;
+    let last_depth = (deepest as u32).max(MIN_PLOTTED_DEPTHS);
+    // The category of depth 1 is at 0.
+    let bars = bars.iter().map(|(depth, percent)| (depth - 1.0, *percent)).collect();
     Some(Plot {
         title: "Reorg depths".to_owned(),
         x_label: "Blocks disconnected".to_owned(),
         y_label: "Reorgs (%)".to_owned(),
-        categories: (1..=last.max(4)).map(|depth| depth.to_string()).collect(),
-        marks: vec![(
-            label,
-            Mark::Bars(0.8, bars.iter().map(|(depth, percent)| (depth - 1.0, *percent)).collect()),
-        )],
+        categories: (1..=last_depth).map(|depth| depth.to_string()).collect(),
+        marks: vec![(label, Mark::Bars { width: DEPTH_BAR_WIDTH, bars })],
     })
 }
 
@@ -183,15 +214,20 @@ pub(super) fn reorg_rate_plot<'a>(
     series: impl DoubleEndedIterator<Item = (String, &'a [Measurement])>,
 ) -> Option<Plot> {
     let mut has_deep_events = false;
-    let mark = |(label, all): (String, _)| {
-        let points = reorg_rates(all).filter_map(|(depth, found)| point(depth.into(), found));
-        let points: Vec<_> = points.filter(|point| point.y > 0.0).collect();
-        has_deep_events |= points.len() > 1;
+    let mut marks = Vec::new();
+    for (label, measurements) in series.rev() {
+        if marks.len() == COLOURS {
+            return None;
+        }
+        let measured: Vec<_> = reorg_rates(measurements)
+            .filter_map(|(depth, rate)| point(depth.into(), rate))
+            .filter(|point| point.y > 0.0)
+            .collect();
+        has_deep_events |= measured.len() > 1;
         let label = if label.is_empty() { MEASURED.to_owned() } else { label };
-        (label, Mark::Series(points, Vec::new(), Vec::new()))
-    };
-    let marks: Vec<_> = series.rev().take(COLOURS + 1).map(mark).collect();
-    (has_deep_events && marks.len() <= COLOURS).then(|| Plot {
+        marks.push((label, Mark::Series { measured, expected: Vec::new(), curve: Vec::new() }));
+    }
+    has_deep_events.then(|| Plot {
         title: "Reorg events".to_owned(),
         x_label: "Least depth (blocks)".to_owned(),
         y_label: "Events per main-chain block (%)".to_owned(),

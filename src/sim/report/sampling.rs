@@ -24,11 +24,12 @@ const PERIOD: f64 = BITCOIN_PERIOD as f64;
 pub(super) struct Sampling<'a> {
     scenario: &'a Scenario,
     tally: &'a Tally,
-    /// The blocks that were found, and those of them in the main chain. Both are at least 1.
-    found: f64,
-    main: f64,
-    /// The blocks that delays have made stale, and no attacker.
-    natural: f64,
+    /// The number of blocks that were found. It is at least 1.
+    finds: f64,
+    /// The number of blocks in the main chain. It is at least 1.
+    main_blocks: f64,
+    /// The number of blocks that are stale because of delays, and not because of an attacker.
+    natural_stale: f64,
     end_bias: f64,
     too_short: Option<String>,
 }
@@ -56,11 +57,14 @@ pub(crate) fn too_short(alpha: f64, finds: usize) -> Option<String> {
 
 impl<'a> Sampling<'a> {
     pub(super) fn new(scenario: &'a Scenario, seen: &Observations, tally: &'a Tally) -> Self {
-        let (mut honest, mut largest) = (1.0, 0.0_f64);
+        let mut honest = 1.0;
+        let mut largest = 0.0_f64;
         for role in &scenario.attackers {
             let share = scenario.config.nodes[role.node - 1].share;
             honest -= share;
-            largest = largest.max(if role.kind.is_race() { 0.0 } else { share });
+            if !role.kind.is_race() {
+                largest = largest.max(share);
+            }
         }
         // Only the honest miners shorten a lead.
         let alpha = (largest > 0.0).then(|| largest / (largest + honest));
@@ -70,15 +74,17 @@ impl<'a> Sampling<'a> {
         Self {
             scenario,
             tally,
-            found: seen.found.max(1) as f64,
-            main: tally.main_chain_blocks(None).max(1) as f64,
-            natural: match scenario.attackers[..] {
-                [] => seen.stale_blocks() as f64,
-                _ => tally.contests.late_honest as f64,
+            finds: seen.found.max(1) as f64,
+            main_blocks: tally.main_chain_blocks(None).max(1) as f64,
+            natural_stale: if scenario.attackers.is_empty() {
+                seen.stale_blocks() as f64
+            } else {
+                tally.contests.late_honest as f64
             },
-            end_bias: match ends_with_cycle || is_scripted {
-                true => 0.0,
-                false => END_BIAS * tally.stale_rate.cycle_weight(),
+            end_bias: if ends_with_cycle || is_scripted {
+                0.0
+            } else {
+                END_BIAS * tally.stale_rate.cycle_weight()
             },
             too_short: alpha.and_then(|alpha| too_short(alpha, seen.found)),
         }
@@ -101,8 +107,8 @@ impl<'a> Sampling<'a> {
     /// A stale rate. The part that delays cause rises when retargeting makes up for the stale blocks.
     pub(super) fn stale_rate(&self, key: String, label: String, sample: Sample) -> Measurement {
         let mut rate = self.of_cycles(key, label, sample);
-        rate.uncertainty.start_bias =
-            self.natural / (self.found - self.main).max(1.0) * self.slow_start();
+        let stale_blocks = (self.finds - self.main_blocks).max(1.0);
+        rate.uncertainty.start_bias = self.natural_stale / stale_blocks * self.slow_start();
         rate
     }
 
@@ -127,18 +133,36 @@ impl<'a> Sampling<'a> {
 
     /// The fraction by which the run took longer because the first difficulty ignores stale blocks.
     fn slow_start(&self) -> f64 {
-        let finds_per_block = self.found / self.main;
+        let finds_per_block = self.finds / self.main_blocks;
         let blocks = match self.retargeting() {
             Retargeting::Quarry if self.scenario.is_steady() => {
                 // Half a block is the mean lag of the rule itself.
                 self.relaxation() * libm::log(finds_per_block) + 0.5
             }
             Retargeting::Bitcoin if self.scenario.is_steady() => {
-                PERIOD.min(self.main) * (finds_per_block - 1.0)
+                PERIOD.min(self.main_blocks) * (finds_per_block - 1.0)
             }
             _ => 0.0,
         };
-        blocks / self.main
+        blocks / self.main_blocks
+    }
+
+    /// The fraction of `blocks` main-chain blocks whose luck the retargeting has not made up for.
+    fn uncorrected_fraction(&self, blocks: f64) -> f64 {
+        let latest_blocks = if self.retargeting() == Retargeting::Quarry {
+            -self.relaxation() / 2.0 * libm::expm1(-2.0 * blocks / self.relaxation())
+        } else if blocks > PERIOD {
+            let elapsed = (blocks / PERIOD).fract();
+            PERIOD * ((1.0 - elapsed).powi(2) + elapsed)
+        } else {
+            return 1.0;
+        };
+        (latest_blocks / blocks).min(1.0)
+    }
+
+    /// Applies [`Self::timed`] to a measurement of all finds in the whole run.
+    pub(super) fn timed_finds(&self, rate: Measurement) -> Measurement {
+        self.timed(rate, None, None)
     }
 
     /// Corrects a measurement of blocks against time for retargeting, which makes up for the luck of all
@@ -150,40 +174,37 @@ impl<'a> Sampling<'a> {
         revenue: Option<&Sample>,
         phase: Option<Phase>,
     ) -> Measurement {
-        let retargeting = self.retargeting();
+        if self.retargeting() == Retargeting::None {
+            return rate;
+        }
         let blocks = match phase {
-            _ if retargeting == Retargeting::None => return rate,
             Some(Phase::BeforeRetarget) => return rate,
-            Some(Phase::AfterRetarget) => (self.main - PERIOD).max(1.0),
-            None => self.main,
+            Some(Phase::AfterRetarget) => (self.main_blocks - PERIOD).max(1.0),
+            None => self.main_blocks,
         };
-        let elapsed = (blocks / PERIOD).fract();
-        let latest = match retargeting {
-            Retargeting::Quarry => {
-                -self.relaxation() / 2.0 * libm::expm1(-2.0 * blocks / self.relaxation())
-            }
-            _ => PERIOD * ((1.0 - elapsed).powi(2) + elapsed),
-        };
-        let is_adjusted = retargeting == Retargeting::Quarry || blocks > PERIOD;
-        let uncorrected = if is_adjusted { (latest / blocks).min(1.0) } else { 1.0 };
+
+        let uncorrected = self.uncorrected_fraction(blocks);
         // The later phase also makes up for the luck of the first period.
-        let inherited = phase.map_or(0.0, |_| blocks.min(PERIOD).powi(2) / PERIOD / blocks);
+        let inherited =
+            if phase.is_some() { blocks.min(PERIOD).powi(2) / PERIOD / blocks } else { 0.0 };
         let variance = || {
-            let of_finds = relative_variance(&self.tally.stale_rate, self.main / self.found)?;
+            let of_finds =
+                relative_variance(&self.tally.stale_rate, self.main_blocks / self.finds)?;
             let of_blocks = match revenue {
                 Some(revenue) => relative_variance(revenue, revenue.value()?)?,
                 None => of_finds,
             };
-            let rest = (1.0 - uncorrected) * of_blocks + inherited * (of_finds + 1.0 / self.found);
-            let shown = relative_variance(&rate.sample, rate.sample.value()?)?;
-            (shown > 0.0).then(|| uncorrected + rest * self.main / blocks / shown)
+            let rest = (1.0 - uncorrected) * of_blocks + inherited * (of_finds + 1.0 / self.finds);
+            let of_sample = relative_variance(&rate.sample, rate.sample.value()?)?;
+            (of_sample > 0.0).then(|| uncorrected + rest * self.main_blocks / blocks / of_sample)
         };
+
         // The first retarget falls short by the blocks that the faster finds make stale.
-        let remaining = self.natural / blocks.max(PERIOD);
+        let remaining = if phase.is_some() { self.natural_stale / blocks.max(PERIOD) } else { 1.0 };
         rate.uncertainty = Uncertainty {
             variance: variance().unwrap_or(1.0),
             end_bias: self.end_bias,
-            start_bias: self.slow_start() * phase.map_or(1.0, |_| remaining),
+            start_bias: self.slow_start() * remaining,
             ..Uncertainty::default()
         };
         rate.too_short.clone_from(&self.too_short);

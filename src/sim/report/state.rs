@@ -46,7 +46,7 @@ impl Fingerprint {
         digest(serde_json::to_vec(self).expect("a fingerprint has only text keys"))
     }
 
-    /// Says how the results of `earlier` differ, as in `are from --repeat 3`.
+    /// Says how the results of `earlier` differ, as in `is from --repeat 3`.
     pub(super) fn difference(&self, earlier: &Self) -> Option<String> {
         let cause = if earlier.version != self.version {
             format!("Quarry {}", earlier.version.escape_debug())
@@ -82,6 +82,14 @@ pub(super) enum Finished {
     Report { runs: usize },
 }
 
+/// How the size of a file has changed since Quarry wrote it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SizeChange {
+    /// The file has lost bytes, or is missing.
+    Shrunk,
+    Grown,
+}
+
 /// The content of `quarry-state.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct State {
@@ -102,7 +110,9 @@ impl State {
     /// Returns the state of a directory, if it has one that this version can read.
     pub(super) fn read(directory: &Path) -> Option<Self> {
         let path = directory.join(STATE);
-        path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
+        if !path.symlink_metadata().ok()?.is_file() {
+            return None;
+        }
         let mut bytes = Vec::new();
         let file = File::open(path).ok()?;
         file.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
@@ -112,15 +122,19 @@ impl State {
         (state.quarry_state == FORMAT).then_some(state)
     }
 
-    /// The files whose size has changed since they were written, each with whether it has lost bytes.
-    pub(super) fn changed_files(&self, directory: &Path) -> BTreeMap<PathBuf, bool> {
+    /// The files whose size has changed since they were written.
+    pub(super) fn changed_files(&self, directory: &Path) -> BTreeMap<PathBuf, SizeChange> {
         let is_known = |name: &str| RUN_FILES.contains(&name) || SWEEP_FILES.contains(&name);
-        let files = self.sizes.iter().filter(|(name, _)| is_known(name));
-        let changed = files.filter_map(|(name, written)| {
-            let order = size(directory, name).cmp(&Some(*written));
-            order.is_ne().then(|| (directory.join(name), order.is_lt()))
-        });
-        changed.collect()
+        let mut changed = BTreeMap::new();
+        for (name, &written) in self.sizes.iter().filter(|(name, _)| is_known(name)) {
+            let change = match size(directory, name) {
+                Some(size) if size == written => continue,
+                Some(size) if size > written => SizeChange::Grown,
+                _ => SizeChange::Shrunk,
+            };
+            changed.insert(directory.join(name), change);
+        }
+        changed
     }
 }
 
@@ -130,12 +144,15 @@ fn size(directory: &Path, name: &str) -> Option<u64> {
 
 /// Renames the files that have changed since they were written, because a user may have edited them.
 fn keep_changed_files(directory: &Path) -> Result<(), LabError> {
-    let changed = State::read(directory).map(|state| state.changed_files(directory));
+    let Some(state) = State::read(directory) else {
+        return Ok(());
+    };
     let exists = |path: &PathBuf| path.symlink_metadata().is_ok();
-    for path in changed.unwrap_or_default().into_keys().filter(exists) {
-        let mut names =
-            (1..=u32::MAX).map(|number| path.with_added_extension(format!("changed-{number}")));
-        let free = names.find(|name| !exists(name)).expect("no directory has so many files");
+    for path in state.changed_files(directory).into_keys().filter(exists) {
+        let free = (1..=u32::MAX)
+            .map(|number| path.with_added_extension(format!("changed-{number}")))
+            .find(|name| !exists(name))
+            .expect("no directory has so many files");
         fs::rename(&path, free).map_err(LabError::file("rename", &path))?;
     }
     Ok(())
@@ -161,15 +178,14 @@ impl Marker {
     pub(super) fn all_in(directory: &Path) -> Vec<Self> {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
-        Vec::from_iter(files.filter_map(|entry| Self::parse(entry.file_name().to_str()?)))
+        files.filter_map(|entry| Self::parse(entry.file_name().to_str()?)).collect()
     }
 
     fn parse(name: &str) -> Option<Self> {
         let (work, digest) = name.strip_prefix("quarry-unfinished-")?.split_once('-')?;
-        let mut kinds = [Work::Run, Work::Report].into_iter();
-        let work = kinds.find(|known| known.to_string() == work)?;
-        let experiment = digest.to_owned();
-        (hex::decode(digest).ok()?.len() == DIGEST_BYTES).then_some(Self { work, experiment })
+        let work = [Work::Run, Work::Report].into_iter().find(|known| known.to_string() == work)?;
+        let is_digest = hex::decode(digest).ok()?.len() == DIGEST_BYTES;
+        is_digest.then(|| Self { work, experiment: digest.to_owned() })
     }
 
     pub(super) fn path(&self, directory: &Path) -> PathBuf {
@@ -189,7 +205,7 @@ impl Marker {
     /// they are Quarry's.
     pub(super) fn begin(&self, directory: &Path) -> Result<(), LabError> {
         let path = self.path(directory);
-        let was_killed = path.symlink_metadata().is_ok_and(|found| found.is_file());
+        let was_killed = path.symlink_metadata().is_ok_and(|metadata| metadata.is_file());
         if !was_killed {
             keep_changed_files(directory)?;
             File::create_new(&path).map_err(LabError::file("create", &path))?;
@@ -209,7 +225,8 @@ impl Marker {
     pub(super) fn finish(&self, directory: &Path, mut state: State) -> Result<(), LabError> {
         let entry = |name: &&str| Some(((*name).to_owned(), size(directory, name)?));
         state.sizes = self.files().iter().filter_map(entry).collect();
-        let (marker, path) = (self.path(directory), directory.join(STATE));
+        let marker = self.path(directory);
+        let path = directory.join(STATE);
         let text = serde_json::to_string(&state).expect("a state has only text keys") + "\n";
         fs::write(&marker, text).map_err(LabError::file("write", &marker))?;
         fs::rename(&marker, &path).map_err(LabError::file("create", &path))

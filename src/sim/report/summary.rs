@@ -102,7 +102,8 @@ pub struct RunSummary {
 
 impl RunSummary {
     pub fn new(run: &Run<'_>) -> Self {
-        let (scenario, results) = (run.scenario, &run.results);
+        let scenario = run.scenario;
+        let results = &run.results;
         Self {
             scenario: scenario.source.name.clone(),
             title: scenario.title.clone(),
@@ -162,7 +163,7 @@ struct NodeSummary {
 
 impl NodeSummary {
     fn all(run: &Run<'_>) -> Vec<Self> {
-        let (scenario, seen) = (run.scenario, run.seen);
+        let Run { scenario, seen, .. } = *run;
         let tally = seen.tally();
         let nodes = miners(&scenario.config, seen).map(|miner| {
             let number = *miner.nodes.start();
@@ -172,17 +173,13 @@ impl NodeSummary {
                 name: miner.name.to_owned(),
                 count: miner.nodes.clone().count(),
                 hash_share: miner.share(&scenario.config),
-                blocks_found: miner.found(seen),
+                blocks_found: miner.blocks_found(seen),
                 main_chain_blocks: miner.main_chain_blocks(&tally),
                 tip: seen.tip(number).map(|tip| seen.hash(tip)),
                 height: seen.tip(number).map(|tip| seen.tree.height(tip)),
                 strategy: role.map_or("honest", |role| role.kind.name()),
                 command: role.and_then(|role| role.kind.command()).map(str::to_owned),
-                region: (scenario.config.placement.as_ref()).and_then(|placement| {
-                    let mut regions = miner.nodes.clone().map(|node| placement.index(node));
-                    let is_shared = regions.all(|region| region == placement.index(number));
-                    is_shared.then(|| placement.region(number).name.clone())
-                }),
+                region: miner.region(&scenario.config).map(str::to_owned),
             }
         });
         nodes.collect()
@@ -221,25 +218,25 @@ struct MeasurementSummary {
 
 impl MeasurementSummary {
     fn all(measurements: &[Measurement]) -> Keyed<Self> {
-        let entry = |found: &Measurement| (found.key.clone(), Self::new(found));
+        let entry = |measurement: &Measurement| (measurement.key.clone(), Self::new(measurement));
         Keyed(measurements.iter().map(entry).collect())
     }
 
-    fn new(found: &Measurement) -> Self {
-        let (sample, value) = (&found.sample, found.sample.value());
-        let divisor = found.theory.filter(|theory| *theory > 0.0);
-        let is_inside = |level| found.contains(found.theory?, level);
+    fn new(measurement: &Measurement) -> Self {
+        let value = measurement.sample.value();
+        let divisor = measurement.theory.filter(|theory| *theory > 0.0);
+        let is_inside = |level| measurement.contains(measurement.theory?, level);
         Self {
             value,
-            samples: sample.size(),
-            interval_95: found.bounds(Level::P95),
-            interval_99: found.bounds(Level::P99),
-            theory: found.theory,
+            samples: measurement.sample.size(),
+            interval_95: measurement.bounds(Level::P95),
+            interval_99: measurement.bounds(Level::P99),
+            theory: measurement.theory,
             theory_in_interval_99: is_inside(Level::P99),
             relative_error: value.zip(divisor).map(|(value, theory)| value / theory - 1.0),
             theory_in_interval_95: is_inside(Level::P95),
-            too_few_samples: found.too_few_samples().is_some(),
-            theory_caveat: found.caveat.clone(),
+            too_few_samples: measurement.too_few_samples().is_some(),
+            theory_caveat: measurement.caveat.clone(),
         }
     }
 }
@@ -270,10 +267,11 @@ struct ComparisonSummary {
 
 impl ComparisonSummary {
     fn new(analysis: &Analysis) -> Option<Self> {
-        let (result, comparison) = (analysis.headline()?, analysis.comparison.as_ref()?);
+        let result = analysis.headline()?;
+        let comparison = analysis.comparison.as_ref()?;
         let factors = comparison.factors.iter().map(|factor| {
-            let (measured, assumed) = (factor.measured, factor.assumed);
-            (factor.key.to_string(), FactorSummary { measured, assumed })
+            let summary = FactorSummary { measured: factor.measured, assumed: factor.assumed };
+            (factor.key.clone(), summary)
         });
         let is_inside = |level| result.contains(comparison.adjusted?, level);
         Some(Self {
@@ -340,7 +338,7 @@ impl SweepSummary {
             backend: first.config.backend,
             given_finds: first.given_finds,
             status: sweep.status,
-            overloaded: sweep.runs().any(|(_, _, run)| run.overload.is_some()),
+            overloaded: sweep.runs().any(|run| run.results.overload.is_some()),
             swept: sweep.keys.clone(),
             points: sweep.points.iter().map(PointSummary::new).collect(),
             warnings: sweep.warnings(),
@@ -363,8 +361,8 @@ struct PointSummary {
 
 impl PointSummary {
     fn new(point: &Point) -> Self {
-        let runs = point.runs.iter();
-        let runs = runs.map(|(directory, results)| RepeatSummary::new(directory, results));
+        let runs =
+            point.runs.iter().map(|(directory, results)| RepeatSummary::new(directory, results));
         Self {
             parameters: point.scenario.parameters.clone(),
             measurements: MeasurementSummary::all(&point.pooled()),

@@ -25,22 +25,30 @@ pub struct Point {
 }
 
 impl Point {
-    /// The measurements of all repeats as one sample each.
+    /// The measurements, each with the merged samples of all repeats.
     pub(super) fn pooled(&self) -> Vec<Measurement> {
         pool(self.runs.iter().flat_map(|(_, run)| &run.analysis.measurements))
     }
 
     /// The warnings of all repeats, each after the directory of its run.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let of_runs = self.runs.iter().flat_map(|(directory, run)| {
-            (run.warnings.iter()).map(move |text| format!("{directory}: {text}"))
-        });
-        let missing = self.runs.is_empty().then(|| {
+        if self.runs.is_empty() {
             let parameters = self.scenario.parameter_list().join(" ");
-            format!("the sweep ended before it reached {parameters}")
-        });
-        of_runs.chain(missing).collect()
+            return vec![format!("the sweep ended before it reached {parameters}")];
+        }
+        let mut warnings = Vec::new();
+        for (directory, results) in &self.runs {
+            warnings.extend(results.warnings.iter().map(|text| format!("{directory}: {text}")));
+        }
+        warnings
     }
+}
+
+/// One run of a sweep.
+pub(super) struct SweepRun<'a> {
+    pub(super) point: &'a Point,
+    pub(super) directory: &'a str,
+    pub(super) results: &'a Results,
 }
 
 #[derive(Debug, Clone)]
@@ -55,53 +63,70 @@ pub struct Sweep {
 impl Sweep {
     /// Names a point, as in `q=0.3 n=2`.
     pub fn label(&self, point: &Point) -> String {
-        let pairs = self.keys.iter().zip(&point.values);
-        Vec::from_iter(pairs.map(|(key, value)| format!("{key}={value}"))).join(" ")
+        self.keys.iter().zip(&point.values).map(|(key, value)| format!("{key}={value}")).join(" ")
     }
 
-    pub(super) fn runs(&self) -> impl Iterator<Item = (&Point, &str, &Results)> {
-        (self.points.iter()).flat_map(|point| {
-            point.runs.iter().map(move |(directory, run)| (point, &**directory, run))
+    pub(super) fn runs(&self) -> impl Iterator<Item = SweepRun<'_>> {
+        self.points.iter().flat_map(|point| {
+            point.runs.iter().map(move |(directory, results)| SweepRun {
+                point,
+                directory,
+                results,
+            })
         })
     }
 
-    /// Warns of each swept key that has several values with the same simulated blocks, in all their runs.
-    pub(super) fn own_warnings(&self) -> Vec<String> {
+    /// Returns the first set of several values of a key that gave the same simulated blocks, in all
+    /// their runs.
+    fn values_without_effect(&self, key_index: usize) -> Option<Vec<&str>> {
+        let mut checksums_by_value: IndexMap<&str, Vec<u64>> = IndexMap::new();
+        for run in self.runs() {
+            let value = run.point.values[key_index].as_str();
+            checksums_by_value.entry(value).or_default().extend(run.results.checksum);
+        }
+        let mut values_by_checksums: IndexMap<Vec<u64>, Vec<&str>> = IndexMap::new();
+        for (value, checksums) in checksums_by_value {
+            if !checksums.is_empty() {
+                values_by_checksums.entry(checksums).or_default().push(value);
+            }
+        }
+        values_by_checksums.into_values().find(|values| values.len() > 1)
+    }
+
+    /// Warns of each swept key that had no effect.
+    pub(super) fn key_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         for (index, key) in self.keys.iter().enumerate() {
-            let mut checksums: IndexMap<&str, Vec<u64>> = IndexMap::new();
-            for (point, _, run) in self.runs() {
-                checksums.entry(&point.values[index]).or_default().extend(run.checksum);
-            }
-            let mut values: IndexMap<&[u64], Vec<&str>> = IndexMap::new();
-            for (value, runs) in checksums.iter().filter(|(_, runs)| !runs.is_empty()) {
-                values.entry(runs).or_default().push(value);
-            }
-            warnings.extend(values.values().find(|same| same.len() > 1).map(|same| {
-                let more = if same.len() > MAX_LISTED_VALUES { ",…" } else { "" };
-                format!(
-                    "{key}={}{more} had no effect on the chain: with each of these values, every \
-                     block has the same time, miner and parent",
-                    same[..same.len().min(MAX_LISTED_VALUES)].join(",")
-                )
-            }));
+            let Some(values) = self.values_without_effect(index) else {
+                continue;
+            };
+            let listed = values.iter().take(MAX_LISTED_VALUES).join(",");
+            let more = if values.len() > MAX_LISTED_VALUES { ",…" } else { "" };
+            warnings.push(format!(
+                "{key}={listed}{more} had no effect on the chain: with each of these values, every \
+                 block has the same time, miner and parent"
+            ));
         }
         warnings
     }
 
     /// Each warning once, with the first run that has it.
     pub(super) fn distinct_warnings(&self) -> Vec<String> {
-        let mut runs: IndexMap<&String, Vec<&str>> = IndexMap::new();
-        for (_, directory, run) in self.runs() {
-            for text in &run.warnings {
-                runs.entry(text).or_default().push(directory);
+        let mut directories_by_warning: IndexMap<&String, Vec<&str>> = IndexMap::new();
+        for run in self.runs() {
+            for text in &run.results.warnings {
+                directories_by_warning.entry(text).or_default().push(run.directory);
             }
         }
-        let mut warnings = self.own_warnings();
-        warnings.extend(runs.iter().map(|(text, runs)| match runs.len() - 1 {
-            0 => format!("{}: {text}", runs[0]),
-            more => format!("{} and {more} more: {text}", runs[0]),
-        }));
+
+        let mut warnings = self.key_warnings();
+        for (text, directories) in directories_by_warning {
+            let first = directories[0];
+            warnings.push(match directories.len() - 1 {
+                0 => format!("{first}: {text}"),
+                more => format!("{first} and {more} more: {text}"),
+            });
+        }
         warnings.extend(
             self.points.iter().filter(|point| point.runs.is_empty()).flat_map(Point::warnings),
         );
@@ -110,15 +135,18 @@ impl Sweep {
 
     /// Each limit that applies to any run, once.
     pub(super) fn limits(&self) -> Vec<Cow<'static, str>> {
-        let simulated = self.runs().filter(|(_, _, run)| run.checksum.is_some());
-        let shares_seeds = !simulated.map(|(_, _, run)| run.seed).all_unique();
-        let of_runs = self.runs().flat_map(|(_, _, run)| &run.limits).unique();
-        of_runs.cloned().chain(shares_seeds.then_some(SHARED_SEEDS.into())).collect()
+        let mut limits: Vec<_> =
+            self.runs().flat_map(|run| &run.results.limits).unique().cloned().collect();
+        let simulated = self.runs().filter(|run| run.results.checksum.is_some());
+        if !simulated.map(|run| run.results.seed).all_unique() {
+            limits.push(SHARED_SEEDS.into());
+        }
+        limits
     }
 
     /// The warnings of the sweep itself, and then those of all points.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.own_warnings();
+        let mut warnings = self.key_warnings();
         warnings.extend(self.points.iter().flat_map(Point::warnings));
         warnings
     }

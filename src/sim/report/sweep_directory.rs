@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use quarry_core::util::format;
 
 use super::directory::{
-    OutputDirectory, foreign, lock, run_directories, run_directory, run_number,
+    LockMode, OutputDirectory, foreign, is_non_directory, lock, run_directories, run_directory,
+    run_number,
 };
 use super::files::STATE;
 use super::recognition::results_in;
 use super::reuse::Reuse;
 use super::run::Results;
-use super::state::{Fingerprint, Finished, Marker, State, Work};
+use super::state::{Fingerprint, Finished, Marker, SizeChange, State, Work};
 use super::sweep::Sweep;
 use super::sweep_files::write_sweep;
 use crate::error::LabError;
@@ -33,6 +34,7 @@ enum Content {
 /// A result of another experiment.
 struct Conflict {
     path: PathBuf,
+    /// How it differs, as in `is from --repeat 3`, if that is known.
     difference: Option<String>,
 }
 
@@ -46,13 +48,29 @@ pub enum Part<'a> {
     Shard(&'a dyn Fn(usize) -> bool),
 }
 
+impl Part<'_> {
+    fn includes(self, index: usize) -> bool {
+        match self {
+            Self::Whole { .. } => true,
+            Self::Shard(includes) => includes(index),
+        }
+    }
+
+    const fn lock_mode(self) -> LockMode {
+        match self {
+            Self::Whole { .. } => LockMode::Exclusive,
+            Self::Shard(_) => LockMode::Shared,
+        }
+    }
+}
+
 /// The results of each run, by its index, if it has finished.
 pub type FinishedRuns = Vec<Option<Results>>;
 
 /// The runs of this sweep that a directory holds.
 struct Survey {
     finished: FinishedRuns,
-    /// Why they may differ from new ones.
+    /// Why those runs may differ from new ones.
     doubt: Option<&'static str>,
 }
 
@@ -88,13 +106,14 @@ impl SweepDirectory {
     ) -> Result<(Self, FinishedRuns), LabError> {
         let staging = staging(out, &fingerprint);
         let mut directory = Self {
-            output: OutputDirectory::open(out, runs, matches!(part, Part::Shard(_)))?,
+            output: OutputDirectory::open(out, runs, part.lock_mode())?,
             digest: fingerprint.digest(),
             fingerprint,
             reuse,
             runs,
             is_staged: false,
         };
+
         let overwrite = matches!(part, Part::Whole { overwrite: true });
         match directory.survey(part)? {
             Ok(survey) if !overwrite => {
@@ -113,52 +132,53 @@ impl SweepDirectory {
             Err(conflict) if !overwrite => return Err(conflict.error(part)),
             _ => {}
         }
+
+        // The earlier results stay until the new ones are complete. Fail now if they cannot be replaced.
         directory.output.earlier_results()?;
         directory.output.stage_in(staging)?;
         directory.is_staged = true;
-        let survey = directory.survey(part)?;
-        let survey = survey.map_err(|conflict| conflict.error(part))?;
+        let survey = directory.survey(part)?.map_err(|conflict| conflict.error(part))?;
         let remedy = "delete that directory to do them again";
         let finished = survey.into_runs(directory.output.path(), remedy)?;
         Ok((directory, finished))
     }
 
     fn marker(&self, work: Work) -> Marker {
-        let experiment = self.digest.clone();
-        Marker { work, experiment }
+        Marker { work, experiment: self.digest.clone() }
     }
 
     fn run_path(&self, index: usize) -> PathBuf {
         self.output.path().join(run_directory(index + 1, self.runs))
     }
 
-    /// Fails if a file that `work` needs to write is not Quarry's.
+    /// Says what a directory holds. Fails if a file that `work` needs to write is not Quarry's.
     fn content(&self, directory: &Path, work: Work) -> Result<Content, LabError> {
-        let (marker, markers) = (self.marker(work), Marker::all_in(directory));
-        let other = |path, difference| Ok(Content::Other(Conflict { path, difference }));
-        if let Some(found) = markers.iter().find(|found| **found != marker) {
-            let difference = "is from another sweep, which has not finished";
-            return other(found.path(directory), Some(difference.to_owned()));
+        let marker = self.marker(work);
+        let markers = Marker::all_in(directory);
+        if let Some(other) = markers.iter().find(|other| **other != marker) {
+            let difference = Some("is from another sweep, which has not finished".to_owned());
+            return Ok(Content::Other(Conflict { path: other.path(directory), difference }));
         }
         let state = State::read(directory);
-        let earlier = state.as_ref().map(|state| &state.experiment);
-        if let Some(difference) = earlier.and_then(|earlier| self.fingerprint.difference(earlier)) {
-            return other(directory.join(STATE), Some(difference));
+        let difference =
+            state.as_ref().and_then(|state| self.fingerprint.difference(&state.experiment));
+        if difference.is_some() {
+            return Ok(Content::Other(Conflict { path: directory.join(STATE), difference }));
         }
+
         // Beside a state, a marker means that an unfinished attempt was copied over the files.
         let state = state.filter(|_| markers.is_empty());
         let changed =
             state.as_ref().map(|state| state.changed_files(directory)).unwrap_or_default();
-        let is_whole = changed.values().all(|is_cut| !is_cut);
-        let state = match state.map(|state| state.finished) {
-            Some(finished @ Finished::Run { .. }) if is_whole => {
-                return Ok(Content::Finished(finished));
-            }
-            state => state,
+        let is_intact = changed.values().all(|change| *change != SizeChange::Shrunk);
+        let finished = match state.map(|state| state.finished) {
+            Some(run @ Finished::Run { .. }) if is_intact => return Ok(Content::Finished(run)),
+            finished => finished,
         };
+
         let results = results_in(directory);
-        let names = [STATE].iter().chain(marker.files());
-        let needed = Vec::from_iter(names.map(|name| directory.join(name)));
+        let needed: Vec<_> =
+            [STATE].iter().chain(marker.files()).map(|name| directory.join(name)).collect();
         let is_foreign = |path: &&PathBuf| {
             path.symlink_metadata().is_ok()
                 && !results.contains(path)
@@ -167,56 +187,42 @@ impl SweepDirectory {
         if let Some(path) = needed.iter().find(is_foreign) {
             return Err(foreign(path));
         }
-        let is_ours = state.is_some() || !markers.is_empty() || self.is_staged;
+
+        let is_ours = finished.is_some() || !markers.is_empty() || self.is_staged;
         let is_expected = |path: &PathBuf| needed.contains(path) || *path == marker.path(directory);
-        match results.iter().find(|path| !is_ours || !is_expected(path)) {
-            Some(path) => other(path.clone(), None),
-            None if results.is_empty() => Ok(Content::Nothing),
-            None if !is_whole => Ok(Content::Unfinished),
-            None => Ok(state.map_or(Content::Unfinished, Content::Finished)),
+        if let Some(path) = results.iter().find(|path| !is_ours || !is_expected(path)) {
+            return Ok(Content::Other(Conflict { path: path.clone(), difference: None }));
         }
+        if results.is_empty() {
+            return Ok(Content::Nothing);
+        }
+        Ok(match finished {
+            Some(finished) if is_intact => Content::Finished(finished),
+            _ => Content::Unfinished,
+        })
     }
 
-    /// Reads the directory without changing it.
+    /// Reads the directory without changing it. The inner error is the first result of another experiment.
     fn survey(&self, part: Part<'_>) -> Result<Result<Survey, Conflict>, LabError> {
         let top = self.output.path();
-        let is_own = |index| match part {
-            Part::Whole { .. } => true,
-            Part::Shard(has) => has(index),
-        };
-        let (mut finished, mut doubt) = (vec![None; self.runs], None);
-        let mut conflict = match self.content(top, Work::Report)? {
+        let mut first_conflict = match self.content(top, Work::Report)? {
             Content::Other(conflict) => Some(conflict),
             _ => None,
         };
-        for path in (0..self.runs).filter(|index| is_own(*index)).map(|index| self.run_path(index))
-        {
-            if path.symlink_metadata().is_ok_and(|found| !found.is_dir()) {
+        for index in (0..self.runs).filter(|index| part.includes(*index)) {
+            let path = self.run_path(index);
+            if is_non_directory(&path) {
                 return Err(foreign(&path));
             }
         }
+
+        let mut survey = Survey { finished: vec![None; self.runs], doubt: None };
         for name in run_directories(top)? {
             let path = top.join(&name);
-            let is_named = |number: &usize| {
-                (1..=self.runs).contains(number) && run_directory(*number, self.runs) == name
-            };
-            let number = run_number(&name).filter(is_named);
-            let found = match number {
-                Some(number) if is_own(number - 1) => match self.content(&path, Work::Run)? {
-                    Content::Other(conflict) => Some(conflict),
-                    Content::Finished(Finished::Run { number: stated, results, build })
-                        if stated == number =>
-                    {
-                        doubt = doubt.or(self.reuse.doubt(build));
-                        finished[number - 1] = Some(*results);
-                        None
-                    }
-                    Content::Finished(_) => Some(Conflict {
-                        path,
-                        difference: Some("is from a run with another number".to_owned()),
-                    }),
-                    Content::Nothing | Content::Unfinished => None,
-                },
+            let conflict = match self.run_with_directory(&name) {
+                Some(number) if part.includes(number - 1) => {
+                    self.survey_run(path, number, &mut survey)?
+                }
                 // Another shard may be writing here, so only its state can be trusted.
                 Some(_) => self
                     .difference_in(&path)
@@ -226,13 +232,47 @@ impl SweepDirectory {
                     .next()
                     .map(|file| Conflict { path: file, difference: self.difference_in(&path) }),
             };
-            conflict = conflict.or(found);
+            first_conflict = first_conflict.or(conflict);
         }
-        Ok(conflict.map_or(Ok(Survey { finished, doubt }), Err))
+        Ok(match first_conflict {
+            Some(conflict) => Err(conflict),
+            None => Ok(survey),
+        })
+    }
+
+    /// The number of the run of this sweep whose directory has exactly this name.
+    fn run_with_directory(&self, name: &str) -> Option<usize> {
+        let number = run_number(name)?;
+        let is_ours = (1..=self.runs).contains(&number) && run_directory(number, self.runs) == name;
+        is_ours.then_some(number)
+    }
+
+    /// Adds a run to `survey` if it has finished. Returns a conflict if its directory holds other results.
+    fn survey_run(
+        &self,
+        path: PathBuf,
+        number: usize,
+        survey: &mut Survey,
+    ) -> Result<Option<Conflict>, LabError> {
+        Ok(match self.content(&path, Work::Run)? {
+            Content::Other(conflict) => Some(conflict),
+            Content::Finished(Finished::Run { number: stated, results, build })
+                if stated == number =>
+            {
+                survey.doubt = survey.doubt.or(self.reuse.doubt(build));
+                survey.finished[number - 1] = Some(*results);
+                None
+            }
+            Content::Finished(_) => {
+                let difference = Some("is from a run with another number".to_owned());
+                Some(Conflict { path, difference })
+            }
+            Content::Nothing | Content::Unfinished => None,
+        })
     }
 
     fn difference_in(&self, directory: &Path) -> Option<String> {
-        (self.fingerprint).difference(&State::read(directory)?.experiment)
+        self.fingerprint.difference(&State::read(directory)?.experiment)
     }
 
     /// Whether the report of all runs has been written.
@@ -245,14 +285,14 @@ impl SweepDirectory {
     /// A file of a finished run that is missing or truncated, so that the run counts as unfinished.
     pub fn incomplete_file(&self, index: usize) -> Option<PathBuf> {
         let path = self.run_path(index);
-        let mut changed = State::read(&path)?.changed_files(&path).into_iter();
-        changed.find_map(|(path, is_cut)| is_cut.then_some(path))
+        let changed = State::read(&path)?.changed_files(&path);
+        changed.into_iter().find(|(_, change)| *change == SizeChange::Shrunk).map(|(file, _)| file)
     }
 
     /// Locks a run's directory, and deletes the files of an earlier attempt.
     pub fn claim(&self, index: usize) -> Result<Claim, LabError> {
         let path = self.run_path(index);
-        let lock = lock(&path, false)?;
+        let lock = lock(&path, LockMode::Exclusive)?;
         // The directory may have changed since the sweep started.
         if let Content::Other(conflict) = self.content(&path, Work::Run)? {
             return Err(conflict.error(Part::Whole { overwrite: false }));
@@ -274,7 +314,8 @@ impl SweepDirectory {
 
     /// Writes the files that cover all runs, in place of those that covered fewer.
     pub fn write_report(&self, sweep: &Sweep) -> Result<(), LabError> {
-        let (top, marker) = (self.output.path(), self.marker(Work::Report));
+        let top = self.output.path();
+        let marker = self.marker(Work::Report);
         if let Content::Other(conflict) = self.content(top, Work::Report)? {
             return Err(conflict.error(Part::Whole { overwrite: false }));
         }

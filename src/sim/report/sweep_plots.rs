@@ -1,33 +1,120 @@
 //! The plots of a sweep: a measurement against the swept values.
 
+use itertools::Itertools;
 use quarry_core::util::units::Dimension;
 
-use super::comparison::Formula;
-use super::measurement::{GAMMA, Measurement, REVENUE, TRAFFIC_RATE, Unit, find};
+use super::comparison::{Comparison, Formula};
+use super::measurement::{DisplayUnit, GAMMA, Measurement, REVENUE, TRAFFIC_RATE, Unit, find};
 use super::plot::{COLOURS, Mark, Plot};
-use super::run::Results;
 use super::sweep::{Point, Sweep};
 use super::theory_plot::{MEASURED, axis_label, scaled_point, theory_plot, with_caveat};
 
 /// Maximum number of plots for one measurement.
 const MAX_PLOTS: usize = 12;
-
-/// A point of the sweep with its pooled measurements.
-pub(super) type Pooled<'a> = (&'a Point, Vec<Measurement>);
 /// Number of segments of a theory's curve between two points of a sweep.
 const SEGMENTS: u32 = 8;
+
+/// A point of the sweep with its pooled measurements.
+pub(super) struct Pooled<'a> {
+    pub(super) point: &'a Point,
+    pub(super) measurements: Vec<Measurement>,
+}
+
+impl Pooled<'_> {
+    /// The comparison of the first repeat with its theory.
+    fn comparison(&self) -> Option<&Comparison> {
+        let (_, first) = self.point.runs.first()?;
+        first.analysis.comparison.as_ref()
+    }
+
+    /// Whether each repeat has a formula, and a γ for which the scenario gives no value.
+    fn is_gamma_measured(&self) -> bool {
+        let has_unknown_gamma =
+            find(&self.measurements, GAMMA).is_some_and(|gamma| gamma.theory.is_none());
+        self.point
+            .runs
+            .iter()
+            .all(|(_, run)| run.analysis.comparison.is_some() && has_unknown_gamma)
+    }
+
+    /// The formula of the main result, with the measured γ if `is_gamma_measured`.
+    fn main_prediction(&self, is_gamma_measured: bool) -> Option<Prediction> {
+        let comparison = self.comparison()?;
+        let mut gamma = comparison.gamma;
+        if is_gamma_measured && let Some(measured) = find(&self.measurements, GAMMA) {
+            gamma = measured.sample.value().unwrap_or(gamma);
+        }
+        Some(Prediction { formula: comparison.formula, input: comparison.position, gamma })
+    }
+
+    /// The measurement with this key, as a point of a series.
+    fn entry(&self, key: &str, x: f64, is_gamma_measured: bool) -> Option<Entry<'_>> {
+        let measurement = find(&self.measurements, key)?;
+        let is_main_result = self.measurements[0].key == key;
+        let prediction =
+            if is_main_result { self.main_prediction(is_gamma_measured) } else { None };
+        let theory = prediction.map(Prediction::value).or(measurement.theory);
+        Some(Entry { x, measurement, theory, prediction })
+    }
+}
+
+/// A formula with its inputs at one point of the sweep.
+#[derive(Clone, Copy)]
+struct Prediction {
+    formula: Formula,
+    input: f64,
+    gamma: f64,
+}
+
+impl Prediction {
+    fn value(self) -> f64 {
+        self.formula.at(self.input, self.gamma)
+    }
+}
 
 /// One point of a series.
 struct Entry<'a> {
     x: f64,
-    found: &'a Measurement,
+    measurement: &'a Measurement,
     theory: Option<f64>,
-    /// The formula behind `theory`, with its input and its γ.
-    formula: Option<(Formula, [f64; 2])>,
+    /// The formula behind `theory`.
+    prediction: Option<Prediction>,
 }
 
-/// The values of the keys after the first, and the points that have them.
-type Series<'a> = (&'a [String], Vec<Entry<'a>>);
+/// The points that differ only in the first swept key.
+struct Series<'a> {
+    /// The values of the keys after the first.
+    other_values: &'a [String],
+    entries: Vec<Entry<'a>>,
+}
+
+impl Series<'_> {
+    /// `other_keys` are the swept keys after the first.
+    fn label(&self, other_keys: &[String]) -> String {
+        if self.other_values.is_empty() {
+            return MEASURED.to_owned();
+        }
+        let settings = other_keys.iter().zip(self.other_values);
+        settings.map(|(key, value)| format!("{key}={value}")).join(" ")
+    }
+
+    /// `factor` converts the values to the unit of the axis. Only a numeric axis has a theory's curve.
+    fn mark(&self, positions: &Positions, factor: f64) -> Mark {
+        let entries = &self.entries;
+        let measured = entries
+            .iter()
+            .filter_map(|entry| scaled_point(entry.x, entry.measurement, factor))
+            .collect();
+        let expected =
+            entries.iter().filter_map(|entry| Some((entry.x, entry.theory? * factor))).collect();
+        let curve = if positions.categories.is_empty() {
+            theory_curve(entries).into_iter().map(|(x, y)| (x, y * factor)).collect()
+        } else {
+            Vec::new()
+        };
+        Mark::Series { measured, expected, curve }
+    }
+}
 
 /// Reads the values of a swept key as quantities, and returns their unit for a label.
 fn numeric(values: &[&str]) -> Option<(Vec<f64>, String)> {
@@ -40,20 +127,22 @@ fn numeric(values: &[&str]) -> Option<(Vec<f64>, String)> {
 /// The theory through the points of a series. Between two points, it follows their common formula,
 /// or else a straight line.
 fn theory_curve(entries: &[Entry<'_>]) -> Vec<(f64, f64)> {
-    let mut known: Vec<_> =
-        entries.iter().filter_map(|at| Some((at.x, at.theory?, at.formula))).collect();
-    known.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut with_theory: Vec<_> =
+        entries.iter().filter_map(|entry| Some((entry, entry.theory?))).collect();
+    with_theory.sort_by(|(a, _), (b, _)| a.x.total_cmp(&b.x));
+
     let mut curve = Vec::new();
-    for (index, &(x, y, formula)) in known.iter().enumerate() {
-        curve.push((x, y));
-        if let (Some((formula, from)), Some(&(end, _, Some((next, to))))) =
-            (formula, known.get(index + 1))
-            && formula == next
+    for (index, &(entry, theory)) in with_theory.iter().enumerate() {
+        curve.push((entry.x, theory));
+        if let Some((next, _)) = with_theory.get(index + 1)
+            && let (Some(from), Some(to)) = (entry.prediction, next.prediction)
+            && from.formula == to.formula
         {
-            curve.extend((1..SEGMENTS).map(|step| {
+            for step in 1..SEGMENTS {
                 let mix = |a: f64, b: f64| a + (b - a) * f64::from(step) / f64::from(SEGMENTS);
-                (mix(x, end), formula.at(mix(from[0], to[0]), mix(from[1], to[1])))
-            }));
+                let y = from.formula.at(mix(from.input, to.input), mix(from.gamma, to.gamma));
+                curve.push((mix(entry.x, next.x), y));
+            }
         }
     }
     curve
@@ -70,98 +159,89 @@ struct Positions {
 impl Positions {
     /// The values of the first swept key.
     fn of_key(key: &str, pooled: &[Pooled<'_>]) -> Self {
-        let values = Vec::from_iter(pooled.iter().map(|(at, _)| at.values[0].as_str()));
-        let mut categories = Vec::new();
-        let (xs, unit) = numeric(&values).unwrap_or_else(|| {
-            categories = values.iter().map(|value| (*value).to_owned()).collect();
-            categories.dedup();
-            let position =
-                |value: &&str| categories.iter().position(|name| name == value).unwrap_or(0) as f64;
-            (values.iter().map(position).collect(), String::new())
-        });
-        Self { xs, label: format!("{key}{unit}"), categories }
+        let values: Vec<&str> =
+            pooled.iter().map(|pooled| pooled.point.values[0].as_str()).collect();
+        if let Some((xs, unit)) = numeric(&values) {
+            return Self { xs, label: format!("{key}{unit}"), categories: Vec::new() };
+        }
+        let categories: Vec<String> =
+            values.iter().dedup().map(|value| (*value).to_owned()).collect();
+        let position = |value: &str| categories.iter().position(|name| name == value).unwrap_or(0);
+        let xs = values.iter().map(|value| position(value) as f64).collect();
+        Self { xs, label: key.to_owned(), categories }
     }
 
     /// If the key is the rate of the traffic, moves each point to the rate that it reached.
     fn move_to_achieved(&mut self, pooled: &[Pooled<'_>]) {
-        let set = pooled.iter().map(|(at, _)| at.scenario.config.traffic);
-        if self.categories.is_empty() && set.eq(self.xs.iter().copied()) {
-            let achieved = pooled.iter().map(|(_, all)| find(all, TRAFFIC_RATE)?.sample.value());
+        let set_rates = pooled.iter().map(|pooled| pooled.point.scenario.config.traffic);
+        if self.categories.is_empty() && set_rates.eq(self.xs.iter().copied()) {
+            let achieved = pooled
+                .iter()
+                .map(|pooled| find(&pooled.measurements, TRAFFIC_RATE)?.sample.value());
             self.xs = achieved.map(Option::unwrap_or_default).collect();
             self.label = axis_label("Traffic achieved", Unit::PerSecond);
         }
     }
 }
 
-/// The formula of a point's main result, with its input and the assumed or the measured γ.
-fn main_formula((at, all): &Pooled<'_>, is_gamma_measured: bool) -> Option<(Formula, [f64; 2])> {
-    let comparison = at.runs.first()?.1.analysis.comparison.as_ref()?;
-    let measured = find(all, GAMMA).filter(|_| is_gamma_measured);
-    let gamma = measured.and_then(|gamma| gamma.sample.value());
-    Some((comparison.formula, [comparison.position, gamma.unwrap_or(comparison.gamma)]))
+/// Sorts the measurement with this key into series, in the order of their first points.
+fn group_into_series<'a>(
+    pooled: &'a [Pooled<'_>],
+    positions: &Positions,
+    key: &str,
+    is_gamma_measured: bool,
+) -> Vec<Series<'a>> {
+    let mut all_series: Vec<Series<'a>> = Vec::new();
+    for (pooled, &x) in pooled.iter().zip(&positions.xs) {
+        let other_values = &pooled.point.values[1..];
+        let entry = pooled.entry(key, x, is_gamma_measured);
+        match all_series.iter_mut().find(|series| series.other_values == other_values) {
+            Some(series) => series.entries.extend(entry),
+            None => all_series.push(Series { other_values, entries: entry.into_iter().collect() }),
+        }
+    }
+    all_series
+}
+
+/// The legend's entry for the predictions, if there are any. The series draw the predictions themselves.
+fn theory_legend(label: &str, series: &[Series<'_>]) -> Option<(String, Mark)> {
+    let entries = || series.iter().flat_map(|series| &series.entries);
+    if entries().all(|entry| entry.theory.is_none()) {
+        return None;
+    }
+    let label = with_caveat(label, entries().map(|entry| entry.measurement));
+    Some((label, Mark::Expected(Vec::new())))
 }
 
 /// One measurement against the first swept key, with a series for each value of the other keys.
 /// Series that would have to share a colour go into further plots.
 pub(super) fn sweep_plots(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Vec<Plot> {
-    let Some(key) = sweep.keys.first() else {
+    let Some((key, other_keys)) = sweep.keys.split_first() else {
         return Vec::new();
     };
     let mut positions = Positions::of_key(key, pooled);
     if wanted.key != TRAFFIC_RATE {
         positions.move_to_achieved(pooled);
     }
-    let is_gamma_measured = pooled.iter().all(|(at, all)| {
-        let has_formula = |(_, run): &(_, Results)| run.analysis.comparison.is_some();
-        at.runs.iter().all(|run| {
-            has_formula(run) && find(all, GAMMA).is_some_and(|gamma| gamma.theory.is_none())
-        })
-    });
-    let mut series: Vec<Series<'_>> = Vec::new();
-    for (at, x) in pooled.iter().zip(positions.xs.iter().copied()) {
-        let others = &at.0.values[1..];
-        let found = find(&at.1, &wanted.key).map(|found| {
-            let formula = main_formula(at, is_gamma_measured).filter(|_| found.key == at.1[0].key);
-            let theory = formula.map(|(formula, [input, gamma])| formula.at(input, gamma));
-            Entry { x, found, theory: theory.or(found.theory), formula }
-        });
-        match series.iter_mut().find(|(known, _)| *known == others) {
-            Some((_, points)) => points.extend(found),
-            None => series.push((others, found.into_iter().collect())),
-        }
-    }
+    let is_gamma_measured = pooled.iter().all(Pooled::is_gamma_measured);
+    let all_series = group_into_series(pooled, &positions, &wanted.key, is_gamma_measured);
+
     let theory_label = match wanted.key.as_str() {
         REVENUE if is_gamma_measured => "Theory at the measured γ",
         TRAFFIC_RATE => "Rate that was set",
         _ => "Theory",
     };
-    let (factor, symbol) = wanted.unit.shown_near(wanted.sample.value().unwrap_or(0.0));
+    let DisplayUnit { factor, symbol } =
+        wanted.unit.shown_near(wanted.sample.value().unwrap_or(0.0));
     let y_label = match wanted.unit {
         // The labels of these measurements are too long for an axis.
         Unit::PerHour => format!("Main-chain blocks ({symbol})"),
         _ => format!("{} ({symbol})", wanted.label),
     };
     let plot = |series: &[Series<'_>]| {
-        let marks = series.iter().map(|(others, points)| {
-            let pairs =
-                (sweep.keys[1..].iter().zip(*others)).map(|(key, value)| format!("{key}={value}"));
-            let label = if others.is_empty() {
-                MEASURED.to_owned()
-            } else {
-                Vec::from_iter(pairs).join(" ")
-            };
-            let measured = points.iter().filter_map(|at| scaled_point(at.x, at.found, factor));
-            let expected = points.iter().filter_map(|at| Some((at.x, at.theory? * factor)));
-            let curve =
-                theory_curve(points).into_iter().filter(|_| positions.categories.is_empty());
-            let curve = curve.map(|(x, y)| (x, y * factor)).collect();
-            (label, Mark::Series(measured.collect(), expected.collect(), curve))
-        });
-        let entries = || series.iter().flat_map(|(_, points)| points);
-        let label = with_caveat(theory_label, entries().map(|at| at.found));
-        // The series draw their own predictions, so this mark only has an entry in the legend.
-        let legend =
-            entries().any(|at| at.theory.is_some()).then(|| (label, Mark::Expected(Vec::new())));
+        let marks =
+            series.iter().map(|series| (series.label(other_keys), series.mark(&positions, factor)));
+        let legend = theory_legend(theory_label, series);
         Plot {
             title: format!("{} against {key}", wanted.label),
             x_label: positions.label.clone(),
@@ -171,33 +251,40 @@ pub(super) fn sweep_plots(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measure
             marks: legend.into_iter().chain(marks.rev()).collect(),
         }
     };
-    series.chunks(COLOURS).take(MAX_PLOTS).map(plot).collect()
+    all_series.chunks(COLOURS).take(MAX_PLOTS).map(plot).collect()
 }
 
 /// The main results on the theory's curve, if the sweep moves along that curve and nothing else.
 pub(super) fn sweep_theory_plot(sweep: &Sweep, pooled: &[Pooled<'_>]) -> Option<Plot> {
-    let mut points = Vec::new();
-    for (at, all) in pooled.iter().filter(|(at, _)| !at.runs.is_empty()) {
-        points.push((at.runs[0].1.analysis.comparison.as_ref()?, all.first()?));
-    }
-    points.sort_by(|a, b| a.0.position.total_cmp(&b.0.position));
-    if sweep.keys.len() > 1
-        || points.windows(2).any(|pair| {
-            let (a, b) = (pair[0].0, pair[1].0);
-            a.position == b.position || (a.formula, a.gamma) != (b.formula, b.gamma)
-        })
-    {
+    if sweep.keys.len() > 1 {
         return None;
     }
+    let mut points = Vec::new();
+    for pooled in pooled.iter().filter(|pooled| !pooled.point.runs.is_empty()) {
+        points.push((pooled.comparison()?, pooled.measurements.first()?));
+    }
+    points.sort_by(|(a, _), (b, _)| a.position.total_cmp(&b.position));
+    let moves_along_curve = points.iter().tuple_windows().all(|((a, _), (b, _))| {
+        a.position != b.position && a.formula == b.formula && a.gamma == b.gamma
+    });
+    if !moves_along_curve {
+        return None;
+    }
+
     let (widest, result) = points.last()?;
     let measured: Vec<_> =
-        points.iter().map(|(comparison, found)| (comparison.position, *found)).collect();
-    let gammas = pooled.iter().filter_map(|(_, all)| find(all, GAMMA));
-    let gamma = gammas.map(|gamma| gamma.sample.clone()).reduce(|mut all, more| {
-        all.merge(&more);
-        all
-    });
-    Some(theory_plot(widest, result, &measured, gamma.and_then(|gamma| gamma.value())))
+        points.iter().map(|(comparison, result)| (comparison.position, *result)).collect();
+    Some(theory_plot(widest, result, &measured, overall_gamma(pooled)))
+}
+
+/// The γ of the ties at all points together.
+fn overall_gamma(pooled: &[Pooled<'_>]) -> Option<f64> {
+    let mut gammas = pooled.iter().filter_map(|pooled| find(&pooled.measurements, GAMMA));
+    let mut sample = gammas.next()?.sample.clone();
+    for gamma in gammas {
+        sample.merge(&gamma.sample);
+    }
+    sample.value()
 }
 
 #[cfg(test)]

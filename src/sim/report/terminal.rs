@@ -3,7 +3,7 @@
 use indexmap::IndexSet;
 use quarry_core::util::format;
 
-use super::measurement::{TOO_FEW, Unit, featured};
+use super::measurement::{Measurement, TOO_FEW, Unit, featured};
 use super::run::Run;
 use super::sweep::Sweep;
 
@@ -20,7 +20,8 @@ fn warning_lines(warnings: &[String]) -> impl Iterator<Item = String> {
 
 /// The totals of a run, its main result, its assertions and its warnings.
 pub fn run_lines(run: &Run<'_>) -> Vec<String> {
-    let (seen, results) = (run.seen, &run.results);
+    let seen = run.seen;
+    let results = &run.results;
     let delay = seen.arrival_delays.quantile(0.5);
     let delay = delay.map(|delay| format!(", median delay {}", Unit::Seconds.format(delay)));
     let mut lines = vec![format!(
@@ -30,11 +31,17 @@ pub fn run_lines(run: &Run<'_>) -> Vec<String> {
         seen.stale_blocks(),
         delay.unwrap_or_default()
     )];
-    let mut shown = featured(&results.analysis.measurements).map(ToString::to_string);
-    lines.extend(shown.next());
-    let reason = || Some(format!("{TOO_FEW}: {}", results.analysis.headline()?.too_few_samples()?));
-    lines.extend(results.analysis.explanation().or_else(reason));
-    lines.extend(shown);
+
+    // The explanation belongs to the main result, so it comes before the other results.
+    let mut result_lines = featured(&results.analysis.measurements).map(ToString::to_string);
+    lines.extend(result_lines.next());
+    if let Some(explanation) = results.analysis.explanation() {
+        lines.push(explanation);
+    } else if let Some(reason) = results.analysis.headline().and_then(Measurement::too_few_samples)
+    {
+        lines.push(format!("{TOO_FEW}: {reason}"));
+    }
+    lines.extend(result_lines);
     if seen.retargets() {
         let difficulty = results.totals.difficulty;
         lines.push(format!("Difficulty at the end: {difficulty:.2} times that at the start"));
@@ -56,22 +63,22 @@ pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
     let mut lines = Vec::new();
     let mut notes = IndexSet::new();
     for point in &sweep.points {
-        let label = match sweep.keys.is_empty() {
-            true => "all runs".to_owned(),
-            false => sweep.label(point),
-        };
-        for found in featured(&point.pooled()) {
-            let caveat = found.caveat.as_ref().map(|caveat| format!("This theory {caveat}."));
-            let texts = caveat.into_iter().chain(found.too_few_samples().map(str::to_owned));
-            let marks: Vec<_> =
-                texts.map(|text| format!(" [{}]", notes.insert_full(text).0 + 1)).collect();
-            lines.push(format!("{label}  {found:#}{}", marks.concat()));
+        let label = if sweep.keys.is_empty() { "all runs".to_owned() } else { sweep.label(point) };
+        for measurement in featured(&point.pooled()) {
+            let mut line = format!("{label}  {measurement:#}");
+            let too_few = measurement.too_few_samples().map(str::to_owned);
+            for text in [measurement.caveat_sentence(), too_few].into_iter().flatten() {
+                let (index, _) = notes.insert_full(text);
+                line += &format!(" [{}]", index + 1);
+            }
+            lines.push(line);
         }
     }
     if lines.len() > MAX_LINES {
         let more = format::count(lines.split_off(MAX_LINES).len(), "more line");
         lines.push(format!("… and {more}; results.csv has all runs"));
     }
+    // Each line refers to at most two notes.
     let numbered = (1..=2 * MAX_LINES).zip(notes);
     lines.extend(numbered.map(|(number, text)| format!("[{number}] {text}")));
     lines.extend(sweep.limits().iter().map(|text| format!("limit: {text}")));

@@ -3,9 +3,19 @@
 use crate::model::memo::Memo;
 use crate::scenario::strategy::{Kind, optimal};
 
-/// The latest revenues from the solver, by strategy and the bits of share and γ. Each repeat needs
-/// the same one.
-static SOLVED: Memo<(String, u64, u64), Option<f64>> = Memo::new(64);
+/// The closed forms of the stubborn strategies divide by γ, and have a limit at 0.
+const MIN_GAMMA: f64 = 1e-7;
+
+/// What determines a revenue from the solver.
+#[derive(PartialEq, Eq, Hash)]
+struct SolverInputs {
+    strategy: String,
+    share_bits: u64,
+    gamma_bits: u64,
+}
+
+/// The latest revenues from the solver. Each repeat needs the same one.
+static SOLVED: Memo<SolverInputs, Option<f64>> = Memo::new(64);
 
 /// The probability that two blocks have different miners. For N equal miners it is 1 − 1/N.
 pub(crate) fn other_miners(shares: &[f64]) -> f64 {
@@ -28,12 +38,14 @@ pub(crate) fn race_success(q: f64, confirmations: u32, give_up: Option<u32>) -> 
     // The attacker's blocks during the confirmations are negative binomial. With as many as there
     // are confirmations, the pre-mined block has already won the race.
     // No term is subtracted, so a tiny probability keeps its digits.
-    let [mut behind, mut ahead] = [p, q].map(|share| libm::pow(share, f64::from(confirmations)));
+    let mut behind = libm::pow(p, f64::from(confirmations));
+    let mut ahead = libm::pow(q, f64::from(confirmations));
     let mut success = 0.0;
-    for found in 0..confirmations {
-        success += ahead + behind * overtake(q, confirmations - found - 1, give_up);
-        let ways = f64::from(confirmations + found) / f64::from(found + 1);
-        (behind, ahead) = (behind * q * ways, ahead * p * ways);
+    for blocks in 0..confirmations {
+        success += ahead + behind * overtake(q, confirmations - blocks - 1, give_up);
+        let ways = f64::from(confirmations + blocks) / f64::from(blocks + 1);
+        behind = behind * q * ways;
+        ahead = ahead * p * ways;
     }
     success.min(1.0)
 }
@@ -74,18 +86,16 @@ fn catalan(q: f64, gamma: f64) -> f64 {
     2.0 / (1.0 + (1.0 - 4.0 * (1.0 - gamma) * (1.0 - q) * q).sqrt())
 }
 
-/// The closed forms below divide by γ, and have a limit at 0.
-const MIN_GAMMA: f64 = 1e-7;
-
 /// The revenue of a lead-stubborn miner with a share `q` below one half. The tests check this closed
 /// form and the next against the decision process.
 pub(crate) fn lead_stubborn_revenue(q: f64, gamma: f64) -> f64 {
-    let (p, gamma) = (1.0 - q, gamma.max(MIN_GAMMA));
+    let p = 1.0 - q;
+    let gamma = gamma.max(MIN_GAMMA);
     let lost = (1.0 - gamma) * (1.0 - p * (1.0 - gamma) * catalan(q, gamma)) / gamma;
     (q * (p + p * q - q * q) - p * q * (p - q) * lost) / (p + p * q - q)
 }
 
-/// The same for an equal-fork stubborn miner, which earns nothing at γ = 0.
+/// The revenue of an equal-fork stubborn miner with a share `q` below one half. It earns nothing at γ = 0.
 pub(crate) fn equal_fork_stubborn_revenue(q: f64, gamma: f64) -> f64 {
     if gamma < MIN_GAMMA {
         return 0.0;
@@ -104,8 +114,12 @@ pub(crate) fn revenue(kind: &Kind, q: f64, gamma: f64) -> Option<f64> {
         Kind::EqualForkStubborn => Some(equal_fork_stubborn_revenue(q, gamma)),
         Kind::Optimal { .. } => Some(optimal::best(q, gamma).revenue),
         Kind::TrailStubborn { .. } | Kind::Rules(_) => {
-            let solve = || optimal::revenue(q, gamma, &|now| kind.choose(now));
-            SOLVED.get((format!("{kind:?}"), q.to_bits(), gamma.to_bits()), solve)
+            let inputs = SolverInputs {
+                strategy: format!("{kind:?}"),
+                share_bits: q.to_bits(),
+                gamma_bits: gamma.to_bits(),
+            };
+            SOLVED.get(inputs, || optimal::revenue(q, gamma, &|state| kind.choose(state)))
         }
     }
 }

@@ -56,20 +56,22 @@ impl TrafficPeriods {
 
     /// The payments per second, and the mean of the rates that were set. `None` without traffic.
     pub(super) fn achieved(&self) -> Option<(Sample, f64)> {
-        let lengths = (self.periods.iter()).map(|period| (period.end - period.start, period.rate));
-        let seconds: f64 = lengths.clone().map(|(length, _)| length).sum();
-        let set = lengths.map(|(length, rate)| length / seconds * rate).sum();
+        let length = |period: &Period| period.end - period.start;
+        let seconds: f64 = self.periods.iter().map(length).sum();
+        let set_rate =
+            self.periods.iter().map(|period| length(period) / seconds * period.rate).sum();
         let count = self.counted;
-        (seconds > 0.0).then_some((Sample::Rate { count, seconds }, set))
+        (seconds > 0.0).then_some((Sample::Rate { count, seconds }, set_rate))
     }
 
     /// Describes a shortfall that chance does not explain.
     pub(super) fn shortfall(&self) -> Option<String> {
-        let (sample, set) = self.achieved()?;
-        let ([_, high], reached) = (sample.interval(Level::P99)?, sample.value()?);
-        (high < MIN_REACHED * set).then(|| {
+        let (sample, set_rate) = self.achieved()?;
+        let [_, high] = sample.interval(Level::P99)?;
+        let reached = sample.value()?;
+        (high < MIN_REACHED * set_rate).then(|| {
             format!(
-                "the traffic reached {reached:.1} payments per second, although {set:.1} were set"
+                "the traffic reached {reached:.1} payments per second, although {set_rate:.1} were set"
             )
         })
     }

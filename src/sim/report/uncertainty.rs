@@ -39,13 +39,15 @@ impl Default for Uncertainty {
 }
 
 impl Uncertainty {
-    /// That of the merged samples of several repeats. They shrink the standard error, but no bias.
+    /// The uncertainty of the merged samples of several repeats. Repeats shrink the standard error, but
+    /// not the biases.
     pub(super) fn pooled<'a>(runs: impl Iterator<Item = (&'a Self, &'a Sample)> + Clone) -> Self {
         let sum = |term: fn(&Self) -> f64| runs.clone().map(|(run, _)| term(run)).sum::<f64>();
+        let count = runs.clone().count() as f64;
         Self {
-            variance: sum(|run| run.variance) / sum(|_| 1.0),
+            variance: sum(|run| run.variance) / count,
             end_bias: sum(|run| run.end_bias.powi(2)).sqrt(),
-            start_bias: sum(|run| run.start_bias) / sum(|_| 1.0),
+            start_bias: sum(|run| run.start_bias) / count,
             has_random_network: runs.clone().any(|(run, _)| run.has_random_network),
             runs: runs.map(|(_, sample)| sample.totals()).collect(),
         }
@@ -55,16 +57,18 @@ impl Uncertainty {
     fn margins(&self, sample: &Sample, level: Level) -> Option<[f64; 2]> {
         let value = sample.value()?;
         let within = sample.interval(level)?.map(|end| (end - value).abs() * self.variance.sqrt());
-        let least = if self.has_random_network { 2 } else { MANY_RUNS };
-        if self.runs.len() < least {
+        let min_runs = if self.has_random_network { 2 } else { MANY_RUNS };
+        if self.runs.len() < min_runs {
             return Some(within);
         }
-        let between = ratio_margins(self.runs.iter().map(|run| (*run, 1)), level);
-        let suffices = self.runs.len() >= MANY_RUNS && !sample.is_sparse() && between[0] > 0.0;
-        Some(match suffices {
-            true => between,
-            false => [0, 1].map(|side| within[side].max(between[side])),
-        })
+
+        let [below, above] = ratio_margins(self.runs.iter().map(|run| (*run, 1)), level);
+        let scatter_suffices = self.runs.len() >= MANY_RUNS && !sample.is_sparse() && below > 0.0;
+        if scatter_suffices {
+            return Some([below, above]);
+        }
+        let [below_within, above_within] = within;
+        Some([below_within.max(below), above_within.max(above)])
     }
 
     /// The biases from the start and from the end, in the unit of the value.
@@ -75,8 +79,9 @@ impl Uncertainty {
 
     /// The interval for the long-run value, from the root mean square of chance and bias.
     pub(super) fn interval(&self, sample: &Sample, level: Level) -> Option<[f64; 2]> {
-        let (value, [start, end]) = (sample.value()?, self.biases(sample)?);
-        let bias = level.z().powi(2) * (start * start + end * end);
+        let value = sample.value()?;
+        let [start_bias, end_bias] = self.biases(sample)?;
+        let bias = level.z().powi(2) * (start_bias * start_bias + end_bias * end_bias);
         let [below, above] =
             self.margins(sample, level)?.map(|margin| (margin * margin + bias).sqrt());
         let most = match sample {
@@ -88,15 +93,15 @@ impl Uncertainty {
 
     /// Why the interval may not keep its level, if so.
     pub(super) fn doubt(&self, sample: &Sample) -> Option<&'static str> {
-        let ([below, above], [start, end]) =
-            (self.margins(sample, Level::P95)?, self.biases(sample)?);
+        let [below, above] = self.margins(sample, Level::P95)?;
+        let [start_bias, end_bias] = self.biases(sample)?;
         let error = (below + above) / (2.0 * Level::P95.z());
-        if end > error {
+        if end_bias > error {
             Some(
                 "Each run ends in the middle of a fork or a trial, which can bias the result by more \
                  than chance does. Use fewer and longer runs, or end a race by its trials.",
             )
-        } else if start > error {
+        } else if start_bias > error {
             Some(
                 "The time until the difficulty had adjusted biases the result by more than chance \
                  does. Make each run longer.",

@@ -1,12 +1,13 @@
 //! The warnings about how a run has turned out. What is known before the start is rejected instead
 //! (`scenario::doubts`).
 
-use std::collections::HashSet;
+use itertools::Itertools;
 
 use super::assumptions::unmet_by_optimal;
 use super::highlights::Highlights;
 use super::traffic::TrafficPeriods;
 use crate::model::topology::Topology;
+use crate::model::values::Bandwidth;
 use crate::scenario::Scenario;
 use crate::scenario::observations::{BlockSize, Observations};
 
@@ -15,6 +16,7 @@ const FULL_MARGIN: usize = 700;
 /// With a longer median delay, as a fraction of the block time, many blocks are found before a tie
 /// has reached their miners.
 const MAX_DELAY_WITH_GAMMA: f64 = 0.05;
+/// A difficulty below this multiple of the first is close to its lower limit of 1/256.
 const NEAR_LOWEST_DIFFICULTY: f64 = 1.0 / 200.0;
 
 /// Returns the distinct warnings of a run: those of the lab, and then those that follow from its
@@ -26,9 +28,14 @@ pub fn warnings(
     traffic: &TrafficPeriods,
     varies_block_size: bool,
 ) -> Vec<String> {
-    let mut known = HashSet::new();
-    let noted = (highlights.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
-    let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
+    let mut warnings: Vec<String> = highlights
+        .entries
+        .iter()
+        .filter(|entry| entry.is_warning)
+        .map(|entry| &entry.text)
+        .unique()
+        .cloned()
+        .collect();
     warnings.extend(traffic.shortfall());
     warnings.extend(scenario.inputs.warnings.iter().cloned());
     if seen.has_unpublished_lead() {
@@ -38,16 +45,7 @@ pub fn warnings(
                 .to_owned(),
         );
     }
-    let model = &scenario.config.model;
-    let delays = seen.arrival_delays.quantile(0.5).zip(scenario.config.block_time);
-    let part = delays.map_or(0.0, |(delay, interval)| delay / interval.as_secs_f64());
-    if model.gamma.is_some() && part > MAX_DELAY_WITH_GAMMA {
-        warnings.push(format!(
-            "the median delay is {:.0} % of the block time, so the revenue depends on the delays \
-             as well as on gamma; raise block_time to isolate the effect of gamma",
-            100.0 * part
-        ));
-    }
+    warnings.extend(delay_with_gamma(scenario, seen));
     warnings.extend(unmet_by_optimal(scenario, seen).map(|assumed| {
         format!("other strategies can earn more than `optimal`, because it assumes {assumed}")
     }));
@@ -58,13 +56,35 @@ pub fn warnings(
                 .to_owned(),
         );
     }
-    let Some(BlockSize { bytes: largest, transactions }) = seen.largest else {
-        return warnings;
-    };
-    let is_empty = transactions <= 1 && model.block_size.is_none();
+    if let Some(largest) = seen.largest {
+        warnings.extend(small_blocks(scenario, largest, varies_block_size));
+    }
+    warnings
+}
+
+/// Warns if the delays are too long for a given γ to decide the ties alone.
+fn delay_with_gamma(scenario: &Scenario, seen: &Observations) -> Option<String> {
+    let config = &scenario.config;
+    let relative_delay = seen.arrival_delays.quantile(0.5)? / config.block_time?.as_secs_f64();
+    (config.model.gamma.is_some() && relative_delay > MAX_DELAY_WITH_GAMMA).then(|| {
+        format!(
+            "the median delay is {:.0} % of the block time, so the revenue depends on the delays \
+             as well as on gamma; raise block_time to isolate the effect of gamma",
+            100.0 * relative_delay
+        )
+    })
+}
+
+/// Warns of the settings that had little effect, because even the largest block was small.
+fn small_blocks(scenario: &Scenario, largest: BlockSize, varies_block_size: bool) -> Vec<String> {
+    let BlockSize { bytes: largest, transactions } = largest;
     let limit = scenario.config.chain.max_block_size as usize;
-    let is_set = (scenario.parameters.keys()).any(|key| key.ends_with("max_block_size"));
-    if (is_set || varies_block_size) && (is_empty || largest + FULL_MARGIN < limit) {
+    let is_empty = transactions <= 1 && scenario.config.model.block_size.is_none();
+    let is_full = !is_empty && largest + FULL_MARGIN >= limit;
+    let is_limit_set = scenario.parameters.keys().any(|key| key.ends_with("max_block_size"));
+
+    let mut warnings = Vec::new();
+    if (is_limit_set || varies_block_size) && !is_full {
         warnings.push(format!(
             "no block was full, so max_block_size had no effect: the limit is {limit} bytes, \
              and the largest block has {largest}; raise `traffic` to fill the blocks"
@@ -79,8 +99,12 @@ pub fn warnings(
     warnings
 }
 
-pub(super) fn has_limited_link(Scenario { config, .. }: &Scenario) -> bool {
-    let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
-    let is_replaced = matches!(&config.topology, Topology::Edges(edges) if edges.len() == of_links.clone().count());
-    config.link.bandwidth.is_some() && !is_replaced || of_links.any(|bits| bits.0.is_some())
+/// Whether any link starts with a limited bandwidth.
+pub(super) fn has_limited_link(scenario: &Scenario) -> bool {
+    let config = &scenario.config;
+    let overrides = || config.links.iter().filter_map(|(_, link)| link.bandwidth);
+    let is_default_unused =
+        matches!(&config.topology, Topology::Edges(edges) if edges.len() == overrides().count());
+    let is_limited_by_default = config.link.bandwidth.is_some() && !is_default_unused;
+    is_limited_by_default || overrides().any(|Bandwidth(bits)| bits.is_some())
 }
