@@ -224,7 +224,7 @@ fn reorg() {
         [("query an unused address", nobody), ("query an address used by all txs", owner())]
     {
         report(what, 0..ROUNDS / 4, |_| {
-            pool.handle.address_delta_blocking(key);
+            pool.handle.address_delta_blocking(key).expect("the mempool is running");
         });
     }
 }

@@ -178,7 +178,7 @@ async fn counts(nodes: &[&Node]) -> Vec<usize> {
             info.tx_count.map(|count| count as usize - 1)
         });
         let in_blocks: usize = in_blocks.sum();
-        let in_mempool = node.mempool.info().await.map_or(0, |info| info.count);
+        let in_mempool = node.mempool.info().await.expect("the mempool is running").count;
         counts.push(in_blocks + in_mempool);
     }
     counts

@@ -7,7 +7,8 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use quarry_chain::storage::StorageError;
 use quarry_core::util::log;
-use quarry_miner::RegtestError;
+use quarry_mempool::MempoolStopped;
+use quarry_miner::{RegtestError, TemplateError};
 
 /// An HTTP error status and a message for the client. The response is plain text, and carries the
 /// error as an extension so that pages can render it as HTML.
@@ -54,8 +55,17 @@ impl From<StorageError> for RequestError {
     }
 }
 
+impl From<MempoolStopped> for RequestError {
+    fn from(_: MempoolStopped) -> Self {
+        Self::unavailable("The node is stopping")
+    }
+}
+
 impl From<RegtestError> for RequestError {
     fn from(error: RegtestError) -> Self {
+        if let RegtestError::Template(TemplateError::MempoolStopped(stopped)) = error {
+            return stopped.into();
+        }
         let cause = match &error {
             RegtestError::NotMined { cause, .. } => cause,
             other => other,

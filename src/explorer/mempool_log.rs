@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quarry_chain::events::{Event, EventLog, EventReader, MempoolEvent, Published, RemovalReason};
 use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::sync::lock;
-use quarry_mempool::MempoolHandle;
+use quarry_mempool::{MempoolHandle, MempoolStopped};
 use tokio_util::sync::CancellationToken;
 
 /// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
@@ -110,20 +110,21 @@ impl MempoolLog {
     }
 
     /// Returns the current state. Blocking.
-    pub(super) fn current(&self) -> MutexGuard<'_, State> {
+    pub(super) fn current(&self) -> Result<MutexGuard<'_, State>, MempoolStopped> {
         // The mempool thread publishes its pending events before it responds.
-        self.mempool.info_blocking();
+        self.mempool.info_blocking()?;
         // Poisoning is harmless: at worst, an entry is missing.
         let mut state = lock(&self.state);
         state.apply_events();
         if state.is_partial {
+            let transactions = self.mempool.transactions_blocking()?;
             state.is_partial = false;
-            for (txid, tx, time) in self.mempool.transactions_blocking() {
+            for (txid, tx, time) in transactions {
                 state.insert(txid, tx, Arrival::Earlier(time));
             }
             state.apply_events();
         }
-        state
+        Ok(state)
     }
 }
 

@@ -14,11 +14,12 @@ use quarry_miner::{MinerStatus, StratumInfo};
 use quarry_network::{NetworkHandle, NetworkStatus};
 
 use super::counters::Counters;
+use super::error::RequestError;
 use super::health::is_ready;
 use super::site::Site;
 
-pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
-    let mempool = site.context.mempool.info().await;
+pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Result<MetricsPage, RequestError> {
+    let mempool = site.context.mempool.info().await?;
     let is_faucet_empty = match site.context.faucet.clone() {
         Some(faucet) => faucet.check_empty().await,
         None => None,
@@ -28,9 +29,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
     add_node_info(&mut page, &site);
     add_chain(&mut page, site.reader());
     add_event_counters(&mut page, &site.counters);
-    if let Some(mempool) = &mempool {
-        add_mempool(&mut page, mempool);
-    }
+    add_mempool(&mut page, &mempool);
     if let Some(network) = &site.context.network {
         add_network(&mut page, network, site.reader());
     }
@@ -48,7 +47,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> MetricsPage {
         add_stratum(&mut page, &stratum.info());
     }
     add_process(&mut page, &site);
-    page
+    Ok(page)
 }
 
 fn add_node_info(page: &mut MetricsPage, site: &Site) {

@@ -7,6 +7,7 @@ use quarry_chain::ChainReader;
 use quarry_chain::storage::StorageError;
 use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, Transaction, TxOut, Txid};
 
+use super::error::RequestError;
 use super::index::{Branch, output_of};
 use super::site::Site;
 
@@ -16,7 +17,7 @@ pub(super) fn spent_outputs(
     site: &Site,
     branch: Option<&Branch>,
     tx: &Transaction,
-) -> Result<Vec<Option<TxOut>>, StorageError> {
+) -> Result<Vec<Option<TxOut>>, RequestError> {
     let outpoints: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
     let coins = site.reader().coins(&outpoints)?;
     let mut parents = HashMap::new();
@@ -40,8 +41,8 @@ fn outputs_of(
     site: &Site,
     branch: Option<&Branch>,
     txid: Txid,
-) -> Result<Vec<TxOut>, StorageError> {
-    if let Some(tx) = site.context.mempool.get_blocking(txid) {
+) -> Result<Vec<TxOut>, RequestError> {
+    if let Some(tx) = site.context.mempool.get_blocking(txid)? {
         return Ok(tx.outputs.clone());
     }
     if let Some(branch) = branch
@@ -52,7 +53,7 @@ fn outputs_of(
     if let Some(confirmed) = site.reader().transaction(&txid)? {
         return Ok(confirmed.tx.outputs);
     }
-    let removed = site.mempool_log.current().find_removed(&txid);
+    let removed = site.mempool_log.current()?.find_removed(&txid);
     Ok(removed.map(|removed| removed.tx.outputs.clone()).unwrap_or_default())
 }
 

@@ -1,4 +1,4 @@
-//! Reject reasons for transactions, and fatal errors of the mempool thread.
+//! Reject reasons for transactions, and the errors of the mempool thread and of its queries.
 
 use quarry_chain::storage::StorageError;
 use quarry_core::consensus::RuleError;
@@ -350,3 +350,8 @@ pub enum MempoolError {
     #[error("the mempool cannot read the database: {0}")]
     Storage(#[from] StorageError),
 }
+
+/// A query got no response, because the mempool thread has stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the mempool has stopped")]
+pub struct MempoolStopped;

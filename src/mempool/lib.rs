@@ -57,7 +57,7 @@ pub use addresses::{AddressDelta, Amounts};
 pub use block_assembly::{TemplateTransactions, TemplateTx};
 pub use difference::Summary;
 pub use entry::{EntryInfo, Package, TxSubmission};
-pub use error::{MempoolError, RejectClass, RejectError};
+pub use error::{MempoolError, MempoolStopped, RejectClass, RejectError};
 pub use fee_estimator::MAX_TARGET;
 pub use orphanage::OrphanInfo;
 pub use pagination::{Cursor, Page};

@@ -14,7 +14,7 @@ use quarry_core::primitives::{
 };
 use quarry_core::sha256d::{NonceRange, NonceScanner};
 use quarry_core::util::log;
-use quarry_mempool::{MempoolHandle, TemplateTx};
+use quarry_mempool::{MempoolHandle, MempoolStopped, TemplateTx};
 
 use super::cpu::{ChunkSize, NonceCursor, Throttle};
 use super::template::{Template, TemplateError, build_template_blocking};
@@ -79,6 +79,12 @@ pub enum GenerateError {
     /// The OS random number generator failed.
     #[error("cannot read from the OS random number generator: {0}")]
     Random(String),
+}
+
+impl From<MempoolStopped> for GenerateError {
+    fn from(error: MempoolStopped) -> Self {
+        Self::Template(error.into())
+    }
 }
 
 /// Mines consecutive blocks that include mempool transactions, and returns their hashes. If the nonce

@@ -44,10 +44,10 @@ pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,
 };
-#[cfg(test)]
-pub(crate) use template::TemplateError;
 pub(crate) use template::build_template_blocking;
-pub use template::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
+pub use template::{
+    CoinbaseReserve, Template, TemplateError, build_template_with_reserve_blocking,
+};
 pub use template_updater::external_fee_interval;
 
 #[cfg(test)]

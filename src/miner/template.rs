@@ -16,7 +16,7 @@ use quarry_core::primitives::{
     Amount, Block, BlockHash, BlockHeader, CompactTarget, HEADER_LEN, MerkleRoot, PubkeyHash,
     Target, Transaction, Txid, sha256d,
 };
-use quarry_mempool::{MempoolHandle, TemplateTransactions, TemplateTx};
+use quarry_mempool::{MempoolHandle, MempoolStopped, TemplateTransactions, TemplateTx};
 
 use super::coinbase::Coinbase;
 
@@ -55,8 +55,8 @@ pub enum TemplateError {
     #[error("the required compact target {0} is invalid")]
     Target(CompactTarget),
     /// The mempool has stopped because the node is shutting down.
-    #[error("the mempool has stopped")]
-    MempoolStopped,
+    #[error(transparent)]
+    MempoolStopped(#[from] MempoolStopped),
 }
 
 /// A block's timestamp, and the target required at that timestamp.
@@ -346,8 +346,8 @@ pub(crate) async fn build_template(
     let mut transactions = Vec::new();
     for _ in 0..MAX_SELECTION_ATTEMPTS {
         let (bytes, sigops) = CoinbaseReserve::internal(parent.height + 1).remaining(chain.spec());
-        let selection = mempool.template(bytes, sigops).await;
-        if let Some(selected) = transactions_for_parent(selection, &parent)? {
+        let selection = mempool.template(bytes, sigops).await?;
+        if let Some(selected) = transactions_for_parent(selection, &parent) {
             transactions = selected;
             break;
         }
@@ -388,8 +388,8 @@ pub fn build_template_with_reserve_blocking(
     if let Some(mempool) = mempool {
         let (bytes, sigops) = reserve.remaining(chain.spec());
         for _ in 0..MAX_SELECTION_ATTEMPTS {
-            let selection = mempool.template_blocking(bytes, sigops);
-            if let Some(selected) = transactions_for_parent(selection, &parent)? {
+            let selection = mempool.template_blocking(bytes, sigops)?;
+            if let Some(selected) = transactions_for_parent(selection, &parent) {
                 transactions = selected;
                 break;
             }
@@ -403,9 +403,8 @@ pub fn build_template_with_reserve_blocking(
 /// another tip could make the block invalid; if the tip keeps changing, callers fall back to an
 /// empty block.
 fn transactions_for_parent(
-    selection: Option<TemplateTransactions>,
+    selection: TemplateTransactions,
     parent: &ParentContext,
-) -> Result<Option<Vec<TemplateTx>>, TemplateError> {
-    let selection = selection.ok_or(TemplateError::MempoolStopped)?;
-    Ok((selection.tip == parent.hash).then_some(selection.transactions))
+) -> Option<Vec<TemplateTx>> {
+    (selection.tip == parent.hash).then_some(selection.transactions)
 }

@@ -268,7 +268,7 @@ impl ErrorLog {
             return;
         }
         match error {
-            TemplateError::MempoolStopped => {
+            TemplateError::MempoolStopped(_) => {
                 log::debug!("cannot build a block template for {miners}: the mempool has stopped");
             }
             error => log::warn!(%error, "cannot build a block template for {miners}"),

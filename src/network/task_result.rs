@@ -66,11 +66,7 @@ pub(crate) enum TaskResult {
     /// A compact block was assembled; `block` is `None` if it does not match its header.
     CompactAssembled { id: ReconstructionId, block: Option<Box<PreparedBlock>> },
     /// The filter for a mempool request was built. The requested page starts at the cursor `after`.
-    MempoolFilterBuilt {
-        peer: PeerKey,
-        after: Option<MempoolCursor>,
-        filter: Option<MempoolFilter>,
-    },
+    MempoolFilterBuilt { peer: PeerKey, after: Option<MempoolCursor>, filter: MempoolFilter },
     /// A page of a peer's mempool was validated.
     MempoolPageValidated { source: PeerId, key: PeerKey, page: PageResult },
     /// Our own unconfirmed transactions, for rebroadcast.
@@ -83,6 +79,8 @@ pub(crate) enum TaskResult {
     PeersFileSaved(io::Result<()>),
     /// The chain has stopped or failed.
     ChainStopped(String),
+    /// The task was given up, because the mempool has stopped.
+    MempoolStopped,
 }
 
 /// The result of the relay checks on a block announcement.

@@ -53,7 +53,7 @@ fn send(
     catch_up::wait(context)?;
     let request = SpendRequest {
         max_fee: wallets.max_tx_fee(),
-        ..SpendRequest::new(vec![(recipient, amount)], context.minimum_fee_rate())
+        ..SpendRequest::new(vec![(recipient, amount)], context.minimum_fee_rate()?)
     };
     let order = Order::new(request, Checks::Send);
     let pay_from = |wallet: &LoadedWallet| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quarry_chain::{ChainHandle, SettableClock, Tip};
 use quarry_core::primitives::{Amount, PubkeyHash};
 use quarry_core::util::log;
-use quarry_mempool::MempoolHandle;
+use quarry_mempool::{MempoolHandle, MempoolStopped};
 use quarry_miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use quarry_network::{Condition, NetworkHandle, NetworkStatus, SyncProgress};
 use quarry_rpc::{ClockChange, Restart};
@@ -113,15 +113,15 @@ pub struct NodeView {
 
 impl NodeView {
     /// Returns the node's current status.
-    pub async fn status(&self) -> NodeStatus {
-        let info = self.mempool.info().await;
-        NodeStatus {
+    pub async fn status(&self) -> Result<NodeStatus, MempoolStopped> {
+        let info = self.mempool.info().await?;
+        Ok(NodeStatus {
             tip: self.chain.reader().tip(),
             network: self.network.status().borrow().clone(),
-            mempool: info.map_or(0, |info| info.count),
+            mempool: info.count,
             miner: self.miner.status(),
             stratum: self.stratum.as_ref().map(StratumHandle::info),
-        }
+        })
     }
 
     /// Returns the value of an address's confirmed and mature coins. Blocking.

@@ -270,7 +270,8 @@ impl Starting<'_> {
     }
 
     async fn wait_until_loaded(&mut self, mempool: &MempoolHandle) -> Result<(), StartError> {
-        while mempool.info().await.is_some_and(|info| !info.is_loaded) {
+        // If the mempool fails meanwhile, `RunningNode::supervise` reports the cause.
+        while mempool.info().await.is_ok_and(|info| !info.is_loaded) {
             self.check_cancelled()?;
             sleep(LOAD_POLL_INTERVAL).await;
         }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::restart::Restart;
 use super::server::active_calls::ActiveCalls;
-use crate::error::{RpcError, stopped};
+use crate::error::RpcError;
 use crate::server::long_polls::LongPolls;
 
 /// Handles to the running node's services, shared by all RPC calls.
@@ -146,7 +146,7 @@ impl RpcContext {
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
     ) -> Result<(T, ChainReader), RpcError> {
-        self.mempool.query_with_view_blocking(query).ok_or_else(stopped)
+        Ok(self.mempool.query_with_view_blocking(query)?)
     }
 
     /// The node's Unix time, which `setmocktime` can override.

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use quarry_chain::SubmitError;
 use quarry_core::keys::AddressError;
 use quarry_core::util::input::excerpt;
+use quarry_mempool::MempoolStopped;
 use quarry_wallet::service::{self, BumpError};
 use quarry_wallet::{BalanceOverflowError, DescriptorError, PaymentError, PsbtError, WalletError};
 use serde_json::{Value, json};
@@ -152,9 +153,10 @@ pub(crate) fn db_read<T, E: Display>(result: Result<T, E>) -> Result<T, RpcError
     result.map_err(|error| RpcError::new(code::DATABASE_ERROR, format!("database: {error}")))
 }
 
-/// The error of a query after the mempool has stopped.
-pub(crate) fn stopped() -> RpcError {
-    RpcError::new(code::MISC_ERROR, "the node is shutting down")
+impl From<MempoolStopped> for RpcError {
+    fn from(_: MempoolStopped) -> Self {
+        Self::new(code::MISC_ERROR, "the node is shutting down")
+    }
 }
 
 impl From<AddressError> for RpcError {

@@ -193,7 +193,7 @@ async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
         let txid = tx.txid();
         let taken = from.mempool.submit(tx, TxSource::Local).await;
         taken.expect("the transaction is valid");
-        let arrived = holds_within(LIMIT, async || to.mempool.contains(txid).await);
+        let arrived = holds_within(LIMIT, async || to.mempool.contains(txid).await.unwrap());
         assert!(arrived.await, "transaction {number} never arrived");
     }
     node.stop().await;

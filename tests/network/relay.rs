@@ -51,7 +51,7 @@ async fn late_joiners_sync_and_gossip_reaches_all_nodes() {
     let results = c.mempool.submit_many(payments.clone(), TxSource::Local).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
     let have_arrived = holds_within(SOON, async || {
-        let there = a.mempool.ids().await;
+        let there = a.mempool.ids().await.unwrap();
         payments.iter().all(|tx| there.contains(&tx.txid()))
     });
     assert!(have_arrived.await, "the transactions did not propagate");
@@ -159,7 +159,7 @@ async fn transaction_submitted_without_peers_is_relayed_later() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     let b = Node::new(&[&a]).await;
     agree("blocks", &[&a, &b]).await;
-    let has_arrived = holds_within(SOON, async || b.mempool.contains(tx.txid()).await);
+    let has_arrived = holds_within(SOON, async || b.mempool.contains(tx.txid()).await.unwrap());
     assert!(has_arrived.await, "the transaction did not propagate");
     a.stop().await;
     b.stop().await;

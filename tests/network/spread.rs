@@ -134,7 +134,7 @@ async fn downloaded_transaction_keeps_its_age_and_one_about_to_expire_stays_behi
 
     let second = Node::new(&[&first]).await;
     all_hold("the download", 1, &[&second]).await;
-    let entry = second.mempool.entry(transactions[0].txid()).await;
+    let entry = second.mempool.entry(transactions[0].txid()).await.unwrap();
     let time = entry.expect("the younger transaction arrives").time;
     assert!(time.abs_diff(times[0]) < 600, "{time} for {}", times[0]);
     first.stop().await;
@@ -156,12 +156,12 @@ async fn repair_does_not_wait_for_gossip_of_what_is_older_than_the_connection() 
     for payment in payments(&coins[1..]) {
         let results = second.mempool.submit_many(vec![payment], TxSource::Local);
         assert!(results.await.iter().all(Result::is_ok));
-        let has_arrived = async || first.mempool.entry(missed.txid()).await.is_some();
+        let has_arrived = async || first.mempool.entry(missed.txid()).await.unwrap().is_some();
         if holds_within(Duration::from_millis(250), has_arrived).await {
             break;
         }
     }
-    let entry = first.mempool.entry(missed.txid()).await;
+    let entry = first.mempool.entry(missed.txid()).await.unwrap();
     assert!(entry.is_some(), "the repair has left the payment to gossip");
     for node in [first, second, late] {
         node.stop().await;

@@ -85,8 +85,10 @@ async fn script_owner(
     hash: [u8; 32],
 ) -> Result<Option<PubkeyHash>, RequestError> {
     let find = move |view: &View<'_>| {
-        let mined = view.branch.store.script_owner(&hash)?;
-        let owner = mined.or_else(|| view.site.mempool_log.current().script_owner(&hash));
+        let owner = match view.branch.store.script_owner(&hash)? {
+            Some(owner) => Some(owner),
+            None => view.site.mempool_log.current()?.script_owner(&hash),
+        };
         Ok((owner, view.branch.tip))
     };
     let (owner, tip) = read_chain(site, find).await?;
@@ -226,7 +228,7 @@ async fn list<T: Serialize>(
 fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJson>, RequestError> {
     let mut transactions = in_mempool(view)?;
     if transactions.len() > 1 {
-        let log = view.site.mempool_log.current();
+        let log = view.site.mempool_log.current()?;
         log.sort_newest_first(&mut transactions);
     }
 
@@ -271,7 +273,7 @@ fn history_cursor(view: &View<'_>, txid: Txid) -> Result<Option<(u32, u32)>, Req
         return Ok(Some((position.height, position.index)));
     }
     let is_selected = view.unconfirmed.iter().any(|(selected, _)| *selected == txid);
-    if is_selected || view.site.context.mempool.contains_blocking(txid) {
+    if is_selected || view.site.context.mempool.contains_blocking(txid)? {
         return Ok(None);
     }
     // A reorg may have removed the transaction. An empty page would look like the end of the

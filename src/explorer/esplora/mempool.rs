@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use quarry_mempool::{FeeRate, MempoolInfo, Pool};
+use quarry_mempool::{FeeRate, MempoolInfo, MempoolStopped, Pool};
 use serde_json::{Map, Value, json};
 
 use super::ApiResult;
@@ -24,11 +24,12 @@ const TARGETS: [u32; 28] = [
 /// Returns the mempool's statistics. Fails while the node starts or stops, because transactions
 /// would seem to be missing.
 fn require_loaded(site: &Site) -> Result<MempoolInfo, RequestError> {
-    site.context
-        .mempool
-        .info_blocking()
-        .filter(|info| info.is_loaded)
-        .ok_or_else(|| RequestError::unavailable("The node is starting or stopping"))
+    match site.context.mempool.info_blocking() {
+        Ok(info) if info.is_loaded => Ok(info),
+        Ok(_) | Err(MempoolStopped) => {
+            Err(RequestError::unavailable("The node is starting or stopping"))
+        }
+    }
 }
 
 /// Converts sat/kvB to sat/vB.
@@ -39,8 +40,7 @@ fn per_byte(rate: u64) -> f64 {
 pub(super) async fn summary(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
-        let summary = site.context.mempool.query_blocking(summarize);
-        json(summary.ok_or_else(|| RequestError::unavailable("The node is stopping"))?)
+        json(site.context.mempool.query_blocking(summarize)?)
     })
     .await
 }
@@ -86,7 +86,7 @@ fn histogram(rates: impl Iterator<Item = (u64, u64)>) -> Vec<(f64, u64)> {
 pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
-        json(site.context.mempool.ids_blocking())
+        json(site.context.mempool.ids_blocking()?)
     })
     .await
 }
@@ -94,7 +94,7 @@ pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
 pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
-        json(site.mempool_log.current().recent())
+        json(site.mempool_log.current()?.recent())
     })
     .await
 }
@@ -105,7 +105,7 @@ pub(super) async fn fee_estimates(State(site): State<Arc<Site>>) -> ApiResult {
         // Without an estimate there is no backlog, so the lowest estimate possible is enough.
         let lowest = info.min_fee_rate.max(info.incremental_fee);
         let block_size = site.reader().spec().max_block_size;
-        let estimates = site.context.mempool.estimate_fees_blocking(TARGETS, block_size);
+        let estimates = site.context.mempool.estimate_fees_blocking(TARGETS, block_size)?;
         let mut rates = Map::new();
         for (target, estimate) in TARGETS.iter().zip(estimates) {
             let rate = estimate.map_or(lowest, |estimate| estimate.rate);

@@ -134,7 +134,7 @@ async fn try_read<U: Send + 'static, T: Send + 'static>(
         let validated_tip = if pool.needs_revalidation() { None } else { Some(pool.tip()) };
         pool.is_loaded().then(|| (selector(pool), validated_tip))
     };
-    let Some((Some((unconfirmed, validated_tip)), chain)) =
+    let Ok((Some((unconfirmed, validated_tip)), chain)) =
         site.context.mempool.query_with_view(select_if_loaded).await
     else {
         return Ok(Attempt::Retry("The node is starting or stopping"));

@@ -77,7 +77,7 @@ pub(super) async fn address(
     let address = site.parse_address(&text)?;
     site.blocking(move |site| {
         let owner = address.pubkey_hash();
-        let delta = site.context.mempool.address_delta_blocking(owner);
+        let delta = site.context.mempool.address_delta_blocking(owner)?;
         let reader = &site.reader().view();
         let balance = balance(site, reader, owner)?;
         let history = history(reader, &address, before)?;

@@ -9,6 +9,7 @@ use quarry_chain::Tip;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format::{age, bytes, count, hash_rate};
 use quarry_core::util::units::format_duration;
+use quarry_mempool::MempoolInfo;
 use quarry_miner::{AutoMining, MinerHandle, MinerStatus};
 use quarry_network::Condition;
 
@@ -34,6 +35,7 @@ pub(super) async fn home(
     site.blocking(move |site| {
         let reader = site.reader();
         let tip = reader.tip();
+        let mempool_info = site.context.mempool.info_blocking()?;
         let latest = html! {
             (blocks::list(site, tip.height, RECENT_BLOCKS)?)
             nav.pages { (blocks::older_link(tip.height, RECENT_BLOCKS)) }
@@ -41,11 +43,11 @@ pub(super) async fn home(
         let body = html! {
             h1.visually-hidden { "Overview" }
             (conditions(site, is_local))
-            (tiles(site, &tip))
+            (tiles(site, &tip, &mempool_info))
             (card("block-tree", "Block tree", block_tree(site)))
             div.columns #lists {
                 (card("blocks", "Latest blocks", latest))
-                div.stack { (mempool(site)) (dropped(site)?) (removed(site)?) }
+                div.stack { (mempool(site)?) (dropped(site)?) (removed(site)?) }
             }
             (charts::charts(reader))
             (forks::reorganisations(&site.counters.latest_reorgs()))
@@ -76,14 +78,12 @@ fn conditions(site: &Site, is_local: bool) -> Markup {
     }
 }
 
-fn tiles(site: &Site, tip: &Tip) -> Markup {
+fn tiles(site: &Site, tip: &Tip, mempool: &MempoolInfo) -> Markup {
     let auto = regtest::auto_mining(site);
     html! {
         dl.tiles #status {
             (tile("Height", tip.height.to_string(), age(tip.header.time, unix_now())))
-            @if let Some(mempool) = site.context.mempool.info_blocking() {
-                (tile("Mempool", mempool.count.to_string(), bytes(mempool.bytes)))
-            }
+            (tile("Mempool", mempool.count.to_string(), bytes(mempool.bytes)))
             @if let Some(network) = site.network_status() {
                 (tile("Peers", network.peers.to_string(), format!("{} inbound", network.inbound)))
             }
@@ -151,13 +151,12 @@ fn node(site: &Site, tip: &Tip) -> Markup {
     card("node", "This node", body)
 }
 
-fn mempool(site: &Site) -> Markup {
+fn mempool(site: &Site) -> Result<Markup, RequestError> {
     let mempool = &site.context.mempool;
-    let entries: Vec<_> = mempool
-        .first_ids_blocking(MAX_LISTED)
-        .into_iter()
-        .filter_map(|txid| mempool.entry_blocking(txid))
-        .collect();
+    let mut entries = Vec::new();
+    for txid in mempool.first_ids_blocking(MAX_LISTED)? {
+        entries.extend(mempool.entry_blocking(txid)?);
+    }
     let body = html! {
         @if entries.is_empty() {
             p.muted { "The mempool is empty." }
@@ -177,7 +176,7 @@ fn mempool(site: &Site) -> Markup {
             }
         }
     };
-    card("mempool", "Mempool: next to be mined", body)
+    Ok(card("mempool", "Mempool: next to be mined", body))
 }
 
 fn held_badge() -> Markup {
@@ -210,7 +209,7 @@ fn dropped(site: &Site) -> Result<Markup, RequestError> {
 
 /// Lists the latest transactions that left the mempool, unless a block has confirmed them since.
 fn removed(site: &Site) -> Result<Markup, RequestError> {
-    let latest: Vec<_> = site.mempool_log.current().removed().take(MAX_LISTED).cloned().collect();
+    let latest: Vec<_> = site.mempool_log.current()?.removed().take(MAX_LISTED).cloned().collect();
     let mut removed = Vec::new();
     for candidate in latest {
         if site.reader().transaction(&candidate.txid)?.is_none() {

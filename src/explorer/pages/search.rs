@@ -191,7 +191,7 @@ fn find(
             }
         }
 
-        let log = site.mempool_log.current();
+        let log = site.mempool_log.current()?;
         txids.extend(log.txids().filter(|txid| part.is_in(txid) && pattern.matches(txid)));
         drop(log);
 

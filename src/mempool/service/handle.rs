@@ -17,7 +17,7 @@ use crate::addresses::AddressDelta;
 use crate::block_assembly::TemplateTransactions;
 use crate::difference::{self, Summary};
 use crate::entry::{EntryInfo, TxSubmission};
-use crate::error::RejectError;
+use crate::error::{MempoolStopped, RejectError};
 use crate::fee_estimator::{FeeEstimate, MAX_TARGET};
 use crate::orphanage::OrphanInfo;
 use crate::pagination::{Cursor, Page};
@@ -44,7 +44,7 @@ pub struct ImportOptions {
 /// A cloneable handle to the mempool thread.
 ///
 /// Each query runs after all chain events published before it are applied. Once the thread has
-/// stopped, queries return empty results and submissions fail with [`RejectError::Stopped`].
+/// stopped, queries fail with [`MempoolStopped`] and submissions with [`RejectError::Stopped`].
 ///
 /// # Panics
 /// The `_blocking` methods panic if they have to wait within an async runtime.
@@ -60,21 +60,6 @@ pub struct MempoolHandle {
     pub(crate) fixed_fee_estimate: Arc<Mutex<Option<u64>>>,
 }
 
-/// Defines the async and the blocking form of a query.
-macro_rules! query {
-    ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $output:ty, |$pool:ident| $body:expr) => {
-        $(#[$doc])*
-        pub async fn $name(&self, $($arg: $type),*) -> $output {
-            self.query(move |$pool: &Pool| $body).await.unwrap_or_default()
-        }
-
-        #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
-        pub fn $blocking(&self, $($arg: $type),*) -> $output {
-            self.query_blocking(move |$pool: &Pool| $body).unwrap_or_default()
-        }
-    };
-}
-
 fn query_command<A: Send + 'static>(
     query: impl FnOnce(&Pool) -> A + Send + 'static,
     reply: oneshot::Sender<A>,
@@ -84,93 +69,132 @@ fn query_command<A: Send + 'static>(
 }
 
 impl MempoolHandle {
-    /// Sends a command and waits for its reply. Returns `None` once the thread has stopped.
-    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+    /// Sends a command and waits for its reply.
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> Command,
+    ) -> Result<T, MempoolStopped> {
         let (reply, response) = oneshot::channel();
-        self.commands.send(command(reply)).await.ok()?;
-        response.await.ok()
+        self.commands.send(command(reply)).await.map_err(|_| MempoolStopped)?;
+        response.await.map_err(|_| MempoolStopped)
     }
 
     fn request_blocking<T>(
         &self,
         command: impl FnOnce(oneshot::Sender<T>) -> Command,
-    ) -> Option<T> {
+    ) -> Result<T, MempoolStopped> {
         let (reply, response) = oneshot::channel();
-        self.commands.blocking_send(command(reply)).ok()?;
-        response.blocking_recv().ok()
+        self.commands.blocking_send(command(reply)).map_err(|_| MempoolStopped)?;
+        response.blocking_recv().map_err(|_| MempoolStopped)
     }
 
     async fn query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
-    ) -> Option<T> {
+    ) -> Result<T, MempoolStopped> {
         self.request(|reply| query_command(query, reply)).await
     }
 
     /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
-    /// stale; [`MempoolHandle::get`] is exact.
+    /// stale; [`Self::get_blocking`] is exact.
     #[must_use]
     pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
         self.read_view.get(txid)
     }
 
-    query! {
-        /// Returns a transaction if it is in the mempool.
-        get, get_blocking, (txid: Txid) -> Option<Arc<Transaction>>, |pool| pool.get(&txid).cloned()
-    }
-    query! {
-        /// Returns whether a transaction is in the mempool.
-        contains, contains_blocking, (txid: Txid) -> bool, |pool| pool.get(&txid).is_some()
-    }
-    query! {
-        /// Returns all txids, highest ancestor score first.
-        ids, ids_blocking, () -> Vec<Txid>, |pool| pool.ids().collect()
-    }
-    query! {
-        /// Returns the `count` txids with the highest ancestor scores, highest first.
-        first_ids, first_ids_blocking, (count: usize) -> Vec<Txid>, |pool| pool.ids().take(count).collect()
-    }
-    query! {
-        /// Returns the details of a mempool transaction.
-        entry, entry_blocking, (txid: Txid) -> Option<EntryInfo>, |pool| pool.entry(&txid)
-    }
-    query! {
-        /// Returns the details of all transactions, highest ancestor score first.
-        entries, entries_blocking, () -> Vec<EntryInfo>, |pool| pool.entries()
-    }
-    query! {
-        /// Returns all transactions with their arrival times in Unix seconds, parents before
-        /// children.
-        transactions, transactions_blocking, () -> Vec<(Txid, Arc<Transaction>, u64)>, |pool| pool.transactions()
-    }
-    query! {
-        /// Returns the locally submitted transactions, parents before children.
-        local_transactions, local_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.local_transactions()
-    }
-    query! {
-        /// Returns one page of the mempool; see [`Pool::page`].
-        page, page_blocking, (after: Option<Cursor>, max_bytes: u64) -> Page, |pool| pool.page(after, max_bytes)
-    }
-    query! {
-        /// Returns the effect of the mempool's transactions on the balance of an address.
-        address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
-    }
-    query! {
-        /// Returns the transactions that pay an address or spend its coins, parents before
-        /// children.
-        address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
-        |pool| pool.address_transactions(&key)
+    /// Returns a transaction if it is in the mempool.
+    pub fn get_blocking(&self, txid: Txid) -> Result<Option<Arc<Transaction>>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.get(&txid).cloned())
     }
 
-    /// Looks up transactions by BIP152 short ID. Returns an empty list once the mempool has stopped.
+    /// Returns whether a transaction is in the mempool.
+    pub async fn contains(&self, txid: Txid) -> Result<bool, MempoolStopped> {
+        self.query(move |pool| pool.get(&txid).is_some()).await
+    }
+
+    /// Blocking form of [`Self::contains`].
+    pub fn contains_blocking(&self, txid: Txid) -> Result<bool, MempoolStopped> {
+        self.query_blocking(move |pool| pool.get(&txid).is_some())
+    }
+
+    /// Returns all txids, highest ancestor score first.
+    pub async fn ids(&self) -> Result<Vec<Txid>, MempoolStopped> {
+        self.query(|pool| pool.ids().collect()).await
+    }
+
+    /// Blocking form of [`Self::ids`].
+    pub fn ids_blocking(&self) -> Result<Vec<Txid>, MempoolStopped> {
+        self.query_blocking(|pool| pool.ids().collect())
+    }
+
+    /// Returns the `count` txids with the highest ancestor scores, highest first.
+    pub fn first_ids_blocking(&self, count: usize) -> Result<Vec<Txid>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.ids().take(count).collect())
+    }
+
+    /// Returns the details of a mempool transaction.
+    pub async fn entry(&self, txid: Txid) -> Result<Option<EntryInfo>, MempoolStopped> {
+        self.query(move |pool| pool.entry(&txid)).await
+    }
+
+    /// Blocking form of [`Self::entry`].
+    pub fn entry_blocking(&self, txid: Txid) -> Result<Option<EntryInfo>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.entry(&txid))
+    }
+
+    /// Returns the details of all transactions, highest ancestor score first.
+    pub fn entries_blocking(&self) -> Result<Vec<EntryInfo>, MempoolStopped> {
+        self.query_blocking(|pool| pool.entries())
+    }
+
+    /// Returns all transactions with their arrival times in Unix seconds, parents before
+    /// children.
+    pub fn transactions_blocking(
+        &self,
+    ) -> Result<Vec<(Txid, Arc<Transaction>, u64)>, MempoolStopped> {
+        self.query_blocking(|pool| pool.transactions())
+    }
+
+    /// Returns the locally submitted transactions, parents before children.
+    pub async fn local_transactions(&self) -> Result<Vec<Arc<Transaction>>, MempoolStopped> {
+        self.query(|pool| pool.local_transactions()).await
+    }
+
+    /// Blocking form of [`Self::local_transactions`].
+    pub fn local_transactions_blocking(&self) -> Result<Vec<Arc<Transaction>>, MempoolStopped> {
+        self.query_blocking(|pool| pool.local_transactions())
+    }
+
+    /// Returns one page of the mempool; see [`Pool::page`].
+    pub fn page_blocking(
+        &self,
+        after: Option<Cursor>,
+        max_bytes: u64,
+    ) -> Result<Page, MempoolStopped> {
+        self.query_blocking(move |pool| pool.page(after, max_bytes))
+    }
+
+    /// Returns the effect of the mempool's transactions on the balance of an address.
+    pub fn address_delta_blocking(&self, key: PubkeyHash) -> Result<AddressDelta, MempoolStopped> {
+        self.query_blocking(move |pool| pool.address_delta(&key))
+    }
+
+    /// Returns the transactions that pay an address or spend its coins, parents before
+    /// children.
+    pub fn address_transactions_blocking(
+        &self,
+        key: PubkeyHash,
+    ) -> Result<Vec<(Txid, Arc<Transaction>)>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.address_transactions(&key))
+    }
+
+    /// Looks up transactions by BIP152 short ID.
     pub async fn match_short_ids(
         &self,
         key: ShortIdKey,
         ids: Vec<ShortId>,
-    ) -> Vec<Option<HashedTx>> {
-        self.query(move |pool| short_ids::lookup(pool.graph(), &key, &ids))
-            .await
-            .unwrap_or_default()
+    ) -> Result<Vec<Option<HashedTx>>, MempoolStopped> {
+        self.query(move |pool| short_ids::lookup(pool.graph(), &key, &ids)).await
     }
 
     /// Returns the digest of all txids, without waiting for the mempool thread.
@@ -179,8 +203,8 @@ impl MempoolHandle {
     }
 
     /// Describes the mempool in up to `max_buckets` digests, for a peer's
-    /// [`Self::difference_blocking`]. Returns `None` once the mempool has stopped.
-    pub async fn summary(&self, max_buckets: usize) -> Option<Summary> {
+    /// [`Self::difference_blocking`].
+    pub async fn summary(&self, max_buckets: usize) -> Result<Summary, MempoolStopped> {
         let now = (self.clock)();
         self.query(move |pool| {
             let min_fee_rate = pool.info(now).min_fee_rate;
@@ -201,7 +225,7 @@ impl MempoolHandle {
         after: Option<Cursor>,
         max_bytes: u64,
         min_size: u64,
-    ) -> Page {
+    ) -> Result<Page, MempoolStopped> {
         let now = (self.clock)();
         // Under `setmocktime`, the clock stands still, and no transaction would reach a minimum age.
         let system_clock = system_clock();
@@ -212,11 +236,13 @@ impl MempoolHandle {
         self.query_blocking(move |pool| {
             difference::page(pool.graph(), &other, after, max_bytes, min_size, now)
         })
-        .unwrap_or_default()
     }
 
     /// Returns each of `txids` that is in the mempool as a transaction with its age in seconds.
-    pub fn aged_blocking(&self, txids: Vec<Txid>) -> Vec<(Arc<Transaction>, u64)> {
+    pub fn aged_blocking(
+        &self,
+        txids: Vec<Txid>,
+    ) -> Result<Vec<(Arc<Transaction>, u64)>, MempoolStopped> {
         let now = (self.clock)();
         self.query_blocking(move |pool| {
             txids
@@ -225,54 +251,88 @@ impl MempoolHandle {
                 .map(|entry| (Arc::clone(&entry.tx), now.saturating_sub(entry.time)))
                 .collect()
         })
-        .unwrap_or_default()
     }
 
-    query! {
-        /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
-        /// once the mempool has stopped.
-        template, template_blocking, (max_bytes: u64, max_sigops: u64) -> Option<TemplateTransactions>,
-        |pool| Some(pool.template(max_bytes, max_sigops))
+    /// Selects transactions for a block within `max_bytes` and `max_sigops`.
+    pub async fn template(
+        &self,
+        max_bytes: u64,
+        max_sigops: u64,
+    ) -> Result<TemplateTransactions, MempoolStopped> {
+        self.query(move |pool| pool.template(max_bytes, max_sigops)).await
     }
 
-    /// Returns mempool statistics, or `None` once the mempool has stopped.
-    pub async fn info(&self) -> Option<MempoolInfo> {
+    /// Blocking form of [`Self::template`].
+    pub fn template_blocking(
+        &self,
+        max_bytes: u64,
+        max_sigops: u64,
+    ) -> Result<TemplateTransactions, MempoolStopped> {
+        self.query_blocking(move |pool| pool.template(max_bytes, max_sigops))
+    }
+
+    /// Returns mempool statistics.
+    pub async fn info(&self) -> Result<MempoolInfo, MempoolStopped> {
         let now = (self.clock)();
         self.query(move |pool| pool.info(now)).await
     }
 
     /// Blocking form of [`Self::info`].
-    pub fn info_blocking(&self) -> Option<MempoolInfo> {
+    pub fn info_blocking(&self) -> Result<MempoolInfo, MempoolStopped> {
         let now = (self.clock)();
         self.query_blocking(move |pool| pool.info(now))
     }
 
-    query! {
-        /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
-        ancestors, ancestors_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.ancestors(&txid)
+    /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
+    pub fn ancestors_blocking(&self, txid: Txid) -> Result<Option<Vec<EntryInfo>>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.ancestors(&txid))
     }
-    query! {
-        /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
-        descendants, descendants_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.descendants(&txid)
+
+    /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
+    pub fn descendants_blocking(
+        &self,
+        txid: Txid,
+    ) -> Result<Option<Vec<EntryInfo>>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.descendants(&txid))
     }
-    query! {
-        /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
-        /// within the ancestor and descendant limits.
-        fits_chain_limits, fits_chain_limits_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
-        |pool| pool.validator().fits_chain_limits(&parents, size)
+
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
+    /// within the ancestor and descendant limits.
+    pub fn fits_chain_limits_blocking(
+        &self,
+        parents: BTreeSet<Txid>,
+        size: u64,
+    ) -> Result<bool, MempoolStopped> {
+        self.query_blocking(move |pool| pool.validator().fits_chain_limits(&parents, size))
     }
-    query! {
-        /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
-        ids_at, ids_at_blocking, () -> (Vec<Txid>, u64), |pool| (pool.ids().collect(), pool.sequence())
+
+    /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
+    pub fn ids_at_blocking(&self) -> Result<(Vec<Txid>, u64), MempoolStopped> {
+        self.query_blocking(|pool| (pool.ids().collect(), pool.sequence()))
     }
-    query! {
-        /// Returns the mempool transaction, if any, that spends each outpoint.
-        spenders, spenders_blocking, (outpoints: Vec<OutPoint>) -> Vec<Option<Txid>>,
-        |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
+
+    /// Returns the mempool transaction, if any, that spends each outpoint.
+    pub async fn spenders(
+        &self,
+        outpoints: Vec<OutPoint>,
+    ) -> Result<Vec<Option<Txid>>, MempoolStopped> {
+        self.query(move |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect())
+            .await
     }
-    query! {
-        /// Returns all fee deltas set by `prioritisetransaction`.
-        priorities, priorities_blocking, () -> Vec<Priority>, |pool| pool.priorities()
+
+    /// Blocking form of [`Self::spenders`].
+    pub fn spenders_blocking(
+        &self,
+        outpoints: Vec<OutPoint>,
+    ) -> Result<Vec<Option<Txid>>, MempoolStopped> {
+        self.query_blocking(move |pool| {
+            outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
+        })
+    }
+
+    /// Returns all fee deltas set by `prioritisetransaction`.
+    pub fn priorities_blocking(&self) -> Result<Vec<Priority>, MempoolStopped> {
+        self.query_blocking(|pool| pool.priorities())
     }
 
     /// Validates a transaction and adds it to the mempool. If it is already there, the call
@@ -313,22 +373,25 @@ impl MempoolHandle {
 
     /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
     /// they are submitted manually or confirmed again.
-    pub fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
-        self.update_blocking(move |pool| pool.add_dropped(transactions));
+    pub fn add_dropped_blocking(
+        &self,
+        transactions: Vec<Arc<Transaction>>,
+    ) -> Result<(), MempoolStopped> {
+        self.update_blocking(move |pool| pool.add_dropped(transactions))
     }
 
     /// Undoes [`Self::add_dropped_blocking`].
-    pub fn remove_dropped_blocking(&self, txids: Vec<Txid>) {
-        self.update_blocking(move |pool| pool.remove_dropped(&txids));
+    pub fn remove_dropped_blocking(&self, txids: Vec<Txid>) -> Result<(), MempoolStopped> {
+        self.update_blocking(move |pool| pool.remove_dropped(&txids))
     }
 
     /// Returns the transactions that stay out of the mempool until they are submitted manually.
-    pub fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
+    pub fn dropped_blocking(&self) -> Result<Vec<Arc<Transaction>>, MempoolStopped> {
         self.update_blocking(|pool| pool.dropped())
     }
 
     /// Returns the transaction count and bytes of the last block template, if there was one.
-    pub fn last_template_blocking(&self) -> Option<(usize, u64)> {
+    pub fn last_template_blocking(&self) -> Result<Option<(usize, u64)>, MempoolStopped> {
         self.update_blocking(|pool| pool.last_template())
     }
 
@@ -341,7 +404,7 @@ impl MempoolHandle {
     pub async fn query_with_view<T: Send + 'static>(
         &self,
         mut query: impl FnOnce(&Pool) -> T + Send + 'static,
-    ) -> Option<(T, ChainReader)> {
+    ) -> Result<(T, ChainReader), MempoolStopped> {
         let start = Instant::now();
         loop {
             let (reply, response) = oneshot::channel();
@@ -359,9 +422,9 @@ impl MempoolHandle {
                 let _ = reply.send(result);
             };
             let command = Command::QueryWithView(Box::new(attempt));
-            self.commands.send(command).await.ok()?;
-            match response.await.ok()? {
-                Ok(result) => return Some(result),
+            self.commands.send(command).await.map_err(|_| MempoolStopped)?;
+            match response.await.map_err(|_| MempoolStopped)? {
+                Ok(result) => return Ok(result),
                 Err(returned_query) => query = returned_query,
             }
         }
@@ -371,39 +434,38 @@ impl MempoolHandle {
     pub fn query_with_view_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
-    ) -> Option<(T, ChainReader)> {
+    ) -> Result<(T, ChainReader), MempoolStopped> {
         // A separate statement, so that the wait does not keep the database open.
-        let attempt = self.pool.upgrade()?.try_query(query);
+        let attempt = self.pool.upgrade().ok_or(MempoolStopped)?.try_query(query);
         match attempt {
-            Ok(result) => Some(result),
+            Ok(result) => Ok(result),
             Err(query) => block_on(self.query_with_view(query)),
         }
     }
 
-    /// Runs `query`, on this thread if the mempool thread is idle. Returns `None` once that thread has
-    /// stopped.
+    /// Runs `query`, on this thread if the mempool thread is idle.
     pub fn query_blocking<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Pool) -> T + Send + 'static,
-    ) -> Option<T> {
+    ) -> Result<T, MempoolStopped> {
         // A separate statement, so that the wait does not keep the database open.
-        let attempt = self.pool.upgrade()?.try_query(query);
+        let attempt = self.pool.upgrade().ok_or(MempoolStopped)?.try_query(query);
         match attempt {
-            Ok((result, _)) => Some(result),
+            Ok((result, _)) => Ok(result),
             Err(query) => self.request_blocking(|reply| query_command(query, reply)),
         }
     }
 
-    /// Runs `update` on the mempool thread. Returns the default once the thread has stopped.
-    fn update_blocking<T: Default + Send + 'static>(
+    /// Runs `update` on the mempool thread.
+    fn update_blocking<T: Send + 'static>(
         &self,
         update: impl FnOnce(&mut Pool) -> T + Send + 'static,
-    ) -> T {
+    ) -> Result<T, MempoolStopped> {
         let command = |reply: oneshot::Sender<T>| {
             // The caller may have dropped the receiver.
             Command::Update(Box::new(move |pool| drop(reply.send(update(pool)))))
         };
-        self.request_blocking(command).unwrap_or_default()
+        self.request_blocking(command)
     }
 
     /// Records that transactions were sent to a peer.
@@ -437,7 +499,7 @@ impl MempoolHandle {
         let count = transactions.len();
         let submissions = without_fee_limits(transactions);
         let command = |reply| submit_command(submissions, ages, source, Mode::Each, reply);
-        let result = self.request(command).await.unwrap_or_else(|| PackageResult::stopped(count));
+        let result = self.request(command).await.unwrap_or_else(|_| PackageResult::stopped(count));
         result.answers
     }
 
@@ -483,12 +545,12 @@ impl MempoolHandle {
     ) -> PackageResult {
         let count = submissions.len();
         self.request_blocking(|reply| submit_command(submissions, Vec::new(), source, mode, reply))
-            .unwrap_or_else(|| PackageResult::stopped(count))
+            .unwrap_or_else(|_| PackageResult::stopped(count))
     }
 
     /// Returns the orphan transactions, oldest first.
-    pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
-        self.request_blocking(Command::Orphans).unwrap_or_default()
+    pub fn orphans_blocking(&self) -> Result<Vec<OrphanInfo>, MempoolStopped> {
+        self.request_blocking(Command::Orphans)
     }
 
     /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
@@ -498,14 +560,18 @@ impl MempoolHandle {
     /// Returns a message if there are too many fee deltas or the mempool has stopped.
     pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
         let result = self.request_blocking(|reply| Command::Prioritise(txid, delta, reply));
-        result.ok_or_else(stopped_message)?.map_err(|error| error.to_string())
+        result.map_err(stopped_message)?.map_err(|error| error.to_string())
     }
 
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
     /// see [`Pool::estimate_fees`]. Returns `None` if there is not enough data.
-    pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
-        let [estimate] = self.estimate_fees_blocking([target], max_block_size);
-        estimate
+    pub fn estimate_fee_blocking(
+        &self,
+        target: u32,
+        max_block_size: u32,
+    ) -> Result<Option<FeeEstimate>, MempoolStopped> {
+        let [estimate] = self.estimate_fees_blocking([target], max_block_size)?;
+        Ok(estimate)
     }
 
     /// Like [`Self::estimate_fee_blocking`], for several ascending targets.
@@ -513,14 +579,14 @@ impl MempoolHandle {
         &self,
         targets: [u32; N],
         max_block_size: u32,
-    ) -> [Option<FeeEstimate>; N] {
+    ) -> Result<[Option<FeeEstimate>; N], MempoolStopped> {
         if let Some(rate) = self.fixed_fee_estimate() {
-            return targets
-                .map(|target| Some(FeeEstimate { rate, blocks: target.clamp(1, MAX_TARGET) }));
+            let estimate =
+                |target: u32| Some(FeeEstimate { rate, blocks: target.clamp(1, MAX_TARGET) });
+            return Ok(targets.map(estimate));
         }
         let now = (self.clock)();
         self.query_blocking(move |pool| pool.estimate_fees(targets, max_block_size, now))
-            .unwrap_or([None; N])
     }
 
     /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait
@@ -536,7 +602,7 @@ impl MempoolHandle {
 
     /// Saves the mempool and the fee estimates. A failure to save only the estimates is a warning.
     pub fn save_blocking(&self) -> SaveResult {
-        self.request_blocking(Command::Save).ok_or_else(stopped_message)?
+        self.request_blocking(Command::Save).map_err(stopped_message)?
     }
 
     /// Submits the transactions of a saved mempool. Returns the number of the file's
@@ -566,12 +632,12 @@ impl MempoolHandle {
             txids.insert(saved.tx.txid());
         }
         self.request_blocking(|reply| Command::Restore(contents.transactions, reply))
-            .ok_or_else(stopped_message)?;
+            .map_err(stopped_message)?;
 
         self.query_blocking(move |pool| {
             txids.iter().filter(|txid| pool.get(txid).is_none()).count()
         })
-        .ok_or_else(stopped_message)
+        .map_err(stopped_message)
     }
 
     /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
@@ -605,7 +671,7 @@ fn read_for_import(path: &Path) -> Result<Contents, String> {
     Ok(Contents::from(records))
 }
 
-fn stopped_message() -> String {
+fn stopped_message(_: MempoolStopped) -> String {
     RejectError::Stopped.to_string()
 }
 

@@ -16,7 +16,8 @@ use quarry_core::primitives::{Block, COIN, OutPoint, Transaction};
 use crate::service::command::Command;
 use crate::testing::Running;
 use crate::{
-    MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn, spawn_with_file,
+    MempoolHandle, MempoolStopped, Policy, RejectError, RemovalReason, TxSource, persist, spawn,
+    spawn_with_file,
 };
 
 /// A test chain with a mempool. Both shut down on drop.
@@ -61,7 +62,7 @@ impl Node {
     }
 
     pub(crate) fn assert_mempool(&self, transactions: &[&Transaction]) {
-        let mut found = self.mempool().ids_blocking();
+        let mut found = self.mempool().ids_blocking().unwrap();
         let mut expected: Vec<_> = transactions.iter().map(|tx| tx.txid()).collect();
         found.sort();
         expected.sort();
@@ -91,12 +92,12 @@ fn query_runs_on_its_own_thread_only_if_the_mempool_is_current() {
         assert_eq!(query().unwrap().0, 1);
     }
     let end = Instant::now() + Duration::from_secs(60);
-    while query() != Some((1, std::thread::current().id())) {
+    while query() != Ok((1, std::thread::current().id())) {
         assert!(Instant::now() < end, "the idle mempool runs every query");
         std::thread::sleep(Duration::from_millis(1));
     }
     node.mempool = None;
-    assert_eq!(query(), None);
+    assert_eq!(query(), Err(MempoolStopped));
 }
 
 /// A restart restores the mempool, except for transactions that were confirmed in the meantime.
@@ -116,9 +117,9 @@ fn mempool_survives_a_restart() {
     for tx in [&parent, &child, &other] {
         node.submit(tx);
     }
-    let before = node.mempool().entries_blocking();
+    let before = node.mempool().entries_blocking().unwrap();
     node.restart(&file);
-    assert_eq!(node.mempool().entries_blocking(), before);
+    assert_eq!(node.mempool().entries_blocking().unwrap(), before);
 
     node.mempool = None;
     let again = spawn(node.chain.handle().clone(), Policy::default(), quarry_chain::system_clock());
@@ -153,7 +154,7 @@ fn fee_deltas_survive_restarts_with_or_without_their_transactions() {
         node.mempool().prioritise_blocking(tx.txid(), delta).unwrap();
     }
     let deltas = |node: &Node| -> Vec<_> {
-        let priorities = node.mempool().priorities_blocking();
+        let priorities = node.mempool().priorities_blocking().unwrap();
         priorities.iter().map(|it| (it.txid, it.delta)).collect()
     };
     let before = deltas(&node);
@@ -161,11 +162,11 @@ fn fee_deltas_survive_restarts_with_or_without_their_transactions() {
     for _ in 0..2 {
         node.restart(&file);
         assert_eq!(deltas(&node), before);
-        assert!(node.mempool().dropped_blocking().is_empty());
-        assert!(node.mempool().contains_blocking(present.txid()));
+        assert!(node.mempool().dropped_blocking().unwrap().is_empty());
+        assert!(node.mempool().contains_blocking(present.txid()).unwrap());
     }
     node.submit(&absent);
-    let entry = node.mempool().entry_blocking(absent.txid()).unwrap();
+    let entry = node.mempool().entry_blocking(absent.txid()).unwrap().unwrap();
     assert_eq!(entry.priority, 700);
 }
 
@@ -232,7 +233,7 @@ fn fee_estimates_survive_a_restart() {
         started.unwrap().into()
     };
     let estimate = |running: &Running| {
-        let found = running.handle().estimate_fee_blocking(2, 1_000_000);
+        let found = running.handle().estimate_fee_blocking(2, 1_000_000).unwrap();
         found.map(|found| found.rate)
     };
     let running = start();
@@ -274,7 +275,7 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
     assert!(!again.newly);
     node.assert_mempool(&[&parent, &child]);
     assert_eq!(
-        node.mempool().spenders_blocking(vec![coinbase_coin(&blocks[0])]),
+        node.mempool().spenders_blocking(vec![coinbase_coin(&blocks[0])]).unwrap(),
         [Some(parent.txid())]
     );
     node.block(&blocks[2], &[&parent, &child], 0);
@@ -355,7 +356,7 @@ fn reorg_preserves_the_local_flag() {
     let fourth = node.block(&blocks[2], &[], 2);
     node.block(&fourth, &[], 2);
     node.assert_mempool(&[&ours, &theirs]);
-    for entry in node.mempool().entries_blocking() {
+    for entry in node.mempool().entries_blocking().unwrap() {
         assert_eq!(entry.local, entry.txid == ours.txid());
     }
 }
@@ -490,14 +491,33 @@ fn invalid_signature_is_misbehavior() {
 }
 
 #[test]
-fn stopped_mempool_rejects_submissions_and_returns_empty_results() {
+fn stopped_mempool_rejects_submissions() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let handle = node.mempool().clone();
     drop(node);
     let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, COIN)]);
     assert_eq!(handle.submit_blocking(tx, TxSource::Local), Err(RejectError::Stopped));
-    assert!(handle.ids_blocking().is_empty() && handle.info_blocking().is_none());
+}
+
+#[test]
+fn queries_of_a_stopped_mempool_fail() {
+    let node = Node::new();
+    let blocks = node.chain.extend(2);
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
+    node.submit(&tx);
+    let handle = node.mempool().clone();
+    drop(node);
+
+    assert_eq!(handle.ids_blocking(), Err(MempoolStopped));
+    assert_eq!(handle.contains_blocking(tx.txid()), Err(MempoolStopped));
+    assert_eq!(block_on(handle.contains(tx.txid())), Err(MempoolStopped));
+    assert_eq!(handle.dropped_blocking(), Err(MempoolStopped));
+    assert!(handle.info_blocking().is_err());
+    assert!(handle.orphans_blocking().is_err());
+    assert!(handle.estimate_fee_blocking(2, 1_000_000).is_err());
+    assert!(handle.query_with_view_blocking(|_| ()).is_err());
+    assert!(block_on(handle.query_with_view(|_| ())).is_err());
 }
 
 // S2: a panic stops the mempool thread and propagates to the caller of `join`.
@@ -511,7 +531,7 @@ fn thread_panic_propagates_to_join() {
     let joined = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| task.join()));
     let panic = joined.expect_err("join resumes the panic");
     assert_eq!(panic.downcast_ref::<&str>(), Some(&"injected"));
-    assert!(handle.ids_blocking().is_empty());
+    assert_eq!(handle.ids_blocking(), Err(MempoolStopped));
 }
 
 /// The thread is blocked until the event log overflows, so it must revalidate the whole mempool.
@@ -561,7 +581,7 @@ fn query_that_awaits_a_reorg_lets_other_commands_pass() {
     let node = node_in_reorg();
     let mut query = pin!(node.mempool().query_with_view(|_| ()));
     assert!(query.as_mut().now_or_never().is_none());
-    assert!(node.mempool().ids_blocking().is_empty());
+    assert!(node.mempool().ids_blocking().unwrap().is_empty());
     assert!(query.as_mut().now_or_never().is_none());
     node.chain.extend(1);
     assert_eq!(block_on(query).unwrap().1.tip().height, 2);

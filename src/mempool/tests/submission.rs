@@ -35,7 +35,7 @@ fn split(reward: &Block, outputs: u64) -> Transaction {
 /// Polls until the mempool has `count` transactions. Orphans are revalidated in the background.
 fn wait_for(node: &Node, count: usize) {
     let end = Instant::now() + Duration::from_secs(60);
-    while node.mempool().ids_blocking().len() != count {
+    while node.mempool().ids_blocking().unwrap().len() != count {
         assert!(Instant::now() < end, "timed out waiting for {count} transactions");
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -106,8 +106,8 @@ fn test_accept_leaves_the_mempool_unchanged() {
     let other = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN)]);
     let replacement = pay(1, &[coinbase_coin(&blocks[1])], &[(2, COIN / 2)]);
     node.submit(&other);
-    let before = node.mempool().entries_blocking();
-    let sequence = node.mempool().ids_at_blocking().1;
+    let before = node.mempool().entries_blocking().unwrap();
+    let sequence = node.mempool().ids_at_blocking().unwrap().1;
     let test_accept = |all: &[&Transaction]| node.mempool().test_accept_blocking(submissions(all));
     let results = test_accept(&[&parent, &child]);
     assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly)));
@@ -115,8 +115,8 @@ fn test_accept_leaves_the_mempool_unchanged() {
     assert!(test_accept(&[&replacement])[0].is_ok());
     let error = test_accept(&[&replacement, &parent]).remove(0).unwrap_err();
     assert_eq!(error.reject_reason(), "bip125-replacement-disallowed");
-    assert_eq!(node.mempool().entries_blocking(), before);
-    assert_eq!(node.mempool().ids_at_blocking().1, sequence);
+    assert_eq!(node.mempool().entries_blocking().unwrap(), before);
+    assert_eq!(node.mempool().ids_at_blocking().unwrap().1, sequence);
 }
 
 /// ```text
@@ -182,7 +182,7 @@ fn cpfp_parents_are_excluded_from_fee_estimates() {
     node.block(&blocks[8], &mined.iter().collect::<Vec<_>>(), 0);
     node.assert_mempool(&[]);
     // Expect the rate of the standalone transactions: 2,000 satoshis for about 190 bytes.
-    let found = node.mempool().estimate_fee_blocking(1, 1_000_000);
+    let found = node.mempool().estimate_fee_blocking(1, 1_000_000).unwrap();
     assert!(found.is_some_and(|found| found.rate > 9_000), "{found:?}");
 }
 
@@ -261,7 +261,7 @@ fn orphan_is_accepted_when_a_reorg_makes_its_coin_unspent() {
     let other = node.block(&blocks[2], &[], 2);
     node.block(&other, &[], 2);
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !node.mempool().contains_blocking(theirs.txid()) {
+    while !node.mempool().contains_blocking(theirs.txid()).unwrap() {
         assert!(Instant::now() < deadline, "the orphan is not accepted");
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -416,7 +416,7 @@ fn package_rbf_allows_the_child_to_conflict() {
     assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
     assert_eq!(accepted.replaced, [original.txid()]);
     assert_eq!(accepted.together, [zero_fee.txid(), child.txid()]);
-    let child = node.mempool().entry_blocking(child.txid()).unwrap();
+    let child = node.mempool().entry_blocking(child.txid()).unwrap().unwrap();
     assert_eq!((child.depends, child.ancestors.count), (vec![zero_fee.txid()], 2));
 }
 

@@ -104,9 +104,9 @@ impl Regtest {
     /// Forgets the held transactions that have left the mempool, and returns the mempool's size.
     pub(super) fn refresh_held(&self) -> Result<usize, RegtestError> {
         // The query also brings the cached view up to date.
-        let info = self.mempool.info_blocking();
+        let info = self.mempool.info_blocking()?;
         lock(&self.state.held).retain(|txid| self.mempool.get_cached(txid).is_some());
-        Ok(info.ok_or(TemplateError::MempoolStopped)?.count)
+        Ok(info.count)
     }
 
     /// Returns a template on the tip, and the transactions of it that are due, parents first. A
@@ -231,6 +231,6 @@ const fn is_shutdown(error: &RegtestError) -> bool {
     matches!(
         error,
         RegtestError::Submit(SubmitError::Stopped)
-            | RegtestError::Template(TemplateError::MempoolStopped)
+            | RegtestError::Template(TemplateError::MempoolStopped(_))
     )
 }

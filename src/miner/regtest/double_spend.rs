@@ -54,10 +54,10 @@ impl<'a> Planner<'a> {
         keys: KeySource<'a>,
         fork_height: u32,
         tip_height: u32,
-    ) -> Self {
+    ) -> Result<Self, RegtestError> {
         let dropped =
-            tools.mempool.dropped_blocking().into_iter().map(|tx| (tx.txid(), tx)).collect();
-        Self { tools, keys, fork_height, tip_height, dropped, replacements: HashMap::new() }
+            tools.mempool.dropped_blocking()?.into_iter().map(|tx| (tx.txid(), tx)).collect();
+        Ok(Self { tools, keys, fork_height, tip_height, dropped, replacements: HashMap::new() })
     }
 
     pub(super) fn into_replacements(self) -> HashMap<Txid, Arc<Transaction>> {
@@ -72,7 +72,7 @@ impl<'a> Planner<'a> {
             return Ok(Some(LocatedTx { txid, tx, height: Some(confirmed.height) }));
         }
         let unconfirmed =
-            self.tools.mempool.get_blocking(txid).or_else(|| self.dropped.get(&txid).cloned());
+            self.tools.mempool.get_blocking(txid)?.or_else(|| self.dropped.get(&txid).cloned());
         Ok(unconfirmed.map(|tx| LocatedTx { txid, tx, height: None }))
     }
 

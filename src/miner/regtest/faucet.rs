@@ -95,8 +95,8 @@ impl Regtest {
             .try_collect()
             .map_err(database_error)?;
 
-        let mut pending = self.mempool.dropped_blocking();
-        let unconfirmed = self.mempool.address_transactions_blocking(faucet_payout());
+        let mut pending = self.mempool.dropped_blocking()?;
+        let unconfirmed = self.mempool.address_transactions_blocking(faucet_payout())?;
         pending.extend(unconfirmed.into_iter().map(|(_, tx)| tx));
         let spent: HashSet<OutPoint> =
             pending.iter().flat_map(|tx| &tx.inputs).map(|input| input.previous_output).collect();

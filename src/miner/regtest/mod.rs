@@ -22,7 +22,7 @@ use quarry_core::primitives::{
 };
 use quarry_core::sha256d::{NonceRange, NonceScanner};
 use quarry_core::util::sync::lock;
-use quarry_mempool::{MempoolHandle, TemplateTx};
+use quarry_mempool::{MempoolHandle, MempoolStopped, TemplateTx};
 use tokio::sync::watch;
 
 use super::generate::GenerateError;
@@ -89,6 +89,12 @@ pub enum RegtestError {
     Template(#[from] TemplateError),
     #[error(transparent)]
     Submit(#[from] SubmitError),
+}
+
+impl From<MempoolStopped> for RegtestError {
+    fn from(error: MempoolStopped) -> Self {
+        Self::Template(error.into())
+    }
 }
 
 fn database_error(error: impl ToString) -> RegtestError {

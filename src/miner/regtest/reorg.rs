@@ -152,18 +152,19 @@ impl Regtest {
             .map(|(height, block)| BlockId { hash: block.hash(), height })
             .collect();
         disconnected.reverse();
-        let planner = Planner::new(self, keys, fork.height, tip.height);
+        let planner = Planner::new(self, keys, fork.height, tip.height)?;
         let Plan { to_drop, double_spends, branch } = self.plan(planner, old_blocks, changes)?;
 
         self.refresh_held()?;
         let mut dropped = branch.dropped;
         // The reorg's events refresh explorer pages, which must already find the dropped transactions.
         self.remember_dropped(&dropped);
-        self.mempool.add_dropped_blocking(to_drop);
+        self.mempool.add_dropped_blocking(to_drop)?;
         let connected = match self.mine_branch(fork.hash, branch.blocks, &mut disconnected) {
             Ok(connected) => connected,
             Err(error) => {
-                self.mempool.remove_dropped_blocking(changes.drop.clone());
+                // The first error is the one to report, even if the mempool has stopped too.
+                let _ = self.mempool.remove_dropped_blocking(changes.drop.clone());
                 return Err(error);
             }
         };
@@ -230,11 +231,11 @@ impl Regtest {
         for tx in returned {
             let txid = tx.txid();
             // The mempool re-adds disconnected transactions itself, unless the reorg is very deep.
-            if !self.mempool.contains_blocking(txid) {
+            if !self.mempool.contains_blocking(txid)? {
                 // The query below shows the outcome.
                 let _ = self.mempool.resubmit_blocking(Arc::clone(&tx));
             }
-            if let Some(descendants) = self.mempool.descendants_blocking(txid) {
+            if let Some(descendants) = self.mempool.descendants_blocking(txid)? {
                 let family = descendants.iter().map(|entry| entry.txid).chain([txid]);
                 lock(&self.state.held).extend(family);
                 unconfirmed.push(txid);
@@ -257,11 +258,11 @@ impl Regtest {
     /// the latest reorg first.
     pub fn dropped(&self, count: usize) -> Result<Vec<Txid>, RegtestError> {
         let mut txids = Vec::new();
-        for txid in self.ever_dropped() {
+        for txid in self.ever_dropped()? {
             if txids.len() == count {
                 break;
             }
-            let is_absent = !txids.contains(&txid) && !self.mempool.contains_blocking(txid);
+            let is_absent = !txids.contains(&txid) && !self.mempool.contains_blocking(txid)?;
             if is_absent && !self.is_confirmed(&txid)? {
                 txids.push(txid);
             }
@@ -270,14 +271,14 @@ impl Regtest {
     }
 
     /// Returns the transactions that reorgs are known to have dropped, even if they have come back.
-    pub fn ever_dropped(&self) -> Vec<Txid> {
+    pub fn ever_dropped(&self) -> Result<Vec<Txid>, RegtestError> {
         // The mempool knows only the transactions that the user named, but it keeps them across a
         // restart.
         let mut named: Vec<Txid> =
-            self.mempool.dropped_blocking().iter().map(|tx| tx.txid()).collect();
+            self.mempool.dropped_blocking()?.iter().map(|tx| tx.txid()).collect();
         named.sort_unstable();
         let latest = lock(&self.state.dropped);
-        latest.iter().copied().chain(named).collect()
+        Ok(latest.iter().copied().chain(named).collect())
     }
 
     /// Returns the `count` blocks that end at `hash`, lowest first, and the hash of their parent.

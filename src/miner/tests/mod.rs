@@ -26,7 +26,7 @@ fn generated_blocks_include_mempool_transactions_and_fees() {
     let found = node.generate(3);
     assert_eq!(found[0].transactions[1..], [parent, child]);
     assert_eq!(found[0].transactions[0].outputs[0].value.0, 53 * COIN);
-    assert!(node.mempool().ids_blocking().is_empty());
+    assert!(node.mempool().ids_blocking().unwrap().is_empty());
     assert_eq!(node.chain.reader().tip().height, 5);
 }
 
@@ -119,7 +119,7 @@ fn generate_block_includes_only_given_transactions() {
     assert_eq!(node.chain.reader().tip(), before);
 
     assert_eq!(node.chain.submit(&block), Ok(BlockAccepted::NewTip { height: 4 }));
-    assert_eq!(node.mempool().ids_blocking(), [first.txid()]);
+    assert_eq!(node.mempool().ids_blocking().unwrap(), [first.txid()]);
 }
 
 /// Returns a node with a future time limit of 20 s, which allows about 120 blocks in a row without

@@ -9,7 +9,7 @@ use libp2p::request_response::{InboundRequestId, ResponseChannel};
 use quarry_chain::ChainReader;
 use quarry_core::primitives::Block;
 use quarry_core::util::log;
-use quarry_mempool::MempoolHandle;
+use quarry_mempool::{MempoolHandle, MempoolStopped};
 
 use super::uploads::{Upload, UploadBudget};
 use crate::NetworkError;
@@ -173,7 +173,8 @@ impl RequestServer {
                     channel,
                     response,
                 },
-                Err(error) => TaskResult::ChainStopped(error.to_string()),
+                Err(BuildError::Chain(error)) => TaskResult::ChainStopped(error.to_string()),
+                Err(BuildError::Mempool(MempoolStopped)) => TaskResult::MempoolStopped,
             }
         });
     }
@@ -302,6 +303,15 @@ fn max_block_size(ctx: &Context) -> usize {
     usize::try_from(max).map_or(MAX_BLOCK_BYTES, |max| max.min(MAX_BLOCK_BYTES))
 }
 
+/// Why a response could not be built.
+#[derive(Debug, thiserror::Error)]
+enum BuildError {
+    #[error(transparent)]
+    Chain(#[from] NetworkError),
+    #[error(transparent)]
+    Mempool(#[from] MempoolStopped),
+}
+
 /// Builds the response to `query`, of at most `budget` bytes. Blocking.
 fn build_response(
     reader: &ChainReader,
@@ -309,16 +319,17 @@ fn build_response(
     in_memory: Option<&Block>,
     query: Query,
     budget: usize,
-) -> Result<Response, NetworkError> {
-    match query {
+) -> Result<Response, BuildError> {
+    let response = match query {
         Query::Headers(HeadersRequest { locator, stop }) => {
-            Ok(Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS)))
+            Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS))
         }
-        Query::Blocks(hashes, version) => block_responses::build(reader, &hashes, version, budget),
-        Query::CompactBlock(hash) => block_responses::build_compact(reader, hash, budget),
-        Query::BlockTransactions(request) => block_transactions(reader, in_memory, &request),
-        Query::Mempool(request) => Ok(mempool_responses::build(mempool, request, budget)),
-    }
+        Query::Blocks(hashes, version) => block_responses::build(reader, &hashes, version, budget)?,
+        Query::CompactBlock(hash) => block_responses::build_compact(reader, hash, budget)?,
+        Query::BlockTransactions(request) => block_transactions(reader, in_memory, &request)?,
+        Query::Mempool(request) => mempool_responses::build(mempool, request, budget)?,
+    };
+    Ok(response)
 }
 
 /// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested

@@ -424,6 +424,8 @@ impl Service {
                 }
             }
             TaskResult::ChainStopped(reason) => return Err(NetworkError::Chain(reason)),
+            // The node is shutting down, and is about to stop this service too.
+            TaskResult::MempoolStopped => {}
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
-use quarry_mempool::{MempoolHandle, MempoolTask};
+use quarry_mempool::{MempoolHandle, MempoolStopped, MempoolTask};
 use quarry_miner::{GenerateError, GenerateOptions, generate_blocking};
 use quarry_rpc::{InProcess, RpcContext, RpcError};
 use quarry_wallet::service::WalletService;
@@ -36,6 +36,23 @@ struct MempoolThread {
     task: Option<MempoolTask>,
 }
 
+impl MempoolThread {
+    /// Waits until the saved mempool has been loaded.
+    fn wait_until_loaded(&mut self) -> io::Result<()> {
+        while let Ok(info) = self.handle.info_blocking() {
+            if info.is_loaded {
+                return Ok(());
+            }
+            sleep(LOAD_POLL_INTERVAL);
+        }
+        // The thread has exited, and its result has the cause.
+        if let Some(task) = self.task.take() {
+            task.join().map_err(io::Error::other)?;
+        }
+        Err(io::Error::other(MempoolStopped))
+    }
+}
+
 impl Drop for MempoolThread {
     fn drop(&mut self) {
         self.handle.stop_blocking();
@@ -54,10 +71,8 @@ impl OfflineWallets {
         let network = datadir.network(handle.reader().spec());
         let (mempool, task) =
             quarry_mempool::spawn_read_only(handle.clone(), clock.clone(), network.mempool_file())?;
-        let thread = MempoolThread { handle: mempool.clone(), task: Some(task) };
-        while mempool.info_blocking().is_some_and(|info| !info.is_loaded) {
-            sleep(LOAD_POLL_INTERVAL);
-        }
+        let mut thread = MempoolThread { handle: mempool.clone(), task: Some(task) };
+        thread.wait_until_loaded()?;
         let wallets = WalletService::new(datadir.path()).with_max_tx_fee(max_tx_fee);
         let context = RpcContext::offline(handle, mempool, wallets, clock, network.database());
         Ok(Self { rpc: InProcess::new(context)?, mempool: thread, chain })
@@ -75,8 +90,18 @@ impl OfflineWallets {
     }
 
     /// Whether the mempool has a transaction.
-    fn has_pending(&self) -> bool {
-        self.mempool.handle.info_blocking().is_some_and(|info| info.count > 0)
+    fn has_pending(&self) -> Result<bool, MempoolStopped> {
+        Ok(self.mempool.handle.info_blocking()?.count > 0)
+    }
+
+    /// Whether the mempool has one of the transactions `txids`.
+    fn is_any_pending(&self, txids: &[Txid]) -> Result<bool, MempoolStopped> {
+        for txid in txids {
+            if self.mempool.handle.contains_blocking(*txid)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Like [`OfflineChain::mine`], but the blocks include the mempool's transactions.
@@ -86,7 +111,7 @@ impl OfflineWallets {
         count: u32,
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
-        let mempool = self.has_pending().then_some(&self.mempool.handle);
+        let mempool = self.has_pending()?.then_some(&self.mempool.handle);
         self.chain.mine_with_mempool(mempool, payout, count, more)
     }
 
@@ -114,7 +139,7 @@ impl OfflineWallets {
         // Mine at most one block per transaction. A chain of unconfirmed ancestors that needs more
         // blocks is left to a node.
         for _ in 0..txids.len() {
-            if txids.iter().all(|txid| mempool.get_blocking(*txid).is_none()) {
+            if !self.is_any_pending(txids)? {
                 break;
             }
             last = generate_blocking(chain, Some(mempool), &one_block, clock, cancel)?.pop();

@@ -282,6 +282,6 @@ fn mockscheduler(call: &Call<'_>) -> RpcResult {
 
 fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> RpcResult {
     // The mempool responds only after processing all earlier events.
-    call.context.mempool.info_blocking();
+    call.context.mempool.info_blocking()?;
     Ok(Value::Null)
 }

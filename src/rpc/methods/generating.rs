@@ -208,7 +208,7 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
         return call
             .context
             .mempool
-            .get_blocking(txid)
+            .get_blocking(txid)?
             .ok_or_else(|| RpcError::not_found(format!("Transaction {text} not in mempool.")));
     }
     let failed = |error: &dyn std::fmt::Display| {

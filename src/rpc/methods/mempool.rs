@@ -8,7 +8,7 @@ use quarry_mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use crate::error::{RpcError, code, db_read, stopped};
+use crate::error::{RpcError, code, db_read};
 use crate::json::amount::{capped_amount, signed_amount};
 use crate::json::core_types::WITNESS_SCALE_FACTOR;
 use crate::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
@@ -250,7 +250,7 @@ fn describe_entry<'a>(entry: &'a EntryInfo, unbroadcast: &HashSet<Txid>) -> Memp
 }
 
 fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
-    let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
+    let info: MempoolInfo = call.context.mempool.info_blocking()?;
     Ok(json!(GetMempoolInfo {
         loaded: info.is_loaded,
         size: info.count,
@@ -277,13 +277,13 @@ fn getrawmempool(call: &Call<'_>) -> RpcResult {
                 "Verbose results cannot contain mempool sequence values.",
             ));
         }
-        let (txids, sequence) = mempool.ids_at_blocking();
+        let (txids, sequence) = mempool.ids_at_blocking()?;
         return Ok(json!({ "txids": txids, "mempool_sequence": sequence }));
     }
     if is_verbose {
-        verbose_entries(call, &mempool.entries_blocking())
+        verbose_entries(call, &mempool.entries_blocking()?)
     } else {
-        call.typed_result(&mempool.ids_blocking())
+        call.typed_result(&mempool.ids_blocking()?)
     }
 }
 
@@ -292,7 +292,7 @@ fn getorphantxs(call: &Call<'_>) -> RpcResult {
     if !(0..=2).contains(&verbosity) {
         return Err(RpcError::invalid_parameter(format!("Invalid verbosity value {verbosity}")));
     }
-    let orphans = call.context.mempool.orphans_blocking();
+    let orphans = call.context.mempool.orphans_blocking()?;
     if verbosity == 0 {
         return Ok(orphans.iter().map(|orphan| json!(orphan.txid)).collect());
     }
@@ -333,12 +333,12 @@ fn verbose_entries(call: &Call<'_>, entries: &[EntryInfo]) -> RpcResult {
 
 fn getmempoolancestors(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    relatives(call, call.context.mempool.ancestors_blocking(txid))
+    relatives(call, call.context.mempool.ancestors_blocking(txid)?)
 }
 
 fn getmempooldescendants(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
-    relatives(call, call.context.mempool.descendants_blocking(txid))
+    relatives(call, call.context.mempool.descendants_blocking(txid)?)
 }
 
 /// Formats the ancestors or descendants of a transaction. `entries` is `None` if that transaction is
@@ -355,7 +355,7 @@ fn relatives(call: &Call<'_>, entries: Option<Vec<EntryInfo>>) -> RpcResult {
 fn getmempoolentry(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let mempool = &call.context.mempool;
-    let entry = mempool.entry_blocking(txid).ok_or_else(not_in_mempool)?;
+    let entry = mempool.entry_blocking(txid)?.ok_or_else(not_in_mempool)?;
     call.typed_result(&mempool.with_unbroadcast(|unbroadcast| describe_entry(&entry, unbroadcast)))
 }
 
@@ -433,7 +433,7 @@ fn prioritisetransaction(call: &Call<'_>) -> RpcResult {
 
 fn getprioritisedtransactions(call: &Call<'_>) -> RpcResult {
     let mut entries = Map::new();
-    for priority in call.context.mempool.priorities_blocking() {
+    for priority in call.context.mempool.priorities_blocking()? {
         let mut entry =
             json!({ "fee_delta": priority.delta, "in_mempool": priority.fee.is_some() });
         if let Some(fee) = priority.fee {

@@ -25,20 +25,19 @@ pub enum Lag {
 
 impl Lag {
     /// Measures the lag. The result holds for the wallets that are synced afterwards.
-    pub fn of(context: &WalletContext) -> Self {
+    pub fn of(context: &WalletContext) -> Result<Self, Error> {
         Self::with_progress(context, context.peers.progress())
     }
 
-    fn with_progress(context: &WalletContext, progress: Progress) -> Self {
+    fn with_progress(context: &WalletContext, progress: Progress) -> Result<Self, Error> {
         if progress.is_behind {
-            return Self::Long;
+            return Ok(Self::Long);
         }
-        let mempool = context.mempool.info_blocking();
-        let is_loading = mempool.is_some_and(|info| !info.is_loaded);
+        let is_loading = !context.mempool.info_blocking()?.is_loaded;
         if progress.is_connecting || progress.height < progress.target || is_loading {
-            Self::Brief
+            Ok(Self::Brief)
         } else {
-            Self::None
+            Ok(Self::None)
         }
     }
 }
@@ -60,7 +59,7 @@ fn wait_until(context: &WalletContext, deadline: Instant) -> Result<(), Error> {
             sync_target = sync_target.min(progress.target);
             progress.target = sync_target;
         }
-        match Lag::with_progress(context, progress) {
+        match Lag::with_progress(context, progress)? {
             Lag::None => return Ok(()),
             Lag::Brief if Instant::now() < deadline => {}
             Lag::Brief | Lag::Long => return Err(Error::CatchingUp),
@@ -112,7 +111,7 @@ mod tests {
         let node = Node::new();
         let context =
             scripted(&node, |queries| Progress { height: queries, target: queries + 3, ..SYNCED });
-        assert_eq!(Lag::of(&context), Lag::Brief);
+        assert_eq!(Lag::of(&context).unwrap(), Lag::Brief);
         wait(&context).unwrap();
         // The first query of the wait saw the target 4.
         assert_eq!(context.peers.progress().height, 5);

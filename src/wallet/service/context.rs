@@ -73,9 +73,9 @@ impl WalletContext {
     }
 
     /// The lowest fee rate that the mempool accepts, which rises when it is full.
-    pub fn minimum_fee_rate(&self) -> FeeRate {
-        let info = self.mempool.info_blocking();
-        FeeRate::per_kilobyte(info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee)))
+    pub fn minimum_fee_rate(&self) -> Result<FeeRate, Error> {
+        let info = self.mempool.info_blocking()?;
+        Ok(FeeRate::per_kilobyte(info.min_fee_rate.max(info.min_relay_fee)))
     }
 
     pub(super) fn check_shutdown(&self) -> Result<(), Error> {
@@ -93,10 +93,10 @@ impl WalletContext {
     /// Whether an address appears in the chain or the mempool. Blocking. The mempool is queried
     /// first, so that a transaction mined in between is not missed.
     pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, Error> {
-        Ok(self.is_in_mempool(hash) || db_read(self.reader().has_history(hash))?)
+        Ok(self.is_in_mempool(hash)? || db_read(self.reader().has_history(hash))?)
     }
 
-    pub(super) fn is_in_mempool(&self, hash: &PubkeyHash) -> bool {
-        !self.mempool.address_delta_blocking(*hash).txids.is_empty()
+    pub(super) fn is_in_mempool(&self, hash: &PubkeyHash) -> Result<bool, Error> {
+        Ok(!self.mempool.address_delta_blocking(*hash)?.txids.is_empty())
     }
 }

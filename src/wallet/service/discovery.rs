@@ -132,7 +132,7 @@ impl Discovery {
 
         let lookahead = wallet.unrevealed(coin_type, LOOKAHEAD, old_extent);
         for hash in lookahead.iter().chain(&added) {
-            if context.is_in_mempool(hash) || is_used_up_to(view, hash, height)? {
+            if context.is_in_mempool(hash)? || is_used_up_to(view, hash, height)? {
                 return Ok(false);
             }
         }

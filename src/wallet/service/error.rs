@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, OutPoint, Txid};
 use quarry_core::util::input::quoted;
-use quarry_mempool::RejectError;
+use quarry_mempool::{MempoolStopped, RejectError};
 
 use crate::{PaymentError, WalletError};
 
@@ -149,6 +149,12 @@ impl Error {
 
     pub(super) const fn is_insufficient_funds(&self) -> bool {
         matches!(self, Self::Payment(PaymentError::NotEnoughFunds { .. }) | Self::MempoolChainLimit)
+    }
+}
+
+impl From<MempoolStopped> for Error {
+    fn from(_: MempoolStopped) -> Self {
+        Self::ShuttingDown
     }
 }
 

@@ -130,24 +130,25 @@ impl Original {
         context: &WalletContext,
         open: &OpenWallet<'_>,
         txid: &Txid,
-    ) -> Result<(), BumpError> {
+    ) -> Result<(), Error> {
         // A wallet descendant may be outside the mempool, and could never confirm afterwards.
         let mut points = (0..).zip(&self.outputs).map(|(vout, _)| OutPoint { txid: *txid, vout });
         if points.any(|point| open.tx_store.has_spender(&point)) {
             let last = open.tx_store.last_descendant(*txid);
-            return Err(last.map_or(BumpError::WalletDescendants, BumpError::BumpDescendant));
+            let error = last.map_or(BumpError::WalletDescendants, BumpError::BumpDescendant);
+            return Err(error.into());
         }
-        let entry = context.mempool.entry_blocking(*txid);
+        let entry = context.mempool.entry_blocking(*txid)?;
         if entry.is_some_and(|entry| entry.descendants.count > 1) {
-            return Err(BumpError::MempoolDescendants);
+            return Err(BumpError::MempoolDescendants.into());
         }
         let status = open.tx_store.status(txid);
         if status.is_some_and(|status| open.tx_store.confirmations(status) != 0) {
-            return Err(BumpError::NotPending);
+            return Err(BumpError::NotPending.into());
         }
         let sent = open.wallet.outgoing_payment(&open.chain, txid);
         match sent.and_then(|sent| sent.replaced_by) {
-            Some(by) => Err(BumpError::AlreadyBumped { txid: *txid, by }),
+            Some(by) => Err(BumpError::AlreadyBumped { txid: *txid, by }.into()),
             None => Ok(()),
         }
     }
@@ -158,7 +159,7 @@ impl Original {
         context: &WalletContext,
         bump: &BumpRequest,
     ) -> Result<(FeeRate, Amount), Error> {
-        let info = context.mempool.info_blocking().ok_or(Error::ShuttingDown)?;
+        let info = context.mempool.info_blocking()?;
         let outputs = bump.outputs.as_ref().unwrap_or(&self.outputs);
         let bytes = tx_bytes(self.coins.len() as u64, outputs.len() as u64)?;
         let increment = FeeRate::per_kilobyte(info.incremental_fee).fee(bytes)?;

@@ -80,7 +80,7 @@ impl KeyedRequest {
         let fate = current.map_or(Fate::Dropped, |tx| Fate::of(context, open, &tx));
         // Another name of the wallet may have paid since this one's sync.
         if !fate.state().has_failed()
-            || context.mempool.get_blocking(txid).is_some()
+            || context.mempool.contains_blocking(txid)?
             || db_read(context.reader().transaction(&txid))?.is_some()
         {
             return Ok(Some(first));

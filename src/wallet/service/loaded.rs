@@ -360,10 +360,11 @@ impl LoadedWallet {
         };
         self.wake_followers(&state);
 
+        // An abort cancels only the rescan's own token.
+        let was_aborted = abortable.stop.is_cancelled() && !context.stop.is_cancelled();
         match result {
             Ok(()) => Ok(true),
-            // Only the rescan's own token was cancelled.
-            Err(Error::ShuttingDown) if !context.stop.is_cancelled() => Ok(false),
+            Err(Error::ShuttingDown) if was_aborted => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -443,7 +443,8 @@ impl WalletService {
     }
 
     /// Syncs every open wallet, publishes its events, and rebroadcasts its pending transactions if
-    /// requested. Returns `false` if a wallet failed, which is logged. Blocking.
+    /// requested. Returns `false` if the mempool has stopped, or if a wallet failed, which is logged.
+    /// Blocking.
     pub fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
         let reader = context.reader();
         let tip = reader.tip();
@@ -454,7 +455,9 @@ impl WalletService {
             self.open_senders(context);
         }
         self.close_replaced();
-        wait_for_mempool(context);
+        if wait_for_mempool(context).is_err() {
+            return false;
+        }
 
         let start = previous_tip.unwrap_or(tip);
         let mut is_synced = true;
@@ -479,7 +482,7 @@ impl WalletService {
         let tips = context.chain.events().tip_changes();
         let tip = context.reader().tip();
         let start = lock(&self.inner.synced_at).unwrap_or((tip.hash, tip.height));
-        wait_for_mempool(context);
+        wait_for_mempool(context)?;
 
         let mut events = Vec::new();
         let followed =
@@ -548,6 +551,7 @@ impl WalletService {
 
 /// Waits until the mempool has finished its current change, so that no wallet sees half a
 /// replacement. Any query does that, because the mempool responds only between two changes.
-fn wait_for_mempool(context: &WalletContext) {
-    context.mempool.info_blocking();
+fn wait_for_mempool(context: &WalletContext) -> Result<(), Error> {
+    context.mempool.info_blocking()?;
+    Ok(())
 }

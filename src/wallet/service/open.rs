@@ -132,5 +132,5 @@ pub fn wallet_transaction(
         return Ok(Some(location.tx));
     }
     // The transaction is not the wallet's, or its block has just been disconnected.
-    Ok(context.mempool.get_blocking(*txid).map(|tx| (*tx).clone()))
+    Ok(context.mempool.get_blocking(*txid)?.map(|tx| (*tx).clone()))
 }

@@ -6,21 +6,25 @@ use quarry_core::primitives::{Amount, Txid};
 use quarry_mempool::EntryInfo;
 
 use super::context::WalletContext;
+use super::error::Error;
 use crate::spend::ancestors::{self, Relative};
-use crate::{FeeRate, PaymentError, WalletCoin};
+use crate::{FeeRate, WalletCoin};
 
 /// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
 /// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
 const MAX_RELATIVES: usize = 500;
 
 /// The mempool transactions that spend any of `coins`.
-pub(super) fn conflicts(context: &WalletContext, coins: &[WalletCoin]) -> BTreeSet<Txid> {
+pub(super) fn conflicts(
+    context: &WalletContext,
+    coins: &[WalletCoin],
+) -> Result<BTreeSet<Txid>, Error> {
     if coins.is_empty() {
-        return BTreeSet::new();
+        return Ok(BTreeSet::new());
     }
     let points = coins.iter().map(|coin| coin.outpoint).collect();
-    let spenders = context.mempool.spenders_blocking(points);
-    spenders.into_iter().flatten().collect()
+    let spenders = context.mempool.spenders_blocking(points)?;
+    Ok(spenders.into_iter().flatten().collect())
 }
 
 /// The fee that raises the unconfirmed ancestors of `coins` to `rate`.
@@ -28,17 +32,17 @@ pub(super) fn ancestor_fee(
     context: &WalletContext,
     coins: &[WalletCoin],
     rate: FeeRate,
-) -> Result<Amount, PaymentError> {
+) -> Result<Amount, Error> {
     let unconfirmed = coins.iter().filter(|coin| coin.confirmations == 0);
     let parents: BTreeSet<Txid> = unconfirmed.map(|coin| coin.outpoint.txid).collect();
     if parents.is_empty() || rate == FeeRate::ZERO {
         return Ok(Amount::ZERO);
     }
 
-    let entries = related_entries(context, &parents);
+    let entries = related_entries(context, &parents)?;
     // A descendant cannot pay for the ancestors if the new transaction replaces it. Nor is it
     // relied on if it has other unconfirmed parents. Parents sort before their children.
-    let replaced = conflicts(context, coins);
+    let replaced = conflicts(context, coins)?;
     let mut entries: Vec<EntryInfo> = entries.into_values().collect();
     entries.sort_by_key(|entry| entry.ancestors.count);
     let mut relatives = BTreeMap::new();
@@ -53,19 +57,22 @@ pub(super) fn ancestor_fee(
             relatives.insert(entry.txid, relative);
         }
     }
-    ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)
+    Ok(ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)?)
 }
 
 /// Returns the mempool entries of `parents` and their ancestors, and of the descendants of all these.
 /// The search stops at [`MAX_RELATIVES`].
-fn related_entries(context: &WalletContext, parents: &BTreeSet<Txid>) -> BTreeMap<Txid, EntryInfo> {
+fn related_entries(
+    context: &WalletContext,
+    parents: &BTreeSet<Txid>,
+) -> Result<BTreeMap<Txid, EntryInfo>, Error> {
     let mempool = &context.mempool;
     let mut entries = BTreeMap::new();
     for txid in parents {
-        let Some(parent) = mempool.entry_blocking(*txid) else {
+        let Some(parent) = mempool.entry_blocking(*txid)? else {
             continue;
         };
-        let ancestors = mempool.ancestors_blocking(*txid).into_iter().flatten();
+        let ancestors = mempool.ancestors_blocking(*txid)?.into_iter().flatten();
         entries.extend(ancestors.chain([parent]).map(|entry| (entry.txid, entry)));
         if entries.len() >= MAX_RELATIVES {
             break;
@@ -77,8 +84,8 @@ fn related_entries(context: &WalletContext, parents: &BTreeSet<Txid>) -> BTreeMa
         if entries.len() >= MAX_RELATIVES {
             break;
         }
-        let descendants = mempool.descendants_blocking(txid).into_iter().flatten();
+        let descendants = mempool.descendants_blocking(txid)?.into_iter().flatten();
         entries.extend(descendants.map(|entry| (entry.txid, entry)));
     }
-    entries
+    Ok(entries)
 }

@@ -5,10 +5,11 @@ use std::ops::RangeInclusive;
 use quarry_core::primitives::{Amount, PubkeyHash};
 
 use super::context::WalletContext;
+use super::error::Error;
 use super::relatives::ancestor_fee;
 use crate::spend::coin_selection::tx_bytes;
 use crate::spend::tx_builder;
-use crate::{FeeRate, MAX_TX_BYTES, PaymentError, PaymentTag, WalletCoin};
+use crate::{FeeRate, MAX_TX_BYTES, PaymentTag, WalletCoin};
 
 /// The recipients and options of a transaction to build.
 #[derive(Debug, Clone)]
@@ -89,7 +90,7 @@ impl SpendRequest {
         coins: Vec<WalletCoin>,
         recipients: &[(PubkeyHash, Option<Amount>)],
         fee_rate: FeeRate,
-    ) -> Result<Self, PaymentError> {
+    ) -> Result<Self, Error> {
         let owed = ancestor_fee(context, &coins, fee_rate)?;
         let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
         Ok(Self { fixed: coins, add_inputs: false, ..Self::new(recipients, fee_rate) })

@@ -77,7 +77,7 @@ impl SyncState {
     /// Brings the sync state up to date, loading it if it is `None`.
     ///
     /// # Errors
-    /// Disk I/O fails, or the wallet keeps gaining addresses.
+    /// Disk I/O fails, the node is shutting down, or the wallet keeps gaining addresses.
     pub(crate) fn sync_to_tip<'a>(
         sync_state: &'a mut Option<Self>,
         context: &WalletContext,
@@ -173,7 +173,7 @@ impl SyncState {
             save_failed: None,
             pruned_at: None,
         };
-        sync_state.finish_rescan(context, wallet);
+        sync_state.finish_rescan(context, wallet)?;
         trace_in_side_blocks(context, &mut sync_state.tx_store);
         Ok(sync_state)
     }
@@ -210,16 +210,17 @@ impl SyncState {
             &mut self.index,
             &self.discovery.owns(wallet),
         )?;
-        self.finish_rescan(context, wallet);
+        self.finish_rescan(context, wallet)?;
         Ok(true)
     }
 
     /// Loads the mempool, and schedules the search for conflicts and a rebroadcast.
-    fn finish_rescan(&mut self, context: &WalletContext, wallet: &Wallet) {
-        self.load_mempool(context, wallet);
+    fn finish_rescan(&mut self, context: &WalletContext, wallet: &Wallet) -> Result<(), Error> {
+        self.load_mempool(context, wallet)?;
         self.unchecked = self.tx_store.unconfirmed_txids();
         self.was_rescanned = true;
         self.rebroadcaster.retry_all();
+        Ok(())
     }
 
     /// Saves the store's changes. A failure must not block the wallet, so it is logged, and only
@@ -250,13 +251,15 @@ impl SyncState {
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
-    fn load_mempool(&mut self, context: &WalletContext, wallet: &Wallet) {
+    fn load_mempool(&mut self, context: &WalletContext, wallet: &Wallet) -> Result<(), Error> {
+        let transactions = context.mempool.transactions_blocking()?;
         let owns = self.discovery.owns(wallet);
         self.tx_store.clear_mempool();
-        for (txid, tx, time) in context.mempool.transactions_blocking() {
+        for (txid, tx, time) in transactions {
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
             trace_in_mempool(context, &mut self.tx_store, &tx, txid);
         }
+        Ok(())
     }
 
     /// Applies all pending chain and mempool events.
@@ -325,7 +328,7 @@ impl SyncState {
         let was_rescanned = std::mem::take(&mut self.was_rescanned);
         if has_reorg || (was_rescanned && has_new_tip) {
             // The mempool processes the tip change before it responds to this query.
-            self.load_mempool(context, wallet);
+            self.load_mempool(context, wallet)?;
         }
         Ok(EventOutcome::UpToDate)
     }
@@ -425,6 +428,7 @@ mod tests {
     use quarry_core::primitives::{Amount, COIN};
 
     use super::*;
+    use crate::TxStatus;
     use crate::service::testing::Node;
 
     /// Opens the node's wallet and runs a full rescan.
@@ -445,11 +449,29 @@ mod tests {
         let (mut wallet, mut sync_state) = freshly_rescanned(&node);
         node.mine_to(address, 101);
         let txid = node.pay(address, Amount::from_units(COIN).unwrap());
-        sync_state.load_mempool(&node.context, &wallet);
+        sync_state.load_mempool(&node.context, &wallet).unwrap();
         let state = sync_state.process_events(&node.context, &mut wallet);
         assert_eq!(state.expect("database read"), EventOutcome::UpToDate);
         let known = sync_state.tx_store.transaction(&txid).expect("transaction in the mempool");
         assert_eq!(known.debits.len(), 1);
+    }
+
+    #[test]
+    fn stopped_mempool_is_not_taken_for_an_empty_one() {
+        let node = Node::new();
+        let address = node.new_address();
+        node.mine_to(address, 101);
+        let txid = node.pay(address, Amount::from_units(COIN).unwrap());
+        let (mut wallet, mut sync_state) = freshly_rescanned(&node);
+        node.stop_mempool();
+
+        let reloaded = sync_state.load_mempool(&node.context, &wallet);
+        assert!(matches!(reloaded, Err(Error::ShuttingDown)));
+        assert_eq!(sync_state.tx_store.status(&txid), Some(TxStatus::Mempool));
+
+        drop(sync_state);
+        let loaded = SyncState::load(&node.context, &mut wallet);
+        assert!(matches!(loaded, Err(Error::ShuttingDown)));
     }
 
     /// Covers scenario W6.

@@ -54,9 +54,10 @@ impl Node {
     }
 
     pub(super) fn pay(&self, to: PubkeyHash, amount: Amount) -> Txid {
-        let request = SpendRequest::new(vec![(to, amount)], self.context.minimum_fee_rate());
+        let request =
+            SpendRequest::new(vec![(to, amount)], self.context.minimum_fee_rate().unwrap());
         let order = Order::new(request, Checks::BitcoinCore);
-        let lag = Lag::of(&self.context);
+        let lag = Lag::of(&self.context).unwrap();
         self.with_wallet(|open| pay(&self.context, open, &order, lag).unwrap().txid)
     }
 
@@ -72,6 +73,15 @@ impl Node {
             blocks.push(block);
         }
         blocks
+    }
+
+    /// Stops the mempool, and waits until it no longer responds.
+    pub(super) fn stop_mempool(&self) {
+        let mempool = &self.context.mempool;
+        mempool.stop_blocking();
+        while mempool.info_blocking().is_ok() {
+            std::thread::yield_now();
+        }
     }
 
     pub(super) fn invalidate(&self, block: &Block) {

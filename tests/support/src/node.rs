@@ -278,7 +278,7 @@ pub fn spend(block: &Block, fee: u64) -> Transaction {
 /// Waits until the mempools of all nodes hold `count` transactions.
 pub async fn all_hold(what: &str, count: usize, nodes: &[&Node]) {
     for node in nodes {
-        let is_full = async || node.mempool.info().await.is_some_and(|info| info.count == count);
+        let is_full = async || node.mempool.info().await.is_ok_and(|info| info.count == count);
         assert!(holds_within(LIMIT, is_full).await, "timed out waiting for: {what}");
     }
 }

@@ -50,7 +50,10 @@ pub(super) async fn run(
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let mut status = view.status().await;
+        let Ok(mut status) = view.status().await else {
+            // The mempool has stopped, so the node is shutting down.
+            break;
+        };
         let width = screen::width();
         let before = std::mem::replace(&mut conditions, view.conditions());
         let sync = view.sync_progress();

@@ -2,7 +2,7 @@
 //! outputs.
 
 use std::collections::HashSet;
-use std::iter;
+
 use std::sync::Arc;
 
 use itertools::izip;
@@ -12,6 +12,7 @@ use quarry_core::primitives::{BlockHash, OutPoint, Transaction, TxOut, Txid};
 use quarry_mempool::RemovalReason;
 
 use super::MAX_LISTED;
+use crate::error::RequestError;
 use crate::index::{Branch, output_of};
 use crate::regtest;
 use crate::site::Site;
@@ -97,17 +98,17 @@ impl Lookup<'_> {
         &self,
         txid: Txid,
         hint: Option<BlockHash>,
-    ) -> Result<Option<TxDetails>, StorageError> {
+    ) -> Result<Option<TxDetails>, RequestError> {
         let (side_blocks, stale) = self.on_side_branches(&txid, hint)?;
         let mut spent_from_undo = None;
-        let (tx, status) = if let Some(tx) = self.site.context.mempool.get_blocking(txid) {
+        let (tx, status) = if let Some(tx) = self.site.context.mempool.get_blocking(txid)? {
             ((*tx).clone(), Status::Unconfirmed)
         } else if let Some(Confirmed { tx, block, spent }) = self.confirmed(&txid)? {
             spent_from_undo = spent;
             (tx, Status::Confirmed(block))
-        } else if let Some(tx) = self.dropped(txid, stale.as_ref()) {
+        } else if let Some(tx) = self.dropped(txid, stale.as_ref())? {
             (tx, Status::Dropped)
-        } else if let Some(removed) = self.site.mempool_log.current().find_removed(&txid) {
+        } else if let Some(removed) = self.site.mempool_log.current()?.find_removed(&txid) {
             ((*removed.tx).clone(), Status::Removed(removed.reason))
         } else if let Some(tx) = stale {
             (tx, Status::Stale)
@@ -126,15 +127,22 @@ impl Lookup<'_> {
     }
 
     /// Returns a transaction that `reorg` dropped. `stale` is its copy on a side branch, if any.
-    fn dropped(&self, txid: Txid, stale: Option<&Transaction>) -> Option<Transaction> {
-        if !regtest::tools(self.site)?.ever_dropped().contains(&txid) {
-            return None;
+    fn dropped(
+        &self,
+        txid: Txid,
+        stale: Option<&Transaction>,
+    ) -> Result<Option<Transaction>, RequestError> {
+        let Some(tools) = regtest::tools(self.site) else {
+            return Ok(None);
+        };
+        if !tools.ever_dropped()?.contains(&txid) {
+            return Ok(None);
         }
         if let Some(tx) = stale {
-            return Some(tx.clone());
+            return Ok(Some(tx.clone()));
         }
-        let dropped = self.site.context.mempool.dropped_blocking();
-        dropped.into_iter().find(|tx| tx.txid() == txid).map(Arc::unwrap_or_clone)
+        let dropped = self.site.context.mempool.dropped_blocking()?;
+        Ok(dropped.into_iter().find(|tx| tx.txid() == txid).map(Arc::unwrap_or_clone))
     }
 
     fn confirmed(&self, txid: &Txid) -> Result<Option<Confirmed>, StorageError> {
@@ -183,7 +191,7 @@ impl Lookup<'_> {
 
     /// Returns the other transactions that spend a coin of `details`: those in blocks first, then
     /// those in the mempool, and then those removed from it.
-    pub(super) fn rivals(&self, details: &TxDetails) -> Result<Vec<Rival>, StorageError> {
+    pub(super) fn rivals(&self, details: &TxDetails) -> Result<Vec<Rival>, RequestError> {
         let mut candidates = self.spenders_of_inputs(&details.tx)?;
         let mut seen = HashSet::from([details.txid]);
         candidates.retain(|(txid, _)| seen.insert(*txid));
@@ -200,7 +208,7 @@ impl Lookup<'_> {
 
     /// Returns the known spenders of the coins that `tx` spends, each with such a coin. The list can
     /// contain duplicates, and `tx` itself.
-    fn spenders_of_inputs(&self, tx: &Transaction) -> Result<Vec<(Txid, OutPoint)>, StorageError> {
+    fn spenders_of_inputs(&self, tx: &Transaction) -> Result<Vec<(Txid, OutPoint)>, RequestError> {
         let coins: Vec<OutPoint> = tx.inputs.iter().map(|input| input.previous_output).collect();
         let mut spenders = Vec::new();
         if let Some(index) = self.index {
@@ -211,7 +219,7 @@ impl Lookup<'_> {
             }
         }
 
-        let unconfirmed = self.site.context.mempool.spenders_blocking(coins.clone());
+        let unconfirmed = self.site.context.mempool.spenders_blocking(coins.clone())?;
         for (spender, coin) in unconfirmed.into_iter().zip(&coins) {
             if let Some(txid) = spender {
                 spenders.push((txid, *coin));
@@ -219,7 +227,7 @@ impl Lookup<'_> {
         }
 
         let coins: HashSet<OutPoint> = coins.into_iter().collect();
-        for removed in self.site.mempool_log.current().removed() {
+        for removed in self.site.mempool_log.current()?.removed() {
             let inputs = &removed.tx.inputs;
             if let Some(input) = inputs.iter().find(|input| coins.contains(&input.previous_output))
             {
@@ -230,15 +238,13 @@ impl Lookup<'_> {
     }
 
     /// Returns the spend status of each listed output.
-    pub(super) fn spends(&self, details: &TxDetails) -> Result<Vec<Spend>, StorageError> {
+    pub(super) fn spends(&self, details: &TxDetails) -> Result<Vec<Spend>, RequestError> {
         let TxDetails { txid, tx, status, .. } = details;
         let listed = tx.outputs.len().min(MAX_LISTED);
         let outpoints: Vec<_> =
             (0..).take(listed).map(|vout| OutPoint { txid: *txid, vout }).collect();
         let coins = self.site.reader().coins(&outpoints)?;
-        let spenders = self.site.context.mempool.spenders_blocking(outpoints.clone());
-        // A stopped mempool returns an empty list, so pad it with `None`.
-        let spenders = spenders.into_iter().chain(iter::repeat(None));
+        let spenders = self.site.context.mempool.spenders_blocking(outpoints.clone())?;
 
         let mut spends = Vec::with_capacity(listed);
         for (output, outpoint, coin, spender) in izip!(&tx.outputs, &outpoints, coins, spenders) {

@@ -133,7 +133,7 @@ fn work_is_withdrawn_during_ibd() {
 fn stopped_mempool_is_retried_once_per_tick() {
     let mut node = unminable();
     node.mempool().stop_blocking();
-    wait_until("the mempool to stop", || node.mempool().info_blocking().is_none());
+    wait_until("the mempool to stop", || node.mempool().info_blocking().is_err());
     let reads = node.count_clock_reads();
     let running = Running::start(&node);
     let reads = || reads.load(Ordering::Relaxed);

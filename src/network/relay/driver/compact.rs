@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use quarry_core::util::log;
+use quarry_mempool::MempoolStopped;
 
 use super::blocks::BlockRelay;
 use crate::context::{Context, Outgoing};
@@ -37,8 +38,10 @@ impl CompactDriver {
             Action::Match { id, key, short_ids } => {
                 let mempool = ctx.mempool.clone();
                 ctx.tasks.spawn(async move {
-                    let matches = mempool.match_short_ids(key, short_ids).await;
-                    TaskResult::CompactMatched { id, matches }
+                    match mempool.match_short_ids(key, short_ids).await {
+                        Ok(matches) => TaskResult::CompactMatched { id, matches },
+                        Err(MempoolStopped) => TaskResult::MempoolStopped,
+                    }
                 });
             }
             Action::Request { id, request } => {

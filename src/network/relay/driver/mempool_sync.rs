@@ -11,7 +11,7 @@ use libp2p::PeerId;
 use quarry_chain::ChainReader;
 use quarry_core::primitives::Txid;
 use quarry_core::util::log;
-use quarry_mempool::MempoolHandle;
+use quarry_mempool::{MempoolHandle, MempoolStopped};
 
 use super::transactions::TransactionRelay;
 use super::tx_validation::{self, is_orphan};
@@ -101,8 +101,10 @@ impl MempoolSyncDriver {
         };
         let mempool = ctx.mempool.clone();
         ctx.tasks.spawn(async move {
-            let filter = build_filter(mempool, min_age).await;
-            TaskResult::MempoolFilterBuilt { peer: key, after, filter }
+            match build_filter(mempool, min_age).await {
+                Ok(filter) => TaskResult::MempoolFilterBuilt { peer: key, after, filter },
+                Err(MempoolStopped) => TaskResult::MempoolStopped,
+            }
         });
     }
 
@@ -130,8 +132,10 @@ impl MempoolSyncDriver {
         let mempool = ctx.mempool.clone();
         let tip = ctx.chain.reader().tip().hash;
         ctx.tasks.spawn(async move {
-            let page = tx_validation::validate_mempool_page(mempool, id, page, tip).await;
-            TaskResult::MempoolPageValidated { source: id, key, page }
+            match tx_validation::validate_mempool_page(mempool, id, page, tip).await {
+                Ok(page) => TaskResult::MempoolPageValidated { source: id, key, page },
+                Err(MempoolStopped) => TaskResult::MempoolStopped,
+            }
         });
     }
 
@@ -215,11 +219,14 @@ fn awaited_height(reader: &ChainReader, peer: &Peer, peer_height: u32) -> Option
     is_lagging.then_some(height)
 }
 
-/// Describes our mempool for a peer. Returns `None` once the mempool has stopped.
-async fn build_filter(mempool: MempoolHandle, min_age: Duration) -> Option<MempoolFilter> {
+/// Describes our mempool for a peer.
+async fn build_filter(
+    mempool: MempoolHandle,
+    min_age: Duration,
+) -> Result<MempoolFilter, MempoolStopped> {
     let summary = mempool.summary(MAX_MEMPOOL_BUCKETS).await?;
     let seconds = |age: u64| u32::try_from(age).unwrap_or(u32::MAX);
-    Some(MempoolFilter {
+    Ok(MempoolFilter {
         buckets: summary.buckets,
         min_fee_rate: summary.min_fee_rate,
         min_age: seconds(min_age.as_secs()),
@@ -232,11 +239,9 @@ pub(crate) fn request_ids(
     ctx: &mut Context,
     key: PeerKey,
     after: Option<MempoolCursor>,
-    filter: Option<MempoolFilter>,
+    filter: MempoolFilter,
 ) {
-    if let Some(id) = ctx.peers.by_key(key)
-        && let Some(filter) = filter
-    {
+    if let Some(id) = ctx.peers.by_key(key) {
         let request = Request::Mempool(MempoolRequest::Ids(after, filter));
         ctx.send_request(id, request, Outgoing::Mempool(key));
     }

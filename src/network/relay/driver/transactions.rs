@@ -13,6 +13,7 @@ use libp2p::PeerId;
 use libp2p::gossipsub::{MessageAcceptance, MessageId, PublishError};
 use quarry_core::primitives::{Transaction, Txid};
 use quarry_core::util::{TokenBucket, log};
+use quarry_mempool::MempoolStopped;
 use tokio::task::coop::unconstrained;
 
 use super::{count_ignored, ignore, report, tx_validation};
@@ -220,7 +221,10 @@ impl TransactionRelay {
         if has_basic_peer && self.take_rebroadcast_due(now) {
             let mempool = ctx.mempool.clone();
             ctx.tasks.spawn(async move {
-                TaskResult::OwnTransactions(mempool.local_transactions().await)
+                match mempool.local_transactions().await {
+                    Ok(transactions) => TaskResult::OwnTransactions(transactions),
+                    Err(MempoolStopped) => TaskResult::MempoolStopped,
+                }
             });
         }
     }

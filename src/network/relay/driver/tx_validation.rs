@@ -6,7 +6,7 @@ use libp2p::PeerId;
 use libp2p::gossipsub::MessageAcceptance;
 use quarry_core::primitives::{BlockHash, Transaction};
 use quarry_core::util::log;
-use quarry_mempool::{Accepted, MempoolHandle, RejectError, TxSource};
+use quarry_mempool::{Accepted, MempoolHandle, MempoolStopped, RejectError, TxSource};
 
 use crate::peers::Misbehavior;
 use crate::relay::Rejection;
@@ -56,7 +56,7 @@ pub(super) async fn validate_mempool_page(
     source: PeerId,
     page: MempoolPage,
     tip: BlockHash,
-) -> PageResult {
+) -> Result<PageResult, MempoolStopped> {
     let MempoolPage { transactions, next, ages, .. } = page;
     let results = mempool.submit_aged(transactions.clone(), ages.clone(), tx_source(source)).await;
     let added = results.iter().flatten().filter(|accepted| accepted.newly).count();
@@ -74,14 +74,14 @@ pub(super) async fn validate_mempool_page(
     }
 
     let has_invalid = failed.iter().any(|(_, error)| error.is_misbehavior());
-    PageResult {
+    Ok(PageResult {
         misbehavior: has_invalid.then_some(Misbehavior::InvalidTransaction),
         added,
         new,
-        rejected: rejections(&mempool, failed).await,
+        rejected: rejections(&mempool, failed).await?,
         tip,
         next,
-    }
+    })
 }
 
 fn tx_source(peer: PeerId) -> TxSource {
@@ -92,18 +92,18 @@ fn tx_source(peer: PeerId) -> TxSource {
 async fn rejections(
     mempool: &MempoolHandle,
     failed: Vec<(Arc<Transaction>, RejectError)>,
-) -> Vec<Rejection> {
+) -> Result<Vec<Rejection>, MempoolStopped> {
     let outpoints =
         failed.iter().flat_map(|(tx, _)| &tx.inputs).map(|input| input.previous_output).collect();
     // This has one entry for each input, in the order of `failed`.
-    let mut spenders = mempool.spenders(outpoints).await.into_iter();
+    let mut spenders = mempool.spenders(outpoints).await?.into_iter();
 
     let mut rejections = Vec::with_capacity(failed.len());
     for (tx, error) in failed {
         let conflict = spenders.by_ref().take(tx.inputs.len()).flatten().last();
         rejections.push(Rejection { txid: tx.txid(), error, conflict });
     }
-    rejections
+    Ok(rejections)
 }
 
 /// Whether the mempool keeps a rejected transaction until its parents arrive.
@@ -196,6 +196,6 @@ mod tests {
         mempool.submit_blocking(ours.clone(), TxSource::Local).unwrap();
         let peer = TxSource::Peer("a peer".into());
         mempool.submit_blocking(theirs, peer).unwrap();
-        assert_eq!(mempool.local_transactions_blocking(), [Arc::new(ours)]);
+        assert_eq!(mempool.local_transactions_blocking().unwrap(), [Arc::new(ours)]);
     }
 }

@@ -119,9 +119,9 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn getmininginfo(call: &Call<'_>) -> RpcResult {
-    let mempool_count = call.context.mempool.info_blocking().map_or(0, |info| info.count);
+    let mempool_count = call.context.mempool.info_blocking()?.count;
     let mut info = mining_info(call, mempool_count);
-    if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
+    if let Some((count, bytes)) = call.context.mempool.last_template_blocking()? {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
         let bytes = bytes + CoinbaseReserve::external(call.context.spec()).bytes();
         let bytes = bytes.min(call.context.spec().max_block_size.into());

@@ -163,9 +163,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         None => Vec::new(),
     };
 
-    let mempool = call.context.mempool.info_blocking();
-    let relay_fee = mempool.as_ref().map_or(0, |info| info.min_relay_fee);
-    let incremental_fee = mempool.as_ref().map_or(0, |info| info.incremental_fee);
+    let mempool = call.context.mempool.info_blocking()?;
 
     let reachability = |name: &str| Reachability {
         name: name.to_owned(),
@@ -189,8 +187,8 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         connections_in: inbound,
         connections_out: peers.saturating_sub(inbound),
         networks: vec![reachability("ipv4"), reachability("ipv6")],
-        relayfee: DecimalAmount(capped_amount(relay_fee)),
-        incrementalfee: DecimalAmount(capped_amount(incremental_fee)),
+        relayfee: DecimalAmount(capped_amount(mempool.min_relay_fee)),
+        incrementalfee: DecimalAmount(capped_amount(mempool.incremental_fee)),
         localaddresses: local_addresses(&multiaddresses),
         multiaddresses,
         warnings: warnings(call.context),

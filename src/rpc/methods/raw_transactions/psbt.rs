@@ -131,7 +131,7 @@ pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
 
 /// Looks for a transaction in the mempool, and then in the active chain.
 fn find_transaction(call: &Call<'_>, txid: Txid) -> Result<Option<Transaction>, RpcError> {
-    if let Some(unconfirmed) = call.context.mempool.get_blocking(txid) {
+    if let Some(unconfirmed) = call.context.mempool.get_blocking(txid)? {
         return Ok(Some(Transaction::clone(&unconfirmed)));
     }
     let location = db_read(call.context.reader().transaction(&txid))?;

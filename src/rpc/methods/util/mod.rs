@@ -86,7 +86,7 @@ fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
     let block_size = call.context.reader().spec().max_block_size;
-    match call.context.mempool.estimate_fee_blocking(target, block_size) {
+    match call.context.mempool.estimate_fee_blocking(target, block_size)? {
         Some(estimate) => Ok(json!({
             "feerate": amount(capped_amount(estimate.rate)),
             "blocks": estimate.blocks,

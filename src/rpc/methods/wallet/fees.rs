@@ -121,8 +121,11 @@ fn automatic_rate(
     let mempool = &call.context.mempool;
     let block_size = call.context.spec().max_block_size;
     let blocks = target.map(|target| conf_target(target.as_u64())).transpose()?;
-    let estimate = blocks.and_then(|blocks| mempool.estimate_fee_blocking(blocks, block_size));
-    let minimum = call.wallet_context().minimum_fee_rate().units_per_kilobyte();
+    let estimate = match blocks {
+        Some(blocks) => mempool.estimate_fee_blocking(blocks, block_size)?,
+        None => None,
+    };
+    let minimum = call.wallet_context().minimum_fee_rate()?.units_per_kilobyte();
     let (rate, reason) = match estimate {
         Some(estimate) if estimate.rate >= minimum => (estimate.rate, FeeReason::Estimate),
         None if minimum == 0 => (0, FeeReason::Fallback),

@@ -3,8 +3,10 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, ChainId, Encode, PubkeyHash, Transaction};
 use quarry_core::util::input::trim;
+use quarry_mempool::MempoolStopped;
 use quarry_wallet::service::{OpenWallet, abandon, wallet_transaction};
 use quarry_wallet::spend::tx_builder::SEQUENCE_REPLACEABLE;
 use quarry_wallet::{Payee, Source, TxStatus, WalletTx};
@@ -199,7 +201,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
     }
 
     /// Completes an entry and serializes it. Text takes a fraction of the memory of a [`Value`].
-    fn render(&self, entry: &Map<String, Value>, tx: &WalletTx) -> String {
+    fn render(&self, entry: &Map<String, Value>, tx: &WalletTx) -> Result<String, MempoolStopped> {
         const INFALLIBLE: &str = "JSON values serialize to UTF-8";
         let mut text = serde_json::to_vec(entry).expect(INFALLIBLE);
         // Reopen the object by removing its closing brace.
@@ -210,12 +212,12 @@ impl<'a, 'w> HistoryView<'a, 'w> {
                 text.extend_from_slice(part.as_bytes());
             }
             serde_json::to_writer(&mut text, &value).expect(INFALLIBLE);
-        });
+        })?;
         text.push(b'}');
-        String::from_utf8(text).expect(INFALLIBLE)
+        Ok(String::from_utf8(text).expect(INFALLIBLE))
     }
 
-    fn rendered_entries(&self, tx: &WalletTx) -> Vec<String> {
+    fn rendered_entries(&self, tx: &WalletTx) -> Result<Vec<String>, MempoolStopped> {
         self.entries(tx).into_iter().map(|entry| self.render(&entry, tx)).collect()
     }
 
@@ -228,7 +230,11 @@ impl<'a, 'w> HistoryView<'a, 'w> {
     }
 
     /// Adds the fields common to all entries of a transaction.
-    fn put_common(&self, tx: &WalletTx, mut put: impl FnMut(&str, Value)) {
+    fn put_common(
+        &self,
+        tx: &WalletTx,
+        mut put: impl FnMut(&str, Value),
+    ) -> Result<(), MempoolStopped> {
         put("confirmations", json!(self.open.tx_store.confirmations(tx.place)));
         if tx.is_coinbase {
             put("generated", json!(true));
@@ -268,28 +274,29 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         }
         put("time", json!(tx.seen));
         put("timereceived", json!(tx.seen));
-        put("bip125-replaceable", json!(self.replaceability(tx)));
+        put("bip125-replaceable", json!(self.replaceability(tx)?));
+        Ok(())
     }
 
     /// Whether an unconfirmed transaction signals BIP125, itself or through a mempool ancestor.
-    fn replaceability(&self, tx: &WalletTx) -> &'static str {
+    fn replaceability(&self, tx: &WalletTx) -> Result<&'static str, MempoolStopped> {
         let Some(unconfirmed) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
-            return "no";
+            return Ok("no");
         };
         if signals_replacement(&unconfirmed) {
-            return "yes";
+            return Ok("yes");
         }
         if tx.place != TxStatus::Mempool {
-            return "unknown";
+            return Ok("unknown");
         }
         let mempool = &self.call.context.mempool;
         let is_inherited = mempool
-            .ancestors_blocking(tx.txid)
+            .ancestors_blocking(tx.txid)?
             .unwrap_or_default()
             .iter()
             .filter_map(|entry| mempool.get_cached(&entry.txid))
             .any(|ancestor| signals_replacement(&ancestor));
-        if is_inherited { "yes" } else { "no" }
+        Ok(if is_inherited { "yes" } else { "no" })
     }
 }
 
@@ -323,7 +330,9 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
             let skipped = skip.min(entries.len());
             skip -= skipped;
             let wanted = entries.into_iter().rev().skip(skipped).take(count - newest.len());
-            newest.extend(wanted.map(|entry| view.render(&entry, &tx)));
+            for entry in wanted {
+                newest.push(view.render(&entry, &tx)?);
+            }
         }
         let listed = join_with_commas(newest.into_iter().rev());
         call.raw_result(wrap_in_place("[", listed, "]"))
@@ -370,8 +379,8 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
             .tx_store
             .history_since(first_height)
             .filter(|tx| fork_height.is_none_or(|height| !conflicts_at_or_below(tx, height)))
-            .flat_map(|tx| view.rendered_entries(&tx));
-        let mut lists = join_with_commas(entries);
+            .map(|tx| view.rendered_entries(&tx));
+        let mut lists = entries.process_results(|entries| join_with_commas(entries.flatten()))?;
         if include_removed {
             lists.push_str(r#"],"removed":["#);
             lists.push_str(&join_with_commas(removed));
@@ -416,8 +425,9 @@ fn entries_in_block(view: &HistoryView<'_, '_>, hash: &BlockHash) -> Result<Vec<
         .transactions
         .iter()
         .filter_map(|tx| view.open.tx_store.transaction(&tx.txid()))
-        .flat_map(|tx| view.rendered_entries(&tx))
-        .collect();
+        .map(|tx| view.rendered_entries(&tx))
+        .flatten_ok()
+        .try_collect()?;
     Ok(entries)
 }
 
@@ -445,7 +455,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         }
         view.put_common(&tx, |name, value| {
             fields.insert(name.to_owned(), value);
-        });
+        })?;
         let details = view.entries(&tx).into_iter().map(Value::Object);
         fields.insert("details".into(), details.collect());
 

@@ -153,7 +153,7 @@ fn pay_order(
     let wallet = call.wallet()?.loaded;
     let attempt =
         |lag| wallet.with_synced(&context, |open| pay::pay(&context, open, order, lag))?;
-    let lag = if order.id.is_some() { Lag::of(&context) } else { Lag::None };
+    let lag = if order.id.is_some() { Lag::of(&context)? } else { Lag::None };
     match attempt(lag) {
         Err(Error::CatchingUp) if lag == Lag::Brief => {
             call.long_poll(|| catch_up::wait(&context))??;

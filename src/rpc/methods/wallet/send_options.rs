@@ -2,7 +2,7 @@
 
 use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, TxIn};
 use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
-use quarry_wallet::service::{OpenWallet, spend};
+use quarry_wallet::service::{Error, OpenWallet, spend};
 use quarry_wallet::spend::coin_selection::INPUT_BYTES;
 use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
 use quarry_wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
@@ -204,8 +204,8 @@ fn unspent_coin(open: &OpenWallet<'_>, outpoint: &OutPoint) -> Result<WalletCoin
 
 /// Converts an error of `sendall`. Insufficient funds get Bitcoin Core's wording, which says whether
 /// the fee, the fixed amounts or only their sum exceeds the coins.
-fn sweep_error(error: PaymentError, recipients: &[(PubkeyHash, Option<Amount>)]) -> RpcError {
-    let PaymentError::NotEnoughFunds { available, needed } = error else {
+fn sweep_error(error: Error, recipients: &[(PubkeyHash, Option<Amount>)]) -> RpcError {
+    let Error::Payment(PaymentError::NotEnoughFunds { available, needed }) = error else {
         return error.into();
     };
     let assigned = Amount::checked_sum(recipients.iter().filter_map(|(_, amount)| *amount))

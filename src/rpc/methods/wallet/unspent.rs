@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
-use quarry_mempool::{MempoolHandle, Package};
+use quarry_mempool::{MempoolHandle, MempoolStopped, Package};
 use quarry_wallet::service::{AddressDisplay, OpenWallet, WalletContext, origin};
 use quarry_wallet::{Descriptor, ListedCoin, Source};
 use serde::Serialize;
@@ -226,11 +226,15 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         .zip(&listing.labels)
         .map(|(display, label)| AddressFields::new(display, label.as_deref()).text())
         .collect();
-    call.raw_result(render_coins(&call.context.mempool, &listing.coins, &address_fields))
+    call.raw_result(render_coins(&call.context.mempool, &listing.coins, &address_fields)?)
 }
 
 /// Serializes the coins as a JSON array. `address_fields` has the serialized fields of each address.
-fn render_coins(mempool: &MempoolHandle, coins: &[Unspent], address_fields: &[String]) -> String {
+fn render_coins(
+    mempool: &MempoolHandle,
+    coins: &[Unspent],
+    address_fields: &[String],
+) -> Result<String, MempoolStopped> {
     let coin_bytes: usize =
         coins.iter().map(|coin| address_fields[coin.address_position].len() + COIN_BYTES).sum();
     let mut text = String::with_capacity(coin_bytes + "[]".len());
@@ -244,16 +248,19 @@ fn render_coins(mempool: &MempoolHandle, coins: &[Unspent], address_fields: &[St
         }
         let txid = coin.listed.outpoint.txid;
         let ancestors = if coin.listed.confirmations == 0 {
-            *ancestors_by_txid
-                .entry(txid)
-                .or_insert_with(|| mempool.entry_blocking(txid).map(|entry| entry.ancestors))
+            match ancestors_by_txid.entry(txid) {
+                Entry::Occupied(cached) => *cached.get(),
+                Entry::Vacant(slot) => {
+                    *slot.insert(mempool.entry_blocking(txid)?.map(|entry| entry.ancestors))
+                }
+            }
         } else {
             None
         };
         put_coin(&mut text, coin, &address_fields[coin.address_position], ancestors);
     }
     text.push(']');
-    text
+    Ok(text)
 }
 
 fn put_coin(text: &mut String, coin: &Unspent, address_fields: &str, ancestors: Option<Package>) {

@@ -133,7 +133,7 @@ fn dropped_transaction_stays_out_until_it_is_submitted_by_hand() {
     send(&node, &tx);
     mine(&node, 1);
     assert_eq!(height_of(&node, tx.txid()), Some(105));
-    assert_eq!(mempool.dropped_blocking(), []);
+    assert_eq!(mempool.dropped_blocking().unwrap(), []);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn dropped_transaction_stays_out_after_a_restart() {
                 .unwrap(),
         )
     };
-    start().handle().add_dropped_blocking(vec![Arc::clone(&tx)]);
+    start().handle().add_dropped_blocking(vec![Arc::clone(&tx)]).unwrap();
     let running = start();
     assert!(running.handle().resubmit_blocking(Arc::clone(&tx)).is_err());
     assert!(running.handle().submit_blocking(tx, TxSource::Local).unwrap().newly);
@@ -236,7 +236,7 @@ fn impossible_reorg_changes_nothing() {
         assert!(error["message"].as_str().unwrap().contains(cause), "{error}");
     }
     assert_eq!((node.chain.reader().tip(), node.chain.reader().header_count()), before);
-    assert_eq!(node.context.mempool.dropped_blocking(), []);
+    assert_eq!(node.context.mempool.dropped_blocking().unwrap(), []);
 }
 
 /// These calls run on the async executor, where waiting for a block would panic.
@@ -333,7 +333,7 @@ fn reorg_returns_a_transaction_and_its_descendants_to_the_mempool() {
     let result = call(&node, "reorg", json!({ "depth": 1, "unconfirm": [tx] }));
     assert_eq!(result["unconfirmed"], json!([tx, child]));
     assert_eq!(result["dropped"], json!([]));
-    assert_eq!(node.context.mempool.ids_blocking().len(), 2);
+    assert_eq!(node.context.mempool.ids_blocking().unwrap().len(), 2);
     let heights = || [tx, child, unrelated].map(|txid| height_of(&node, txid));
     assert_eq!(heights(), [None, None, Some(103)]);
     mine(&node, 1);
@@ -400,7 +400,7 @@ fn failed_automatic_block_is_reported_to_senders_and_tried_again() {
         node.assert_fails(method, params, -1, "is in the mempool, so do not repeat");
     }
     node.call("getrawtransaction", json!([tx.txid(), 1]));
-    assert_eq!(node.context.mempool.ids_blocking().len(), 2);
+    assert_eq!(node.context.mempool.ids_blocking().unwrap().len(), 2);
     node.chain.clock.fetch_add(86_400, Ordering::Relaxed);
     wait_until("both blocks", || node.chain.reader().tip().height == 104);
     assert!(height_of(&node, tx.txid()).is_some());

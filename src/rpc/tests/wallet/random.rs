@@ -55,7 +55,7 @@ impl World {
     }
 
     fn pool(&self) -> Vec<Transaction> {
-        let all = self.node.context.mempool.transactions_blocking();
+        let all = self.node.context.mempool.transactions_blocking().unwrap();
         all.iter().map(|(_, tx, _)| (**tx).clone()).collect()
     }
 

@@ -93,7 +93,7 @@ fn fund(
     request: SpendRequest,
     change: Option<PubkeyHash>,
 ) -> Result<PreparedTransaction, Error> {
-    let is_eligible = eligibility(context, open, &request);
+    let is_eligible = eligibility(context, open, &request)?;
     let candidates = request.add_inputs.then_some(Candidates {
         store: open.tx_store,
         address: request.from,
@@ -133,19 +133,19 @@ fn eligibility<'a, 'w>(
     context: &WalletContext,
     open: &'a OpenWallet<'w>,
     request: &SpendRequest,
-) -> impl Fn(&ListedCoin) -> bool + use<'a, 'w> {
+) -> Result<impl Fn(&ListedCoin) -> bool + use<'a, 'w>, Error> {
     let confirmations = request.confirmations.clone();
     let include_unsafe = request.include_unsafe;
     let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
     // A replacement must not add unconfirmed inputs (BIP125, rule 2).
-    let is_replacement = !conflicts(context, &request.fixed).is_empty();
-    move |coin| {
+    let is_replacement = !conflicts(context, &request.fixed)?.is_empty();
+    Ok(move |coin: &ListedCoin| {
         confirmations.contains(&coin.confirmations)
             && !fixed.contains(&coin.outpoint)
             && (coin.confirmations > 0 || !is_replacement)
             && (coin.is_trusted || include_unsafe)
             && is_spendable(open, coin)
-    }
+    })
 }
 
 /// Converts a request to the transaction builder's terms, without any coins to choose from.
@@ -212,7 +212,7 @@ fn automatic_lock_time(context: &WalletContext) -> u32 {
 fn prepare_package(
     context: &WalletContext,
     payment: &Payment,
-) -> Result<PreparedTransaction, PaymentError> {
+) -> Result<PreparedTransaction, Error> {
     let mut payment = Cow::Borrowed(payment);
     // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
     loop {
@@ -265,7 +265,7 @@ fn prepare_within_limits(
     let mempool = &context.mempool;
     let rate = payment.fee_rate;
     if rate > FeeRate::ZERO && payment.fee_payers.is_empty() {
-        payment.from.retain(|coin| coin.confirmations > 0 || !is_uneconomical(context, coin, rate));
+        exclude_unconfirmed(&mut payment.from, |coin| is_uneconomical(context, coin, rate))?;
     }
 
     for excluded in 0..=MAX_EXCLUDED_PARENTS {
@@ -273,14 +273,14 @@ fn prepare_within_limits(
             payment.from.retain(|coin| coin.confirmations > 0);
         }
         let prepared = match prepare_package(context, &payment) {
-            Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
+            Err(Error::Payment(PaymentError::NotEnoughFunds { .. })) if excluded > 0 => {
                 return Err(Error::MempoolChainLimit);
             }
             other => other?,
         };
         let size = prepared.signed_bytes()?;
         let chosen = prepared.coins.iter().map(|coin| coin.outpoint.txid);
-        if mempool.fits_chain_limits_blocking(chosen.collect(), size) {
+        if mempool.fits_chain_limits_blocking(chosen.collect(), size)? {
             return Ok(prepared);
         }
 
@@ -292,30 +292,51 @@ fn prepare_within_limits(
             .filter(|coin| coin.confirmations == 0 && !is_fixed(coin))
             .map(|coin| coin.outpoint.txid);
         let fits_alone = |txid| mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
-        let deepest = unconfirmed_parents.max_by_key(|&txid| {
-            let ancestors = mempool.entry_blocking(txid).map_or(0, |entry| entry.ancestors.count);
-            (!fits_alone(txid), ancestors)
-        });
-        let Some(deepest) = deepest else {
+        let mut ranked = Vec::new();
+        for txid in unconfirmed_parents {
+            let ancestors = mempool.entry_blocking(txid)?.map_or(0, |entry| entry.ancestors.count);
+            let rank = (!fits_alone(txid)?, ancestors);
+            ranked.push((txid, rank));
+        }
+        let Some((deepest, _)) = ranked.into_iter().max_by_key(|(_, rank)| *rank) else {
             // Only preselected inputs exceed the limits, so let the mempool report the error.
             return Ok(prepared);
         };
         // A busy wallet has any number of full chains, so the first round excludes them all.
-        let is_excluded = |txid| txid == deepest || (excluded == 0 && !fits_alone(txid));
-        payment.from.retain(|coin| coin.confirmations > 0 || !is_excluded(coin.outpoint.txid));
+        exclude_unconfirmed(&mut payment.from, |coin| {
+            let txid = coin.outpoint.txid;
+            Ok(txid == deepest || (excluded == 0 && !fits_alone(txid)?))
+        })?;
     }
     Err(Error::MempoolChainLimit)
 }
 
+/// Removes the unconfirmed coins for which `is_excluded` holds.
+fn exclude_unconfirmed(
+    coins: &mut Vec<WalletCoin>,
+    is_excluded: impl Fn(&WalletCoin) -> Result<bool, Error>,
+) -> Result<(), Error> {
+    for coin in std::mem::take(coins) {
+        if coin.confirmations > 0 || !is_excluded(&coin)? {
+            coins.push(coin);
+        }
+    }
+    Ok(())
+}
+
 /// Whether spending an unconfirmed coin at `rate` costs its whole value, including the fee that its
 /// ancestors lack.
-fn is_uneconomical(context: &WalletContext, coin: &WalletCoin, rate: FeeRate) -> bool {
-    let Some(entry) = context.mempool.entry_blocking(coin.outpoint.txid) else {
-        return false;
+fn is_uneconomical(
+    context: &WalletContext,
+    coin: &WalletCoin,
+    rate: FeeRate,
+) -> Result<bool, Error> {
+    let Some(entry) = context.mempool.entry_blocking(coin.outpoint.txid)? else {
+        return Ok(false);
     };
     let package_fee = rate.fee(entry.ancestors.size + INPUT_BYTES).unwrap_or(Amount::MAX);
     let cost = i128::from(package_fee.units()) - entry.ancestors.fee;
-    cost >= i128::from(coin.coin.value.units())
+    Ok(cost >= i128::from(coin.coin.value.units()))
 }
 
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's

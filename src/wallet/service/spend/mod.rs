@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 pub use funding::{change_address, max_change_addresses, prepare};
 use quarry_core::keys::sign_input_randomized;
-use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::input::trim;
 use quarry_core::util::log;
 use quarry_mempool::{RejectError, TxSource};
@@ -96,19 +96,26 @@ pub(super) const fn preselected(outpoint: OutPoint, coin: Coin) -> WalletCoin {
 
 /// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
 pub fn coins_at(context: &WalletContext, points: &[OutPoint]) -> Result<Vec<Option<Coin>>, Error> {
-    let confirmed = db_read(context.reader().coins(points))?;
-    let in_mempool = |point: &OutPoint| {
-        let tx = context.mempool.get_blocking(point.txid)?;
-        let output = tx.outputs.get(usize::try_from(point.vout).ok()?)?;
-        Some(Coin {
-            value: output.value.check().ok()?,
-            pubkey_hash: output.script_pubkey.as_p2pkh()?,
-            height: 0,
-            is_coinbase: false,
-        })
-    };
-    let lookups = points.iter().zip(confirmed);
-    Ok(lookups.map(|(point, coin)| coin.or_else(|| in_mempool(point))).collect())
+    let mut coins = db_read(context.reader().coins(points))?;
+    for (point, coin) in points.iter().zip(&mut coins) {
+        if coin.is_none()
+            && let Some(tx) = context.mempool.get_blocking(point.txid)?
+        {
+            *coin = unconfirmed_coin(&tx, point.vout);
+        }
+    }
+    Ok(coins)
+}
+
+/// The coin that an output of a mempool transaction creates, if it is spendable.
+fn unconfirmed_coin(tx: &Transaction, vout: u32) -> Option<Coin> {
+    let output = tx.outputs.get(usize::try_from(vout).ok()?)?;
+    Some(Coin {
+        value: output.value.check().ok()?,
+        pubkey_hash: output.script_pubkey.as_p2pkh()?,
+        height: 0,
+        is_coinbase: false,
+    })
 }
 
 /// Like [`coins_at`], but returns a map of the coins that were found.
