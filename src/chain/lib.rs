@@ -67,7 +67,7 @@ pub use handle::{ChainHandle, PendingBlockResult};
 pub use hints::HintSource;
 pub use prepared::PreparedBlock;
 pub use proposal::ProposalError;
-pub use reader::ChainReader;
+pub use reader::{BlockTime, ChainReader};
 pub use reindex::{Outcome, Progress, ReindexError, Reindexed, reindex};
 pub use signature_cache::SignatureCache;
 pub use verify::{Audit, Revalidation, inspect, stored_spec};

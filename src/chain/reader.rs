@@ -42,6 +42,17 @@ fn max_header_scan_bytes() -> usize {
     small_in_unit_tests(2 << 20, 1 << 10)
 }
 
+/// A block of the active chain and its timestamp.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BlockTime {
+    /// The block's height.
+    pub height: u32,
+    /// The block's hash.
+    pub hash: BlockHash,
+    /// The header's timestamp, in Unix seconds.
+    pub time: u32,
+}
+
 /// A confirmed transaction and its location in the active chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxLocation {
@@ -204,7 +215,7 @@ impl ChainReader {
 
     /// Reads the height, hash and timestamp of the active chain's blocks at `heights`, which must
     /// ascend. For many blocks, this is much faster than a lookup by hash for each.
-    pub fn block_times(&self, heights: &[u32]) -> Result<Vec<(u32, BlockHash, u32)>, StorageError> {
+    pub fn block_times(&self, heights: &[u32]) -> Result<Vec<BlockTime>, StorageError> {
         let tip_height = self.tip().height;
         let mut blocks = Vec::new();
         for run in heights.chunk_by(|low, high| high - low <= MAX_HEADER_GAP) {
@@ -222,7 +233,7 @@ impl ChainReader {
                     }
                 };
                 if let Some(header) = active {
-                    blocks.push((height, header.hash, header.time));
+                    blocks.push(BlockTime { height, hash: header.hash, time: header.time });
                 }
             }
         }

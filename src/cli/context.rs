@@ -11,7 +11,7 @@ use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::{input, progress};
 use quarry_lab::Lab;
 use quarry_node::{ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word};
-use quarry_wallet::{meant_name, wallet_file};
+use quarry_wallet::{resolve_wallet_name, wallet_file};
 use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWriter};
 
 use super::args::{GlobalArgs, UpArgs, check_utf8};
@@ -65,8 +65,10 @@ impl Context {
         let spec = load_spec(&selected, settings.chain.as_deref())?;
         let datadir =
             if is_ephemeral { selected.ephemeral(&spec) } else { selected.in_use_for(&spec) };
-        let wallet =
-            global.wallet.as_deref().map(|name| meant_name(datadir.path(), name).to_owned());
+        let wallet = global
+            .wallet
+            .as_deref()
+            .map(|name| resolve_wallet_name(datadir.path(), name).to_owned());
         let wallet_name = wallet.as_deref().unwrap_or_default();
         let wallet_file = wallet_file(datadir.path(), wallet_name).or_bad("--wallet")?;
         let is_stream = |file: &Path| file.exists() && !file.is_file() && !file.is_dir();

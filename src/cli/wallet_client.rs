@@ -177,7 +177,7 @@ impl<'a> WalletClient<'a> {
             return Err(CliError::failure("interrupted before signing"));
         }
         match response {
-            Err(error @ (ClientError::BadAnswer { .. } | ClientError::Timeout(_))) => {
+            Err(error @ (ClientError::InvalidResponse { .. } | ClientError::Timeout(_))) => {
                 Err(CliError::Failure(format!(
                     "the node did not respond, but it may have sent the transaction; check `{}` \
                      before you try again ({error})",

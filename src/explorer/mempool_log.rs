@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quarry_chain::events::{Event, EventLog, EventReader, MempoolEvent, Published, RemovalReason};
 use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
 use quarry_core::util::sync::lock;
-use quarry_mempool::{MempoolHandle, MempoolStopped};
+use quarry_mempool::{MempoolHandle, MempoolStopped, MempoolTx};
 use tokio_util::sync::CancellationToken;
 
 /// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
@@ -119,7 +119,7 @@ impl MempoolLog {
         if state.is_partial {
             let transactions = self.mempool.transactions_blocking()?;
             state.is_partial = false;
-            for (txid, tx, time) in transactions {
+            for MempoolTx { txid, tx, time } in transactions {
                 state.insert(txid, tx, Arrival::Earlier(time));
             }
             state.apply_events();

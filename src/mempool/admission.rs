@@ -276,7 +276,10 @@ impl Validator<'_> {
         let rolling_rate = self.min_fee.rate_at(self.graph, self.policy, now);
         let rolling_fee = fee_at(rolling_rate, totals.size);
         if totals.fee < rolling_fee.into() {
-            return Err(RejectError::BelowFloor { fee, required: saturating_amount(rolling_fee) });
+            return Err(RejectError::BelowMempoolMinFee {
+                fee,
+                required: saturating_amount(rolling_fee),
+            });
         }
         Ok(())
     }

@@ -351,6 +351,17 @@ impl Entry {
     }
 }
 
+/// A mempool transaction with its txid and arrival time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MempoolTx {
+    /// The txid.
+    pub txid: Txid,
+    /// The transaction.
+    pub tx: Arc<Transaction>,
+    /// The arrival time in Unix seconds.
+    pub time: u64,
+}
+
 /// Details of a mempool transaction, as reported by `getmempoolentry`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntryInfo {

@@ -153,7 +153,7 @@ pub enum RejectError {
     #[error(
         "fee {fee} is below the current minimum of {required}, raised because the mempool is full"
     )]
-    BelowFloor {
+    BelowMempoolMinFee {
         /// The fee paid.
         fee: Amount,
         /// The current minimum fee.
@@ -238,7 +238,7 @@ impl RejectError {
             Self::Dust { .. } => "dust",
             Self::FeeTooLow { .. } => "min relay fee not met",
             Self::FeeAboveLimit { .. } => "max-fee-exceeded",
-            Self::BelowFloor { .. } => "mempool min fee not met",
+            Self::BelowMempoolMinFee { .. } => "mempool min fee not met",
             Self::Full => "mempool full",
             Self::TooLongChain { .. }
             | Self::TooManyDescendants { .. }
@@ -270,7 +270,7 @@ impl RejectError {
             | Self::TooManySigops { .. }
             | Self::Dust { .. }
             | Self::FeeTooLow { .. }
-            | Self::BelowFloor { .. }
+            | Self::BelowMempoolMinFee { .. }
             | Self::Full
             | Self::TooLongChain { .. }
             | Self::TooManyDescendants { .. }

@@ -56,7 +56,7 @@ mod tests;
 pub use addresses::{AddressDelta, Amounts};
 pub use block_assembly::{TemplateTransactions, TemplateTx};
 pub use difference::Summary;
-pub use entry::{EntryInfo, Package, TxSubmission};
+pub use entry::{EntryInfo, MempoolTx, Package, TxSubmission};
 pub use error::{MempoolError, MempoolStopped, RejectClass, RejectError};
 pub use fee_estimator::MAX_TARGET;
 pub use orphanage::OrphanInfo;

@@ -123,7 +123,7 @@ impl From<io::Error> for ReadError {
 /// # Errors
 /// Returns any I/O error.
 pub(super) fn save<'a>(path: &Path, saved: impl Iterator<Item = &'a Saved>) -> io::Result<()> {
-    let mut out = BufWriter::new(AtomicFile::create(path, Readers::AsUsual)?);
+    let mut out = BufWriter::new(AtomicFile::create(path, Readers::Umask)?);
     write_saved(&mut out, saved)?;
     out.into_inner()?.finish()
 }

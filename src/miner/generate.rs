@@ -32,7 +32,7 @@ pub struct GenerateOptions {
     pub count: u32,
     /// Number of blocks that the caller will request right after this batch. Timestamps are
     /// backdated so that the last block of all batches has the current time.
-    pub more: u32,
+    pub following_blocks: u32,
     /// Maximum number of nonces to try for the whole batch (`maxtries`).
     pub tries: u64,
     /// How the timestamps relate to the clock.
@@ -42,7 +42,7 @@ pub struct GenerateOptions {
 impl GenerateOptions {
     /// Returns the options for a single batch that ends at the current time, with no nonce limit.
     pub const fn new(payout: PubkeyHash, count: u32) -> Self {
-        Self { payout, count, more: 0, tries: u64::MAX, dating: Dating::EndNow }
+        Self { payout, count, following_blocks: 0, tries: u64::MAX, dating: Dating::EndNow }
     }
 }
 
@@ -153,7 +153,7 @@ fn add_blocks(
         let blocks_after = count - hashes.len() - 1;
         let is_last = blocks_after == 0;
         if options.dating == Dating::EndNow {
-            solver.remaining_blocks = blocks_after as u64 + u64::from(options.more);
+            solver.remaining_blocks = blocks_after as u64 + u64::from(options.following_blocks);
         }
         let now = solver.timestamp(reader);
         let template = build_template_blocking(reader, mempool, options.payout, now)?;

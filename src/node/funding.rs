@@ -55,7 +55,8 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     let mut remaining = rewards + spec.coinbase_maturity;
     for (payout, blocks) in payouts {
         remaining -= blocks;
-        let options = GenerateOptions { more: remaining, ..GenerateOptions::new(payout, blocks) };
+        let options =
+            GenerateOptions { following_blocks: remaining, ..GenerateOptions::new(payout, blocks) };
         let mined = generate_blocking(chain, mempool, &options, clock, &never_cancelled)
             .map_err(io::Error::other)?;
         if mined.len() < blocks as usize {

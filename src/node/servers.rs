@@ -50,7 +50,7 @@ impl Sockets {
             rpc: self.rpc.address,
             explorer: self.explorer.address,
             stratum: self.stratum.as_ref().map(|bound| bound.address),
-            stepped_over: busy_defaults
+            busy_defaults: busy_defaults
                 .into_iter()
                 .filter_map(|(service, port)| port.map(|port| (service, port)))
                 .collect(),

@@ -20,7 +20,7 @@ pub enum LabError {
     NodeInUse { datadir: PathBuf, number: usize, pid: u32 },
     /// The lab would have to replace a file that Quarry may not have written.
     #[error("{} was not written by Quarry, and the lab would replace it; check --datadir, or move the file", .0.display())]
-    Foreign(PathBuf),
+    ForeignFile(PathBuf),
     /// The lab is not running.
     #[error("no network is running in {}", .0.display())]
     NotRunning(PathBuf),
@@ -50,7 +50,7 @@ pub enum LabError {
     Timeout(String),
     /// The links are restored, but some nodes do not follow the others. The text names them.
     #[error("{0}")]
-    Apart(String),
+    NotConverged(String),
     /// The lab is shutting down.
     #[error("the network is shutting down")]
     Stopping,
@@ -97,7 +97,7 @@ impl LabError {
         )
     }
 
-    pub fn too_poor(node: usize, balance: Amount, amount: Amount) -> Self {
+    pub fn insufficient_funds(node: usize, balance: Amount, amount: Amount) -> Self {
         Self::invalid(format!(
             "node {node} has {balance} coins and cannot pay {amount}; let it mine more blocks first"
         ))

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::error::WalletError;
 use super::files::check_mounts;
 use super::keychain::hd::Branch;
-use super::paths::three_files;
+use super::paths::data_files;
 use super::wallet::Wallet;
 
 impl Wallet {
@@ -17,7 +17,7 @@ impl Wallet {
         if passphrase == Some("") {
             return Err(WalletError::EmptyPassphrase);
         }
-        let [path, companions @ ..] = three_files(path);
+        let [path, companions @ ..] = data_files(path);
         // A new wallet has a random ID, so every record belongs to another wallet.
         let has_records = |file: &PathBuf| file.metadata().is_ok_and(|metadata| metadata.len() > 0);
         let files: Vec<_> = companions.into_iter().filter(has_records).collect();

@@ -10,7 +10,7 @@ use quarry_core::primitives::{ChainId, PubkeyHash};
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use super::paths::{DEFAULT_NAME, three_files, wallet_file, wallet_name, wallets_dir};
+use super::paths::{DEFAULT_NAME, data_files, wallet_file, wallet_name, wallets_dir};
 use super::persist::history::History;
 use super::persist::io::WriteLock;
 use super::persist::journal::Journal;
@@ -25,7 +25,7 @@ const ID_SEARCH_BYTES: usize = 160;
 /// there only if it belongs to the same wallet, which then keeps its payment IDs.
 pub(super) fn check_vacant(lock: &WriteLock, id: &PubkeyHash) -> Result<(), WalletError> {
     lock.check_vacant()?;
-    let [path, companions @ ..] = three_files(lock.path());
+    let [path, companions @ ..] = data_files(lock.path());
     let mut files = Vec::new();
     for file in companions {
         let has_records = file.metadata().is_ok_and(|metadata| metadata.len() > 0);
@@ -52,7 +52,7 @@ pub(super) fn adopt_ids(
         for entry in listing.flatten() {
             let path = entry.path();
             let wallet_path = path.with_extension("");
-            let [_, journal_path, _] = three_files(&wallet_path);
+            let [_, journal_path, _] = data_files(&wallet_path);
             // A journal that cannot be read most likely belongs to another wallet.
             if path == journal_path && has_line_of(&path, &id).unwrap_or(false) {
                 journal.merge_ids(&Journal::open(&wallet_path, id)?);
@@ -121,7 +121,7 @@ pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
 
 /// Fails if one of the three files is mounted by itself, and so lies apart from the others.
 pub fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
-    match three_files(wallet).into_iter().find(|file| is_mount_point(file)) {
+    match data_files(wallet).into_iter().find(|file| is_mount_point(file)) {
         Some(path) => Err(WalletError::Mounted { path }),
         None => Ok(()),
     }

@@ -66,7 +66,9 @@ pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
 pub use keychain::test_accounts::{MAX_TEST_ACCOUNTS, TEST_PHRASE, test_keys};
 pub use metadata::check_label;
 pub(crate) use paths::{WalletStamp, stamp_of};
-pub use paths::{files_of_wallet, meant_name, three_files, wallet_file, wallet_name, wallets_dir};
+pub use paths::{
+    data_files, files_of_wallet, resolve_wallet_name, wallet_file, wallet_name, wallets_dir,
+};
 pub(crate) use payment_tag::{PaymentTag, TagMatch};
 pub use persist::outgoing::Outgoing;
 pub(crate) use persist::payment_ids::PaymentId;

@@ -214,7 +214,7 @@ impl NaiveWallet {
         let statuses: BTreeMap<Txid, TxStatus> =
             self.known.keys().map(|txid| (*txid, self.expected_status(txid, store))).collect();
         let actual: BTreeMap<Txid, TxStatus> =
-            store.history().map(|tx| (tx.txid, tx.place)).collect();
+            store.history().map(|tx| (tx.txid, tx.status)).collect();
         assert_eq!(actual, statuses, "{context}");
         assert_eq!(store.newest_first().count(), statuses.len(), "{context}");
         assert_totals_match_history(store, maturity, context);
@@ -222,7 +222,7 @@ impl NaiveWallet {
         let mut spent = BTreeSet::new();
         for tx in store.history() {
             self.assert_inputs_match(store, &tx, context);
-            if !matches!(tx.place, TxStatus::Abandoned | TxStatus::Conflicted { .. }) {
+            if !matches!(tx.status, TxStatus::Abandoned | TxStatus::Conflicted { .. }) {
                 spent.extend(inputs(&self.known[&tx.txid]));
             }
         }
@@ -299,7 +299,7 @@ fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
     let [in_chain, missing] = store.reward_totals();
     for (total, is_confirmed) in [(in_chain, true), (missing, false)] {
         let rewards =
-            history.iter().filter(|tx| tx.is_coinbase && tx.place.is_confirmed() == is_confirmed);
+            history.iter().filter(|tx| tx.is_coinbase && tx.status.is_confirmed() == is_confirmed);
         let units = rewards.clone().flat_map(|tx| &tx.credits).map(|credit| credit.value.units());
         assert_eq!(
             (total.count, total.amount().units()),
@@ -348,8 +348,9 @@ fn expected_received(
     include_immature: bool,
 ) -> BTreeMap<PubkeyHash, Received> {
     let mut by_address = BTreeMap::<_, Received>::new();
-    for tx in history.iter().filter(|tx| tx.place.is_confirmed() || tx.place == TxStatus::Mempool) {
-        let confirmations = store.confirmations(tx.place);
+    for tx in history.iter().filter(|tx| tx.status.is_confirmed() || tx.status == TxStatus::Mempool)
+    {
+        let confirmations = store.confirmations(tx.status);
         let is_immature = tx.is_coinbase && confirmations < i64::from(maturity);
         if confirmations < min_confirmations || (is_immature && !include_immature) {
             continue;

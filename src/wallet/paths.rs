@@ -53,7 +53,7 @@ pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameErr
 
 /// Returns the name that a user means by `typed`. Older releases kept the blanks at the end of a name,
 /// so the blanks are kept if a wallet with that name exists.
-pub fn meant_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
+pub fn resolve_wallet_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
     let trimmed = input::trim(typed);
     let with_blanks = input::secret(typed);
     if with_blanks == trimmed {
@@ -91,7 +91,7 @@ fn is_valid_name(name: &str) -> bool {
 }
 
 /// Returns the paths of the wallet file at `path`, of its journal and of its history.
-pub fn three_files(path: &Path) -> [PathBuf; 3] {
+pub fn data_files(path: &Path) -> [PathBuf; 3] {
     let [journal, history, _] =
         COMPANION_EXTENSIONS.map(|extension| path.with_added_extension(extension));
     [path.to_owned(), journal, history]
@@ -99,7 +99,7 @@ pub fn three_files(path: &Path) -> [PathBuf; 3] {
 
 /// Returns a value that changes whenever one of the files of the wallet at `path` does.
 pub(crate) fn stamp_of(path: &Path) -> WalletStamp {
-    three_files(path).map(|file| FileStamp::of(&file))
+    data_files(path).map(|file| FileStamp::of(&file))
 }
 
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.
@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn blanks_do_not_name_the_default_wallet() {
-        let meant = ["\r\n", " ", "shop "].map(|typed| meant_name(Path::new("/data"), typed));
+        let meant =
+            ["\r\n", " ", "shop "].map(|typed| resolve_wallet_name(Path::new("/data"), typed));
         assert_eq!(meant, ["", " ", "shop"]);
     }
 

@@ -21,7 +21,7 @@ use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
 use super::keychain::mnemonic::{self, Entropy};
 use super::keychain::secrets::{Unlocked, load_plain_secret, store_secret};
-use super::paths::three_files;
+use super::paths::data_files;
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
 use super::persist::history::History;
@@ -235,7 +235,7 @@ impl Wallet {
             // Remove the records of an earlier backup: they are outdated, and would win in a merge.
             // Keep those of a wallet that was in use, whose payment IDs may exist nowhere else.
             if !was_in_use {
-                for leftover in three_files(lock.path()).iter().filter(|file| file.exists()) {
+                for leftover in data_files(lock.path()).iter().filter(|file| file.exists()) {
                     std::fs::remove_file(leftover)
                         .map_err(|source| io::io_error("remove", leftover, source))?;
                 }

@@ -16,7 +16,7 @@ const SAMPLE: Duration = Duration::from_millis(100);
 /// Prints one row per kernel, with its speedup over the first kernel (the `sha2` crate).
 pub(super) fn run(context: &Context, args: &BenchMinerArgs) -> CliResult {
     let threads = args.threads.unwrap_or_else(ThreadCount::all_cores);
-    let base = if args.cpu_time { TimeBase::Processor } else { TimeBase::Day };
+    let base = if args.cpu_time { TimeBase::CpuTime } else { TimeBase::WallClock };
     let speeds = measure_kernels(threads, SAMPLE, args.rounds, base);
     let threads = threads.get().get();
     let chosen = Kernel::fastest();

@@ -69,11 +69,7 @@ fn write(context: &Context, spec: &ChainSpec) -> io::Result<()> {
     if !built_in().contains(&context.spec) {
         let old = datadir.network(&context.spec);
         old.create()?;
-        write_atomic(
-            &old.path().join(SPEC_FILE),
-            &fs::read(datadir.spec_file())?,
-            Readers::AsUsual,
-        )?;
+        write_atomic(&old.path().join(SPEC_FILE), &fs::read(datadir.spec_file())?, Readers::Umask)?;
     }
 
     // Anyone can choose any name for a network, so the directory of that name may belong to another one.

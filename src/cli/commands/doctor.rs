@@ -1,7 +1,7 @@
 //! The `doctor` command.
 
 use quarry_node::{DataDir, DoctorReport, Level, NodeSettings, PlannedStart};
-use quarry_wallet::{meant_name, wallet_file};
+use quarry_wallet::{resolve_wallet_name, wallet_file};
 use serde_json::{Map, Value, json};
 
 use super::up::{Plan, check_flags};
@@ -29,7 +29,7 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
     let chain = selected_chain(global).or(settings.chain.clone());
     let flags = selection_flags(global);
     let command = |words: &str| quarry_command(&datadir, &flags, words);
-    let wallet = global.wallet.as_deref().map(|name| meant_name(datadir.path(), name));
+    let wallet = global.wallet.as_deref().map(|name| resolve_wallet_name(datadir.path(), name));
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
 
@@ -53,7 +53,7 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         // A user who has named no network probably does not want to start a second one.
         if chain.is_none() {
             let up = Some(command("up"));
-            report.findings.retain(|finding| finding.mend != up);
+            report.findings.retain(|finding| finding.fix != up);
         }
     }
     let verify = command("verify-chain --full");
@@ -97,7 +97,7 @@ fn as_json(report: &DoctorReport, verify: &str) -> Value {
                 "level": level_name(finding.level),
                 "what": finding.what,
                 "why": finding.why,
-                "mend": finding.mend,
+                "mend": finding.fix,
             })
         })
         .collect();
@@ -130,7 +130,7 @@ fn format_text(report: &DoctorReport, verify: &str) -> String {
         lines.push(String::new());
         lines.push(format!("{}: {}", level_name(finding.level).to_uppercase(), finding.what));
         lines.push(format!("  why   {}", finding.why));
-        if let Some(fix) = &finding.mend {
+        if let Some(fix) = &finding.fix {
             lines.push(format!("  fix   {fix}"));
         }
     }

@@ -31,7 +31,7 @@ pub(super) fn run(context: &Context, args: &ExportArgs) -> CliResult {
 
     let action = format!("write {shown}");
     // The file is replaced atomically, so an interrupted export leaves an existing file intact.
-    let file = AtomicFile::create(&args.file, Readers::AsUsual).or_fail_to(&action)?;
+    let file = AtomicFile::create(&args.file, Readers::Umask).or_fail_to(&action)?;
     let mut out = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
     let bar = progress::blocks("Exporting", blocks);
     let magic = context.spec.magic();

@@ -44,8 +44,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     let mut hashes = Vec::new();
     let result = match backend {
         Backend::Online(client) => {
-            let mine = |count, more| {
-                let params = json!([count, address, null, more]);
+            let mine = |count, following_blocks| {
+                let params = json!([count, address, null, following_blocks]);
                 client.get("generatetoaddress", params).map_err(rpc_failure)
             };
             in_batches(context, args.count.get(), mine, &mut hashes)
@@ -53,7 +53,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         Backend::Offline(chain) => {
             let wallets = open_wallets(context, chain).or_fail_to("open the mempool")?;
             wallets.submit_unconfirmed();
-            let mine = |count, more| wallets.mine(payout, count, more).or_fail();
+            let mine =
+                |count, following_blocks| wallets.mine(payout, count, following_blocks).or_fail();
             let result = in_batches(context, args.count.get(), mine, &mut hashes);
             Backend::Offline(wallets.into_chain()).close()?;
             result

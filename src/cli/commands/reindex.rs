@@ -33,8 +33,7 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
 }
 
 fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
-    let json =
-        || json!({ "reindexed": rebuilt.reindexed.as_ref().map(as_json), "kept": rebuilt.kept });
+    let json = || json!({ "reindexed": rebuilt.reindexed.as_ref().map(as_json), "kept": rebuilt.old_database });
     let text = || {
         let mut lines = match &rebuilt.reindexed {
             Some(reindexed) => describe(context, reindexed),
@@ -42,7 +41,7 @@ fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
                 "Completed an interrupted reindex. The rebuilt database is now in use.".to_owned(),
             ],
         };
-        if let Some(old_database) = &rebuilt.kept {
+        if let Some(old_database) = &rebuilt.old_database {
             lines.push(format!(
                 "The old database was kept. Once you no longer need it, run: rm -r {}",
                 shell_word(old_database)

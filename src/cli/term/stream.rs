@@ -13,7 +13,7 @@ use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::Builder;
 use std::time::Duration;
 
-use quarry_core::os::descriptors::write_at_once;
+use quarry_core::os::descriptors::write_nonblocking;
 use quarry_core::util::sync::lock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
@@ -109,7 +109,7 @@ impl Stream {
     fn enqueue(&self, mut message: &[u8]) -> io::Result<()> {
         let mut backlog = lock(&self.backlog);
         if backlog.bytes == 0 && backlog.error.is_none() {
-            message = &message[write_at_once(self.fd, message)..];
+            message = &message[write_nonblocking(self.fd, message)..];
             if message.is_empty() {
                 return Ok(());
             }

@@ -43,7 +43,7 @@ impl Inherited {
 /// Writes as much of `bytes` as `fd` accepts without blocking, and returns that length. Unlike
 /// `O_NONBLOCK`, this does not affect other writers. Returns 0 after an error, as for a terminal.
 #[cfg(target_os = "linux")]
-pub fn write_at_once(fd: impl std::os::fd::AsFd, bytes: &[u8]) -> usize {
+pub fn write_nonblocking(fd: impl std::os::fd::AsFd, bytes: &[u8]) -> usize {
     use rustix::io::{ReadWriteFlags, pwritev2};
     const CURRENT_OFFSET: u64 = u64::MAX;
     let bytes = [std::io::IoSlice::new(bytes)];
@@ -52,6 +52,6 @@ pub fn write_at_once(fd: impl std::os::fd::AsFd, bytes: &[u8]) -> usize {
 
 /// Writes nothing, because only Linux can write without blocking in a single call.
 #[cfg(not(target_os = "linux"))]
-pub fn write_at_once(_: impl std::os::fd::AsFd, _: &[u8]) -> usize {
+pub fn write_nonblocking(_: impl std::os::fd::AsFd, _: &[u8]) -> usize {
     0
 }

@@ -48,7 +48,7 @@ pub enum Readers {
     /// Owner only (mode 0600), from the moment of creation.
     Owner,
     /// The default permissions, as restricted by the umask.
-    AsUsual,
+    Umask,
 }
 
 /// Returns the path of the temporary file used to replace `path`.
@@ -264,7 +264,7 @@ mod tests {
         assert!(is_temp_path(&temp_path(&path)) && !is_temp_path(&path));
         for text in ["one", "a longer two", ""] {
             fs::write(temp_path(&path), "half").expect("written");
-            write_atomic(&path, text.as_bytes(), Readers::AsUsual).expect("written");
+            write_atomic(&path, text.as_bytes(), Readers::Umask).expect("written");
             assert_eq!(fs::read_to_string(&path).expect("read"), text);
             assert_eq!(files_in(dir.path()), 1);
         }
@@ -274,16 +274,16 @@ mod tests {
     fn a_failed_or_abandoned_write_keeps_the_old_file() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("file");
-        write_atomic(&path, b"old", Readers::AsUsual).expect("written");
+        write_atomic(&path, b"old", Readers::Umask).expect("written");
         let mut abandoned =
-            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
+            AtomicFile::create(&path, Readers::Umask).expect("the temporary file is created");
         abandoned.write_all(b"half").expect("written");
         assert_eq!(files_in(dir.path()), 2);
         drop(abandoned);
         assert_eq!(files_in(dir.path()), 1);
         // A directory at the temporary path makes the write fail, even for root.
         fs::create_dir(temp_path(&path)).expect("a temporary directory");
-        let error = write_atomic(&path, b"new", Readers::AsUsual)
+        let error = write_atomic(&path, b"new", Readers::Umask)
             .expect_err("a directory occupies the temporary path");
         assert!(error.to_string().contains("file.unfinished"), "{error}");
         assert_eq!(fs::read(&path).expect("read"), b"old");
@@ -296,14 +296,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("file");
         let mut first =
-            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
+            AtomicFile::create(&path, Readers::Umask).expect("the temporary file is created");
         let error =
-            AtomicFile::create(&path, Readers::AsUsual).expect_err("another writer holds the file");
+            AtomicFile::create(&path, Readers::Umask).expect_err("another writer holds the file");
         assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
         first.write_all(b"the wallet is intact").expect("written");
         first.finish().expect("no other writer");
         assert_eq!(fs::read(&path).expect("read"), b"the wallet is intact");
-        AtomicFile::create(&path, Readers::AsUsual).expect("the lock was released");
+        AtomicFile::create(&path, Readers::Umask).expect("the lock was released");
     }
 
     #[cfg(unix)]

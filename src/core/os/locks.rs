@@ -20,7 +20,7 @@ pub fn holder(path: &Path) -> Option<u32> {
 }
 
 /// Like [`holder`], for a file that this process never locks, and so need not keep open.
-pub fn holder_of_foreign(path: &Path) -> Option<u32> {
+pub fn holder_uncached(path: &Path) -> Option<u32> {
     let file = File::open(path).ok()?;
     holder_pid(conflicting_lock(&file)?)
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, Query, State};
 use itertools::Itertools;
+use quarry_chain::BlockTime;
 use quarry_chain::storage::AddressTotals;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Coin, CoinHasher, OutPoint, PubkeyHash, Txid, coins_of};
@@ -312,8 +313,8 @@ fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError
         }
     };
     for (outpoint, coin) in mined {
-        if let Ok(index) = blocks.binary_search_by_key(&coin.height, |(height, ..)| *height) {
-            let (height, hash, time) = blocks[index];
+        if let Ok(index) = blocks.binary_search_by_key(&coin.height, |block| block.height) {
+            let BlockTime { height, hash, time } = blocks[index];
             add_if_unspent(outpoint, coin, Status::confirmed(height, hash, time));
         }
     }

@@ -162,14 +162,14 @@ fn check_package(package: &[TxSubmission], txids: &[Txid]) -> Result<(), Request
 
 fn describe_package(txids: &[Txid], outcome: &PackageResult) -> Value {
     let mut results = Map::new();
-    for (txid, result) in txids.iter().zip(&outcome.answers) {
+    for (txid, result) in txids.iter().zip(&outcome.results) {
         let description = match result {
             Ok(accepted) => describe_accepted(accepted, outcome),
             Err(error) => json!({ "txid": txid, "error": describe_rejection(error) }),
         };
         results.insert(txid.to_string(), description);
     }
-    let is_success = outcome.answers.iter().all(Result::is_ok);
+    let is_success = outcome.results.iter().all(Result::is_ok);
     json!({
         "package_msg": if is_success { "success" } else { "transaction failed" },
         "tx-results": results,
@@ -194,11 +194,11 @@ fn effective_fee_rate(
     accepted: &Accepted,
     outcome: &PackageResult,
 ) -> Option<(FeeRate, Vec<Txid>)> {
-    let Accepted { txid, fee, size, newly } = *accepted;
+    let Accepted { txid, fee, size, is_new } = *accepted;
     if let Some(rate) = outcome.rate
-        && outcome.together.contains(&txid)
+        && outcome.accepted_as_package.contains(&txid)
     {
-        return Some((rate, outcome.together.clone()));
+        return Some((rate, outcome.accepted_as_package.clone()));
     }
-    newly.then(|| (FeeRate::new(fee.units().into(), size), vec![txid]))
+    is_new.then(|| (FeeRate::new(fee.units().into(), size), vec![txid]))
 }

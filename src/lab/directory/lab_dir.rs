@@ -151,7 +151,7 @@ impl Lab {
         for (path, is_ours) in [(lock, is_our_lock), (endpoint, is_our_endpoint), (log, is_our_log)]
         {
             if path.symlink_metadata().is_ok() && !is_ours {
-                return Err(LabError::Foreign(path));
+                return Err(LabError::ForeignFile(path));
             }
         }
         Ok(())

@@ -189,8 +189,8 @@ impl Plan {
             scenario.end_after_finds(finds.count())?;
             finds.check(&scenario)?;
         }
-        match scenario.doubt() {
-            Some(doubt) => Err(LabError::invalid(doubt)),
+        match scenario.validity_warning() {
+            Some(warning) => Err(LabError::invalid(warning)),
             None => Ok(scenario),
         }
     }

@@ -234,7 +234,7 @@ fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabErro
         Operation::Apply(action) => {
             match controller.apply(action) {
                 // The step has restored the links. How the nodes respond is the scenario's result.
-                Err(LabError::Apart(text)) => {
+                Err(LabError::NotConverged(text)) => {
                     // The other lines quote conditions, which have records of their own.
                     let first_line = text.lines().next().unwrap_or_default();
                     controller.log().note(Level::Warning, first_line);

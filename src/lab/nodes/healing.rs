@@ -154,7 +154,7 @@ fn describe_connections(reconciler: &Reconciler, agreement: &str) -> Result<Stri
     }
     let apart = subject(&cut_off, "stays", "stay");
     let down = log.observed(describe_down);
-    Err(LabError::Apart(format!("{apart} apart: {separation}{down}")))
+    Err(LabError::NotConverged(format!("{apart} apart: {separation}{down}")))
 }
 
 /// Returns the nodes that have less work than another node of their side.
@@ -223,7 +223,7 @@ fn describe_laggards(
     };
     let mut lines = vec![format!("{} apart, {how}", subject(&apart, "stays", "stay"))];
     lines.extend(in_full(reported));
-    Err(LabError::Apart(lines.join("\n")))
+    Err(LabError::NotConverged(lines.join("\n")))
 }
 
 /// Names the nodes that "all nodes" leaves out.

@@ -32,7 +32,7 @@ impl Estimator {
     /// # Errors
     /// Returns any I/O error.
     pub(crate) fn save(&self, path: &Path) -> std::io::Result<()> {
-        write_atomic(path, &self.to_bytes(), Readers::AsUsual)
+        write_atomic(path, &self.to_bytes(), Readers::Umask)
     }
 
     /// Reads the statistics from `path`. A missing file yields empty statistics.

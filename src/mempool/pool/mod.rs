@@ -12,7 +12,7 @@ use quarry_core::util::sync::lock;
 use super::addresses::{AddressDelta, Amounts};
 use super::admission::{ChainView, Validator};
 use super::block_assembly::{self, TemplateTransactions};
-use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, Replaced};
+use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, MempoolTx, Replaced};
 use super::error::RejectError;
 use super::eviction::RollingMinFee;
 use super::fee_estimator::{Estimator, FeeEstimate};
@@ -252,11 +252,15 @@ impl Pool {
         self.ids().filter_map(|txid| self.entry(&txid)).collect()
     }
 
-    /// Returns all transactions with their arrival times in Unix seconds, parents before children.
-    pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
+    /// Returns all transactions, parents before children.
+    pub fn transactions(&self) -> Vec<MempoolTx> {
         self.graph
             .parents_first()
-            .map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time))
+            .map(|entry| MempoolTx {
+                txid: entry.txid,
+                tx: Arc::clone(&entry.tx),
+                time: entry.time,
+            })
             .collect()
     }
 

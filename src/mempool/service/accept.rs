@@ -30,7 +30,7 @@ impl Acceptor<'_> {
     pub(super) fn accept_each(&mut self, batch: &Batch) -> PackageResult {
         let mut outcome = PackageResult::stopped(batch.items.len());
         for &index in &batch.order {
-            outcome.answers[index] = self.accept(batch, index);
+            outcome.results[index] = self.accept(batch, index);
         }
         outcome
     }
@@ -49,7 +49,7 @@ impl Acceptor<'_> {
     /// Returns a successful result for a transaction that is already in the mempool.
     fn already_accepted(&self, txid: &Txid) -> Option<Accepted> {
         let entry = self.pool.graph().get(txid)?;
-        Some(Accepted { txid: *txid, fee: entry.fee, size: entry.size(), newly: false })
+        Some(Accepted { txid: *txid, fee: entry.fee, size: entry.size(), is_new: false })
     }
 
     /// Runs every admission check, including scripts.
@@ -93,7 +93,7 @@ impl Acceptor<'_> {
         let mut outcome = PackageResult::stopped(batch.items.len());
         let mut linked = Vec::new();
         for &index in &batch.order {
-            outcome.answers[index] = self.test_item(batch, index, &mut linked);
+            outcome.results[index] = self.test_item(batch, index, &mut linked);
         }
         self.unlink_all(&linked);
         outcome
@@ -139,7 +139,7 @@ impl Acceptor<'_> {
             {
                 low_fee.push(index);
             }
-            outcome.answers[index] = result;
+            outcome.results[index] = result;
         }
         outcome.replaced = replaced.into_iter().collect();
 
@@ -152,7 +152,7 @@ impl Acceptor<'_> {
             _ => self.accept_together(batch, &low_fee, &mut outcome),
         };
         if let Err((index, error)) = result {
-            outcome.answers[index] = Err(error);
+            outcome.results[index] = Err(error);
         }
         outcome
     }
@@ -221,16 +221,16 @@ impl Acceptor<'_> {
         members: Vec<Accepted>,
         outcome: &mut PackageResult,
     ) {
-        outcome.together = members.iter().map(|accepted| accepted.txid).collect();
-        self.pool.finish_insert(&outcome.together, (self.clock)());
-        for txid in &outcome.together {
+        outcome.accepted_as_package = members.iter().map(|accepted| accepted.txid).collect();
+        self.pool.finish_insert(&outcome.accepted_as_package, (self.clock)());
+        for txid in &outcome.accepted_as_package {
             // With CPFP, a member's own fee rate says nothing about its confirmation time (Bitcoin
             // Core, `m_submitted_in_package`).
             self.pool.estimator.forget(txid);
         }
         for (&index, accepted) in indexes.iter().zip(members) {
             let has_survived = self.pool.graph().contains(&accepted.txid);
-            outcome.answers[index] =
+            outcome.results[index] =
                 if has_survived { Ok(accepted) } else { Err(RejectError::Full) };
         }
     }
@@ -312,7 +312,7 @@ impl Acceptor<'_> {
 /// of its package. `low_fee` has the indexes of the earlier items to which that applies.
 fn may_pass_in_package(error: &RejectError, batch: &Batch, low_fee: &[usize]) -> bool {
     match error {
-        RejectError::FeeTooLow { .. } | RejectError::BelowFloor { .. } => true,
+        RejectError::FeeTooLow { .. } | RejectError::BelowMempoolMinFee { .. } => true,
         RejectError::MissingInputs { outpoint } => {
             low_fee.iter().any(|&index| batch.items[index].txid == outpoint.txid)
         }

@@ -33,13 +33,13 @@ pub struct Accepted {
     /// Serialized size in bytes.
     pub size: u64,
     /// False if the transaction was already in the mempool.
-    pub newly: bool,
+    pub is_new: bool,
 }
 
 impl Accepted {
     /// Returns the result for a candidate that is not yet in the mempool.
     pub(super) fn from_candidate(candidate: &Candidate) -> Self {
-        Self { txid: candidate.txid, fee: candidate.fee, size: candidate.size, newly: true }
+        Self { txid: candidate.txid, fee: candidate.fee, size: candidate.size, is_new: true }
     }
 }
 
@@ -47,10 +47,10 @@ impl Accepted {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackageResult {
     /// The result for each transaction, in submission order.
-    pub answers: Vec<Result<Accepted, RejectError>>,
+    pub results: Vec<Result<Accepted, RejectError>>,
     /// The transactions accepted on their combined fee rate, because some paid too little alone.
-    pub together: Vec<Txid>,
-    /// The combined fee rate of `together`.
+    pub accepted_as_package: Vec<Txid>,
+    /// The combined fee rate of `accepted_as_package`.
     pub rate: Option<FeeRate>,
     /// The transactions that the package replaced.
     pub replaced: Vec<Txid>,
@@ -60,8 +60,8 @@ impl PackageResult {
     /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
     pub(crate) fn stopped(count: usize) -> Self {
         Self {
-            answers: vec![Err(RejectError::Stopped); count],
-            together: Vec::new(),
+            results: vec![Err(RejectError::Stopped); count],
+            accepted_as_package: Vec::new(),
             rate: None,
             replaced: Vec::new(),
         }

@@ -16,7 +16,7 @@ use super::shared_pool::SharedPool;
 use crate::addresses::AddressDelta;
 use crate::block_assembly::TemplateTransactions;
 use crate::difference::{self, Summary};
-use crate::entry::{EntryInfo, TxSubmission};
+use crate::entry::{EntryInfo, MempoolTx, TxSubmission};
 use crate::error::{MempoolStopped, RejectError};
 use crate::fee_estimator::{FeeEstimate, MAX_TARGET};
 use crate::orphanage::OrphanInfo;
@@ -147,11 +147,8 @@ impl MempoolHandle {
         self.query_blocking(|pool| pool.entries())
     }
 
-    /// Returns all transactions with their arrival times in Unix seconds, parents before
-    /// children.
-    pub fn transactions_blocking(
-        &self,
-    ) -> Result<Vec<(Txid, Arc<Transaction>, u64)>, MempoolStopped> {
+    /// Returns all transactions, parents before children.
+    pub fn transactions_blocking(&self) -> Result<Vec<MempoolTx>, MempoolStopped> {
         self.query_blocking(|pool| pool.transactions())
     }
 
@@ -336,7 +333,7 @@ impl MempoolHandle {
     }
 
     /// Validates a transaction and adds it to the mempool. If it is already there, the call
-    /// succeeds with [`Accepted::newly`] set to false.
+    /// succeeds with [`Accepted::is_new`] set to false.
     ///
     /// # Errors
     /// Returns the reject reason.
@@ -368,7 +365,7 @@ impl MempoolHandle {
     ) -> Result<Accepted, RejectError> {
         let submissions = vec![TxSubmission::new(tx.into())];
         let result = self.submit_batch_blocking(submissions, TxSource::Local, Mode::Rebroadcast);
-        single_result(result.answers)
+        single_result(result.results)
     }
 
     /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
@@ -500,7 +497,7 @@ impl MempoolHandle {
         let submissions = without_fee_limits(transactions);
         let command = |reply| submit_command(submissions, ages, source, Mode::Each, reply);
         let result = self.request(command).await.unwrap_or_else(|_| PackageResult::stopped(count));
-        result.answers
+        result.results
     }
 
     /// Blocking form of [`Self::submit_many`].
@@ -518,7 +515,7 @@ impl MempoolHandle {
         submissions: Vec<TxSubmission>,
         source: TxSource,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.submit_batch_blocking(submissions, source, Mode::Each).answers
+        self.submit_batch_blocking(submissions, source, Mode::Each).results
     }
 
     /// Validates each transaction as if the earlier ones were accepted, without changing the
@@ -528,7 +525,7 @@ impl MempoolHandle {
         &self,
         submissions: Vec<TxSubmission>,
     ) -> Vec<Result<Accepted, RejectError>> {
-        self.submit_batch_blocking(submissions, TxSource::Local, Mode::DryRun).answers
+        self.submit_batch_blocking(submissions, TxSource::Local, Mode::DryRun).results
     }
 
     /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too

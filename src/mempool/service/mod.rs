@@ -380,11 +380,11 @@ impl Task {
             Mode::DryRun => acceptor.test_accept(&batch),
         };
         // Bitcoin Core checks for expiry whenever it accepts a transaction.
-        if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
+        if batch.mode != Mode::DryRun && outcome.results.iter().any(Result::is_ok) {
             pool.expire((self.clock)());
         }
 
-        self.orphans.after_batch(&batch, &outcome.answers, &self.clock);
+        self.orphans.after_batch(&batch, &outcome.results, &self.clock);
         self.publish_events(pool);
         match batch.origin {
             Origin::Submitted(_, reply) => {

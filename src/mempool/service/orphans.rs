@@ -44,7 +44,7 @@ impl OrphanProcessor {
         let now = clock();
         for (item, result) in batch.items.iter().zip(results) {
             match (result, &batch.origin) {
-                (Ok(accepted), _) if accepted.newly => self.orphanage.on_accepted(&item.txid),
+                (Ok(accepted), _) if accepted.is_new => self.orphanage.on_accepted(&item.txid),
                 (Ok(_), _) => self.orphanage.on_resubmitted(&item.txid),
                 (Err(error), Origin::Submitted(TxSource::Peer(peer), _)) => {
                     self.store_if_orphan(item, error, peer, now);

@@ -67,7 +67,7 @@ fn one_of_each() -> Vec<RejectError> {
         RejectError::Dust { index: 0, value: zero, limit: zero },
         RejectError::FeeTooLow { fee: zero, required: zero },
         RejectError::FeeAboveLimit { fee: zero, size: 0, allowed: zero },
-        RejectError::BelowFloor { fee: zero, required: zero },
+        RejectError::BelowMempoolMinFee { fee: zero, required: zero },
         RejectError::Full,
         RejectError::TooLongChain { found: 0, limit: 0 },
         RejectError::TooManyDescendants { ancestor: txid, found: 0, limit: 0 },
@@ -95,7 +95,7 @@ fn one_of_each() -> Vec<RejectError> {
             | RejectError::Dust { .. }
             | RejectError::FeeTooLow { .. }
             | RejectError::FeeAboveLimit { .. }
-            | RejectError::BelowFloor { .. }
+            | RejectError::BelowMempoolMinFee { .. }
             | RejectError::Full
             | RejectError::TooLongChain { .. }
             | RejectError::TooManyDescendants { .. }

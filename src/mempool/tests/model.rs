@@ -306,7 +306,7 @@ impl Model {
 
     fn check_against_chain(&self) {
         let all = self.pool.transactions();
-        self.check_block(all.iter().map(|(_, tx, _)| &**tx));
+        self.check_block(all.iter().map(|entry| &*entry.tx));
         let exactly = (self.pool.graph().total().size, self.pool.graph().total().sigops);
         for (bytes, sigops) in [exactly, (1000, 5), (300, u64::MAX), (0, 0)] {
             let template = self.pool.template(bytes, sigops).transactions;

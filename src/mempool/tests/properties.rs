@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use quarry_core::primitives::{OutPoint, SEQUENCE_FINAL, Transaction};
 
 use super::model::{COIN_VALUE, Model, initial_coin, make_tx, output};
-use crate::{Policy, RejectError};
+use crate::{MempoolTx, Policy, RejectError};
 
 /// Number of UTXOs at the start.
 const COINS: u8 = 12;
@@ -61,7 +61,7 @@ fn known(model: &Model) -> Vec<(OutPoint, u64)> {
     let mut known: Vec<(OutPoint, u64)> =
         (0..COINS).map(|number| (initial_coin(number), COIN_VALUE)).collect();
     known.extend(model.coins.iter().map(|(outpoint, coin)| (*outpoint, coin.value.units())));
-    for (_, tx, _) in model.pool.transactions() {
+    for MempoolTx { tx, .. } in model.pool.transactions() {
         let outputs = (0..).zip(&tx.outputs);
         known.extend(outputs.map(|(vout, made)| (output(&tx, vout), made.value.0)));
     }

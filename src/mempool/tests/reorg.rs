@@ -45,7 +45,7 @@ impl Node {
 
     pub(super) fn submit(&self, tx: &Transaction) {
         let accepted = self.mempool().submit_blocking(tx.clone(), TxSource::Local).unwrap();
-        assert!(accepted.newly);
+        assert!(accepted.is_new);
     }
 
     /// Stops the mempool, restarts it from `file`, and waits until the file is loaded.
@@ -269,10 +269,10 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
     let results = node
         .mempool()
         .submit_many_blocking(vec![child.clone(), parent.clone()], TxSource::Peer("a peer".into()));
-    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly)));
+    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.is_new)));
     assert_eq!(results[1].as_ref().unwrap().fee.units(), COIN);
     let again = node.mempool().submit_blocking(parent.clone(), TxSource::Local).unwrap();
-    assert!(!again.newly);
+    assert!(!again.is_new);
     node.assert_mempool(&[&parent, &child]);
     assert_eq!(
         node.mempool().spenders_blocking(vec![coinbase_coin(&blocks[0])]).unwrap(),

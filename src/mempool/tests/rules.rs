@@ -144,7 +144,7 @@ fn full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
     assert!(info.usage <= info.max_usage && info.min_fee_rate > 0);
     let low_fee = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1]);
     let error = model.submit(&low_fee).unwrap_err();
-    assert!(matches!(error, RejectError::BelowFloor { .. }), "{error:?}");
+    assert!(matches!(error, RejectError::BelowMempoolMinFee { .. }), "{error:?}");
     // The rolling minimum fee halves every twelve hours and eventually drops to zero.
     assert!(model.pool.info(NOW + 12 * 3600).min_fee_rate <= info.min_fee_rate / 2 + 1);
     assert_eq!(model.pool.info(NOW + 30 * 24 * 3600).min_fee_rate, 0);

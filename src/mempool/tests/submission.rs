@@ -110,7 +110,7 @@ fn test_accept_leaves_the_mempool_unchanged() {
     let sequence = node.mempool().ids_at_blocking().unwrap().1;
     let test_accept = |all: &[&Transaction]| node.mempool().test_accept_blocking(submissions(all));
     let results = test_accept(&[&parent, &child]);
-    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.newly)));
+    assert!(results.iter().all(|result| result.as_ref().is_ok_and(|accepted| accepted.is_new)));
     assert_eq!(test_accept(&[&other]), [Err(RejectError::AlreadyInMempool)]);
     assert!(test_accept(&[&replacement])[0].is_ok());
     let error = test_accept(&[&replacement, &parent]).remove(0).unwrap_err();
@@ -137,17 +137,17 @@ fn package_child_pays_for_a_low_fee_parent() {
     let mempool = node.mempool();
     let rejected = mempool.submit_package_blocking(submissions(&[&zero_fee, &fair, &low_fee]));
     let reason = |index: usize| {
-        let result: &Result<_, RejectError> = &rejected.answers[index];
+        let result: &Result<_, RejectError> = &rejected.results[index];
         result.as_ref().unwrap_err().reject_reason()
     };
     assert_eq!((reason(0), reason(2)), ("min relay fee not met", "min relay fee not met"));
-    assert!(rejected.answers[1].is_ok() && rejected.together.is_empty());
+    assert!(rejected.results[1].is_ok() && rejected.accepted_as_package.is_empty());
     node.assert_mempool(&[&fair]);
     let mut events = node.chain.handle().subscribe();
     let accepted = mempool.submit_package_blocking(submissions(&[&zero_fee, &fair, &high_fee]));
-    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
-    assert!(!accepted.answers[1].as_ref().unwrap().newly);
-    assert_eq!(accepted.together, [zero_fee.txid(), high_fee.txid()]);
+    assert!(accepted.results.iter().all(Result::is_ok), "{accepted:?}");
+    assert!(!accepted.results[1].as_ref().unwrap().is_new);
+    assert_eq!(accepted.accepted_as_package, [zero_fee.txid(), high_fee.txid()]);
     assert!(accepted.rate.unwrap().per_kilobyte() > 1_000);
     node.assert_mempool(&[&zero_fee, &fair, &high_fee]);
     let mut announced = Vec::new();
@@ -176,7 +176,7 @@ fn cpfp_parents_are_excluded_from_fee_estimates() {
         let child = pay(2, &[output(&parent, 0)], &[(3, 50 * COIN - 5_000)]);
         let package = submissions(&[&parent, &child]);
         let accepted = node.mempool().submit_package_blocking(package);
-        assert_eq!(accepted.together, [parent.txid(), child.txid()]);
+        assert_eq!(accepted.accepted_as_package, [parent.txid(), child.txid()]);
         mined.extend([parent, child]);
     }
     node.block(&blocks[8], &mined.iter().collect::<Vec<_>>(), 0);
@@ -329,18 +329,18 @@ fn package_rbf_child_pays_for_the_replacement() {
     // Each fee is below the evicted fees plus the incremental relay fee for the package.
     for fee in [0, 2_000, 3_000, 3_100] {
         let rejected = node.mempool().submit_package_blocking(submissions(&[&p, &child(fee)]));
-        assert!(rejected.answers.iter().any(Result::is_err), "{fee}: {rejected:?}");
+        assert!(rejected.results.iter().any(Result::is_err), "{fee}: {rejected:?}");
         node.assert_mempool(&[&a, &b]);
     }
     let enough = child(10_000);
     let result = node.mempool().submit_package_blocking(submissions(&[&p, &enough]));
-    assert!(result.answers.iter().all(Result::is_ok), "{result:?}");
+    assert!(result.results.iter().all(Result::is_ok), "{result:?}");
     let mut replaced = result.replaced.clone();
     replaced.sort();
     let mut expected = vec![a.txid(), b.txid()];
     expected.sort();
     assert_eq!(replaced, expected);
-    assert_eq!(result.together, [p.txid(), enough.txid()]);
+    assert_eq!(result.accepted_as_package, [p.txid(), enough.txid()]);
     node.assert_mempool(&[&p, &enough]);
 }
 
@@ -360,10 +360,10 @@ fn package_rbf_enforces_the_size_limit() {
     let package = submissions(&[&parent, &child]);
     let rejected = node.mempool().submit_package_blocking(package);
     assert!(
-        matches!(rejected.answers[1], Err(RejectError::PackageTooLarge { limit: 300, .. })),
+        matches!(rejected.results[1], Err(RejectError::PackageTooLarge { limit: 300, .. })),
         "{rejected:?}"
     );
-    assert!(rejected.answers[0].is_err() && rejected.replaced.is_empty());
+    assert!(rejected.results[0].is_err() && rejected.replaced.is_empty());
     node.assert_mempool(&[&original]);
 }
 
@@ -385,11 +385,11 @@ fn package_rbf_child_must_raise_the_fee_rate() {
         node.mempool().submit_package_blocking(package)
     };
     let rejected = send(&child(1_000));
-    assert!(matches!(rejected.answers[1], Err(RejectError::ChildRate { .. })), "{rejected:?}");
+    assert!(matches!(rejected.results[1], Err(RejectError::ChildRate { .. })), "{rejected:?}");
     node.assert_mempool(&[&original]);
     let more = child(1_300);
     let accepted = send(&more);
-    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    assert!(accepted.results.iter().all(Result::is_ok), "{accepted:?}");
     node.assert_mempool(&[&parent, &more]);
 }
 
@@ -413,9 +413,9 @@ fn package_rbf_allows_the_child_to_conflict() {
     node.submit(&original);
     let package = submissions(&[&zero_fee, &child]);
     let accepted = node.mempool().submit_package_blocking(package);
-    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    assert!(accepted.results.iter().all(Result::is_ok), "{accepted:?}");
     assert_eq!(accepted.replaced, [original.txid()]);
-    assert_eq!(accepted.together, [zero_fee.txid(), child.txid()]);
+    assert_eq!(accepted.accepted_as_package, [zero_fee.txid(), child.txid()]);
     let child = node.mempool().entry_blocking(child.txid()).unwrap().unwrap();
     assert_eq!((child.depends, child.ancestors.count), (vec![zero_fee.txid()], 2));
 }
@@ -448,12 +448,12 @@ fn package_rbf_must_outbid_evicted_descendants() {
     };
     let (_, _, rejected) = send(2_000);
     assert!(
-        matches!(rejected.answers[1], Err(RejectError::ReplacementRate { other, .. }) if other == c.txid()),
+        matches!(rejected.results[1], Err(RejectError::ReplacementRate { other, .. }) if other == c.txid()),
         "{rejected:?}"
     );
     node.assert_mempool(&[&w, &c]);
     let (parent, child, accepted) = send(1);
-    assert!(accepted.answers.iter().all(Result::is_ok), "{accepted:?}");
+    assert!(accepted.results.iter().all(Result::is_ok), "{accepted:?}");
     node.assert_mempool(&[&parent, &child]);
 }
 
@@ -477,9 +477,9 @@ fn package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
     let package = submissions(&[&parent, &child]);
     let rejected = node.mempool().submit_package_blocking(package);
     let expected = RejectError::NewUnconfirmed { parent: other.txid() };
-    assert_eq!(rejected.answers[1], Err(expected));
+    assert_eq!(rejected.results[1], Err(expected));
     assert!(
-        matches!(rejected.answers[0], Err(RejectError::ReplacementRate { .. })),
+        matches!(rejected.results[0], Err(RejectError::ReplacementRate { .. })),
         "{rejected:?}"
     );
     node.assert_mempool(&[&original, &other]);

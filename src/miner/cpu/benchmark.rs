@@ -14,9 +14,9 @@ use super::duty_cycle::{ChunkSize, NonceCursor};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeBase {
     /// Wall-clock time: the rate achieved under the machine's current load.
-    Day,
+    WallClock,
     /// Per-thread CPU time: the rate that an idle machine with one core per thread would achieve.
-    Processor,
+    CpuTime,
 }
 
 /// Median hash rates of one kernel.
@@ -115,8 +115,8 @@ fn thread_rate(kernel: Kernel, sample: Duration, base: TimeBase) -> f64 {
         let elapsed = begin.elapsed();
         if elapsed >= sample {
             let time = match base {
-                TimeBase::Day => elapsed,
-                TimeBase::Processor => thread_cpu_time().saturating_sub(cpu_time_at_begin),
+                TimeBase::WallClock => elapsed,
+                TimeBase::CpuTime => thread_cpu_time().saturating_sub(cpu_time_at_begin),
             };
             return hashes as f64 / time.as_secs_f64();
         }

@@ -141,8 +141,11 @@ impl Regtest {
 
     /// Mines `count` empty blocks that pay the faucet. The block with the payment follows them.
     fn refill(&self, count: u32, dating: Dating) -> Result<(), RegtestError> {
-        let options =
-            GenerateOptions { more: 1, dating, ..GenerateOptions::new(faucet_payout(), count) };
+        let options = GenerateOptions {
+            following_blocks: 1,
+            dating,
+            ..GenerateOptions::new(faucet_payout(), count)
+        };
         let chain = self.chain.clone();
         let clock: Clock = Arc::new(move || chain.now());
         let mempool = None;

@@ -128,9 +128,13 @@ fn short_drift_node() -> Node {
     Node::with_spec(ChainSpec { name: "unit".into(), max_future_drift: 20, ..ChainSpec::regtest() })
 }
 
-/// Generates up to `count` blocks, announcing that `more` will follow.
-fn generate_batch(node: &Node, count: u32, more: u32) -> Result<Vec<BlockHash>, GenerateError> {
-    let options = GenerateOptions { more, ..GenerateOptions::new(key_hash(1), count) };
+/// Generates up to `count` blocks, announcing that `following_blocks` will follow.
+fn generate_batch(
+    node: &Node,
+    count: u32,
+    following_blocks: u32,
+) -> Result<Vec<BlockHash>, GenerateError> {
+    let options = GenerateOptions { following_blocks, ..GenerateOptions::new(key_hash(1), count) };
     let never = AtomicBool::new(false);
     generate_blocking(node.chain.handle(), None, &options, &node.clock, &never)
 }

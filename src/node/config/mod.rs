@@ -237,7 +237,7 @@ pub struct Endpoints {
     /// The Stratum server's address, if it is enabled.
     pub stratum: Option<SocketAddr>,
     /// Services that use another port because their default was busy, each with that default port.
-    pub stepped_over: Vec<(Service, u16)>,
+    pub busy_defaults: Vec<(Service, u16)>,
 }
 
 impl Endpoints {

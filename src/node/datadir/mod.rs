@@ -118,7 +118,7 @@ impl DataDir {
     /// # Errors
     /// Any I/O error.
     pub fn write_spec(&self, spec: &ChainSpec) -> io::Result<()> {
-        write_atomic(&self.spec_file(), spec.to_toml().as_bytes(), Readers::AsUsual)
+        write_atomic(&self.spec_file(), spec.to_toml().as_bytes(), Readers::Umask)
     }
 
     /// Returns the subdirectory of the network `spec`.

@@ -172,8 +172,8 @@ impl OfflineChain {
         Ok(result?.expect("the progress callback never cancels"))
     }
 
-    /// Mines up to `count` coinbase-only blocks that pay `payout`, and returns their hashes. `more`
-    /// is the number of blocks that the caller will request afterwards.
+    /// Mines up to `count` coinbase-only blocks that pay `payout`, and returns their hashes.
+    /// `following_blocks` is the number of blocks that the caller will request afterwards.
     ///
     /// # Errors
     /// Fails only if no block was mined.
@@ -181,9 +181,9 @@ impl OfflineChain {
         &self,
         payout: PubkeyHash,
         count: u32,
-        more: u32,
+        following_blocks: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
-        self.mine_with_mempool(None, payout, count, more)
+        self.mine_with_mempool(None, payout, count, following_blocks)
     }
 
     pub(super) fn mine_with_mempool(
@@ -191,11 +191,11 @@ impl OfflineChain {
         mempool: Option<&MempoolHandle>,
         payout: PubkeyHash,
         count: u32,
-        more: u32,
+        following_blocks: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
         let never_cancelled = AtomicBool::new(false);
         let clock = self.time.clock();
-        let options = GenerateOptions { more, ..GenerateOptions::new(payout, count) };
+        let options = GenerateOptions { following_blocks, ..GenerateOptions::new(payout, count) };
         quarry_miner::generate_blocking(self.chain(), mempool, &options, &clock, &never_cancelled)
     }
 

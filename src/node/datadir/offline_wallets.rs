@@ -109,10 +109,10 @@ impl OfflineWallets {
         &self,
         payout: PubkeyHash,
         count: u32,
-        more: u32,
+        following_blocks: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
         let mempool = self.has_pending()?.then_some(&self.mempool.handle);
-        self.chain.mine_with_mempool(mempool, payout, count, more)
+        self.chain.mine_with_mempool(mempool, payout, count, following_blocks)
     }
 
     /// Closes the wallets and the mempool.

@@ -96,7 +96,7 @@ pub struct Rebuilt {
     /// reindex.
     pub reindexed: Option<Reindexed>,
     /// The new path of the old database, if it was kept.
-    pub kept: Option<PathBuf>,
+    pub old_database: Option<PathBuf>,
 }
 
 impl NetworkDir {
@@ -211,7 +211,7 @@ pub fn reindex(
     if !keeps_backup {
         remove_all(&backup)?;
     }
-    Ok(Rebuilt { reindexed: Some(reindexed), kept: keeps_backup.then_some(backup) })
+    Ok(Rebuilt { reindexed: Some(reindexed), old_database: keeps_backup.then_some(backup) })
 }
 
 /// Replaces the old database with the new one. Returns the path to which the old one was moved.
@@ -239,7 +239,7 @@ fn finish_swap(dir: &NetworkDir) -> Result<Rebuilt, RebuildError> {
         return Err(RebuildError::NoChain(dir.path().to_owned()));
     }
     activate_rebuild(dir)?;
-    Ok(Rebuilt { reindexed: None, kept: dir.last_backup().map(|(_, path)| path) })
+    Ok(Rebuilt { reindexed: None, old_database: dir.last_backup().map(|(_, path)| path) })
 }
 
 /// Durably renames the new database to the path of the active one.

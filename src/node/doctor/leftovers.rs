@@ -110,7 +110,7 @@ mod tests {
             let start = PlannedStart::default();
             let quarry = |command: &str| format!("quarry {command}");
             let found = examine(&dir, Some("dev"), None, &start, &quarry, &mut |_| {});
-            let fixes = found.findings.into_iter().map(|one| (one.what, one.mend));
+            let fixes = found.findings.into_iter().map(|one| (one.what, one.fix));
             fixes.collect::<Vec<_>>()
         };
         let advised = advice();

@@ -62,7 +62,7 @@ pub struct Finding {
     /// Its consequence for the user.
     pub why: String,
     /// A shell command that fixes it, or `None` if no single command does.
-    pub mend: Option<String>,
+    pub fix: Option<String>,
 }
 
 /// The result of [`examine`].
@@ -95,7 +95,7 @@ impl DoctorReport {
     }
 
     fn add(&mut self, level: Level, what: String, why: &str, fix: Option<String>) {
-        self.findings.push(Finding { level, what, why: why.to_owned(), mend: fix });
+        self.findings.push(Finding { level, what, why: why.to_owned(), fix });
     }
 }
 

@@ -67,7 +67,7 @@ mod tests {
             fs::write(path, "{ no such thing").expect("the directory is writable");
             let fix = Some(move_aside_command(path));
             let found = look();
-            let of_file = found.iter().filter(|finding| finding.mend == fix);
+            let of_file = found.iter().filter(|finding| finding.fix == fix);
             let levels: Vec<Level> = of_file.map(|finding| finding.level).collect();
             assert_eq!(levels, [Level::Note], "{}: {found:?}", path.display());
             fs::remove_file(path).expect("the directory is writable");

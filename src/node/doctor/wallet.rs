@@ -5,7 +5,7 @@ use std::path::Path;
 
 use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
-use quarry_wallet::{Wallet, WalletError, check_mounts, three_files, wallet_name, wallets_dir};
+use quarry_wallet::{Wallet, WalletError, check_mounts, data_files, wallet_name, wallets_dir};
 
 use super::leftovers::entries;
 use super::{CommandLine, DoctorReport, backup_path, move_aside_command, shell_word};
@@ -157,7 +157,7 @@ fn fix_for(
     restore: &RestoreCommands,
 ) -> (String, Option<String>) {
     // A copy usually has the wrong mode on all its files.
-    let files = three_files(wallet)
+    let files = data_files(wallet)
         .into_iter()
         .filter(|file| file.is_file())
         .map(|file| shell_word(&file))
@@ -258,7 +258,7 @@ mod tests {
             let [damaged] = of_file(&found, file)[..] else { panic!("{found:?}") };
             assert_eq!(damaged.level, Level::Problem);
             let fix = format!("{} && {restore}", move_aside_command(file));
-            assert_eq!(damaged.mend, Some(fix));
+            assert_eq!(damaged.fix, Some(fix));
             assert!(damaged.why.contains("rpc restorewallet"), "{}", damaged.why);
             fs::write(file, whole).expect("the directory is writable");
         }
@@ -270,7 +270,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
         let found = diagnose_chain(&dir, "dev", Some("shop"));
-        let mut fixes = found.findings.iter().map(|one| one.mend.as_deref());
+        let mut fixes = found.findings.iter().map(|one| one.fix.as_deref());
         let create = "quarry --wallet shop create-wallet";
         assert!(!found.is_healthy() && fixes.any(|fix| fix == Some(create)));
 
@@ -298,7 +298,7 @@ mod tests {
         let file = dir.wallet_file();
         std::os::unix::fs::symlink("elsewhere", &file).expect("the directory is writable");
         let found = diagnose_chain(&dir, "dev", None);
-        let fix = of_file(&found, &file).first().and_then(|one| one.mend.clone());
+        let fix = of_file(&found, &file).first().and_then(|one| one.fix.clone());
         let fix = fix.expect("a command");
         let mut shell = std::process::Command::new("sh");
         let done = shell.args(["-c", &fix]).status().expect("run sh");

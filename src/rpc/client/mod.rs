@@ -86,7 +86,7 @@ pub enum ClientError {
     Timeout(SocketAddr),
     /// The response is malformed, or the connection broke.
     #[error("invalid response from {address}: {reason}")]
-    BadAnswer {
+    InvalidResponse {
         /// The RPC address.
         address: SocketAddr,
         /// What was wrong with the response.
@@ -162,7 +162,7 @@ impl Client {
         match client.call_within("uptime", json!([]), PROBE_TIMEOUT) {
             Ok(_) => Ok(client),
             // The node was killed and another process, possibly another node, now has its port.
-            Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
+            Err(ClientError::Unauthorized(_) | ClientError::InvalidResponse { .. })
                 if !quarry_core::os::process::exists(client.node.pid) =>
             {
                 Err(client.connection_error())
@@ -234,7 +234,7 @@ impl Client {
     /// Like [`call`](Self::call), but deserializes the result into `T`.
     ///
     /// # Errors
-    /// [`ClientError`]; [`ClientError::BadAnswer`] if the result does not match `T`.
+    /// [`ClientError`]; [`ClientError::InvalidResponse`] if the result does not match `T`.
     pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
         self.parse(method, &self.call(method, params)?)
     }
@@ -339,7 +339,7 @@ impl Client {
     }
 
     fn bad_response(&self, reason: String) -> ClientError {
-        ClientError::BadAnswer { address: self.address(), reason }
+        ClientError::InvalidResponse { address: self.address(), reason }
     }
 
     fn transport_error(&self, error: ureq::Error) -> ClientError {

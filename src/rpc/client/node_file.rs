@@ -72,7 +72,7 @@ impl NodeFile {
             node: self,
             data_dir: Some(DirIdentity::of(data_dir)?),
         })?;
-        write_atomic(&data_dir.join(NODE_FILE), &content, Readers::AsUsual)
+        write_atomic(&data_dir.join(NODE_FILE), &content, Readers::Umask)
     }
 
     /// Reads the file. Returns `None` if it is missing or was copied from another data directory.

@@ -131,7 +131,7 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
 fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
     let options = GenerateOptions {
-        more: call.args.integer("more")?.unwrap_or(0),
+        following_blocks: call.args.integer("more")?.unwrap_or(0),
         tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
         dating: dating(context),
         ..GenerateOptions::new(payout, count)

@@ -239,7 +239,7 @@ async fn run(
         let scope = RequestScope {
             context: &context,
             secrecy,
-            wallet: wallet.as_deref().map(|name| context.wallet.meant_name(name)),
+            wallet: wallet.as_deref().map(|name| context.wallet.resolve_wallet_name(name)),
             cancelled: &cancelled,
             runtime: &runtime,
             permit,

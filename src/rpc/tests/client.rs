@@ -17,7 +17,7 @@ fn a_running_node_is_found_and_called() {
     assert_eq!((error.code(), error.to_string().contains("out of range")), (Some(-8), true));
     assert!(matches!(
         client.get::<u32>("getbestblockhash", json!([])),
-        Err(ClientError::BadAnswer { .. })
+        Err(ClientError::InvalidResponse { .. })
     ));
 }
 

@@ -217,7 +217,7 @@ fn missing_key_is_an_error_that_names_the_method_and_the_key() {
     let mut result = client.call("getblockchaininfo", json!([])).unwrap();
     result.as_object_mut().unwrap().remove("difficulty");
     let read = client.parse::<GetBlockchainInfo>("getblockchaininfo", &result);
-    let Err(ClientError::BadAnswer { reason, .. }) = read else {
+    let Err(ClientError::InvalidResponse { reason, .. }) = read else {
         panic!("{read:?}");
     };
     assert_eq!(

@@ -7,7 +7,7 @@ use crate::model::chain::Retargeting;
 
 impl Scenario {
     /// Says why the results would not be those that the scenario asks for, with the remedy.
-    pub fn doubt(&self) -> Option<String> {
+    pub fn validity_warning(&self) -> Option<String> {
         self.inputs
             .doubts
             .first()

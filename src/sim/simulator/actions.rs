@@ -251,7 +251,7 @@ fn fund_payment(world: &mut World, node: usize, amount: Amount) -> Result<(), La
     }
     let reward = world.spec.subsidy_at(world.tip(node).height + 1);
     if available.saturating_add(reward.units()) < amount.units() {
-        return Err(LabError::too_poor(number, saturating_amount(available), amount));
+        return Err(LabError::insufficient_funds(number, saturating_amount(available), amount));
     }
     mine(world, node, world.spec.wallet_maturity())?;
     let blocks = format::count(world.spec.wallet_maturity(), "block");
@@ -297,7 +297,7 @@ fn select_coins(world: &mut World, from: usize, payment: &Payment) -> Result<Fun
     fund_payment(world, from, cost)?;
     let utxos = ledger(world)?.spendable(&world.network, from).cloned().collect();
     Funding::select(utxos, amount, fee)
-        .map_err(|available| LabError::too_poor(from + 1, available, cost))
+        .map_err(|available| LabError::insufficient_funds(from + 1, available, cost))
 }
 
 /// The outpoints that a payment spends, and its outputs.

@@ -36,16 +36,25 @@ pub fn draw(
     }
 }
 
-/// The address book: each labelled or revealed receiving address, with its label (empty by default)
-/// and whether it belongs to the wallet.
-pub fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, (String, bool)> {
+/// What the address book records about an address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddressBookEntry {
+    /// The label, which is empty by default.
+    pub label: String,
+    /// Whether the address belongs to the wallet.
+    pub is_mine: bool,
+}
+
+/// Returns the address book: each labelled address, and each revealed receiving address.
+pub fn labelled(wallet: &Wallet, coin_type: u32) -> BTreeMap<PubkeyHash, AddressBookEntry> {
     let owned = wallet.addresses(coin_type);
     let listed = owned.iter().filter(|owned| !owned.is_change());
-    let mut address_book: BTreeMap<PubkeyHash, (String, bool)> =
-        listed.map(|owned| (owned.hash, (String::new(), true))).collect();
+    let mut address_book: BTreeMap<PubkeyHash, AddressBookEntry> = listed
+        .map(|owned| (owned.hash, AddressBookEntry { label: String::new(), is_mine: true }))
+        .collect();
     for (hash, label) in wallet.labels() {
         let is_mine = wallet.watches(coin_type, hash);
-        address_book.insert(*hash, (label.to_owned(), is_mine));
+        address_book.insert(*hash, AddressBookEntry { label: label.to_owned(), is_mine });
     }
     address_book
 }

@@ -60,7 +60,7 @@ pub fn prepare_replacement(
     // A lock time that the payer chose and that has not passed still holds for the replacement.
     let tip_height = context.reader().tip().height;
     let request = SpendRequest {
-        fixed: original.coins,
+        preselected: original.coins,
         change,
         change_position,
         // A replacement must not add unconfirmed inputs (BIP125, rule 2).

@@ -124,7 +124,7 @@ pub(super) fn save(
         }
         save_batch(context, wallet, tx_store, &batch)?;
         for tx in &batch {
-            tx_store.mark_saved(&tx.txid, &tx.place);
+            tx_store.mark_saved(&tx.txid, &tx.status);
         }
         index.checkpoint_if_due(wallet, tx_store)?;
         done += batch.len() as u64;
@@ -186,6 +186,6 @@ fn journal_update(
         return (sent.abandoned != record.abandoned)
             .then(|| Outgoing { abandoned: record.abandoned, ..sent.clone() });
     }
-    let is_pending = tx.place == TxStatus::Mempool && tx.is_outgoing();
+    let is_pending = tx.status == TxStatus::Mempool && tx.is_outgoing();
     is_pending.then(|| Outgoing::new((*record.tx).clone(), record.seen))
 }

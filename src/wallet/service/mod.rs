@@ -191,8 +191,8 @@ impl WalletService {
     }
 
     /// Returns the name that a client means by `typed`.
-    pub fn meant_name<'a>(&self, typed: &'a str) -> &'a str {
-        crate::meant_name(&self.inner.data_dir, typed)
+    pub fn resolve_wallet_name<'a>(&self, typed: &'a str) -> &'a str {
+        crate::resolve_wallet_name(&self.inner.data_dir, typed)
     }
 
     /// Returns the first result that `query` gets from a wallet with `address`. Wallets that fail or are

@@ -98,7 +98,7 @@ impl Rebroadcaster {
             }
             match context.mempool.resubmit_blocking(tx.clone()) {
                 Ok(result) => {
-                    if result.newly {
+                    if result.is_new {
                         accepted.insert(txid);
                     }
                 }
@@ -139,7 +139,7 @@ pub fn abandon(
     txid: &Txid,
 ) -> Result<(), Error> {
     let tx = open.tx_store.transaction(txid).ok_or(Error::UnknownTransaction)?;
-    if tx.place == TxStatus::Abandoned {
+    if tx.status == TxStatus::Abandoned {
         // The status may be due only to a missing reward. Marking the transaction makes it permanent.
         if !tx.is_coinbase {
             open.tx_store.mark_abandoned(txid);

@@ -23,7 +23,7 @@ pub struct SpendRequest {
     /// If set, only this address's coins are spent, and it receives the change.
     pub from: Option<PubkeyHash>,
     /// Preselected inputs, which are always spent.
-    pub fixed: Vec<WalletCoin>,
+    pub preselected: Vec<WalletCoin>,
     /// Whether coin selection may add inputs to the preselected ones.
     pub add_inputs: bool,
     /// The change destination; `None` reveals a new change address.
@@ -56,7 +56,7 @@ impl SpendRequest {
             fee_payers: Vec::new(),
             fee_rate,
             from: None,
-            fixed: Vec::new(),
+            preselected: Vec::new(),
             add_inputs: true,
             change: None,
             change_position: None,
@@ -74,12 +74,13 @@ impl SpendRequest {
     /// Returns the smallest value with which one more coin would pay for the request without change.
     /// Returns `None` if the preselected inputs exceed that need, or a size or sum is out of range.
     pub(super) fn missing_value(&self) -> Option<Amount> {
-        let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
+        let bytes =
+            tx_bytes(self.preselected.len() as u64 + 1, self.recipients.len() as u64).ok()?;
         let sender_fee =
             if self.fee_payers.is_empty() { self.fee_rate.fee(bytes).ok() } else { None };
         let amounts = self.recipients.iter().map(|(_, amount)| *amount);
         let needed = Amount::checked_sum(amounts.chain(sender_fee))?;
-        let preselected = Amount::checked_sum(self.fixed.iter().map(|coin| coin.coin.value))?;
+        let preselected = Amount::checked_sum(self.preselected.iter().map(|coin| coin.coin.value))?;
         needed.checked_sub(preselected)
     }
 
@@ -93,6 +94,6 @@ impl SpendRequest {
     ) -> Result<Self, Error> {
         let owed = ancestor_fee(context, &coins, fee_rate)?;
         let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
-        Ok(Self { fixed: coins, add_inputs: false, ..Self::new(recipients, fee_rate) })
+        Ok(Self { preselected: coins, add_inputs: false, ..Self::new(recipients, fee_rate) })
     }
 }

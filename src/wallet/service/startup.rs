@@ -72,7 +72,7 @@ pub(crate) fn set(data_dir: &Path, name: &str, should_load: bool) -> io::Result<
     }
     let mut content = serde_json::to_vec(&names)?;
     content.push(b'\n');
-    write_atomic(&list_path(data_dir), &content, Readers::AsUsual)
+    write_atomic(&list_path(data_dir), &content, Readers::Umask)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use quarry_chain::events::{
 use quarry_core::primitives::{BlockHash, Transaction, Txid};
 use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::log;
+use quarry_mempool::MempoolTx;
 
 use super::abandoned::adopt_abandoned;
 use super::active_chain::{SETTLED_DEPTH, is_active};
@@ -255,7 +256,7 @@ impl SyncState {
         let transactions = context.mempool.transactions_blocking()?;
         let owns = self.discovery.owns(wallet);
         self.tx_store.clear_mempool();
-        for (txid, tx, time) in transactions {
+        for MempoolTx { txid, tx, time } in transactions {
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
             trace_in_mempool(context, &mut self.tx_store, &tx, txid);
         }

@@ -6,7 +6,7 @@ use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 
 use super::context::WalletContext;
 use super::error::Error;
-use super::fate::id_of;
+use super::fate::payment_id_of;
 use super::open::{OpenWallet, wallet_transaction};
 use super::spend_request::SpendRequest;
 use crate::{Payee, PaymentTag, TagMatch, TxStatus, WalletTx};
@@ -30,7 +30,7 @@ pub(super) fn find(
     let candidates = open
         .tx_store
         .outgoing_with_lock_time(tag.lock_time())
-        .sorted_by_key(|candidate| rank(candidate.place));
+        .sorted_by_key(|candidate| rank(candidate.status));
     let mut first_different = None;
     for candidate in candidates {
         // The transaction is absent only if its block has just been disconnected. The next sync has it.
@@ -38,7 +38,9 @@ pub(super) fn find(
         let outputs = Outputs::assign(&candidate, &request.recipients);
         let has_id = match tag.compare(&tx) {
             TagMatch::Full => true,
-            TagMatch::LockTime => outputs.is_some() && id_of(context, open, &candidate).is_none(),
+            TagMatch::LockTime => {
+                outputs.is_some() && payment_id_of(context, open, &candidate).is_none()
+            }
             TagMatch::None => false,
         };
         if !has_id {

@@ -292,7 +292,7 @@ impl Snapshots {
         let json = serde_json::to_vec_pretty(&manifest)
             .map_err(io::Error::from)
             .map_err(io_error_at(&path))?;
-        write_atomic(&path, &json, Readers::AsUsual).map_err(io_error_at(&path))?;
+        write_atomic(&path, &json, Readers::Umask).map_err(io_error_at(&path))?;
         Ok(manifest)
     }
 
@@ -354,7 +354,7 @@ impl Snapshots {
         let warnings = wallets::check(self.data_dir(), &self.path(name)?, spec, forgets_ids)?;
         let marker = self.dir.join(RESTORING);
         let text = [name, if forgets_ids { FORGET_IDS } else { "" }].concat();
-        write_atomic(&marker, text.as_bytes(), Readers::AsUsual).map_err(io_error_at(&marker))?;
+        write_atomic(&marker, text.as_bytes(), Readers::Umask).map_err(io_error_at(&marker))?;
         Ok(Snapshot { warnings, ..manifest.describe(name) })
     }
 

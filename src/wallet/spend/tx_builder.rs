@@ -50,9 +50,9 @@ pub struct Payment {
     /// The index of the change output; last by default.
     pub(crate) change_position: Option<usize>,
     /// Preselected coins, which are always spent, first and in this order.
-    pub fixed: Vec<WalletCoin>,
+    pub preselected: Vec<WalletCoin>,
     /// Further coins that coin selection may add.
-    pub from: Vec<WalletCoin>,
+    pub candidates: Vec<WalletCoin>,
     /// The transaction's lock time, or 0 for none.
     pub lock_time: u32,
     /// The minimum absolute fee, regardless of the rate. Used for replacements.
@@ -77,7 +77,7 @@ impl Payment {
         recipients: Vec<(PubkeyHash, Amount)>,
         fee_rate: FeeRate,
         change: PubkeyHash,
-        from: Vec<WalletCoin>,
+        candidates: Vec<WalletCoin>,
     ) -> Self {
         Self {
             recipients,
@@ -85,8 +85,8 @@ impl Payment {
             fee_rate,
             change,
             change_position: None,
-            fixed: Vec::new(),
-            from,
+            preselected: Vec::new(),
+            candidates,
             lock_time: 0,
             min_fee: Amount::ZERO,
             replaceable: false,
@@ -227,7 +227,7 @@ fn select_with_ancestor_fee(payment: &Payment, target: &Target) -> Result<Select
     if !target.recipients_pay {
         target.amount = add_ancestor_fee(target.amount)?;
     }
-    let mut selection = select_coins(&payment.fixed, &payment.from, &target)?;
+    let mut selection = select_coins(&payment.preselected, &payment.candidates, &target)?;
     selection.fee = add_ancestor_fee(selection.fee)?;
     Ok(selection)
 }
@@ -247,7 +247,7 @@ fn select_with_min_fee(
         fee_rate: FeeRate::per_kilobyte(u64::try_from(rate).unwrap_or(u64::MAX)),
         ..*target
     };
-    select_coins(&payment.fixed, &payment.from, &target)
+    select_coins(&payment.preselected, &payment.candidates, &target)
 }
 
 fn p2pkh_output(hash: PubkeyHash, amount: Amount) -> TxOut {

@@ -94,7 +94,7 @@ impl TxStore {
     /// are confirmed.
     pub(crate) fn unknown_parents(&self) -> impl Iterator<Item = Txid> {
         let absent = self.unconfirmed.iter().filter(|entry| {
-            entry.view.place != TxStatus::Mempool && entry.view.has_foreign_inputs()
+            entry.view.status != TxStatus::Mempool && entry.view.has_foreign_inputs()
         });
         let absent_inputs = absent.flat_map(|entry| inputs(&entry.tx));
         let ancestor_inputs = self.ancestors.spends.iter().map(|(point, _)| *point);
@@ -114,7 +114,7 @@ impl TxStore {
         let mut conflicts = HashMap::new();
         for txid in txids {
             if let Some(entry) = self.unconfirmed.get(txid)
-                && entry.view.place != TxStatus::Mempool
+                && entry.view.status != TxStatus::Mempool
             {
                 stack.extend(inputs(&entry.tx).map(|point| point.txid));
                 for conflict in &entry.conflicts {

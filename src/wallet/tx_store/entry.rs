@@ -86,7 +86,7 @@ impl Entry {
     /// transaction itself, if it is a reward or a receipt outside the mempool.
     pub(super) fn missing_for_children(&self) -> Option<MissingAncestor> {
         let view = &self.view;
-        if view.is_outgoing() || view.place == TxStatus::Mempool {
+        if view.is_outgoing() || view.status == TxStatus::Mempool {
             return self.missing;
         }
         let itself =
@@ -96,6 +96,6 @@ impl Entry {
 
     /// Returns all the inputs if the status reserves them, and otherwise none.
     pub(super) fn reserved_inputs(&self) -> impl Iterator<Item = OutPoint> {
-        inputs(&self.tx).filter(|_| self.view.place.reserves_inputs())
+        inputs(&self.tx).filter(|_| self.view.status.reserves_inputs())
     }
 }

@@ -53,7 +53,7 @@ impl MissingRewards {
     /// Whether a row can hold all the facts of an entry.
     pub(super) fn can_hold(entry: &Entry) -> bool {
         let has_more_facts = entry.abandoned || entry.view.is_own || !entry.conflicts.is_empty();
-        entry.view.is_coinbase && entry.view.place == TxStatus::Abandoned && !has_more_facts
+        entry.view.is_coinbase && entry.view.status == TxStatus::Abandoned && !has_more_facts
     }
 
     pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 2] {

@@ -221,11 +221,11 @@ impl TxStore {
 
         let mut reward_spenders = Vec::new();
         for mut view in undone.into_iter().rev() {
-            if let TxStatus::Block { index, .. } = view.place
+            if let TxStatus::Block { index, .. } = view.status
                 && let Some(tx) = block.transactions.get(index as usize)
             {
                 if view.is_coinbase {
-                    view.place = TxStatus::Abandoned;
+                    view.status = TxStatus::Abandoned;
                     let reward = Some(MissingAncestor::reward(view.seen, view.txid));
                     let is_lost = |child: &Entry| child.abandoned && child.missing >= reward;
                     let children = self.unconfirmed.move_reward(view.txid, UNCONFIRMED, is_lost);

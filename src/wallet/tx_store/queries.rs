@@ -215,7 +215,7 @@ impl TxStore {
         if let Some(coin) = self.confirmed.coin(point) {
             return Some(self.list_confirmed(*point, coin));
         }
-        let tx = self.unconfirmed_view(&point.txid).filter(|tx| tx.place == TxStatus::Mempool)?;
+        let tx = self.unconfirmed_view(&point.txid).filter(|tx| tx.status == TxStatus::Mempool)?;
         let credit = tx.credits.iter().find(|credit| credit.vout == point.vout)?;
         Some(self.list_unconfirmed(tx, credit, &mut HashMap::new()))
     }
@@ -298,7 +298,7 @@ impl TxStore {
     /// Returns whether a transaction is in the mempool and only this wallet could double-spend it.
     #[must_use]
     pub fn trusts(&self, tx: &WalletTx) -> bool {
-        tx.place == TxStatus::Mempool && self.is_trusted(tx, &mut HashMap::new())
+        tx.status == TxStatus::Mempool && self.is_trusted(tx, &mut HashMap::new())
     }
 
     /// Returns whether a mempool transaction and all its unconfirmed ancestors spend only wallet
@@ -341,7 +341,7 @@ impl TxStore {
                 continue;
             }
             match self.unconfirmed_view(&point.txid) {
-                Some(parent) if parent.place == TxStatus::Mempool => parents.push(parent),
+                Some(parent) if parent.status == TxStatus::Mempool => parents.push(parent),
                 Some(_) | None => return None,
             }
         }
@@ -453,7 +453,7 @@ impl TxStore {
     /// Returns the status of a wallet transaction.
     #[must_use]
     pub(crate) fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        let unconfirmed = self.unconfirmed.find(txid).map(|entry| entry.view.place);
+        let unconfirmed = self.unconfirmed.find(txid).map(|entry| entry.view.status);
         unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
@@ -489,10 +489,10 @@ impl TxStore {
         unconfirmed: impl Iterator<Item = Cow<'a, WalletTx>>,
         confirmed: impl Iterator<Item = WalletTx>,
     ) -> impl Iterator<Item = Cow<'a, WalletTx>> {
-        let mut inactive = unconfirmed.filter(|tx| tx.place != TxStatus::Mempool).peekable();
+        let mut inactive = unconfirmed.filter(|tx| tx.status != TxStatus::Mempool).peekable();
         let mut confirmed = confirmed.peekable();
         let merged = std::iter::from_fn(move || {
-            let confirmed_time = confirmed.peek().map(|tx| match tx.place {
+            let confirmed_time = confirmed.peek().map(|tx| match tx.status {
                 TxStatus::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });

@@ -126,7 +126,7 @@ impl TxStore {
         view: &WalletTx,
         read: impl FnOnce((BlockHash, u32), u32) -> Result<Option<Transaction>, E>,
     ) -> Result<Option<TxRecord>, E> {
-        if let TxStatus::Block { hash, height, index, .. } = view.place {
+        if let TxStatus::Block { hash, height, index, .. } = view.status {
             return Ok(read((hash, height), index)?.map(|tx| TxRecord {
                 tx: Arc::new(tx),
                 seen: view.seen,

@@ -39,7 +39,7 @@ impl TxStore {
         let of_parents = self
             .unconfirmed
             .parents(entry)
-            .filter_map(|parent| parent.view.place.conflicting_block());
+            .filter_map(|parent| parent.view.status.conflicting_block());
         of_foreign_inputs
             .chain(of_wallet_inputs)
             .chain(of_parents)
@@ -49,7 +49,7 @@ impl TxStore {
     /// Returns whether a mempool transaction spends an input of `entry` or of an ancestor.
     fn has_mempool_conflict(&self, entry: &Entry) -> bool {
         inputs(&entry.tx).any(|point| self.mempool_spends.contains_key(&point))
-            || self.unconfirmed.parents(entry).any(|parent| parent.view.place == MEMPOOL_CONFLICT)
+            || self.unconfirmed.parents(entry).any(|parent| parent.view.status == MEMPOOL_CONFLICT)
     }
 
     /// Returns whether a transaction descends from an abandoned transaction. It stays abandoned if
@@ -108,7 +108,7 @@ impl TxStore {
         let lacks_reward = missing.is_some_and(|ancestor| ancestor.is_reward);
         let status = self.derive_status(entry, abandoned || lacks_reward);
         let debits = self.debits(&entry.tx);
-        let is_unchanged = status == entry.view.place
+        let is_unchanged = status == entry.view.status
             && abandoned == entry.abandoned
             && missing == entry.missing
             && *debits == *entry.view.debits;
@@ -161,13 +161,13 @@ impl TxStore {
         let mut visited = HashSet::new();
         let mut stack: Vec<&Entry> = self.unconfirmed.get(txid).into_iter().collect();
         while let Some(entry) = stack.pop() {
-            if entry.view.place != TxStatus::Mempool && visited.insert(entry.view.txid) {
+            if entry.view.status != TxStatus::Mempool && visited.insert(entry.view.txid) {
                 let rivals = inputs(&entry.tx).filter_map(|point| self.mempool_spends.get(&point));
                 conflicts.extend(rivals.filter(|rival| **rival != entry.view.txid));
                 // Follow only the parents that have a mempool conflict. Chains of dead transactions
                 // can be long, and a listing calls this for each of their members.
                 let parents = self.unconfirmed.parents(entry);
-                stack.extend(parents.filter(|parent| parent.view.place == MEMPOOL_CONFLICT));
+                stack.extend(parents.filter(|parent| parent.view.status == MEMPOOL_CONFLICT));
             }
         }
         conflicts
@@ -188,7 +188,7 @@ impl TxStore {
     pub(crate) fn last_descendant(&self, txid: Txid) -> Option<Txid> {
         let is_built_by_wallet = |txid: &Txid| {
             self.unconfirmed_view(txid)
-                .is_some_and(|tx| tx.place == TxStatus::Mempool && !tx.has_foreign_inputs())
+                .is_some_and(|tx| tx.status == TxStatus::Mempool && !tx.has_foreign_inputs())
         };
         let child_of = |parent: &Txid| self.unconfirmed.children(*parent).find(is_built_by_wallet);
         std::iter::successors(child_of(&txid), child_of).last()
@@ -224,7 +224,7 @@ impl TxStore {
     /// Returns whether [`rebroadcast_candidates`](Self::rebroadcast_candidates) has `txid`.
     pub(crate) fn is_rebroadcast_candidate(&self, txid: &Txid) -> bool {
         self.unconfirmed.get(txid).is_some_and(|entry| {
-            entry.view.place == TxStatus::Sent && entry.view.is_outgoing() && self.is_newest(entry)
+            entry.view.status == TxStatus::Sent && entry.view.is_outgoing() && self.is_newest(entry)
         })
     }
 
@@ -232,7 +232,7 @@ impl TxStore {
     fn is_newest(&self, entry: &Entry) -> bool {
         !self
             .rivals(entry)
-            .any(|rival| rival.view.place.reserves_inputs() && rival.order() > entry.order())
+            .any(|rival| rival.view.status.reserves_inputs() && rival.order() > entry.order())
     }
 
     /// Returns the transactions that [`abandon`](Self::abandon) would affect, without duplicates:
@@ -245,7 +245,7 @@ impl TxStore {
         let mut stack = vec![*txid];
         while let Some(txid) = stack.pop() {
             if let Some(entry) = self.unconfirmed.get(&txid)
-                && matches!(entry.view.place, TxStatus::Sent | MEMPOOL_CONFLICT)
+                && matches!(entry.view.status, TxStatus::Sent | MEMPOOL_CONFLICT)
                 && visited.insert(txid)
             {
                 affected.push(txid);
@@ -261,7 +261,7 @@ impl TxStore {
     /// except those known to be double-spent. A block that a rescan skipped may spend them.
     pub(crate) fn unchecked_inputs(&self, txid: &Txid) -> Vec<OutPoint> {
         let entry = self.unconfirmed.get(txid);
-        let Some(entry) = entry.filter(|entry| entry.view.place != TxStatus::Mempool) else {
+        let Some(entry) = entry.filter(|entry| entry.view.status != TxStatus::Mempool) else {
             return Vec::new();
         };
         let has_conflict =

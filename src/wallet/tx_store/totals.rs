@@ -83,7 +83,7 @@ struct ReceivedTally<'a> {
 
 impl ReceivedTally<'_> {
     fn add(&mut self, hash: PubkeyHash, units: u128, tx: &WalletTx) {
-        let confirmations = self.store.confirmations(tx.place);
+        let confirmations = self.store.confirmations(tx.status);
         let received = self
             .by_address
             .entry(hash)
@@ -110,7 +110,7 @@ impl ReceivedTally<'_> {
             && let Some(tx) = newest_first.next()
         {
             // If this transaction is deep enough, so are all the unread ones.
-            let is_deep_enough = self.store.confirmations(tx.place) >= min_confirmations;
+            let is_deep_enough = self.store.confirmations(tx.status) >= min_confirmations;
             if is_deep_enough && self.detail == Detail::Units {
                 for (hash, total) in unread {
                     self.add(hash, total.units, &tx);

@@ -91,7 +91,7 @@ pub struct WalletTx {
     /// The transaction ID.
     pub txid: Txid,
     /// The confirmation status.
-    pub place: TxStatus,
+    pub status: TxStatus,
     /// Unix time when the transaction was first seen, or the block time if it was first seen in a
     /// block.
     pub seen: u64,
@@ -138,7 +138,7 @@ impl WalletTx {
         };
         Self {
             txid,
-            place: status,
+            status,
             seen,
             is_coinbase: tx.is_coinbase(),
             is_own: false,

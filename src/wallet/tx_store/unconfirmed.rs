@@ -78,9 +78,9 @@ impl Unconfirmed {
         self.rows.insert(order.key(), row);
 
         self.all.insert(order, txid);
-        if entry.view.place == TxStatus::Mempool {
+        if entry.view.status == TxStatus::Mempool {
             self.in_mempool.insert(order, txid);
-        } else if entry.view.place == TxStatus::Sent && entry.view.is_outgoing() {
+        } else if entry.view.status == TxStatus::Sent && entry.view.is_outgoing() {
             self.inactive_outgoing.insert(order, txid);
         } else if entry.view.is_outgoing() {
             self.dead_outgoing.insert(order, txid);

@@ -67,7 +67,7 @@ fn signatures_are_low_s_deterministic_and_accepted_by_core() {
         let paid =
             Amount::from_units(1 + random.next_u64() % (COIN / 2)).expect("the value is small");
         let mut payment = Payment::new(vec![(to, paid)], FeeRate::ZERO, owned[0], Vec::new());
-        payment.fixed.clone_from(&coins);
+        payment.preselected.clone_from(&coins);
         let [signed, again] = [(); 2].map(|()| {
             let prepared = prepare(&payment).expect("the wallet can fund the transaction");
             sign_prepared(&spec, prepared, |hash| wallet.secret_key_for(hash))

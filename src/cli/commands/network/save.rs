@@ -28,7 +28,7 @@ pub(super) fn write_output_file(
             path.display()
         )));
     }
-    write_atomic(path, text.as_bytes(), Readers::AsUsual).or_fail_to(&action)?;
+    write_atomic(path, text.as_bytes(), Readers::Umask).or_fail_to(&action)?;
     context.out.show(
         || json!({ "file": path.display().to_string() }),
         || format!("wrote {}", path.display()),

@@ -142,7 +142,7 @@ impl Volume {
     pub(super) fn set_default_network(&self, spec: &ChainSpec) -> io::Result<()> {
         // `write_atomic` on the link itself could overwrite the volume's own network.
         let new = self.0.join("network.toml.new");
-        write_atomic(&new, spec.to_toml().as_bytes(), Readers::AsUsual)?;
+        write_atomic(&new, spec.to_toml().as_bytes(), Readers::Umask)?;
         fs::rename(new, self.0.join(DEFAULT_SPEC))
     }
 }

@@ -312,7 +312,7 @@ impl Summary {
 /// Says which port each service uses whose default port was taken.
 fn port_notes(endpoints: &Endpoints) -> Vec<String> {
     let mut notes = Vec::new();
-    for (service, default_port) in &endpoints.stepped_over {
+    for (service, default_port) in &endpoints.busy_defaults {
         let port = match endpoints.of(*service) {
             Some(address) => address.port().to_string(),
             None => "the next free port".to_owned(),
@@ -369,7 +369,7 @@ mod tests {
             rpc: address,
             explorer: address,
             stratum: None,
-            stepped_over: Vec::new(),
+            busy_defaults: Vec::new(),
         };
         let peer = "/ip4/10.0.0.7/tcp/1".to_owned();
         let invitation = format!("{}@{peer}", config.spec.chain_id()).parse().ok();

@@ -189,7 +189,7 @@ fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
     let text = format!("# Written by `quarry up`. Delete a line to forget it.\n{table}");
     network
         .create()
-        .and_then(|()| write_atomic(&network.joined_file(), text.as_bytes(), Readers::AsUsual))
+        .and_then(|()| write_atomic(&network.joined_file(), text.as_bytes(), Readers::Umask))
         .or_fail_to(format!("write to {}", network.path().display()))
 }
 

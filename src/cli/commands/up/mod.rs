@@ -248,7 +248,8 @@ async fn run_node(
     let endpoints = node.endpoints().clone();
     let screen = report.screen.clone();
     let payout = config.mine_to.or(config.stratum.and_then(|stratum| stratum.payout));
-    let watch = view.watch_activity(payout, screen.is_some());
+    let is_polled = screen.is_some();
+    let watch = view.watch_activity(payout, is_polled);
 
     let show = async {
         if !report.is_announced {

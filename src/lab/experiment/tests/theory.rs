@@ -17,7 +17,7 @@ fn measurement(scenario: &Scenario, key: &str) -> Value {
 fn built_in_scenarios_pass_without_a_warning() {
     for (name, _) in BUILT_IN {
         let scenario = built_in(name, &[]);
-        assert_eq!((scenario.doubt(), scenario.inputs.notes()), (None, vec![]));
+        assert_eq!((scenario.validity_warning(), scenario.inputs.notes()), (None, vec![]));
         let is_short = scenario.expected_blocks() * (scenario.config.nodes.len() as u64) < 100_000;
         let level = if is_short { RecordLevel::Events } else { RecordLevel::Summary };
         let summary = run(&scenario, level, Shortcuts::ALL).summary();

@@ -53,7 +53,7 @@ impl ScenarioLock {
         lab.claim()?;
         if path.is_symlink() || fs::read(&path).is_ok_and(|content| !is_written_by_quarry(&content))
         {
-            return Err(LabError::Foreign(path));
+            return Err(LabError::ForeignFile(path));
         }
 
         let mut file = File::options().create(true).append(true).open(&path).map_err(failed())?;

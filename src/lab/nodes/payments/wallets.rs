@@ -15,7 +15,7 @@ use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment, check_label};
 use quarry_sim::model::event::{Event, Level};
 use quarry_sim::model::observed::ObservedState;
-use quarry_sim::model::payments::{Funding, History, Made, Utxo, total, with_fee};
+use quarry_sim::model::payments::{Funding, History, SentPayment, Utxo, total, with_fee};
 use quarry_sim::model::values::Coins;
 use serde_json::json;
 
@@ -343,14 +343,14 @@ impl<'a> Wallets<'a> {
 
         let node = sender.number;
         let cost = with_fee(amount, fee);
-        let too_poor = |balance| LabError::too_poor(node, balance, cost);
+        let insufficient_funds = |balance| LabError::insufficient_funds(node, balance, cost);
         let balance = match self.select(sender, amount, fee, ANY_CONFIRMATIONS)? {
             Ok(funding) => return Ok(funding),
             Err(balance) => balance,
         };
         let with_reward = balance.checked_add(self.next_subsidy(sender)?);
         if with_reward.is_some_and(|sum| sum < cost) {
-            return Err(too_poor(balance));
+            return Err(insufficient_funds(balance));
         }
 
         let _one_at_a_time = lock(&FUNDING);
@@ -372,7 +372,7 @@ impl<'a> Wallets<'a> {
         let text =
             format!("node {node} had too few coins for a payment, and mined {blocks}{detail}");
         self.cluster.log.note(Level::Info, text);
-        self.select(sender, amount, fee, ANY_CONFIRMATIONS)?.map_err(too_poor)
+        self.select(sender, amount, fee, ANY_CONFIRMATIONS)?.map_err(insufficient_funds)
     }
 
     /// Pays from one node's wallet to another's. `approve` sees the transaction before any node does.
@@ -422,7 +422,7 @@ impl<'a> Wallets<'a> {
 
         let paid_fee = Amount::from_units(funding.fee).ok();
         let size = hex.len() / 2;
-        lock(history).add(Made {
+        lock(history).add(SentPayment {
             amount,
             txid,
             label: payment.label.clone(),

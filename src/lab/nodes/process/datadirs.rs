@@ -62,10 +62,10 @@ pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
     let log = node.lab_log_file();
     let has_own_spec = node.has_own_spec();
     if exists(&spec) && !has_own_spec {
-        return Err(LabError::Foreign(spec));
+        return Err(LabError::ForeignFile(spec));
     }
     if log.is_symlink() || (exists(&log) && !has_own_spec) {
-        return Err(LabError::Foreign(log));
+        return Err(LabError::ForeignFile(log));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::consensus::ChainSpec;
-use quarry_core::os::locks::holder_of_foreign;
+use quarry_core::os::locks::holder_uncached;
 use quarry_core::os::process::own_program;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
@@ -184,7 +184,7 @@ impl Launcher {
         let Ok(spec) = dir.chain(None) else {
             return Ok(());
         };
-        while let Some(pid) = holder_of_foreign(&dir.network(&spec).database().join("LOCK")) {
+        while let Some(pid) = holder_uncached(&dir.network(&spec).database().join("LOCK")) {
             if begin.elapsed() > UNLOCK_TIMEOUT {
                 let datadir = self.lab.datadir().to_owned();
                 return Err(LabError::NodeInUse { datadir, number, pid });

@@ -266,7 +266,7 @@ impl Discovery {
         if let Some((path, content)) = self.store.take_changes() {
             self.is_saving = true;
             ctx.tasks.spawn_blocking(move || {
-                TaskResult::PeersFileSaved(write_atomic(&path, &content, Readers::AsUsual))
+                TaskResult::PeersFileSaved(write_atomic(&path, &content, Readers::Umask))
             });
         }
     }

@@ -59,7 +59,7 @@ pub(super) async fn validate_mempool_page(
 ) -> Result<PageResult, MempoolStopped> {
     let MempoolPage { transactions, next, ages, .. } = page;
     let results = mempool.submit_aged(transactions.clone(), ages.clone(), tx_source(source)).await;
-    let added = results.iter().flatten().filter(|accepted| accepted.newly).count();
+    let added = results.iter().flatten().filter(|accepted| accepted.is_new).count();
 
     let mut new = Vec::new();
     let mut failed = Vec::new();
@@ -67,7 +67,7 @@ pub(super) async fn validate_mempool_page(
     let ages = ages.into_iter().chain(std::iter::repeat(0));
     for ((transaction, result), age) in transactions.into_iter().zip(results).zip(ages) {
         match result {
-            Ok(accepted) if accepted.newly && age <= MAX_GOSSIP_AGE => new.push(transaction),
+            Ok(accepted) if accepted.is_new && age <= MAX_GOSSIP_AGE => new.push(transaction),
             Ok(_) => {}
             Err(error) => failed.push((transaction, error)),
         }
@@ -120,7 +120,7 @@ fn batch_result(
     let mut orphans = Vec::new();
     for (transaction, result) in results {
         match result {
-            Ok(accepted) if accepted.newly => new.push(transaction),
+            Ok(accepted) if accepted.is_new => new.push(transaction),
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn only_fully_validated_batches_are_relayed() {
         let accepted =
-            |newly| Ok(Accepted { txid: Txid::ZERO, fee: Amount::ZERO, size: 100, newly });
+            |is_new| Ok(Accepted { txid: Txid::ZERO, fee: Amount::ZERO, size: 100, is_new });
         let unknown = || Err(RejectError::MissingInputs { outpoint: OutPoint::NULL });
         let check = |results, relay, misbehavior, new| {
             let result = result_of(results);

@@ -247,8 +247,8 @@ fn transactions_involving(
     }
     pool.transactions()
         .into_iter()
-        .filter(|(txid, ..)| txids.contains(txid))
-        .map(|(txid, tx, _time)| (txid, tx))
+        .filter(|entry| txids.contains(&entry.txid))
+        .map(|entry| (entry.txid, entry.tx))
         .collect()
 }
 

@@ -133,10 +133,10 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
 
     let outcome = call.context.mempool.submit_package_blocking(submissions);
     let message =
-        if outcome.answers.iter().all(Result::is_ok) { "success" } else { "transaction failed" };
+        if outcome.results.iter().all(Result::is_ok) { "success" } else { "transaction failed" };
     let entries: Map<String, Value> = txids
         .iter()
-        .zip(&outcome.answers)
+        .zip(&outcome.results)
         .map(|(txid, response)| (txid.to_string(), package_entry(txid, response, &outcome)))
         .collect();
     Ok(json!({
@@ -159,10 +159,10 @@ fn package_entry(
         }
     };
     let fees = match outcome.rate {
-        Some(rate) if outcome.together.contains(txid) => {
-            json!(effective_fees(accepted.fee, rate, &outcome.together))
+        Some(rate) if outcome.accepted_as_package.contains(txid) => {
+            json!(effective_fees(accepted.fee, rate, &outcome.accepted_as_package))
         }
-        Some(_) | None if accepted.newly => json!(individual_fees(*txid, accepted)),
+        Some(_) | None if accepted.is_new => json!(individual_fees(*txid, accepted)),
         // For a transaction that was already in the mempool, Bitcoin Core reports only the base
         // fee.
         Some(_) | None => json!({ "base": amount(accepted.fee) }),

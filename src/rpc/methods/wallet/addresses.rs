@@ -297,8 +297,8 @@ fn listlabels(call: &Call<'_>) -> RpcResult {
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let labels: BTreeSet<String> = labelled
         .into_values()
-        .filter(|(_, is_mine)| wanted.is_none_or(|wanted| wanted == purpose(*is_mine)))
-        .map(|(label, _)| label)
+        .filter(|entry| wanted.is_none_or(|wanted| wanted == purpose(entry.is_mine)))
+        .map(|entry| entry.label)
         .collect();
     Ok(json!(labels))
 }
@@ -310,9 +310,9 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let addresses: Map<String, Value> = labelled
         .into_iter()
-        .filter(|(_, (label, _))| trim(label) == trim(wanted))
-        .map(|(hash, (_, is_mine))| {
-            let fields = json!({ "purpose": purpose(is_mine) });
+        .filter(|(_, entry)| trim(&entry.label) == trim(wanted))
+        .map(|(hash, entry)| {
+            let fields = json!({ "purpose": purpose(entry.is_mine) });
             (call.context.address(hash), fields)
         })
         .collect();
@@ -330,7 +330,7 @@ fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
         let labels = labelled(open.wallet, coin_type);
         let entry = |(hash, balance): (PubkeyHash, Amount)| {
             let mut fields = vec![json!(call.context.address(hash)), amount(balance)];
-            fields.extend(labels.get(&hash).map(|(label, _)| json!(label)));
+            fields.extend(labels.get(&hash).map(|entry| json!(entry.label)));
             Value::Array(fields)
         };
         let mut groups = Vec::new();

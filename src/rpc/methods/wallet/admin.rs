@@ -152,7 +152,7 @@ pub(crate) const RESTOREWALLET: Method = Method {
 
 fn wallet_name<'a>(call: &'a Call<'_>, parameter: &str) -> Result<&'a str, RpcError> {
     let name = call.args.required_text(parameter)?;
-    Ok(call.context.wallet.meant_name(name))
+    Ok(call.context.wallet.resolve_wallet_name(name))
 }
 
 /// The arguments of `createwallet` that describe the new wallet.

@@ -144,12 +144,12 @@ impl<'a, 'w> HistoryView<'a, 'w> {
             entries.extend(sent.into_iter().map(|payee| self.send_entry(tx, payee)));
         }
         // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
-        if self.include_conflicted || self.open.tx_store.confirmations(tx.place) >= 0 {
+        if self.include_conflicted || self.open.tx_store.confirmations(tx.status) >= 0 {
             let received = credits.into_iter().filter(|payee| self.matches_label(payee));
             entries.extend(received.map(|payee| self.receive_entry(tx, payee)));
         }
 
-        let is_abandoned = tx.place == TxStatus::Abandoned;
+        let is_abandoned = tx.status == TxStatus::Abandoned;
         for entry in &mut entries {
             entry.insert("abandoned".into(), json!(is_abandoned));
         }
@@ -180,7 +180,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         if !tx.is_coinbase {
             return "receive";
         }
-        match tx.place {
+        match tx.status {
             TxStatus::Block { height, .. } if self.open.tx_store.is_immature(height) => "immature",
             TxStatus::Block { .. } => "generate",
             _ => "orphan",
@@ -235,11 +235,11 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         tx: &WalletTx,
         mut put: impl FnMut(&str, Value),
     ) -> Result<(), MempoolStopped> {
-        put("confirmations", json!(self.open.tx_store.confirmations(tx.place)));
+        put("confirmations", json!(self.open.tx_store.confirmations(tx.status)));
         if tx.is_coinbase {
             put("generated", json!(true));
         }
-        match tx.place {
+        match tx.status {
             TxStatus::Block { hash, height, index, time } => {
                 put("blockhash", json!(hash));
                 put("blockheight", json!(height));
@@ -286,7 +286,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         if signals_replacement(&unconfirmed) {
             return Ok("yes");
         }
-        if tx.place != TxStatus::Mempool {
+        if tx.status != TxStatus::Mempool {
             return Ok("unknown");
         }
         let mempool = &self.call.context.mempool;
@@ -341,7 +341,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
 /// Whether the transaction conflicts with a block at or below `height`.
 fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
-    tx.place.conflicting_block().is_some_and(|(_, conflict_height)| conflict_height <= height)
+    tx.status.conflicting_block().is_some_and(|(_, conflict_height)| conflict_height <= height)
 }
 
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
@@ -443,7 +443,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
 
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
-        let is_immature_coinbase = match tx.place {
+        let is_immature_coinbase = match tx.status {
             TxStatus::Block { height, .. } => tx.is_coinbase && open.tx_store.is_immature(height),
             _ => tx.is_coinbase,
         };

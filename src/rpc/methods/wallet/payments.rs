@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quarry_wallet::service::fate::{
-    ChangeLog, Effect, Fate, PaymentState, Since, id_of, received_by_address,
+    ChangeLog, Effect, Fate, PaymentState, Since, payment_id_of, received_by_address,
 };
 use quarry_wallet::service::{Error, NextChange, OpenWallet, idempotency};
 use quarry_wallet::{Total, WalletTx};
@@ -223,10 +223,10 @@ fn payment_entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> Payme
         received,
         fee: tx.fee.map(DecimalAmount),
         time: tx.seen,
-        confirmations: u32::try_from(open.tx_store.confirmations(tx.place)).unwrap_or(0),
+        confirmations: u32::try_from(open.tx_store.confirmations(tx.status)).unwrap_or(0),
         state: fate.state(),
         reason: fate.reason(),
         replaced_by: fate.replaced_by(),
-        id: id_of(&context, open, tx).map(str::to_owned),
+        id: payment_id_of(&context, open, tx).map(str::to_owned),
     }
 }

@@ -155,13 +155,13 @@ pub(crate) fn fund(
     }
 
     let outpoints: Vec<OutPoint> = draft.inputs.iter().map(|input| input.previous_output).collect();
-    request.fixed = spend::preselected_coins(&context, open, &outpoints)?;
+    request.preselected = spend::preselected_coins(&context, open, &outpoints)?;
     let listed_inputs = call.args.list("inputs").or(options.list("inputs")).unwrap_or_default();
     let weights = listed_inputs
         .iter()
         .filter(|input| !input["weight"].is_null())
         .chain(options.list("input_weights").unwrap_or_default());
-    check_solvable(call, open, options, &request.fixed, weights)?;
+    check_solvable(call, open, options, &request.preselected, weights)?;
 
     let adds_inputs = request.add_inputs;
     let mut funded = spend::prepare(&context, open, request).map_err(|error| match error {

@@ -6,7 +6,7 @@ use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input::trim;
 use quarry_wallet::service::OpenWallet;
-use quarry_wallet::service::addresses::labelled;
+use quarry_wallet::service::addresses::{AddressBookEntry, labelled};
 use quarry_wallet::{Detail, Received};
 use serde_json::{Value, json};
 
@@ -109,7 +109,7 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
         let mut addresses = labelled(open.wallet, coin_type);
-        addresses.retain(|_, (label, _)| trim(label) == trim(wanted));
+        addresses.retain(|_, entry| trim(&entry.label) == trim(wanted));
         let totals = received(call, open, addresses.keys().copied(), Detail::Units)?;
         if addresses.is_empty() {
             return Err(RpcError::new(code::WALLET_ERROR, "Label not found in wallet"));
@@ -125,12 +125,12 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let mut addresses = labelled(open.wallet, coin_type);
         addresses
-            .retain(|hash, (_, is_mine)| *is_mine && filter.is_none_or(|wanted| wanted == *hash));
+            .retain(|hash, entry| entry.is_mine && filter.is_none_or(|wanted| wanted == *hash));
         let totals = received(call, open, addresses.keys().copied(), Detail::Txids)?;
 
         let nothing = Received::default();
         let mut entries = Vec::new();
-        for (hash, (label, _)) in &addresses {
+        for (hash, AddressBookEntry { label, .. }) in &addresses {
             let total = match totals.get(hash) {
                 Some(total) => total,
                 None if include_empty => &nothing,
@@ -186,7 +186,7 @@ fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
         let totals = received(call, open, addresses.keys().copied(), Detail::Confirmations)?;
 
         let mut by_label: BTreeMap<String, LabelTotal> = BTreeMap::new();
-        for (hash, (label, is_mine)) in addresses {
+        for (hash, AddressBookEntry { label, is_mine }) in addresses {
             if !is_mine {
                 continue;
             }

@@ -161,7 +161,7 @@ fn dropped_transaction_stays_out_after_a_restart() {
     start().handle().add_dropped_blocking(vec![Arc::clone(&tx)]).unwrap();
     let running = start();
     assert!(running.handle().resubmit_blocking(Arc::clone(&tx)).is_err());
-    assert!(running.handle().submit_blocking(tx, TxSource::Local).unwrap().newly);
+    assert!(running.handle().submit_blocking(tx, TxSource::Local).unwrap().is_new);
 }
 
 #[test]

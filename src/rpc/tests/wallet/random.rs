@@ -56,7 +56,7 @@ impl World {
 
     fn pool(&self) -> Vec<Transaction> {
         let all = self.node.context.mempool.transactions_blocking().unwrap();
-        all.iter().map(|(_, tx, _)| (**tx).clone()).collect()
+        all.iter().map(|entry| (*entry.tx).clone()).collect()
     }
 
     fn with_wallet<T>(&self, work: impl FnOnce(&mut OpenWallet<'_>) -> T) -> T {

@@ -13,7 +13,7 @@ const REMEMBERED: usize = 1_000;
 
 /// A payment that was made.
 #[derive(Clone)]
-pub struct Made {
+pub struct SentPayment {
     pub txid: Txid,
     pub label: Option<String>,
     pub sender: usize,
@@ -24,7 +24,7 @@ pub struct Made {
     pub hex: String,
 }
 
-impl Made {
+impl SentPayment {
     fn outpoints(&self) -> impl Iterator<Item = OutPoint> {
         self.funding.inputs.iter().map(|utxo| utxo.outpoint)
     }
@@ -34,21 +34,21 @@ impl Made {
 #[derive(Default)]
 pub struct History {
     /// The latest comes first.
-    payments: VecDeque<Made>,
+    payments: VecDeque<SentPayment>,
 }
 
 impl History {
-    pub fn add(&mut self, payment: Made) {
+    pub fn add(&mut self, payment: SentPayment) {
         self.payments.truncate(REMEMBERED - 1);
         self.payments.push_front(payment);
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Made> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &SentPayment> {
         self.payments.iter()
     }
 
     /// Returns the latest payment with this txid or label.
-    pub fn find(&self, name: &str) -> Result<&Made, LabError> {
+    pub fn find(&self, name: &str) -> Result<&SentPayment, LabError> {
         let txid = name.trim().parse().ok();
         self.iter()
             .find(|payment| Some(payment.txid) == txid || payment.label.as_deref() == Some(name))

@@ -11,7 +11,7 @@ use quarry_core::primitives::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::history::{History, Made};
+use super::history::{History, SentPayment};
 use super::transaction::{total, unsigned};
 use crate::error::LabError;
 use crate::model::action::Outcome;
@@ -75,7 +75,7 @@ pub struct Inspector<'a> {
     stop: &'a CancellationToken,
     /// The recent payments, by which those in a block are recognised.
     transfers: BTreeMap<Txid, Transfer>,
-    payment: Made,
+    payment: SentPayment,
     tx: Transaction,
     /// The owner of the first coin that the payment spends.
     owner: PubkeyHash,
@@ -107,7 +107,7 @@ impl<'a> Inspector<'a> {
         let owner = Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?;
         let transfers = history
             .iter()
-            .map(|&Made { txid, sender, recipient, amount, .. }| {
+            .map(|&SentPayment { txid, sender, recipient, amount, .. }| {
                 (txid, Transfer { from: sender, to: recipient, amount })
             })
             .collect();

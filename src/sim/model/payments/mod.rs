@@ -6,7 +6,7 @@ mod inspector;
 mod transaction;
 
 pub use funding::Funding;
-pub use history::{History, Made, with_fee};
+pub use history::{History, SentPayment, with_fee};
 pub use inspector::{InspectedNode, Inspector};
 pub(crate) use inspector::{SIDE_BRANCH, solve};
 pub use transaction::{Utxo, size, total, unsigned};

@@ -18,7 +18,7 @@ use super::wallets::{Origin, Wallets};
 use crate::error::LabError;
 use crate::model::config::LabConfig;
 use crate::model::event::Output;
-use crate::model::payments::{Funding, History, Inspector, Made, Utxo, solve};
+use crate::model::payments::{Funding, History, Inspector, SentPayment, Utxo, solve};
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
 
@@ -149,7 +149,7 @@ impl Ledger {
         for input in 0..tx.inputs.len() {
             sign_input(&mut tx, input, &self.wallets.key(terms.from));
         }
-        self.history.add(Made {
+        self.history.add(SentPayment {
             txid: tx.txid(),
             label: terms.label.clone(),
             sender: terms.from + 1,

@@ -111,7 +111,7 @@ impl ChangeLog {
         let last_change = cursor.and_then(|cursor| self.last_change_of(cursor));
         let (pending, mut payments): (Vec<_>, Vec<_>) = self
             .unconfirmed_since(store, last_change)
-            .partition(|tx| tx.place == TxStatus::Mempool);
+            .partition(|tx| tx.status == TxStatus::Mempool);
 
         // The confirmed payments are listed from the start if the cursor does not cover them all.
         let mut first_height = 0;
@@ -219,7 +219,7 @@ fn add_confirmed_page(
 ) -> Option<u32> {
     let mut previous_height = None;
     for (count, tx) in store.payments_since(first_height).enumerate() {
-        let height = tx.place.block().map(|(_, height)| height);
+        let height = tx.status.block().map(|(_, height)| height);
         if count >= page_size() && height != previous_height {
             return height;
         }
@@ -262,7 +262,7 @@ fn found_below<'a>(
         let (_, record) = line?;
         if !record.tx.is_coinbase()
             && let Some(tx) = open.tx_store.transaction(&record.tx.txid())
-            && tx.place.block().is_some_and(|(_, block_height)| block_height < height)
+            && tx.status.block().is_some_and(|(_, block_height)| block_height < height)
         {
             payments.push(tx);
         }

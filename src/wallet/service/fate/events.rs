@@ -61,7 +61,7 @@ impl Facts {
     fn of(store: &TxStore, tx: &WalletTx) -> Self {
         let missing_ancestor = store.missing_ancestor(&tx.txid);
         Self {
-            status: tx.place,
+            status: tx.status,
             missing_ancestor,
             is_abandoned_orphan: missing_ancestor.is_some() && store.is_abandoned(&tx.txid),
         }
@@ -283,7 +283,7 @@ impl Reporter {
             direction,
             amount,
             state: fate.state(),
-            description: match tx.place {
+            description: match tx.status {
                 TxStatus::Block { height, .. } => format!("{fate} in block {height}"),
                 _ => fate.to_string(),
             },

@@ -22,7 +22,7 @@ pub(super) use repeats::{repeated_by, waiting_duplicate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub(super) use versions::cancelled_by;
-pub use versions::id_of;
+pub use versions::payment_id_of;
 
 use super::context::WalletContext;
 use super::open::OpenWallet;
@@ -109,7 +109,7 @@ pub enum Loss {
 impl Fate {
     /// Decides what has become of a transaction.
     pub fn of(context: &WalletContext, open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
-        match tx.place {
+        match tx.status {
             TxStatus::Block { .. } => return Self::Confirmed,
             TxStatus::Mempool => return Self::InMempool,
             TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => {}
@@ -117,7 +117,7 @@ impl Fate {
         if let Some(txid) = versions::replacement(context, open, tx) {
             return Self::Replaced(txid);
         }
-        if let Some((_, height)) = tx.place.conflicting_block() {
+        if let Some((_, height)) = tx.status.conflicting_block() {
             let lookalike = versions::confirmed_conflict_with_same_recipient(open, tx);
             return Self::Lost(Loss::Conflict { height, lookalike });
         }
@@ -131,7 +131,7 @@ impl Fate {
             return Self::Lost(Loss::RewardErased);
         }
 
-        if matches!(tx.place, TxStatus::Conflicted { .. }) {
+        if matches!(tx.status, TxStatus::Conflicted { .. }) {
             return Self::Contested;
         }
         if let Some(ancestor) = missing
@@ -142,7 +142,7 @@ impl Fate {
         if !tx.is_outgoing() {
             return Self::Dropped;
         }
-        if tx.place == TxStatus::Abandoned {
+        if tx.status == TxStatus::Abandoned {
             return Self::Abandoned;
         }
         let has_failed = |txid| !store.status(&txid).is_some_and(|status| status.reserves_inputs());

@@ -25,7 +25,7 @@ fn absent_duplicates<'a>(open: &'a OpenWallet<'_>, tx: &Transaction) -> Vec<&'a 
         let is_paid_again = |payee: &Payee| paid.contains(&(payee.hash, payee.value));
         let conflicts_with_tx = || earlier.debits.iter().any(|(point, _)| inputs.contains(point));
         let has_settled_conflict =
-            open.tx_store.confirmations(earlier.place) <= -i64::from(SETTLED_DEPTH);
+            open.tx_store.confirmations(earlier.status) <= -i64::from(SETTLED_DEPTH);
         earlier.payees.iter().any(is_paid_again) && !conflicts_with_tx() && !has_settled_conflict
     };
     open.tx_store.absent_outgoing().filter(is_duplicate).collect()

@@ -21,10 +21,10 @@ pub(super) fn replacement(
     let versions = conflicting_transactions(open.tx_store, tx).filter(|rival| {
         supersedes(open, rival, tx)
             && makes_same_payment(context, open, tx, rival)
-            && id_of(context, open, tx) == id_of(context, open, rival)
+            && payment_id_of(context, open, tx) == payment_id_of(context, open, rival)
     });
     // Prefer a version that the node has to one that the wallet has only sent.
-    versions.min_by_key(|version| version.place == TxStatus::Sent).map(|version| version.txid)
+    versions.min_by_key(|version| version.status == TxStatus::Sent).map(|version| version.txid)
 }
 
 /// Returns the replacement with which the owner has cancelled `txid`. The wallet then does not send
@@ -54,13 +54,15 @@ pub(super) fn confirmed_conflict_with_same_recipient(
         Effect::of(open, tx).outputs.iter().map(|output| output.hash).collect()
     };
     conflicting_transactions(open.tx_store, tx)
-        .find(|rival| rival.place.is_confirmed() && !recipients(rival).is_disjoint(&recipients(tx)))
+        .find(|rival| {
+            rival.status.is_confirmed() && !recipients(rival).is_disjoint(&recipients(tx))
+        })
         .map(|rival| rival.txid)
 }
 
 /// Returns the idempotency key of a transaction. A fee bump stores no key, so a transaction without
 /// one has the key of another version.
-pub fn id_of<'a>(
+pub fn payment_id_of<'a>(
     context: &WalletContext,
     open: &'a OpenWallet<'_>,
     tx: &WalletTx,
@@ -85,10 +87,10 @@ fn conflicting_transactions<'a>(
 
 /// Whether `rival` has displaced `tx`: the node has `rival`, or the wallet sends it and not `tx`.
 fn supersedes(open: &OpenWallet<'_>, rival: &WalletTx, tx: &WalletTx) -> bool {
-    if rival.place.is_confirmed() || rival.place == TxStatus::Mempool {
+    if rival.status.is_confirmed() || rival.status == TxStatus::Mempool {
         return true;
     }
-    tx.place != TxStatus::Sent
+    tx.status != TxStatus::Sent
         && open.tx_store.is_rebroadcast_candidate(&rival.txid)
         && cancelled_by(open.wallet, open.chain, open.tx_store, &rival.txid).is_none()
 }

@@ -107,7 +107,7 @@ fn fund(
 
     let payment = payment_for(context, request, change.unwrap_or(PubkeyHash::ZERO));
     let prepare_from = |coins: &[WalletCoin]| {
-        prepare_within_limits(context, Payment { from: coins.to_vec(), ..payment.clone() })
+        prepare_within_limits(context, Payment { candidates: coins.to_vec(), ..payment.clone() })
     };
     let has_unconfirmed = offered.iter().any(|utxo| utxo.confirmations == 0);
     let is_cut_off = has_unconfirmed && context.peers.is_cut_off();
@@ -136,12 +136,13 @@ fn eligibility<'a, 'w>(
 ) -> Result<impl Fn(&ListedCoin) -> bool + use<'a, 'w>, Error> {
     let confirmations = request.confirmations.clone();
     let include_unsafe = request.include_unsafe;
-    let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
+    let preselected: BTreeSet<OutPoint> =
+        request.preselected.iter().map(|coin| coin.outpoint).collect();
     // A replacement must not add unconfirmed inputs (BIP125, rule 2).
-    let is_replacement = !conflicts(context, &request.fixed)?.is_empty();
+    let is_replacement = !conflicts(context, &request.preselected)?.is_empty();
     Ok(move |coin: &ListedCoin| {
         confirmations.contains(&coin.confirmations)
-            && !fixed.contains(&coin.outpoint)
+            && !preselected.contains(&coin.outpoint)
             && (coin.confirmations > 0 || !is_replacement)
             && (coin.is_trusted || include_unsafe)
             && is_spendable(open, coin)
@@ -154,7 +155,7 @@ fn payment_for(context: &WalletContext, request: SpendRequest, change: PubkeyHas
     Payment {
         fee_payers: request.fee_payers,
         change_position: request.change_position,
-        fixed: request.fixed,
+        preselected: request.preselected,
         lock_time: request.lock_time.unwrap_or_else(|| automatic_lock_time(context)),
         min_fee: request.min_fee,
         replaceable: request.replaceable,
@@ -217,7 +218,8 @@ fn prepare_package(
     // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
     loop {
         let prepared = tx_builder::prepare(&payment)?;
-        if payment.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.fixed.len() {
+        if payment.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.preselected.len()
+        {
             return Ok(prepared);
         }
         let owed = ancestor_fee(context, &prepared.coins, payment.fee_rate)?;
@@ -226,8 +228,8 @@ fn prepare_package(
         }
         let payment = payment.to_mut();
         payment.ancestor_fee = owed;
-        payment.from.retain(|coin| !prepared.coins.contains(coin));
-        payment.fixed = prepared.coins;
+        payment.candidates.retain(|coin| !prepared.coins.contains(coin));
+        payment.preselected = prepared.coins;
     }
 }
 
@@ -265,12 +267,12 @@ fn prepare_within_limits(
     let mempool = &context.mempool;
     let rate = payment.fee_rate;
     if rate > FeeRate::ZERO && payment.fee_payers.is_empty() {
-        exclude_unconfirmed(&mut payment.from, |coin| is_uneconomical(context, coin, rate))?;
+        exclude_unconfirmed(&mut payment.candidates, |coin| is_uneconomical(context, coin, rate))?;
     }
 
     for excluded in 0..=MAX_EXCLUDED_PARENTS {
         if excluded == MAX_EXCLUDED_PARENTS {
-            payment.from.retain(|coin| coin.confirmations > 0);
+            payment.candidates.retain(|coin| coin.confirmations > 0);
         }
         let prepared = match prepare_package(context, &payment) {
             Err(Error::Payment(PaymentError::NotEnoughFunds { .. })) if excluded > 0 => {
@@ -284,12 +286,13 @@ fn prepare_within_limits(
             return Ok(prepared);
         }
 
-        let is_fixed =
-            |coin: &WalletCoin| payment.fixed.iter().any(|fixed| fixed.outpoint == coin.outpoint);
+        let is_preselected = |coin: &WalletCoin| {
+            payment.preselected.iter().any(|input| input.outpoint == coin.outpoint)
+        };
         let unconfirmed_parents = prepared
             .coins
             .iter()
-            .filter(|coin| coin.confirmations == 0 && !is_fixed(coin))
+            .filter(|coin| coin.confirmations == 0 && !is_preselected(coin))
             .map(|coin| coin.outpoint.txid);
         let fits_alone = |txid| mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
         let mut ranked = Vec::new();
@@ -303,7 +306,7 @@ fn prepare_within_limits(
             return Ok(prepared);
         };
         // A busy wallet has any number of full chains, so the first round excludes them all.
-        exclude_unconfirmed(&mut payment.from, |coin| {
+        exclude_unconfirmed(&mut payment.candidates, |coin| {
             let txid = coin.outpoint.txid;
             Ok(txid == deepest || (excluded == 0 && !fits_alone(txid)?))
         })?;

@@ -128,7 +128,7 @@ impl Selection {
     }
 }
 
-/// Selects coins for `target`. Spends the `fixed` coins, in order, and adds others only if needed. Tries
+/// Selects coins for `target`. Spends the `preselected` coins, in order, and adds others only if needed. Tries
 /// a changeless selection, then the smallest sufficient single coin, then largest-first. The order of
 /// `coins` does not affect the result.
 ///
@@ -136,20 +136,20 @@ impl Selection {
 /// [`PaymentError::NotEnoughFunds`], [`PaymentError::TooLarge`], [`PaymentError::FeeRateTooHigh`],
 /// [`PaymentError::SumOverflow`], [`PaymentError::DuplicateCoin`].
 pub(super) fn select_coins(
-    fixed: &[WalletCoin],
+    preselected: &[WalletCoin],
     coins: &[WalletCoin],
     target: &Target,
 ) -> Result<Selection, PaymentError> {
     let mut seen: HashSet<OutPoint> = HashSet::with_capacity(coins.len());
-    for coin in fixed.iter().chain(coins) {
+    for coin in preselected.iter().chain(coins) {
         if !seen.insert(coin.outpoint) {
             return Err(PaymentError::DuplicateCoin(coin.outpoint));
         }
     }
 
-    let fixed_sum = sum(fixed.iter())?;
-    if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
-        return finish(fixed.to_vec(), fixed_sum, target);
+    let preselected_sum = sum(preselected.iter())?;
+    if !preselected.is_empty() && preselected_sum >= needed(target, count(preselected))? {
+        return finish(preselected.to_vec(), preselected_sum, target);
     }
 
     // Sort by descending value, descending age, then outpoint. A total order makes the result
@@ -157,19 +157,19 @@ pub(super) fn select_coins(
     let mut sorted = coins.to_vec();
     sorted
         .sort_by_key(|coin| (Reverse(coin.coin.value), Reverse(coin.confirmations), coin.outpoint));
-    if let Some(selection) = select_changeless(fixed, fixed_sum, &sorted, target)? {
+    if let Some(selection) = select_changeless(preselected, preselected_sum, &sorted, target)? {
         return Ok(selection);
     }
-    if let Some(selection) = select_single(fixed, fixed_sum, &sorted, target)? {
+    if let Some(selection) = select_single(preselected, preselected_sum, &sorted, target)? {
         return Ok(selection);
     }
-    select_largest(fixed, fixed_sum, &sorted, target)
+    select_largest(preselected, preselected_sum, &sorted, target)
 }
 
 /// Searches for a changeless selection by branch and bound.
 fn select_changeless(
-    fixed: &[WalletCoin],
-    fixed_sum: Amount,
+    preselected: &[WalletCoin],
+    preselected_sum: Amount,
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Option<Selection>, PaymentError> {
@@ -184,7 +184,9 @@ fn select_changeless(
 
     // This ignores that the input count's CompactSize grows beyond 252; the result is rechecked
     // below.
-    let Some(min) = needed(target, count(fixed))?.checked_sub(fixed_sum).map(Amount::units) else {
+    let Some(min) =
+        needed(target, count(preselected))?.checked_sub(preselected_sum).map(Amount::units)
+    else {
         return Ok(None);
     };
     let cost_of_change = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
@@ -199,7 +201,7 @@ fn select_changeless(
     };
 
     let added = indexes.into_iter().filter_map(|index| sorted.get(index));
-    let chosen: Vec<WalletCoin> = fixed.iter().chain(added).copied().collect();
+    let chosen: Vec<WalletCoin> = preselected.iter().chain(added).copied().collect();
     let total = sum(chosen.iter())?;
     match needed(target, count(&chosen)) {
         Ok(needed) if total >= needed => {}
@@ -211,36 +213,36 @@ fn select_changeless(
 
 /// Adds the smallest coin that suffices, if there is one.
 fn select_single(
-    fixed: &[WalletCoin],
-    fixed_sum: Amount,
+    preselected: &[WalletCoin],
+    preselected_sum: Amount,
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Option<Selection>, PaymentError> {
-    let needed = needed(target, count(fixed) + 1)?;
+    let needed = needed(target, count(preselected) + 1)?;
     let suffices = |coin: &&WalletCoin| {
-        coin.coin.value.checked_add(fixed_sum).is_some_and(|total| total >= needed)
+        coin.coin.value.checked_add(preselected_sum).is_some_and(|total| total >= needed)
     };
     // Of equal minima, `min_by_key` returns the first, which is the oldest.
     let Some(smallest) = sorted.iter().filter(suffices).min_by_key(|coin| coin.coin.value) else {
         return Ok(None);
     };
-    let total = sum(fixed.iter().chain([smallest]))?;
-    finish([fixed, &[*smallest]].concat(), total, target).map(Some)
+    let total = sum(preselected.iter().chain([smallest]))?;
+    finish([preselected, &[*smallest]].concat(), total, target).map(Some)
 }
 
 /// Selects largest-first, which minimizes the number of inputs.
 fn select_largest(
-    fixed: &[WalletCoin],
-    fixed_sum: Amount,
+    preselected: &[WalletCoin],
+    preselected_sum: Amount,
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Selection, PaymentError> {
-    let available = sum(fixed.iter().chain(sorted))?;
+    let available = sum(preselected.iter().chain(sorted))?;
     if available < target.amount {
         return Err(PaymentError::NotEnoughFunds { available, needed: needed(target, 1)? });
     }
-    let mut chosen = fixed.to_vec();
-    let mut total = fixed_sum;
+    let mut chosen = preselected.to_vec();
+    let mut total = preselected_sum;
     // Stop at the first coin that costs more to spend than it is worth; the rest are smaller.
     let input_cost = sender_input_fee(target)?;
     for coin in sorted.iter().take_while(|coin| coin.coin.value > input_cost) {

@@ -71,7 +71,7 @@ fn reorg_of_funding_coinbase_abandons_outgoing_tx() {
     model.reload_mempool();
     assert_eq!(coins(&model), 0, "the reorg also removed the input");
     assert_eq!(
-        model.store.transaction(&payment.txid()).map(|tx| tx.place),
+        model.store.transaction(&payment.txid()).map(|tx| tx.status),
         Some(TxStatus::Abandoned)
     );
     assert_eq!(observable_state(&model.store).0, observable_state(&model.rescan()).0);
@@ -171,7 +171,7 @@ fn conflict_propagates_to_all_outgoing_descendants() {
     model.pool.push(tx(&[coin], &[(9, 50 * COIN)], 4));
     model.mine(9, u64::MAX, false);
     for tx in &model.sent {
-        let place = model.store.transaction(&tx.txid()).map(|tx| tx.place);
+        let place = model.store.transaction(&tx.txid()).map(|tx| tx.status);
         assert!(matches!(place, Some(TxStatus::Conflicted { .. })), "{place:?}");
     }
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
@@ -214,7 +214,7 @@ fn child_of_conflicted_foreign_tx_is_conflicted() {
     for gone in [&foreign, &child] {
         model.store.remove_mempool_tx(&gone.txid());
     }
-    let place = model.store.transaction(&child.txid()).map(|tx| tx.place);
+    let place = model.store.transaction(&child.txid()).map(|tx| tx.status);
     let with = Some((model.blocks[4].hash(), 5));
     assert_eq!(place, Some(TxStatus::Conflicted { with }));
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
@@ -262,7 +262,7 @@ fn rebroadcast_ends_abandonment() {
     send_and_drop(&mut model, std::slice::from_ref(&payment));
     model.store.abandon(&payment.txid());
     model.save();
-    let place = |model: &Model| model.store.transaction(&payment.txid()).map(|tx| tx.place);
+    let place = |model: &Model| model.store.transaction(&payment.txid()).map(|tx| tx.status);
 
     model.rebroadcast(0);
     assert_eq!(place(&model), Some(TxStatus::Mempool));
@@ -430,7 +430,7 @@ fn outgoing_tx_with_foreign_inputs_keeps_payees() {
     model.pool.push(payment.clone());
     model.mine(9, u64::MAX, false);
     let known = model.store.transaction(&payment.txid()).expect("outgoing transactions are kept");
-    assert!(known.place.is_confirmed());
+    assert!(known.status.is_confirmed());
     assert_eq!(known.payees.len(), 1);
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
@@ -470,7 +470,7 @@ fn moved_wallet_keeps_rewards_on_disk_and_writes_payments_once() {
         restart(&mut store);
     }
     assert_eq!(store.unconfirmed_txids(), [payment.txid()]);
-    assert!(store.history().all(|tx| tx.place == TxStatus::Abandoned));
+    assert!(store.history().all(|tx| tx.status == TxStatus::Abandoned));
     let txids = || model.history.iter().map(|record| record.tx.txid());
     itertools::assert_equal(store.history().map(|tx| tx.txid), txids());
     itertools::assert_equal(store.newest_first().map(|tx| tx.txid), txids().rev());

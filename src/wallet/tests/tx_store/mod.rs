@@ -326,7 +326,7 @@ impl Model {
     fn save(&mut self) {
         self.history.extend(self.unsaved_records());
         for tx in self.store.unsaved() {
-            self.store.mark_saved(&tx.txid, &tx.place);
+            self.store.mark_saved(&tx.txid, &tx.status);
         }
     }
 
@@ -391,8 +391,8 @@ fn observable_state(store: &TxStore) -> (WalletBalances, Vec<String>, BTreeSet<S
     let mut unspent: Vec<String> = unspent.collect();
     unspent.sort();
     let history = store.history().map(|tx| {
-        let WalletTx { txid, place, credits, debits, payees, fee, .. } = &*tx;
-        format!("{txid} {place:?} {credits:?} {debits:?} {payees:?} {fee:?}")
+        let WalletTx { txid, status, credits, debits, payees, fee, .. } = &*tx;
+        format!("{txid} {status:?} {credits:?} {debits:?} {payees:?} {fee:?}")
     });
     (store.balances(), unspent, history.collect())
 }

@@ -145,7 +145,7 @@ impl Confirmed {
         let tx = row.transaction();
 
         let was_unsaved = self.unsaved.get(&location.position()).is_some();
-        self.remove_unsaved(&tx.place);
+        self.remove_unsaved(&tx.status);
         self.transactions.remove(location.position());
         if needs_location_row(&tx, location) {
             self.locations.remove(tx.txid.to_bytes());
@@ -264,7 +264,7 @@ impl Confirmed {
         if after != before {
             self.transactions.insert(TxRow::new(&after));
         }
-        Some(after.place)
+        Some(after.status)
     }
 
     /// Lists a transaction as missing from the history. Returns `false` if it is not confirmed.

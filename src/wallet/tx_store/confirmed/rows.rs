@@ -152,7 +152,7 @@ impl TxRow {
     /// # Panics
     /// If the transaction is unconfirmed.
     pub(super) fn new(tx: &WalletTx) -> Self {
-        let TxStatus::Block { hash, height, index, time } = tx.place else {
+        let TxStatus::Block { hash, height, index, time } = tx.status else {
             unreachable!("callers store only confirmed transactions");
         };
         let rows = |outputs: &[Payee]| {
@@ -194,7 +194,7 @@ impl TxRow {
         };
         WalletTx {
             txid: self.txid.0,
-            place: self.location.status(),
+            status: self.location.status(),
             seen: self.seen,
             is_coinbase: self.is_coinbase,
             is_own: self.is_own,

@@ -24,7 +24,7 @@ fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {
 }
 
 fn block_of(tx: &WalletTx) -> (BlockHash, u32) {
-    tx.place.block().expect("confirmed")
+    tx.status.block().expect("confirmed")
 }
 
 /// Generates the transaction that follows `list`, in the same or a later block. The three bytes
@@ -43,7 +43,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
     let debits = debits.filter(|(bit, _)| has(spends, *bit));
     WalletTx {
         txid: Txid::from_bytes([id; 32]),
-        place: TxStatus::Block {
+        status: TxStatus::Block {
             hash: BlockHash::from_bytes([u8::try_from(height).expect("low"); 32]),
             height,
             index: list.iter().filter(|tx| block_of(tx).1 == height).count() as u32,
@@ -66,7 +66,7 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     itertools::assert_equal(tables.since(low, Order::Ascending), newer.cloned());
     for tx in list {
         assert_eq!(tables.get(&tx.txid).as_ref(), Some(tx));
-        assert_eq!(tables.status(&tx.txid), Some(tx.place));
+        assert_eq!(tables.status(&tx.txid), Some(tx.status));
         for (point, coin) in &tx.debits {
             assert_eq!(tables.spender(point), Some(tx.txid));
             assert_eq!([tables.coin(point), tables.output(point)], [None, Some(*coin)]);

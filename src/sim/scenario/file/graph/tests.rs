@@ -279,9 +279,9 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
     let stated = [flags[0].clone(), ("latency".to_owned(), "50ms".to_owned())];
     load(&stated).unwrap();
     fs::write(&file, "source,target,latency_ms\n1,2,500\n2,3,").unwrap();
-    let doubt = load(&flags[..1]).unwrap().doubt().unwrap();
+    let doubt = load(&flags[..1]).unwrap().validity_warning().unwrap();
     assert!(doubt.contains("no latency for 1 link"), "{doubt}");
-    assert_eq!(load(&stated).unwrap().doubt(), None);
+    assert_eq!(load(&stated).unwrap().validity_warning(), None);
 }
 
 #[test]
