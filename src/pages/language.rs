@@ -1,7 +1,7 @@
 //! The translations of the student's page, the lesson view and the lessons.
 //!
-//! The key of a string is its English text. A missing string is therefore shown in English, and so is
-//! one whose English text has changed.
+//! The key of a string is its English text. A missing string is therefore shown in English, and so
+//! is one whose English text has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ pub(super) const SPANISH: &str = include_str!("languages/es.toml");
 /// The plural categories of the Unicode CLDR.
 const PLURAL_FORMS: [&str; 6] = ["zero", "one", "two", "few", "many", "other"];
 
+/// The writing direction: left to right, or right to left.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Direction {
@@ -24,10 +25,12 @@ enum Direction {
     Rtl,
 }
 
+/// The translation of one English text.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a text in quotation marks, or a table of plural forms")]
 enum Translation {
     Text(String),
+    /// One text for each plural category, such as `one` and `other`.
     Plural(BTreeMap<String, String>),
 }
 
@@ -129,8 +132,8 @@ impl Language {
     }
 }
 
-/// Parses a BCP 47 tag that has a language, and perhaps a script and a region. Returns the tag in its
-/// usual spelling, such as `zh-Hant-TW`.
+/// Parses a BCP 47 tag that has a language, and perhaps a script and a region. Returns the tag in
+/// its usual spelling, such as `zh-Hant-TW`.
 fn parse_code(text: &str) -> Option<String> {
     let is_letters =
         |part: &str, count| part.len() == count && part.bytes().all(|c| c.is_ascii_alphabetic());

@@ -1,5 +1,5 @@
-//! The dashboard and the student's page, with their languages. The lab serves them, and the playground
-//! shows the dashboard without a server.
+//! The dashboard and the student's page, with their languages. The lab serves them, and the
+//! playground shows the dashboard without a server.
 
 #![warn(unreachable_pub)]
 

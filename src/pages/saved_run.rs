@@ -1,4 +1,5 @@
-//! A saved run: the dashboard, with its styles, modules and records, as one file that needs no server.
+//! A saved run: the dashboard, with its styles, modules and records, as one file that needs no
+//! server.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -16,6 +17,7 @@ const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline' data:; \
 /// The text that precedes a module's name in an import statement, after [`with_bare_imports`].
 const IMPORT_PREFIX: &str = "from \"quarry/";
 
+/// Returns the content of an embedded file. Panics if there is none with this name.
 fn asset(name: &str) -> &'static str {
     let Some((_, content)) = assets::find(name) else {
         panic!("the dashboard uses {name}, which is not embedded");
@@ -29,7 +31,7 @@ fn data_url(content_type: &str, text: &str) -> String {
 
 /// Returns the source of the module `name`, with its relative imports replaced by bare names.
 fn with_bare_imports(name: &str) -> String {
-    // Directories are one level deep, so `../` leads to the top.
+    // Asset directories are only one level deep, so `../` always leads to the root of the assets.
     let directory = match name.find('/') {
         Some(slash) => &name[..=slash],
         None => "",

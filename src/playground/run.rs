@@ -1,4 +1,5 @@
-//! One run of a scenario. No call blocks: the worker polls the run, and collects the responses.
+//! One run of a scenario in the browser. No call blocks: a web worker polls the run, and collects
+//! the responses to the page's requests.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -43,6 +44,7 @@ type Task = Pin<Box<dyn Future<Output = Result<(), LabError>>>>;
 #[cfg_attr(target_family = "wasm", wasm_bindgen::prelude::wasm_bindgen)]
 pub struct Run {
     simulation: Rc<Simulation>,
+    /// Lets the page advance a lesson that is waiting at a caption.
     next_button: Rc<NextButton>,
     has_captions: bool,
     /// Warnings about the scenario, such as ambiguous or ineffective settings. They are held here
@@ -71,6 +73,7 @@ fn pending_response<T: Serialize + 'static>(response: Response<T>) -> PendingRes
     })
 }
 
+/// Parses and validates a scenario. The error is the JSON body for the page.
 fn load_scenario(text: &str) -> Result<Scenario, Value> {
     let source = Source { name: "The scenario".to_owned(), text: text.into() };
     match Scenario::from_source(&source, &[], &[], BackendKind::Simulator) {
@@ -86,9 +89,12 @@ fn load_scenario(text: &str) -> Result<Scenario, Value> {
     }
 }
 
+/// Fails if the network has more nodes or links than the page can draw.
 fn check_drawing_limits(observed: &ObservedState) -> Result<(), LabError> {
-    // Nodes outside the simulator's sample have no records, so they stay `Starting` and are not drawn.
+    // Nodes outside the simulator's sample have no records, so they stay `Starting` and are not
+    // drawn.
     let drawn_nodes = observed.nodes.iter().filter(|node| node.state != NodeState::Starting);
+    // Each link appears among the peers of both of its nodes.
     let links = drawn_nodes.clone().map(|node| node.peers.len()).sum::<usize>() / 2;
     let nodes = drawn_nodes.count();
     if nodes > MAX_DRAWN_NODES || links > MAX_DRAWN_LINKS {
@@ -189,6 +195,8 @@ impl Run {
         ]
     }
 
+    /// Starts the request for `path`: either `action`, or `KIND/ID` for the details of a node, a
+    /// block or a transaction.
     fn route(&self, path: &str, body: &str) -> Result<PendingResponse, String> {
         if let Some((kind, id)) = path.split_once('/')
             && let Some(query) = Query::parse(kind, id)
@@ -201,6 +209,8 @@ impl Run {
         Err("no such page".to_owned())
     }
 
+    /// Starts the action in the JSON `body`. The run itself handles `next`, which advances a
+    /// lesson.
     fn request_action(&self, body: &str) -> Result<PendingResponse, LabError> {
         match serde_json::from_str(body).map_err(LabError::invalid)? {
             Action::Next {} if self.task.is_some() => {

@@ -1,4 +1,4 @@
-//! The errors of a lab.
+//! The errors of a lab, which is a test network of real or simulated nodes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,13 +13,24 @@ pub enum LabError {
     #[error("{0}")]
     Invalid(String),
     /// Another process holds the lab's lock file.
-    #[error("a network is running in {} already; use another --datadir for a second network", .0.display())]
+    #[error(
+        "a network is running in {} already; use another --datadir for a second network",
+        .0.display()
+    )]
     AlreadyRunning(PathBuf),
     /// Another process has the database of one of the nodes open.
-    #[error("a network is running in {} already (process {pid} is its node {number}); use another --datadir for a second network", .datadir.display())]
+    #[error(
+        "a network is running in {} already (process {pid} is its node {number}); use another \
+         --datadir for a second network",
+        .datadir.display()
+    )]
     NodeInUse { datadir: PathBuf, number: usize, pid: u32 },
     /// The lab would have to replace a file that Quarry may not have written.
-    #[error("{} was not written by Quarry, and the lab would replace it; check --datadir, or move the file", .0.display())]
+    #[error(
+        "{} was not written by Quarry, and the lab would replace it; check --datadir, or move the \
+         file",
+        .0.display()
+    )]
     ForeignFile(PathBuf),
     /// The lab is not running.
     #[error("no network is running in {}", .0.display())]
@@ -72,11 +83,12 @@ pub enum LabError {
 }
 
 impl LabError {
+    /// Returns an `Invalid` error with this message.
     pub fn invalid(text: impl ToString) -> Self {
         Self::Invalid(text.to_string())
     }
 
-    /// Returns the error for a `next` that no caption is waiting for.
+    /// Returns the error for a `next` action while no lesson is paused at a caption.
     pub fn no_lesson_waiting() -> Self {
         Self::invalid("no lesson is waiting for its next step")
     }
@@ -86,10 +98,12 @@ impl LabError {
         Self::invalid("there is no lesson to restart: the network was started without --scenario")
     }
 
+    /// Returns the error for a classroom action in a lab without students.
     pub fn no_class() -> Self {
         Self::invalid("there is no class: the network was started without --class")
     }
 
+    /// Returns the error for an action that needs continuous mining, in a lab without it.
     pub fn no_miners() -> Self {
         Self::invalid(
             "these nodes mine only on request; start the network with --block-time to give them \
@@ -118,6 +132,7 @@ impl LabError {
         ))
     }
 
+    /// Returns the error for a double spend of more than the original payment's inputs are worth.
     pub(crate) fn rival_too_large(amount: Amount) -> Self {
         Self::invalid(format!("the coins of that payment are worth less than {amount}"))
     }

@@ -24,6 +24,7 @@ const MAX_QUOTED_CHARS: usize = 80;
 /// Interval at which a wait checks whether the user has stopped the run, or the program has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// A strategy program, given as a command line for `/bin/sh`.
 #[derive(Debug, Clone)]
 pub struct ShellCommand {
     pub command: String,
@@ -37,9 +38,10 @@ struct Response {
     r#do: Choice,
 }
 
+/// The process of one node's strategy. Dropping it ends the process and its children.
 struct RunningProgram {
     child: Child,
-    /// The start of each error message.
+    /// Names the program at the start of each error message, as in "the strategy of alice".
     subject: String,
     timeout: Duration,
     /// `None` once the program's input is closed.
@@ -94,7 +96,8 @@ impl Program for ShellCommand {
             .env("QUARRY_STRATEGY_BACKEND", backend)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C then reaches only Quarry, and the program's own children can be killed with it.
+            // Ctrl-C then reaches only Quarry, and the program's own children can be killed with
+            // it.
             .process_group(0)
             .spawn()
             .map_err(LabError::io("start a strategy's program"))?;
@@ -124,10 +127,13 @@ impl RunningProgram {
     /// Closes the program's input, waits up to `grace` for it to exit, and kills its process group.
     /// Returns the exit status if the program exited by itself.
     fn end(&mut self, grace: Duration) -> Option<String> {
+        // Dropping the sender makes `exchange` close the input. Without one, the program has been
+        // ended already.
         self.events.take()?;
         let start = Instant::now();
         let pid = Pid::from_child(&self.child);
-        // Until the child is reaped, no other process group can get its number.
+        // `NOWAIT` leaves the child unreaped, so that its process group ID cannot be reused before
+        // the kill below.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let is_running = || matches!(waitid(WaitId::Pid(pid), options), Ok(None));
         while is_running() && start.elapsed() < grace {
@@ -176,6 +182,7 @@ impl RunningProgram {
 
 /// Parses a response, or returns the rest of a sentence that says what is wrong with it.
 fn parse(line: &[u8], situation: Situation, event: &str) -> Result<Choice, String> {
+    // Ignore a UTF-8 byte order mark.
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
     let Ok(Response { r#do: choice }) = serde_json::from_slice(line) else {
         let text = String::from_utf8_lossy(line);

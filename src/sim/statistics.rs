@@ -1,4 +1,9 @@
 //! Estimates with confidence intervals: proportions, means, rates and quantiles.
+//!
+//! Many outcomes in a run are correlated: the blocks of one fork become stale together. A run is
+//! therefore split into cycles, each of which ends when all miners agree on the tip, and the cycles
+//! serve as the independent samples. In a proportion, a hit is an outcome that counts towards the
+//! numerator, such as a stale block among all blocks.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +44,7 @@ impl Level {
 
     /// The two-sided quantile of Student's t distribution.
     fn t(self, degrees: u64) -> f64 {
+        // The tabulated values for 1 to 5 degrees of freedom.
         let exact = match self {
             Self::P95 => [12.706, 4.303, 3.182, 2.776, 2.571],
             Self::P99 => [63.657, 9.925, 5.841, 4.604, 4.032],
@@ -71,7 +77,8 @@ impl Moments {
         self.squares += value * value;
     }
 
-    /// Adds the start of a duration whose end was not observed.
+    /// Adds the observed part of a duration that had not ended when the run did. It adds to the
+    /// sums but not to the count, as usual for a censored observation.
     pub(crate) fn add_unfinished(&mut self, seconds: f64) {
         self.sum += seconds;
         self.squares += seconds * seconds;
@@ -98,7 +105,8 @@ impl Moments {
     }
 }
 
-/// The running sums of what independent cycles have yielded. Cycles that yield nothing can be left out.
+/// The running sums of the yields of independent cycles. A yield is a count, such as the blocks
+/// that a miner earned in the cycle. Cycles that yield nothing can be left out.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Flow {
     count: u64,
@@ -108,14 +116,15 @@ pub struct Flow {
 }
 
 impl Flow {
+    /// Adds a cycle that lasted `seconds` and yielded `count`.
     pub fn add(&mut self, count: usize, seconds: f64) {
         self.count += count as u64;
         self.squares += count as f64 * count as f64;
         self.products += count as f64 * seconds;
     }
 
-    /// Half the width of Student's interval for the yield per second, by the ratio estimator. It is at
-    /// least that of a single yield, so that a flow of 0 does not look certain.
+    /// Half the width of Student's interval for the yield per second, by the ratio estimator. It is
+    /// at least that of a single yield, so that a flow of 0 does not look certain.
     fn margin(&self, durations: &Moments, level: Level) -> Option<f64> {
         if durations.count < 2 {
             return None;
@@ -146,10 +155,10 @@ fn read_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CycleCounts,
     Vec::deserialize(deserializer).map(CycleCounts::from_iter)
 }
 
-/// The distances from a ratio to the ends of its interval: Student's interval of the ratio estimator.
-/// `parts` has the numerator and the denominator of each independent part, and how often it occurred.
-/// A sample tends to lack the rare large parts, so the side of the longer tail is extended by the
-/// Cornish-Fisher term for skewness.
+/// The distances from a ratio to the ends of its interval: Student's interval of the ratio
+/// estimator. `parts` has the numerator and the denominator of each independent part, and how often
+/// it occurred. A sample tends to lack the rare large parts, so the side of the longer tail is
+/// extended by the Cornish-Fisher term for skewness.
 pub(crate) fn ratio_margins(
     parts: impl Iterator<Item = ([f64; 2], u64)> + Clone,
     level: Level,
@@ -228,8 +237,9 @@ impl Sample {
         Self::Proportion { hits: hits as u64, total: total as u64, cycles: BTreeMap::new() }
     }
 
-    /// Adds equal, independent cycles to a proportion whose outcomes come in streaks, for which a
-    /// binomial interval is too narrow.
+    /// Adds `times` independent cycles to a proportion, each with `more_hits` hits among its
+    /// `outcomes`. Use it where outcomes come in streaks, for which a binomial interval is too
+    /// narrow.
     pub(crate) fn add_cycles(&mut self, more_hits: usize, outcomes: usize, times: u64) {
         if let Self::Proportion { hits, total, cycles } = self
             && outcomes > 0
@@ -241,6 +251,7 @@ impl Sample {
         }
     }
 
+    /// The number of outcomes, values or events in the sample.
     pub(crate) const fn size(&self) -> u64 {
         match self {
             Self::Proportion { total, .. } => *total,
@@ -282,8 +293,9 @@ impl Sample {
         Some((high - low) / (2.0 * Level::P95.z()))
     }
 
-    /// The root of the sum of the squared lengths of the cycles, each without its last outcome, as a
-    /// fraction of all outcomes. It is near 1 if one cycle fills the run, and 0 if no cycle can be cut.
+    /// Measures how much of a run its longest cycles take up, which bounds the bias from ending the
+    /// run in the middle of one. It is `sqrt(Σ (length − 1)²) / total`: near 1 if one cycle fills
+    /// the run, and 0 if every cycle has a single outcome.
     pub(crate) fn cycle_weight(&self) -> f64 {
         let Self::Proportion { total: total @ 1.., cycles, .. } = self else {
             return 0.0;
@@ -295,8 +307,9 @@ impl Sample {
 
     /// The confidence interval, or `None` if the sample is too small to have one.
     ///
-    /// A proportion has the interval of its cycles. Without cycles, or with few hits, that is widened
-    /// to Wilson's score interval. A mean has Student's interval, and a rate has the score interval.
+    /// A proportion has the interval of its cycles. Without cycles, or with few hits, that is
+    /// widened to Wilson's score interval. A mean has Student's interval, and a rate has the score
+    /// interval.
     pub fn interval(&self, level: Level) -> Option<[f64; 2]> {
         let value = self.value()?;
         match self {
@@ -392,7 +405,7 @@ impl Sample {
     }
 }
 
-/// A distribution of durations in seconds, in bounded memory.
+/// A distribution of durations in seconds. Its buckets are logarithmic, so its memory is bounded.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Histogram {
     buckets: Vec<u64>,
@@ -406,6 +419,7 @@ impl Histogram {
 
     pub(crate) fn add_times(&mut self, seconds: f64, times: u64) {
         let logarithm = libm::log(seconds.max(SMALLEST_DURATION) / SMALLEST_DURATION);
+        // Round to the nearest bucket. The cast saturates, which bounds the number of buckets.
         let bucket = usize::from((logarithm * BUCKETS_PER_E + 0.5) as u16);
         if bucket >= self.buckets.len() {
             self.buckets.resize(bucket + 1, 0);

@@ -1,4 +1,6 @@
 //! Rejects an experiment whose points, taken together, would not measure what its input asks for.
+//!
+//! A point is one combination of the values that `--set` gives to the scenario's settings.
 
 use std::cell::LazyCell;
 
@@ -7,14 +9,16 @@ use quarry_sim::error::LabError;
 use quarry_sim::report::sweep::Point;
 use quarry_sim::scenario::{Effect, Scenario};
 
+/// Whether the scenario has the setting `key`, and meets the conditions under which it matters.
 fn has_effect(scenario: &Scenario, key: &str) -> bool {
     scenario.inputs.effects.iter().any(|effect| effect.key == key && effect.absence().is_none())
 }
 
-/// Fails if a setting has no effect in any point. The other points of a sweep are its controls.
+/// Fails if a setting has no effect in any point. An effect in one point is enough, because the
+/// other points then serve as controls.
 ///
-/// A value of the file may lose its effect through `--set`, because a flag overrides the file.
-/// `without_flags` loads the scenario that shows this.
+/// A setting from the scenario's file is also accepted if only a `--set` flag has made it
+/// ineffective. To detect that, `without_flags` loads the scenario as its file defines it.
 pub(super) fn settings_take_effect(
     points: &[Point],
     without_flags: impl FnOnce() -> Option<Scenario>,
@@ -33,7 +37,8 @@ pub(super) fn settings_take_effect(
     }
 }
 
-/// Fails if the number of nodes would change the topology too.
+/// Fails if the points have different default topologies. The default depends on the number of
+/// nodes, so a sweep over that number would change two things at once.
 pub(super) fn topology_stays(points: &[Point]) -> Result<(), LabError> {
     if points.iter().flat_map(|point| &point.scenario.default_topology).all_equal() {
         return Ok(());
@@ -44,7 +49,8 @@ pub(super) fn topology_stays(points: &[Point]) -> Result<(), LabError> {
     ))
 }
 
-/// Fails if the repeats of one swept seed would use other swept seeds.
+/// Fails if two runs would get the same seed. Each repeat adds 1 to the seed of its point, so
+/// different seeds must be at least `repeat` apart.
 pub(super) fn seeds_differ(points: &[Point], repeat: usize) -> Result<(), LabError> {
     let seeds = points.iter().map(|point| point.scenario.config.seed);
     let mut pairs = seeds.sorted_unstable().tuple_windows();

@@ -1,7 +1,8 @@
 //! Repeats a real run in the simulator, and counts the blocks that get the same parent.
 //!
-//! The simulator gets the run's finds, and opens and closes each link when the real nodes did. Luck
-//! and the timing of the steps therefore cancel out, and only the model of the network is tested.
+//! The simulator gets the run's finds (the time and the miner of each block), and opens and closes
+//! each link when the real nodes did. Luck and the timing of the scenario's steps therefore cancel
+//! out, and only the model of the network is tested.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -24,7 +25,9 @@ use tokio_util::sync::CancellationToken;
 /// The history of a real run's links and traffic.
 #[derive(Debug, Default)]
 pub(super) struct CrossCheck {
+    /// The current latency, jitter and bandwidth of each link.
     shapes: BTreeMap<Edge, LinkShape>,
+    /// The links whose nodes are currently connected.
     connected: BTreeSet<Edge>,
     /// The changes, each with its time on the lab's clock.
     changes: Vec<(f64, Action)>,
@@ -41,6 +44,7 @@ impl Recorder for Parents {
     }
 }
 
+/// Converts seconds to a duration, rounded to microseconds.
 fn duration(seconds: f64) -> Duration {
     Duration::from_micros((seconds * 1e6).round() as u64)
 }
@@ -53,7 +57,8 @@ impl CrossCheck {
         }
     }
 
-    /// Updates the state of the links, and returns the action that repeats `event` in the simulator.
+    /// Updates the state of the links, and returns the action that repeats `event` in the
+    /// simulator.
     fn apply(&mut self, event: &Event) -> Option<Action> {
         match *event {
             Event::Link { a, b, latency_ms, jitter_ms, bandwidth, .. } => {
@@ -71,7 +76,9 @@ impl CrossCheck {
                 has_changed.then(|| self.link_action((a, b)))
             }
             Event::Traffic { rate } => Some(Action::Traffic { rate: TrafficRate(rate) }),
-            // An attacker has no links that would show its side.
+            // Partitions are recorded for the sake of attackers. An attacker may have no links, so
+            // the link changes do not show which side it is on. No groups means that the partition
+            // has ended.
             Event::Partition { ref groups } if groups.is_empty() => {
                 Some(Action::Heal { students: None })
             }
@@ -97,8 +104,8 @@ impl CrossCheck {
         })
     }
 
-    /// The fraction of the run's blocks that have the same parent in the simulator, or `None` if the
-    /// run has found none.
+    /// The fraction of the run's blocks that have the same parent in the simulator, or `None` if
+    /// the run has found none.
     pub(super) fn agreement(
         self,
         scenario: &Scenario,
@@ -169,8 +176,8 @@ impl CrossCheck {
     }
 }
 
-/// The configuration of simulated nodes that have no links yet. They keep their names and shares,
-/// which a strategy's program is given.
+/// Returns the configuration of simulated nodes that have no links yet. The nodes keep their names
+/// and hash rate shares, because an external strategy program receives both.
 fn unlinked(real: &LabConfig, seen: &Observations) -> LabConfig {
     let count = seen.numbered().count();
     let node = |number: usize| match real.nodes.get(number - 1) {

@@ -1,4 +1,7 @@
 //! Reads the file of `--finds`, in the forms in which spreadsheets save a CSV file.
+//!
+//! A find is the discovery of a block. Each row gives its time and its miner, and the simulator
+//! then uses these finds instead of random ones.
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
@@ -55,13 +58,15 @@ pub(super) struct FindsFile {
     /// Each miner as the file gives it, with the first line that has it.
     miners: IndexMap<String, u64>,
     header_line: u64,
-    /// Whether the file lists the blocks of a run.
+    /// Whether the file has a `hash` column, as the `blocks.csv` of an earlier run does.
     has_hashes: bool,
 }
 
 impl FindsFile {
+    /// Reads and validates the file. Its miners are resolved later, for each scenario.
     pub(super) fn read(path: &Path) -> Result<Self, LabError> {
-        // The reader allocates as many bytes as it may read.
+        // `read_text` allocates its whole limit up front, so the limit is no more than the file's
+        // size.
         let text = fs::metadata(path)
             .and_then(|file| read_text(path, file.len().min(MAX_BYTES)))
             .map_err(LabError::file("read", path))?;
@@ -82,6 +87,7 @@ impl FindsFile {
         Ok(file)
     }
 
+    /// Fails if two rows are identical. The finds must be sorted by time.
     fn check_duplicates(&self) -> Result<(), LabError> {
         for simultaneous in self.finds.chunk_by(|a, b| a.time == b.time) {
             if simultaneous.len() > 1 && !simultaneous.iter().all_unique() {
@@ -100,12 +106,15 @@ impl FindsFile {
         LabError::invalid(format!("{}, line {line}: {message}", self.path))
     }
 
+    /// Parses the rows of `text` into `finds` and `miners`, in the order of the file.
     fn add_rows(&mut self, text: &str) -> Result<(), LineError> {
         let (table, [time_column, miner_column]) = Table::find(text, [&[TIME], &[MINER]])?;
         let time_of =
             |row: &StringRecord| clean(row.get(time_column).unwrap_or_default()).to_owned();
-        // A miner's name can start with `#` too.
+        // A row that starts with `#` need not be a comment, because a miner's name can start with
+        // `#` too. The row counts as data if its time starts with a digit.
         let is_data = |row: &StringRecord| time_of(row).starts_with(|c: char| c.is_ascii_digit());
+        // This first pass only detects the decimal mark. The loop below reports malformed rows.
         let times = table.body(is_data).flatten().map(|(line, row)| (line, time_of(&row)));
         let mark = decimal_mark(times, table.delimiter)?;
         self.header_line = table.line;
@@ -156,7 +165,8 @@ impl FindsFile {
         digest(bytes)
     }
 
-    /// The node of each of `self.miners`. A number means what it does in the scenario's graph files.
+    /// Returns the node number of each of `self.miners`. The file gives a miner by name or by
+    /// number, and numbers its nodes as the scenario's graph files do.
     fn nodes(&self, scenario: &Scenario) -> Result<Vec<usize>, LabError> {
         let names = NodeNames::of(&scenario.config)?;
         let numbers = scenario.inputs.numbers;
@@ -193,7 +203,7 @@ impl FindsFile {
         Err(self.error((self.header_line, message)))
     }
 
-    /// The finds with the nodes of a scenario.
+    /// Returns the finds, with each miner resolved to a node of `scenario`.
     pub(super) fn for_scenario(&self, scenario: &Scenario) -> Result<Arc<[GivenFind]>, LabError> {
         let nodes = self.nodes(scenario)?;
         let given = |find: &Find| GivenFind { time: find.time, miner: nodes[find.miner] };

@@ -13,8 +13,9 @@ use super::settings::{ExperimentProgress, Progress};
 /// The number of messages that may wait for the thread that shows the progress.
 const QUEUE_LENGTH: usize = 256;
 
+/// What a worker thread reports about its current run.
 enum Message<T> {
-    /// The part of a run that is done.
+    /// The fraction of the run that is done, from 0 to 1.
     Advanced(f64),
     Ended(Result<T, LabError>),
 }

@@ -1,4 +1,7 @@
 //! The runs of an experiment: one for each combination of values and each repeat.
+//!
+//! A combination picks one value for each key of `--set`. Each repeat of a combination has another
+//! seed. With `--finds`, a file gives the time and the miner of each block.
 
 use std::path::{Path, PathBuf};
 
@@ -33,15 +36,18 @@ const FIRST_REPEAT: u64 = 0;
 /// Validated runs. They are indexed from 0, and the repeats of a combination follow each other.
 pub(super) struct Plan {
     pub(super) request: Request,
+    /// The name and the text of the scenario.
     source: Source,
     finds: Option<FindsFile>,
-    /// The extent of a run of each combination.
+    /// The expected numbers of blocks, nodes and links in a run of each combination.
     extents: Vec<Extent>,
     /// The checksum of each CSV file that a combination reads.
     pub(super) inputs: IndexMap<PathBuf, u64>,
+    /// Whether the combinations differ in their maximum block size.
     pub(super) varies_block_size: bool,
+    /// How much each run writes: the user's choice, or a default that depends on the size.
     pub(super) record: RecordLevel,
-    /// The estimated size of all files.
+    /// The estimated size of all files, in bytes.
     total_bytes: f64,
 }
 
@@ -98,6 +104,7 @@ impl Plan {
     /// Fails if the points together would not measure what the request asks for.
     fn check(&self, points: &[Point]) -> Result<(), LabError> {
         let Request { programs, backend, .. } = &self.request;
+        // The file need not be valid without its flags. The checks then do without this baseline.
         let without_flags = || Scenario::from_source(&self.source, &[], programs, *backend).ok();
         checks::settings_take_effect(points, without_flags)?;
         checks::topology_stays(points)?;
@@ -134,7 +141,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Validates a combination, and adds its extent.
+    /// Loads and validates a combination, and returns it as a point of the sweep. This also adds to
+    /// `extents` and `inputs`, so it must be called once for each combination, in order.
     fn point(&mut self, combination: usize) -> Result<Point, LabError> {
         let mut scenario = self.scenario(combination, FIRST_REPEAT)?;
         self.extents.push(Extent::of(&scenario));
@@ -183,6 +191,7 @@ impl Plan {
         self.scenario(combination, repeat)
     }
 
+    /// Loads the scenario of one repeat of a combination, and applies `--finds` to it.
     fn scenario(&self, combination: usize, repeat: u64) -> Result<Scenario, LabError> {
         let mut scenario = self.without_finds(combination, repeat)?;
         if let Some(finds) = &self.finds {
@@ -239,6 +248,7 @@ impl Plan {
         self.request.backend == BackendKind::Simulator
     }
 
+    /// The number of runs, in all shards together.
     pub(super) const fn runs(&self) -> usize {
         self.extents.len() * self.request.repeat
     }
@@ -252,7 +262,7 @@ impl Plan {
         self.extents[index / self.request.repeat]
     }
 
-    /// The estimated size of these runs.
+    /// The estimated size in bytes of the files of the runs with these indexes.
     pub(super) fn bytes(&self, level: RecordLevel, runs: impl Iterator<Item = usize>) -> f64 {
         runs.map(|index| self.extent(index).bytes(level, index)).sum()
     }
@@ -270,7 +280,8 @@ impl Plan {
         ))
     }
 
-    /// Identifies the inputs of the runs, so that a sweep continues only from runs with the same ones.
+    /// Identifies the inputs of the runs, so that a sweep continues only from runs with the same
+    /// ones.
     pub(super) fn fingerprint(&self) -> Fingerprint {
         let checksums: Vec<_> = self.inputs.values().collect();
         let commands: Vec<_> =
@@ -287,7 +298,8 @@ impl Plan {
         }
     }
 
-    /// Does one run in the simulator, with the scenario that [`Self::scenario_of_run`] would return.
+    /// Does one run in the simulator, with the scenario that [`Self::scenario_of_run`] would
+    /// return.
     pub(super) fn simulate(
         &self,
         index: usize,

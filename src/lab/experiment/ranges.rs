@@ -1,4 +1,6 @@
 //! The ranges that `--set` takes: `1..6`, `0.1..0.45:0.05` and `10ms..50ms:10ms`.
+//!
+//! Numbers are scaled integers and not floats, so that a step of 0.1 gives exact decimal values.
 
 use itertools::Itertools;
 use quarry_core::util::units::Dimension;
@@ -19,6 +21,7 @@ struct Quantity<'a> {
 }
 
 impl<'a> Quantity<'a> {
+    /// Parses a number with an optional exponent and unit, such as `2.5e3ms`.
     fn parse(text: &'a str) -> Option<Self> {
         let text = text.trim();
         let number = text.trim_end_matches(|c: char| c.is_alphabetic() || "%/".contains(c));
@@ -58,14 +61,16 @@ impl<'a> Quantity<'a> {
     }
 }
 
-/// The values from `first` in steps of `step`, which has the same decimals.
+/// A range of `count` values that starts at `first`. `step` is scaled like `first.digits`.
 struct Range<'a> {
     first: Quantity<'a>,
     step: u128,
     count: u128,
 }
 
-/// Returns `None` unless the text has a number on either side of `..`.
+/// Parses `FIRST..LAST` or `FIRST..LAST:STEP`. Returns `None` if the text does not look like a
+/// range, which needs a number on either side of `..`. Returns `Some(Err(reason))` if it looks like
+/// a range but is invalid.
 fn parse(text: &str) -> Option<Result<Range<'_>, &'static str>> {
     let (first, rest) = text.split_once("..")?;
     let (last, step) = match rest.split_once(':') {
@@ -105,8 +110,8 @@ fn range<'a>(
     Ok(Range { first, step, count: steps + 1 })
 }
 
-/// Converts quantities with different units to a common one. Returns `None` if they measure different
-/// things.
+/// Converts quantities with different units to a common one. Returns `None` if they measure
+/// different things.
 fn in_one_unit(mut quantities: [Quantity<'_>; 3]) -> Option<[Quantity<'_>; 3]> {
     if quantities.iter().map(|quantity| quantity.unit).all_equal() {
         return Some(quantities);

@@ -1,4 +1,7 @@
-//! Passes what a player sees to the files, the statistics and the progress display of one run.
+//! Passes what happens in one run to its files, its statistics and the progress display.
+//!
+//! The player, which executes the scenario, calls the `Recorder` methods. It also offers progress
+//! updates, far more often than they can be shown, so `wants_progress` throttles them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,25 +20,30 @@ use super::cross_check::CrossCheck;
 use super::settings::Progress;
 use crate::nodes::Controller;
 
-/// Minimum time between two reports of progress. A simulator offers millions in a second.
+/// Minimum time between two progress updates. A simulation offers millions of them per second.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// If two readings of the clock are closer than this, the next offers of progress are ignored unread.
+/// If two readings of the clock are closer than this, the next offers are declined without reading
+/// the clock, to save its cost.
 const FAST_OFFERS: Duration = Duration::from_millis(1);
 /// The number of offers that are ignored in that case.
 const SKIPPED_OFFERS: u32 = 63;
 
+/// Everything that is collected while one run is in progress.
 pub(super) struct Recording<'a> {
     pub(super) files: RunFiles,
     /// The records for the replay, if the run writes one. A long run keeps only its last ones.
     pub(super) replay: Option<Log>,
     pub(super) highlights: Highlights,
     pub(super) traffic: TrafficPeriods,
-    /// Set if the nodes are real.
+    /// For a run on real nodes, their controller, and the history from which the simulator repeats
+    /// the run afterwards. It is `None` in the simulator.
     pub(super) nodes: Option<(Arc<Controller>, CrossCheck)>,
     pub(super) progress: &'a mut dyn Progress,
     /// Why the files could not be written. Such a failure is not a result of the scenario.
     pub(super) write_error: Option<LabError>,
+    /// When progress was last shown.
     last_progress: Instant,
+    /// When `wants_progress` last read the clock.
     last_reading: Instant,
     /// The offers to ignore before the next reading of the clock.
     to_skip: u32,
@@ -57,6 +65,7 @@ impl<'a> Recording<'a> {
         }
     }
 
+    /// The number of background payments so far. For a simulation, it is calculated for `time`.
     fn payments_sent(&self, time: f64) -> u64 {
         match &self.nodes {
             Some((controller, _)) => controller.payments_sent(),
@@ -71,6 +80,7 @@ impl<'a> Recording<'a> {
         copy
     }
 
+    /// Closes the last period of traffic. Call it when the run has ended, at `time` seconds.
     pub(super) fn end(&mut self, time: f64) {
         self.traffic.end_period(time, self.payments_sent(time));
     }

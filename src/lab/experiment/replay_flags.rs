@@ -1,4 +1,7 @@
-//! Compares the flags of an experiment with the finds that `--finds` gives it.
+//! Rejects `--set` flags that `--finds` would silently override.
+//!
+//! `--finds` gives the time and the miner of every block (the "finds"). That replaces, or "hides",
+//! the scenario's block time, its hash rate shares and its `[end]` limits.
 
 use itertools::Itertools;
 use quarry_sim::error::LabError;
@@ -10,8 +13,11 @@ use super::finds_file::FindsFile;
 /// The number of standard deviations within which a count is plausible.
 const MAX_DEVIATIONS: f64 = 5.0;
 
-/// Fails if given finds would replace what `--set` asks for. A value that fits the finds
-/// may stay, because a replay repeats the flags of its original.
+/// Fails if the finds hide a setting that `--set` changes. A single value that is statistically
+/// consistent with the finds is accepted, so that a user can replay a run with its original flags.
+///
+/// `points` has the scenario of each combination of values. `without_flags` is the scenario as its
+/// file defines it, if that is valid.
 pub(super) fn check(
     finds: &FindsFile,
     mut points: impl Iterator<Item = Result<Scenario, LabError>>,
@@ -21,7 +27,8 @@ pub(super) fn check(
         return Ok(());
     };
     let finds = finds.for_scenario(&first)?;
-    // A step can change the hash rates.
+    // A step of the scenario can change the hash rates, so the finds need not fit the initial
+    // values. The comparison is skipped then.
     let baseline = if first.steps.is_empty() { without_flags } else { None };
     let sets_block_time =
         baseline.as_ref().is_some_and(|baseline| first.finds_hide_block_time(baseline));
@@ -52,8 +59,8 @@ pub(super) fn check(
     )))
 }
 
-/// Whether a limit of `--set` could have ended a run after so many finds. The number of blocks for a
-/// height or for trials is only a rough estimate.
+/// Whether a limit of `--set` could have ended a run after so many finds. The number of blocks for
+/// a height or for trials is only a rough estimate.
 fn fits_limits(finds: &[GivenFind], scenario: &Scenario) -> bool {
     let fits = |(key, blocks): &(String, f64)| {
         let tolerance = match key.as_str() {
@@ -68,12 +75,14 @@ fn fits_limits(finds: &[GivenFind], scenario: &Scenario) -> bool {
     limits.is_empty() || limits.iter().any(fits)
 }
 
+/// Whether the number of finds is plausible for their time span and the scenario's block time.
 fn fits_block_time(finds: &[GivenFind], scenario: &Scenario) -> bool {
     let span = finds[finds.len() - 1].time - finds[0].time;
     let expected = scenario.config.block_time.map(|time| span.div_duration_f64(time));
     expected.is_none_or(|expected| is_plausible(finds.len(), expected))
 }
 
+/// Whether each node's number of finds is plausible for its share of the hash rate.
 fn fits_shares(finds: &[GivenFind], scenario: &Scenario) -> bool {
     let finds_by_miner = finds.iter().counts_by(|find| find.miner);
     let nodes = &scenario.config.nodes;
@@ -83,7 +92,8 @@ fn fits_shares(finds: &[GivenFind], scenario: &Scenario) -> bool {
     })
 }
 
-/// Whether a Poisson count is close to its mean. The added 1 allows for the long tail of a small mean.
+/// Whether a Poisson count is close to its mean. The added 1 allows for the long tail of a small
+/// mean.
 fn is_plausible(count: usize, mean: f64) -> bool {
     (count as f64 - mean).abs() <= MAX_DEVIATIONS * (mean.sqrt() + 1.0)
 }

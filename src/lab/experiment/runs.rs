@@ -47,13 +47,14 @@ impl Progress for PartOfSweep<'_> {
     }
 }
 
-/// The end of the runs that have written to one directory.
+/// The outcome of a single run, or of a sweep on real nodes.
 struct Ended {
     conclusion: Conclusion,
     /// Whether any run is worth keeping.
     has_results: bool,
 }
 
+/// Estimates how long a run on real nodes takes. Only the progress display uses it.
 fn expected_seconds(scenario: &Scenario) -> f64 {
     let block_time = scenario.config.block_time.unwrap_or_default();
     START_SECONDS + scenario.expected_blocks() as f64 * block_time.as_secs_f64()
@@ -78,12 +79,13 @@ impl Experiment {
         Ok(Self { plan, sweep })
     }
 
-    /// The level that the user or the experiment has chosen.
+    /// How much each run records, as the user or the experiment has chosen.
     pub const fn record(&self) -> RecordLevel {
         self.plan.record
     }
 
-    /// Fails if the results in `out` would replace an input, or if a simulation would fill the disk.
+    /// Fails if the results in `out` would replace an input, or if a simulation would fill the
+    /// disk.
     pub fn check_output(&self, out: &Path, overwrite: bool) -> Result<(), LabError> {
         let plan = &self.plan;
         if let Some(file) = plan.inputs.keys().find(|file| would_replace(out, file)) {
@@ -103,6 +105,8 @@ impl Experiment {
                 finds.display()
             )));
         }
+        // Only the unfinished runs need space. With `--overwrite`, the finished ones are in the
+        // staging subdirectory, where new results wait until they replace the earlier ones.
         let staging = staging(out, &plan.fingerprint());
         let runs_dir = if overwrite { &staging } else { out };
         let is_missing = |index: &usize| {
@@ -142,6 +146,8 @@ impl Experiment {
         let has_results = ended.as_ref().is_ok_and(|ended| ended.has_results);
         let conclusion = ended.map(|ended| ended.conclusion);
 
+        // Without new results, keep the earlier ones. `discard` deletes the new files and returns
+        // true only if there are earlier results.
         if !has_results && directory.discard() {
             let error = match conclusion {
                 Ok(conclusion) => conclusion.error,
@@ -153,7 +159,8 @@ impl Experiment {
                 settings.out.display()
             )));
         }
-        // Ctrl-C is also how a user reacts to a wrong --out.
+        // A user may press Ctrl-C on noticing a wrong `--out`, so an interrupted experiment never
+        // replaces earlier results.
         if settings.stop.is_cancelled() && directory.path() != settings.out {
             return Err(LabError::invalid(format!(
                 "interrupted; the earlier results in {} are unchanged, and the new ones are in {}",

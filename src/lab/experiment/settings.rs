@@ -21,7 +21,8 @@ pub const MAX_SIMULATED_RUNS: usize = 100_000;
 pub trait Progress {
     /// Run `number` of `runs` starts. `label` names its swept values.
     fn start(&mut self, number: usize, runs: usize, label: &str);
-    /// `fraction` is the part of the work that is done.
+    /// Reports the `fraction` of the work that is done, with the numbers of blocks found and of
+    /// attack trials completed in the current run.
     fn advance(&mut self, fraction: f64, blocks: usize, trials: usize);
     /// The run has ended with these results.
     fn finish(&mut self, lines: &[String]);
@@ -36,7 +37,8 @@ pub trait ExperimentProgress: Progress {
     fn note(&mut self, text: &str);
 }
 
-/// One of several parts of a sweep. The parts take turns, so that each gets runs of all sizes.
+/// One of `count` parts of a sweep, for separate processes. The runs are dealt out round-robin, so
+/// that each shard gets runs of all sizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shard {
     /// From 1 to `count`.
@@ -78,26 +80,29 @@ pub struct Request {
     pub scenario: String,
     /// The keys of `--set`, each with its values.
     pub values: Vec<(String, Vec<String>)>,
-    /// The programs of `--strategy`.
+    /// The external programs that `--strategy` assigns to nodes as their mining strategies.
     pub programs: Vec<GivenProgram>,
     /// Whether a sweep keeps finished runs even if Quarry cannot verify that they are still valid.
     pub reuses_runs: bool,
+    /// The number of runs for each combination of values.
     pub repeat: usize,
     pub backend: BackendKind,
     /// How much each run records. Without a level, the experiment chooses one.
     pub record: Option<RecordLevel>,
     /// Whether each run also writes its nodes and links.
     pub writes_graph: bool,
-    /// A CSV file with the finds that the simulator takes instead of random ones.
+    /// A CSV file with the time and the miner of each block, to use instead of random ones.
     pub finds: Option<PathBuf>,
     /// The number of simulated runs that may be in progress at once.
     pub jobs: usize,
+    /// The part of the sweep that this process executes, or `None` for all of it.
     pub shard: Option<Shard>,
 }
 
 /// How and where an experiment runs.
 #[derive(Clone)]
 pub struct Settings {
+    /// The directory for the results.
     pub out: PathBuf,
     /// Whether earlier results in `out` may be replaced.
     pub overwrite: bool,
@@ -107,11 +112,12 @@ pub struct Settings {
     pub shortcuts: Shortcuts,
     /// The number of arrivals from which the simulator measures delays.
     pub sampled_arrivals: u64,
-    /// The finds that the simulator takes instead of random ones.
+    /// The time and the miner of each block, if the simulator is not to draw them at random.
     pub finds: Option<Arc<[GivenFind]>>,
     /// The `--log-level` of the nodes.
     pub log_level: Option<String>,
     /// The running nodes to use, instead of new ones.
     pub attachment: Option<Attachment>,
+    /// Cancelled to interrupt the experiment.
     pub stop: CancellationToken,
 }

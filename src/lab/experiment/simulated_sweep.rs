@@ -1,8 +1,11 @@
-//! A sweep in the simulator: its runs are independent, so they can be done in any order, by several
-//! processes, and over several attempts.
+//! Executes a sweep in the simulator. A sweep runs a scenario for each combination of parameter
+//! values (a "point"), perhaps several times with different seeds.
 //!
-//! A run's error follows from its seed like any other result, and does not keep the other runs from
-//! starting. Otherwise the files would depend on the order of the runs.
+//! The runs are independent. They can be executed in any order, be divided among several processes
+//! ("shards"), and be resumed after an interruption.
+//!
+//! A run that ends with an error does not stop the other runs: the error is determined by the run's
+//! seed, like any other result. Stopping would make the files depend on the order of the runs.
 
 use quarry_core::util::format;
 use quarry_sim::error::LabError;
@@ -21,8 +24,32 @@ use super::parallel::run_all;
 use super::plan::Plan;
 use super::settings::{ExperimentProgress, Progress, Settings};
 
-/// Does the runs that have not finished, and adds their results. Returns what stopped them, unless
-/// the user did.
+/// Tells the user how many runs earlier attempts have finished, and how many of the `missing` runs
+/// are repeated because their files are damaged.
+fn note_earlier_attempts(
+    directory: &SweepDirectory,
+    finished_count: usize,
+    missing: &[usize],
+    progress: &mut dyn ExperimentProgress,
+) {
+    if finished_count > 0 {
+        let all = format::count(finished_count + missing.len(), "run");
+        progress.note(&format!("{finished_count} of {all} had finished already"));
+    }
+    let mut incomplete_files = missing.iter().filter_map(|index| directory.incomplete_file(*index));
+    if let Some(first) = incomplete_files.next() {
+        let other_count = incomplete_files.count();
+        progress.note(&format!(
+            "repeating {} with a missing or truncated file, such as {}; a changed file is kept as \
+             NAME.changed-N",
+            format::count(other_count + 1, "run"),
+            first.display()
+        ));
+    }
+}
+
+/// Executes the unfinished runs of this process in parallel, and stores their results in
+/// `finished`. Returns the failure that stopped them, if any. An interruption is not a failure.
 fn run_missing(
     plan: &Plan,
     directory: &SweepDirectory,
@@ -30,34 +57,25 @@ fn run_missing(
     settings: &Settings,
     progress: &mut dyn ExperimentProgress,
 ) -> Option<LabError> {
-    let (missing, done): (Vec<_>, Vec<_>) = (0..plan.runs())
+    let (missing, already_finished): (Vec<_>, Vec<_>) = (0..plan.runs())
         .filter(|index| plan.includes(*index))
         .partition(|index| finished[*index].is_none());
-    let has_programs = !plan.request.programs.is_empty();
-    if !done.is_empty() {
-        let all = format::count(done.len() + missing.len(), "run");
-        progress.note(&format!("{} of {all} had finished already", done.len()));
-    }
-    let mut changed = missing.iter().filter_map(|index| directory.incomplete_file(*index));
-    if let Some(path) = changed.next() {
-        progress.note(&format!(
-            "repeating {} with a missing or truncated file, such as {}; a changed file is kept as \
-             NAME.changed-N",
-            format::count(changed.count() + 1, "run"),
-            path.display()
-        ));
-    }
+    note_earlier_attempts(directory, already_finished.len(), &missing, progress);
 
+    let has_programs = !plan.request.programs.is_empty();
+    // A failed run cancels this child token, which stops the other runs but not the caller.
     let settings = Settings { stop: settings.stop.child_token(), ..settings.clone() };
     let run = |position: usize, progress: &mut dyn Progress| {
         let index = missing[position];
+        // Lock the run's subdirectory, so that no other process writes to it.
         let claim = directory.claim(index)?;
         let scenario = plan.scenario_of_run(index)?;
         let (results, _) = plan.simulate(index, &scenario, &claim.path, &settings, progress)?;
         if results.status == Status::Interrupted {
             return Err(LabError::Stopping);
         }
-        // A program's failure does not follow from the seed, so the run is done again next time.
+        // A miner's strategy can be an external program (`--strategy`), whose failure is not
+        // determined by the seed. Such a run stays unfinished, so that the next attempt repeats it.
         if has_programs && let Some(error) = &results.error {
             return Err(LabError::invalid(error.clone()));
         }
@@ -109,7 +127,39 @@ fn add_results(sweep: &mut Sweep, plan: &Plan, finished: FinishedRuns) {
     }
 }
 
-/// Does the runs of the plan's shard, or does all missing runs and writes the report.
+/// How many of the runs that are assigned to this process have finished.
+#[derive(Clone, Copy)]
+struct Completion {
+    finished: usize,
+    assigned: usize,
+}
+
+impl Completion {
+    const fn is_complete(self) -> bool {
+        self.finished >= self.assigned
+    }
+
+    /// Returns a phrase such as "3 of 10 runs finished".
+    fn describe(self) -> String {
+        format!("{} of {} finished", self.finished, format::count(self.assigned, "run"))
+    }
+}
+
+/// Returns the status and the error message of a sweep that has stopped before its last run.
+/// Without a `failure`, the user has interrupted it.
+fn early_end(plan: &Plan, completion: Completion, failure: Option<LabError>) -> (Status, String) {
+    let counts = completion.describe();
+    if let Some(failure) = failure {
+        return (Status::Error, format!("{failure} ({counts})"));
+    }
+    let flag = if plan.request.programs.is_empty() { "" } else { " with --reuse" };
+    let message =
+        format!("interrupted with {counts}; run the same command again{flag} to continue");
+    (Status::Interrupted, message)
+}
+
+/// Executes the runs that earlier attempts have not finished, and writes the sweep's report. A
+/// shard executes only its own runs, and writes no report.
 pub(super) fn run(
     plan: &Plan,
     mut sweep: Sweep,
@@ -131,25 +181,24 @@ pub(super) fn run(
     let failure = run_missing(plan, &directory, &mut finished, settings, progress);
 
     let has_results = finished.iter().flatten().any(is_worth_keeping);
-    let assigned_count = (0..runs).filter(|index| includes(*index)).count();
-    let finished_count = finished.iter().flatten().count();
-    let is_complete = finished_count >= assigned_count;
+    let completion = Completion {
+        finished: finished.iter().flatten().count(),
+        assigned: (0..runs).filter(|index| includes(*index)).count(),
+    };
     add_results(&mut sweep, plan, finished);
 
-    let done = format!("{finished_count} of {} finished", format::count(assigned_count, "run"));
-    let error = if is_complete {
+    let error = if completion.is_complete() {
         describe_errors(&sweep)
-    } else if let Some(failure) = failure {
-        sweep.status = sweep.status.max(Status::Error);
-        Some(format!("{failure} ({done})"))
     } else {
-        sweep.status = sweep.status.max(Status::Interrupted);
-        let flag = if has_programs { " with --reuse" } else { "" };
-        Some(format!("interrupted with {done}; run the same command again{flag} to continue"))
+        let (status, message) = early_end(plan, completion, failure);
+        sweep.status = sweep.status.max(status);
+        Some(message)
     };
 
+    // With `--overwrite`, the new results are staged in a subdirectory. They replace the earlier
+    // ones only if they are complete. Partial results stay there for the next attempt.
     let is_staged = directory.output.path() != out;
-    if is_staged && (!is_complete || !has_results) {
+    if is_staged && (!completion.is_complete() || !has_results) {
         if !has_results {
             directory.output.discard();
         }
@@ -162,7 +211,7 @@ pub(super) fn run(
 
     let (mut lines, report) = if let Some(shard) = plan.request.shard {
         let next = "when all shards have finished, run the command without --shard for the report";
-        (vec![format!("shard {shard}: {done}; {next}")], None)
+        (vec![format!("shard {shard}: {}; {next}", completion.describe())], None)
     } else {
         if !was_complete {
             directory.write_report(&sweep)?;
@@ -172,5 +221,5 @@ pub(super) fn run(
         (sweep_lines(&sweep), Some((summary, out.join(REPORT))))
     };
     lines.extend(describe_failed_assertions(&sweep));
-    Ok(Conclusion { status: sweep.status, error, report, lines, runs: finished_count })
+    Ok(Conclusion { status: sweep.status, error, report, lines, runs: completion.finished })
 }

@@ -29,7 +29,7 @@ use crate::dashboard::replay;
 use crate::directory::Lab;
 use crate::nodes::{Controller, Driver, NodeSource, ProcessOptions, Termination};
 
-/// A scenario that has been played, with the times of its back end.
+/// A scenario that has been played, with its timing and the load on the machine.
 struct Ended {
     played: Played,
     load: Load,
@@ -39,6 +39,8 @@ struct Ended {
     ended: f64,
 }
 
+/// Plays the scenario on real nodes: either attached ones, or new processes in a temporary
+/// directory.
 fn play_on_nodes(
     scenario: &Scenario,
     settings: &Settings,
@@ -78,6 +80,7 @@ fn play_on_nodes(
     Ok(Ended { played, load, started_at, ended })
 }
 
+/// Plays the scenario in the simulator. Fails if a result file could not be written.
 fn play_in_simulator(
     scenario: &Scenario,
     settings: &Settings,
@@ -103,6 +106,7 @@ fn play_in_simulator(
 }
 
 /// Runs a scenario on a network of its own, and writes what was measured even if it ends early.
+/// `varies_block_size` says whether other runs of the experiment have another block size limit.
 pub(super) fn run_once(
     scenario: &Scenario,
     varies_block_size: bool,
@@ -148,7 +152,8 @@ pub(super) fn run_into(
         Ok(()) if checks.iter().all(|check| check.passed) => (Status::Passed, None),
         Ok(()) => (Status::Failed, None),
         Err(_) if settings.stop.is_cancelled() => (Status::Interrupted, None),
-        // The log that this error points to is deleted with the lab.
+        // This error's own message names the node's log file, which is deleted with the temporary
+        // directory. So the message is rebuilt without that path.
         Err(LabError::NodeExited { number, reason, .. }) => {
             (Status::Error, Some(format!("node {number} exited: {reason}")))
         }

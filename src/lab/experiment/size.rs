@@ -8,12 +8,13 @@ use quarry_sim::model::topology::Topology;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::scenario::Scenario;
 
-/// The default record level is the most detailed one whose files are estimated to be smaller.
+/// The size budget for the default record level, which is the most detailed level that fits into
+/// it.
 pub(super) const DEFAULT_BYTES: f64 = 100e6;
-/// The size at which an experiment fails if it has the default level. Each run gets its part.
+/// The hard limit on the files of an experiment that uses the default record level. Each run gets a
+/// part of it in proportion to its estimated size, and fails if it writes more.
 const MAX_DEFAULT_BYTES: f64 = 1e9;
-/// The smallest size at which a run fails. By chance, a short run can be many times as long as
-/// expected.
+/// The lowest such limit for one run. By chance, a short run can be many times as long as expected.
 const MIN_RUN_LIMIT: f64 = 10e6;
 /// At the level `summary`, only this many runs of a sweep have a summary and a report of their own.
 /// The sweep's report links to no more.
@@ -56,6 +57,7 @@ impl Extent {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         let nodes = config.nodes.len() as f64;
+        // The range of a group is inclusive, so this counts all of its nodes but one.
         let merged_miners: usize =
             config.groups.iter().map(|group| group.nodes.end() - group.nodes.start()).sum();
         let topology_links = match &config.topology {
@@ -75,6 +77,7 @@ impl Extent {
 
     /// The expected duration of a simulated run, in arbitrary units.
     pub(super) fn cost(self) -> f64 {
+        // The added 1 keeps the cost positive for a run without blocks.
         (self.blocks + 1.0) * self.nodes
     }
 

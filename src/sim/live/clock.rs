@@ -4,10 +4,12 @@ use web_time::Instant;
 
 use crate::model::event::Pace;
 
-/// The real seconds by which a simulation may fall behind and still make up for it. More would let it
-/// race long after a busy moment, and less would count one block on a large network as an overload.
+/// The real seconds by which a simulation may fall behind and still catch up. With a higher limit,
+/// it would run too fast for a long time after a busy moment. With a lower one, a single block on a
+/// large network would count as an overload.
 const MAX_LAG: f64 = 2.0;
 
+/// Maps real time to simulated time at a fixed pace. Simulated times are in seconds.
 pub(super) struct Clock {
     pace: Pace,
     /// The real time from which simulated time is measured.
@@ -18,7 +20,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// Lets time pass from the simulated time `reached` at the real time `now`.
+    /// Starts a clock that shows the simulated time `reached` at the real time `now`.
     pub(super) const fn new(pace: Pace, now: Instant, reached: f64) -> Self {
         Self { pace, anchor: now, due_at_anchor: reached, has_lagged: false }
     }
@@ -32,7 +34,9 @@ impl Clock {
         self.has_lagged
     }
 
-    /// Returns the simulated time that is due, for a simulation that has `reached` a time.
+    /// Returns the simulated time that is due at `now`. If the simulation, which has `reached` some
+    /// time, is more than `MAX_LAG` behind, the clock is set back so that the excess is never made
+    /// up.
     pub(super) fn due(&mut self, now: Instant, reached: f64) -> f64 {
         let Pace { speed, paused } = self.pace;
         if paused {

@@ -1,4 +1,8 @@
-//! Runs a simulator by the real clock, and handles the audience's requests in between.
+//! Runs a simulator in step with the real clock, and handles the requests of its audience: the
+//! people who watch and control it through the dashboard or the terminal.
+//!
+//! Real time is divided into ticks. Each tick sets how far simulated time may advance, and how many
+//! records may be logged, before the next one.
 
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Duration;
@@ -29,6 +33,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 /// Where the response to a request goes. The requester may have left, so sending can fail.
 pub(super) type Reply<T> = Sender<Result<T, LabError>>;
 
+/// A request from the audience, with the channel for its response.
 pub(super) enum Request {
     Apply(Action, Reply<Outcome>),
     Details(Query, Reply<Details>),
@@ -58,8 +63,11 @@ pub(super) enum Waiting {
     Yield,
 }
 
+/// A back end that wraps a simulator, and holds it to the chosen speed.
 pub(super) struct Pacer<'a> {
     waiting: Waiting,
+    /// With `Waiting::Yield`, whether a tick is half done and the caller must yield before the
+    /// rest.
     would_block: bool,
     simulator: Simulator,
     publisher: Publisher<'a>,
@@ -71,11 +79,13 @@ pub(super) struct Pacer<'a> {
     next_tick: Instant,
     /// The records that may still be logged before the next tick.
     budget: usize,
+    /// The actions whose responses have not been sent yet.
     applied: Vec<Applied>,
     waits: Vec<PendingWait>,
 }
 
 impl<'a> Pacer<'a> {
+    /// Creates a pacer at simulated time 0.
     pub(super) fn new(
         simulator: Simulator,
         publisher: Publisher<'a>,
@@ -128,6 +138,7 @@ impl<'a> Pacer<'a> {
         self.respond_to_waits(now);
         self.respond_to_applied(now);
 
+        // Both an empty and a closed channel mean that there is no request to handle.
         let request = match self.waiting {
             Waiting::Block => {
                 let timeout = self.next_tick.saturating_duration_since(now);
@@ -269,7 +280,8 @@ impl Backend for Pacer<'_> {
     }
 
     fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
-        // An update that is ready needs no time to pass.
+        // First take an update that is already queued. This limit keeps simulated time from
+        // advancing.
         let ready = self.advance(f64::NEG_INFINITY)?;
         if !matches!(ready, Update::Idle) || deadline <= self.now() {
             return Ok(ready);
@@ -280,6 +292,7 @@ impl Backend for Pacer<'_> {
             self.tick()?;
         }
         let may_advance = self.budget > 0 && !self.would_block;
+        // A limit of 0 is never in the future, so it holds simulated time still.
         let limit = if may_advance { self.due } else { 0.0 };
         self.advance(deadline.min(limit))
     }

@@ -1,4 +1,7 @@
-//! Writes what a live simulation reports to the log: all of it, or a sample and a census.
+//! Writes the events of a live simulation to the log that the dashboard reads.
+//!
+//! For a small network, it writes all events. For a large one, it writes those of a sample of the
+//! nodes, and a periodic census: a set of counts over all nodes.
 
 use std::mem::take;
 use std::time::Duration;
@@ -16,10 +19,12 @@ use crate::simulator::Simulator;
 
 /// Minimum real time between two censuses, each of which visits every node.
 const CENSUS_INTERVAL: Duration = Duration::from_millis(250);
-/// A lesson reports a wait or a false assertion after one simulated second. At a high speed that
-/// would make the captions flicker, so such a report must last this long in real time.
+/// How long a lesson's status report is held back, in real time. A lesson reports that it is still
+/// waiting, or that an assertion is false, after one simulated second. At a high speed, such
+/// short-lived reports would make the captions flicker.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 
+/// Filters the simulator's records, and appends them to the log.
 pub(super) struct Publisher<'a> {
     log: &'a Log,
     groups: &'a [NodeGroup],
@@ -72,6 +77,7 @@ impl<'a> Publisher<'a> {
         self.log.push_at(time, event);
     }
 
+    /// Records and logs a change of the speed or of the pause, at the simulated `time`.
     pub(super) fn set_pace(&mut self, time: f64, pace: Pace) {
         self.pace = pace;
         self.push(time, Event::Speed(pace));
@@ -85,7 +91,7 @@ impl<'a> Publisher<'a> {
         let time = record.t;
         let mut event = record.event.clone();
         match &mut event {
-            // A page tells one lab from the next by this time.
+            // A page detects a restarted lab by its start time, so this must be the log's real one.
             Event::Lab { started_at, .. } => {
                 *started_at = self.log.started_at();
                 self.push(time, event);

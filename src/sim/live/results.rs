@@ -6,8 +6,8 @@ use crate::report::analysis::Analysis;
 use crate::scenario::Scenario;
 use crate::scenario::player::Played;
 
-/// Logs the results of a scenario as notes. The player has logged a failure, after which the lab
-/// itself can go on.
+/// Logs the failed assertions and the main result of a scenario as notes. If the scenario ended
+/// with an error, nothing is logged here, because the player has already logged that error.
 pub fn log_results(log: &Log, scenario: &Scenario, played: &Played) {
     if played.result.is_err() {
         return;

@@ -9,16 +9,18 @@ use crate::model::names::default_name;
 use crate::model::values::NodeRef;
 use crate::simulator::Simulator;
 
-/// The number of sampled nodes that are spread evenly over the node numbers. With one peer each, they
-/// stay a little below the 16 nodes that the page's graph can label.
+/// The number of sampled nodes that are spread evenly over the node numbers. With one peer each,
+/// they stay a little below the 16 nodes that the page's graph can label.
 const SPREAD: usize = 6;
 
+/// The numbers of the nodes that are shown. There are at most `MAX_LISTED_NODES`.
 pub(super) struct Sample {
     nodes: BTreeSet<usize>,
 }
 
 impl Sample {
-    /// Returns `None` if all nodes can be shown. `attackers` are the nodes that have a strategy.
+    /// Chooses the initial sample, or returns `None` if all nodes can be shown. `attackers` are the
+    /// nodes that have a mining strategy. They come first, but fill at most half of the sample.
     pub(super) fn choose(
         config: &LabConfig,
         attackers: &[usize],
@@ -33,7 +35,8 @@ impl Sample {
         // Without a peer of each, a sample of a sparse network would have no links.
         let peers = (0..).zip(spread.clone()).filter_map(|(turn, node)| {
             let mut peers = simulator.peers(node);
-            // Low and high numbers in turn keep the halves of a cut about equal.
+            // Alternate between the last and the first peer. If the user cuts the network in half
+            // by node number, both halves then have about as many sampled nodes.
             if turn % 2 == 0 { peers.last() } else { peers.next() }
         });
         // The nodes outside any group to which the scenario gives a name.
@@ -55,12 +58,13 @@ impl Sample {
         &self.nodes
     }
 
-    /// Returns true if the node is new, and the sample was not full.
+    /// Adds a node unless the sample is full. Returns whether the sample has grown.
     pub(super) fn add(&mut self, node: usize) -> bool {
         self.nodes.len() < MAX_LISTED_NODES && self.nodes.insert(node)
     }
 
-    /// Returns false for an event that concerns a node outside the sample. Every find is shown.
+    /// Whether an event goes to the log. Events that concern a node outside the sample do not,
+    /// except for the mining of a block.
     pub(super) fn shows(&self, event: &Event) -> bool {
         match event {
             Event::Node { node, .. }

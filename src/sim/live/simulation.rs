@@ -27,12 +27,15 @@ use crate::scenario::next_button::NextButton;
 use crate::scenario::player::{Mode, play_yielding};
 use crate::simulator::{Options, SAMPLED_ARRIVALS, Shortcuts, Simulator};
 
-/// A live simulation has no planned end. A block's number has 32 bits.
+/// The block limit of a live simulation, which has no planned end. It is just below the limit of
+/// the 32-bit block numbers.
 const MAX_BLOCKS: u64 = 4_000_000_000;
 
 /// Where the response to a request will arrive. It closes without one if the simulation stops.
 pub type Response<T> = Receiver<Result<T, LabError>>;
 
+/// A simulated network that runs in real time. One thread calls `run`, while others read the log
+/// and send requests.
 pub struct Simulation {
     config: LabConfig,
     initial_speed: f64,
@@ -45,6 +48,7 @@ pub struct Simulation {
 }
 
 impl Simulation {
+    /// Creates a simulation that has not started. `speed` is a multiple of real time.
     pub fn new(config: LabConfig, speed: f64, stop: CancellationToken) -> Self {
         let (requests, inbox) = channel();
         Self {
@@ -57,12 +61,13 @@ impl Simulation {
         }
     }
 
-    /// Returns the simulation that follows this one, at the present speed.
+    /// Returns a new simulation to replace this one, at this one's current speed.
     pub fn successor(&self, config: LabConfig, stop: CancellationToken) -> Self {
         let speed = self.log.observed(|observed| self.pace(observed).speed);
         Self::new(config, speed, stop)
     }
 
+    /// The pace that was last logged or, before that, the initial one.
     fn pace(&self, observed: &ObservedState) -> Pace {
         observed.pace.unwrap_or(Pace { speed: self.initial_speed, paused: false })
     }
@@ -82,6 +87,8 @@ impl Simulation {
         self.drive(Some(scenario), next, Waiting::Yield).await
     }
 
+    /// The body of `run` and `run_yielding`. It takes the inbox, so a second call fails with
+    /// `Stopping`.
     async fn drive(
         &self,
         scenario: Option<&Scenario>,
@@ -120,6 +127,8 @@ impl Simulation {
         }
     }
 
+    /// Sends the request that `request` builds around a reply channel, and returns the receiving
+    /// end.
     fn request<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Response<T> {
         let (reply, response) = channel();
         // A failure drops the request, which closes the response.
@@ -133,6 +142,7 @@ impl Simulation {
         Ok(self.request(|reply| Request::Apply(action, reply)))
     }
 
+    /// Requests the details of a node, a block or a transaction, without waiting for them.
     pub fn request_details(&self, query: Query) -> Response<Details> {
         self.request(|reply| Request::Details(query, reply))
     }

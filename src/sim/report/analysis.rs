@@ -1,4 +1,7 @@
 //! Chooses the measurements of a run, and the theory that applies to each.
+//!
+//! A theory is a formula's prediction for a measurement. A find is the discovery of a block, and γ
+//! is the fraction of the honest hash rate that builds on the attacker's block in a tie.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,15 +28,19 @@ use crate::statistics::{Level, Sample};
 /// The agreement with the simulator that an idle machine reaches.
 const GOOD_AGREEMENT: f64 = 0.95;
 
+/// The measurements of one run, and the comparison of its main result with the theory.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Analysis {
-    /// The main result comes first. A run that mines only on request has none but its traffic
-    /// and its agreement with the simulator.
+    /// All measurements, with the main result first. A run that mines only on request has at most
+    /// two: its traffic, and its agreement with the simulator.
     pub measurements: Vec<Measurement>,
+    /// The formula for the main result, if a theory applies to it.
     pub(super) comparison: Option<Comparison>,
 }
 
 impl Analysis {
+    /// Measures a run from its observations. The result is empty unless the nodes mined
+    /// continuously.
     pub fn new(scenario: &Scenario, seen: &Observations) -> Self {
         let config = &scenario.config;
         let mines = config.mining
@@ -73,7 +80,8 @@ impl Analysis {
             theory: Some(set_rate),
             ..Measurement::new(TRAFFIC_RATE, "Traffic achieved", Unit::PerSecond, sample)
         };
-        // The simulator keeps the rate exactly, so the time of its whole payments is known.
+        // The simulator sends at exactly the set rate, so the measurement has no uncertainty. The
+        // duration is set to what the counted payments took, to avoid an error from rounding down.
         if backend == BackendKind::Simulator
             && let Sample::Rate { count, seconds } = &mut achieved.sample
         {
@@ -93,6 +101,7 @@ impl Analysis {
         self
     }
 
+    /// The main result of the run, if it has one.
     pub(crate) fn headline(&self) -> Option<&Measurement> {
         headline(&self.measurements)
     }

@@ -1,7 +1,10 @@
-//! What each theory assumes. A measurement gets a theory only through [`Conditions::attach`], which
-//! leaves the value out or adds a caveat if an assumption fails.
+//! What each theory (a formula's prediction for a measurement) assumes about a run. A measurement
+//! gets its theory through `Conditions::attach`, which leaves the value out or adds a caveat if an
+//! assumption fails.
 //!
-//! The limits keep a theory without a caveat within 1 % of the long-run value; `make calibrate` tests that.
+//! The thresholds keep a theory without a caveat within 1 % of the long-run value; `make calibrate`
+//! tests that. γ is the fraction of the honest hash rate that builds on the attacker's block in a
+//! tie.
 
 use Assumption::{
     EqualDelays, EqualDifficulties, EqualWork, FixedDifficulty, FixedHashRates, FixedNetwork,
@@ -26,6 +29,7 @@ const NO_DELAY: f64 = 0.001;
 /// A γ, or a fraction of the successes that is lost by giving up, that does not matter.
 const NEGLIGIBLE: f64 = 0.005;
 
+/// A condition that a run must meet for a formula to apply.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Assumption {
     /// The miners find blocks by chance, according to their shares.
@@ -44,9 +48,13 @@ pub(super) enum Assumption {
     NoDelays,
     /// γ is given, or 0.
     KnownGamma,
+    /// A double-spending attacker loses almost no successes by abandoning a race in which it is
+    /// behind.
     NoGivingUp,
 }
 
+/// The assumptions for the mean block interval. The lists below are for a miner's share of the
+/// blocks, the stale rate, the success of a double-spend race, an attacker's revenue, and γ.
 pub(super) const OF_INTERVAL: &[Assumption] = &[RandomFinds, FixedHashRates, FixedDifficulty];
 pub(super) const OF_SHARE: &[Assumption] = &[RandomFinds, FixedHashRates, EqualDifficulties];
 pub(super) const OF_STALE_RATE: &[Assumption] =
@@ -75,12 +83,14 @@ impl Departure {
     }
 }
 
-/// What the strategy `optimal` assumes and the run does not meet, if a node follows it.
+/// If a node follows the strategy `optimal`, returns the first assumption of that strategy that the
+/// run violates. The text follows "assumes".
 pub(super) fn unmet_by_optimal(scenario: &Scenario, seen: &Observations) -> Option<&'static str> {
     let model = &scenario.config.model;
     let roles = &scenario.attackers;
     let role = roles.iter().find(|role| matches!(role.kind, Kind::Optimal { .. }))?;
-    // At γ = 0 the strategy starts no ties, so the ties of the run do not show whether it could win them.
+    // At γ = 0 the strategy starts no ties, so the run's ties do not show whether it could win any.
+    // The delays decide instead: it could if some blocks arrive later than it can react.
     let slowest = seen.arrival_delays.quantile(1.0 - NEGLIGIBLE);
     let can_win_ties =
         slowest.is_some_and(|delay| role.is_linked || delay >= model.reaction.as_secs_f64());
@@ -136,7 +146,8 @@ impl Conditions<'_> {
         (config.link.latency + config.model.hop + config.model.validation).as_secs_f64()
     }
 
-    /// The longer of the delays between honest nodes and of an attacker, as a fraction of the block time.
+    /// The longer of the delays between honest nodes and of an attacker, as a fraction of the block
+    /// time.
     fn relative_delay(&self) -> f64 {
         let model = &self.scenario.config.model;
         let of_attacker = (model.reaction + model.validation).as_secs_f64();
@@ -186,6 +197,7 @@ impl Conditions<'_> {
         })
     }
 
+    /// Whether all branches have about the same difficulty at any time.
     fn has_equal_difficulties(&self) -> bool {
         let scenario = self.scenario;
         match scenario.config.retargeting {
@@ -199,8 +211,9 @@ impl Conditions<'_> {
         }
     }
 
-    /// Jitter changes the delay, because data stays in order and the fastest path wins. With a
-    /// bandwidth, the delay depends on the block.
+    /// Whether every block takes the same time to every node, which needs a full mesh of identical
+    /// links. Jitter rules that out, and even shifts the mean, because data stays in order and the
+    /// fastest path wins. With a limited bandwidth, the delay depends on the block's size.
     fn has_equal_delays(&self) -> bool {
         let config = &self.scenario.config;
         config.topology == Topology::Mesh
@@ -227,12 +240,14 @@ impl Conditions<'_> {
                 .any(|role| matches!(role.kind, Kind::TrailStubborn { .. } | Kind::Rules(_)));
             return ties_from_behind.then_some(Departure::Total);
         }
+        // Without any ties the measured γ is `None`, which compares as less than any value.
         let is_known =
             model.gamma.is_some() || self.tally.contests.gamma().value() <= Some(NEGLIGIBLE);
         Departure::partial_unless(is_known, "γ = 0 (the attacker has won ties)")
     }
 
-    /// Describes the first race attacker that loses a noticeable part of its successes by giving up.
+    /// Describes the first race attacker that loses a noticeable part of its successes by giving
+    /// up.
     fn departure_by_giving_up(&self) -> Option<Departure> {
         self.scenario.attackers.iter().find_map(|role| {
             let Kind::Race { confirmations, give_up } = role.kind else {

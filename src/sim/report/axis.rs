@@ -23,6 +23,7 @@ pub(super) fn spans_decades(values: &[f64]) -> bool {
         return false;
     };
     let median = positive[(positive.len() - 1) / 2];
+    // The factor is just below 100, so that rounding cannot hide a span of exactly two decades.
     most >= 99.9 * least && most >= 5.0 * median
 }
 
@@ -33,6 +34,7 @@ fn round_step(most: f64) -> f64 {
     candidates.into_iter().find(|step| most / step <= MAX_STEPS).unwrap_or(10.0 * power)
 }
 
+/// The smallest of the values that exceed `limit`, or `f64::MAX` if none does.
 fn least_above(values: &[f64], limit: f64) -> f64 {
     values.iter().copied().filter(|value| *value > limit).fold(f64::MAX, f64::min)
 }
@@ -43,8 +45,8 @@ pub(super) struct Axis {
     range: [f64; 2],
     /// The coordinates of those two values.
     pixels: [f64; 2],
-    /// Set on a logarithmic axis: its lowest power of ten. `range` then counts decades from there. The
-    /// values from 0 to that power are linear, and take the length of one decade.
+    /// Set on a logarithmic axis: its lowest power of ten. `range` then counts decades from there.
+    /// The values from 0 to that power are linear, and take the length of one decade.
     lowest_power: Option<f64>,
     /// The value and the label of each tick.
     pub(super) ticks: Vec<(f64, String)>,
@@ -95,6 +97,7 @@ impl Axis {
         let exponents = (first..=last).step_by(powers.div_ceil(MAX_LABELS));
         let zero = has_zero.then(|| (0.0, "0".to_owned()));
         Self {
+            // If 0 is shown, it lies one decade's length below the lowest power.
             range: [-f64::from(has_zero), (last - first).into()],
             pixels,
             lowest_power: Some(libm::exp10(first.into())),
@@ -147,8 +150,8 @@ impl Axis {
     }
 }
 
-/// Cuts `text` to `width` characters, with an ellipsis in the middle. The end stays, because peer IDs,
-/// paths and the members of a group differ there.
+/// Cuts `text` to `width` characters, with an ellipsis in the middle. The end stays, because peer
+/// IDs, paths and the members of a group differ there.
 pub(super) fn shorten(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();

@@ -26,7 +26,8 @@ const NAME_CHARS: usize = 8;
 
 const MAIN_ROW: u32 = 0;
 
-/// Gives each block a row: 0 for the main chain, and otherwise its parent's or the next free one.
+/// Gives each block a row. The main chain has row 0, and a stale block has its parent's row or the
+/// next free one. `blocks` must be sorted by height.
 fn rows(blocks: &[Mined]) -> BTreeMap<BlockId, u32> {
     let mut rows = BTreeMap::new();
     for same_height in blocks.chunk_by(|a, b| a.height == b.height) {
@@ -69,7 +70,8 @@ impl Layout {
         Some([MARGIN + LINK_LENGTH + column * COLUMN_PITCH, middle_of(*row)])
     }
 
-    /// Where the link to a block at `[x, y]` starts: at its parent or, if that is not drawn, at the edge.
+    /// Where the link to a block at `[x, y]` starts: at its parent or, if that is not drawn, at the
+    /// edge.
     fn link_start(&self, mined: &Mined, [x, y]: [u32; 2]) -> [u32; 2] {
         match mined.parent.and_then(|parent| self.position(parent, mined.height - 1)) {
             Some([parent_x, parent_y]) => [parent_x + BLOCK_WIDTH, parent_y],
@@ -79,8 +81,8 @@ impl Layout {
     }
 }
 
-/// Draws a block with the link to its parent. The blocks of a group have the group's name, and the colour
-/// of its first node.
+/// Draws a block with the link to its parent. The blocks of a group have the group's name, and the
+/// colour of its first node.
 fn draw_block(mined: &Mined, layout: &Layout, groups: &[NodeGroup], seen: &Observations) -> Markup {
     let Some([x, y]) = layout.position(mined.block, mined.height) else {
         return html! {};
@@ -108,6 +110,7 @@ fn draw_block(mined: &Mined, layout: &Layout, groups: &[NodeGroup], seen: &Obser
     }
 }
 
+/// Draws the excerpt of the block tree that `tally` has kept, as a figure with a caption.
 pub(super) fn render(groups: &[NodeGroup], seen: &Observations, tally: &Tally) -> Markup {
     let mut blocks = tally.excerpt.blocks().to_vec();
     blocks.sort_by_key(|mined| mined.height);

@@ -1,4 +1,7 @@
 //! The theory of a run's main result, evaluated with the assumed and with the measured inputs.
+//!
+//! A find is the discovery of a block. An attacker's share of the hash rate is q or α, as in the
+//! cited papers, and γ is the fraction of the honest hash rate that builds on its block in a tie.
 
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +62,8 @@ pub(super) struct Comparison {
     pub(super) inputs: String,
     /// A measured cause that the formula has no place for.
     pub(super) remark: Option<String>,
-    /// This run's position on the horizontal axis of the theory's plot.
+    /// The formula's input in this run (a delay or a share), and so its position on the plot's
+    /// horizontal axis.
     pub(super) position: f64,
     /// The γ that the theory of a selfish miner assumes.
     #[serde(default)]
@@ -70,8 +74,12 @@ pub(super) struct Comparison {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Formula {
+    /// The stale rate as a function of the delay. `others` is the probability that two blocks have
+    /// different miners, and `block_time` is in seconds.
     Stale { others: f64, block_time: f64 },
+    /// The success rate of a double-spend attack, as a function of the attacker's share.
     Race { confirmations: u32 },
+    /// A selfish miner's revenue, as a function of its share.
     Selfish,
 }
 
@@ -149,6 +157,7 @@ impl Comparison {
     }
 }
 
+/// Samples `formula` at evenly spaced inputs from 0 to `end`.
 fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
     let xs = (0..=CURVE_POINTS).map(|index| end * f64::from(index) / f64::from(CURVE_POINTS));
     xs.map(|x| (x, formula(x))).collect()
@@ -199,7 +208,8 @@ pub(super) fn stale(
     }
 }
 
-/// Compares the run with the theoretical success rate of a race attacker.
+/// Compares the run with the theoretical success rate of a double-spending attacker at `node`. It
+/// has the share `q`, and abandons a race when it is `give_up` blocks behind.
 pub(super) fn race(
     seen: &Observations,
     tally: &Tally,

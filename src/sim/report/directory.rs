@@ -1,7 +1,8 @@
 //! The output directory of `network run`: which files an experiment may replace, and when.
 //!
 //! A file counts as an earlier result only if its content shows that Quarry wrote it. While there
-//! are earlier results, the new ones are written to a subdirectory, and moved up at the end.
+//! are earlier results, the new ones are written to a staging subdirectory, and moved up at the
+//! end.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -33,6 +34,7 @@ pub(super) fn run_directories(out: &Path) -> Result<Vec<String>, LabError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(out).map_err(LabError::file("list", out))? {
         let entry = entry.map_err(LabError::file("list", out))?;
+        // A name that is not UTF-8 becomes empty, and so is not that of a run.
         let name = entry.file_name().into_string().unwrap_or_default();
         // `file_type` does not follow a symlink.
         if run_number(&name).is_some() && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -43,6 +45,7 @@ pub(super) fn run_directories(out: &Path) -> Result<Vec<String>, LabError> {
     Ok(names)
 }
 
+/// Parses the number in a directory name such as `run-07`.
 pub(super) fn run_number(directory: &str) -> Option<usize> {
     directory.strip_prefix(RUN_PREFIX)?.parse().ok()
 }
@@ -67,8 +70,8 @@ pub(super) fn is_non_directory(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|metadata| !metadata.is_dir())
 }
 
-/// Returns the results in a directory, with their plots. Plots without any other result are left out,
-/// because a user has kept them.
+/// Returns the results in a directory, with their plots. Plots without any other result are left
+/// out, because a user has kept them.
 fn results_with_plots(directory: &Path) -> Vec<PathBuf> {
     let mut results = results_in(directory);
     if !results.is_empty() {
@@ -116,7 +119,8 @@ pub struct OutputDirectory {
     runs: usize,
     /// Where the new results wait while `out` holds earlier ones.
     staging: Option<PathBuf>,
-    /// Keeps a second experiment out, which would take the unfinished files for earlier results.
+    /// The lock on `out`. Without it, a second experiment would mistake the unfinished files for
+    /// earlier results.
     _lock: File,
 }
 
@@ -135,7 +139,8 @@ impl OutputDirectory {
         Ok(())
     }
 
-    /// Creates `out` for an experiment of `runs` runs. Nothing in it is changed yet.
+    /// Creates and locks `out` for an experiment of `runs` runs. If it holds earlier results, this
+    /// fails unless `overwrite` is set, and then creates a staging subdirectory for the new ones.
     pub fn prepare(out: &Path, runs: usize, overwrite: bool) -> Result<Self, LabError> {
         let mut directory = Self::open(out, runs, LockMode::Exclusive)?;
         let Some(earlier) = directory.earlier_results()?.into_iter().next() else {
@@ -185,6 +190,8 @@ impl OutputDirectory {
         true
     }
 
+    /// Deletes the earlier results, moves the new ones up from `staging`, and removes that
+    /// directory.
     fn replace_from(&self, staging: &Path) -> Result<(), LabError> {
         // The directory may have changed during the experiment.
         for file in self.earlier_results()? {
@@ -212,7 +219,8 @@ impl OutputDirectory {
         fs::remove_dir(staging).map_err(LabError::file("delete", staging))
     }
 
-    /// The subdirectories of the runs, relative to the experiment's directory. A single run has none.
+    /// The subdirectories of the runs, relative to the experiment's directory. A single run has
+    /// none.
     fn new_directories(&self) -> impl Iterator<Item = PathBuf> {
         let count = if self.runs > 1 { self.runs } else { 0 };
         (1..=count).map(|number| run_directory(number, self.runs).into())

@@ -15,6 +15,7 @@ pub(super) const SUMMARY: &str = "summary.json";
 pub(super) const TIPS: &str = "tips.csv";
 pub(super) const TRAFFIC: &str = "traffic.csv";
 pub(super) const TRIALS: &str = "trials.csv";
+/// The files that one run can write, apart from its plots and its state.
 pub(super) const RUN_FILES: [&str; 12] = [
     SUMMARY,
     REPORT,
@@ -29,6 +30,7 @@ pub(super) const RUN_FILES: [&str; 12] = [
     GRAPH_LINKS,
     GRAPH_NODES,
 ];
+/// The files that cover all runs of a sweep, apart from its plots and its state.
 pub(super) const SWEEP_FILES: [&str; 4] = [SUMMARY, REPORT, RESULTS, RUNS];
 
 pub(super) const ARRIVAL_COLUMNS: &str = "hash,node,seen_at";

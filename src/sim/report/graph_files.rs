@@ -15,11 +15,12 @@ fn name_cell(text: &str) -> Cow<'_, str> {
     if text.starts_with('#') { cell(&format!("'{text}")).into_owned().into() } else { cell(text) }
 }
 
-/// An unlimited bandwidth is `inf`, which pandas reads as a number.
+/// Converts bit/s to Mbit/s. An unlimited bandwidth becomes `inf`, which pandas reads as a number.
 fn megabits(bits: Option<u64>) -> f64 {
     bits.map_or(f64::INFINITY, |bits| bits as f64 / 1e6)
 }
 
+/// Writes `graph-links.csv` and `graph-nodes.csv` into `directory`.
 pub(super) fn write(directory: &Path, config: &LabConfig) -> Result<(), LabError> {
     write_links(directory, config)?;
     write_nodes(directory, config)

@@ -4,13 +4,16 @@ use crate::model::event::{Event, Level, NodeState, Record};
 use crate::model::names::format_groups;
 use crate::scenario::observations::Observations;
 
-/// Maximum number of entries, with as many more for warnings. `events.jsonl` has them all.
+/// The number of entries from which only warnings are added, up to twice this number.
+/// `events.jsonl` has all events.
 const MAX_ENTRIES: usize = 200;
 
 /// Something in a run that a reader wants to know about.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
+    /// Seconds since the lab started.
     pub(super) time: f64,
+    /// The title of a caption. It is empty for other entries.
     pub(super) title: String,
     pub(super) text: String,
     pub(super) is_warning: bool,
@@ -23,6 +26,8 @@ pub struct Highlights {
 }
 
 impl Highlights {
+    /// Adds an entry for `record` if it is notable. During the setup of the network, only notes
+    /// are.
     pub fn add(&mut self, record: &Record, seen: &Observations) {
         let mut title = String::new();
         let mut is_warning = false;

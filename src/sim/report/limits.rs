@@ -1,5 +1,5 @@
-//! The limits of the model that apply to a run (`docs/simulator.md`). Unlike a warning, a limit needs no
-//! remedy: it says how far a correct result can be trusted.
+//! The limits of the model that apply to a run (`docs/simulator.md`). Unlike a warning, a limit
+//! needs no remedy: it says how far a correct result can be trusted.
 
 use std::borrow::Cow;
 
@@ -17,15 +17,17 @@ const FEW_HOPS: f64 = 5.0;
 
 pub(super) const SHARED_SEEDS: &str =
     "The points of the sweep share their seeds, so they tend to err in the same direction.";
-pub(super) const GIVEN_TIES: &str = "A given gamma moves miners between tied blocks, so the counts and rates of reorgs \
-    that this changes are withheld.";
+pub(super) const GIVEN_TIES: &str = "A given gamma moves miners between tied blocks, so the counts \
+    and rates of reorgs that this changes are withheld.";
 
 /// Whether a limit applies, and its text.
 type Limit = (bool, &'static str);
 
+/// Returns a sentence for each limit that applies to the run.
 pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>> {
     let candidates = [of_attackers(scenario), of_links(scenario, seen), of_timeline(scenario)];
-    // An experiment accepts such a setting only in a control, or if a flag has overridden the file.
+    // Also name each setting that has no effect in this run. An experiment allows such a setting if
+    // it has an effect in another run of the sweep, or if a `--set` flag made it ineffective.
     let absences = scenario.inputs.effects.iter().filter_map(Effect::absence);
     candidates
         .into_iter()
@@ -35,6 +37,7 @@ pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>
         .collect()
 }
 
+/// The limits that concern attackers and their strategies.
 fn of_attackers(scenario: &Scenario) -> Vec<Limit> {
     let config = &scenario.config;
     let roles = &scenario.attackers;
@@ -73,6 +76,7 @@ fn of_attackers(scenario: &Scenario) -> Vec<Limit> {
     ]
 }
 
+/// The limits that concern the topology, the links and block relay.
 fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
     let config = &scenario.config;
     let model = &config.model;
@@ -139,6 +143,7 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
     ]
 }
 
+/// The limits that concern the scenario's steps, the difficulty and the payments.
 fn of_timeline(scenario: &Scenario) -> Vec<Limit> {
     let config = &scenario.config;
     let has_action = |wanted: fn(&Action) -> bool| scenario.actions().any(wanted);

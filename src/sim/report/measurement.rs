@@ -1,4 +1,6 @@
 //! A measured value with its uncertainty, and whether it can test a theory.
+//!
+//! A theory is a formula's prediction for the value. An interval is a confidence interval.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -38,6 +40,7 @@ const MAX_DECIMALS: usize = 6;
 /// The relative error of floating-point sums, which matters for a value that is exact.
 const ROUNDING: f64 = 1e-10;
 
+/// The unit in which a value is stored, and written to `summary.json`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Unit {
@@ -100,7 +103,7 @@ pub struct Measurement {
     pub(super) label: String,
     pub(super) unit: Unit,
     pub sample: Sample,
-    /// What the sample counts, in the singular.
+    /// The noun for what the sample counts, in the singular, such as "block".
     pub(super) counts: Cow<'static, str>,
     /// The value that follows from the scenario's parameters alone.
     pub theory: Option<f64>,
@@ -108,7 +111,8 @@ pub struct Measurement {
     pub caveat: Option<String>,
     #[serde(default)]
     pub(super) uncertainty: Uncertainty,
-    /// Why the run was too short for the interval to keep its level. Repeats do not make up for it.
+    /// If set, why the run was too short for its interval to be reliable. Repeats do not make up
+    /// for that.
     pub(super) too_short: Option<String>,
     #[serde(default)]
     pub(super) prominence: Prominence,
@@ -134,7 +138,8 @@ pub(super) fn find<'a>(measurements: &'a [Measurement], key: &str) -> Option<&'a
     measurements.iter().find(|measurement| measurement.key == key)
 }
 
-/// Returns the main result. The cross-check describes the model, and is no result of the scenario.
+/// Returns the main result, which is the first measurement. The agreement with the simulator is
+/// skipped, because it describes the model and not the scenario.
 pub(super) fn headline(measurements: &[Measurement]) -> Option<&Measurement> {
     measurements.iter().find(|measurement| measurement.key != MODEL_AGREEMENT)
 }
@@ -230,6 +235,7 @@ impl Measurement {
         Some((low - rounding..=high + rounding).contains(&value))
     }
 
+    /// Whether the 95 % interval is missing, or too wide to test a theory.
     fn is_imprecise(&self) -> bool {
         let interval = self.bounds(Level::P95);
         // Deep reorgs are so rare that even a fraction of a percentage point is a wide interval.
@@ -238,7 +244,9 @@ impl Measurement {
         self.sample.is_imprecise(interval) || (is_reorg_rate && exceeds_value)
     }
 
-    /// Says that only more finds can narrow a wide interval, because the finds were given.
+    /// Marks an imprecise measurement as too short, for a run whose blocks came from `--finds`. The
+    /// usual advice to add `--repeat` would not help, because each repeat would have the same
+    /// blocks.
     pub(super) fn rule_out_repeats(&mut self) {
         const WIDE: &str = "Very different values would fit this result. Give more finds.";
         if self.too_short.is_none() && self.is_imprecise() {
@@ -270,12 +278,14 @@ impl Measurement {
         self.contains(theory, Level::P95)
     }
 
-    /// The unit in which the value is shown, and enough decimals to tell the ends of its interval apart.
+    /// The unit in which the value is shown, and enough decimals to tell the ends of its interval
+    /// apart.
     fn style(&self) -> (DisplayUnit, usize) {
         let unit = self.unit.shown_near(self.sample.value().unwrap_or(0.0));
         let mut width =
             self.bounds(Level::P95).map_or(0.0, |[low, high]| (high - low) * unit.factor);
         let mut decimals = MIN_DECIMALS;
+        // Add decimals until the interval is at least five units of the last digit wide.
         while width > ROUNDING && width < 0.5 && decimals < MAX_DECIMALS {
             width *= 10.0;
             decimals += 1;
@@ -289,10 +299,12 @@ impl Measurement {
         unit.format(value.into(), decimals)
     }
 
+    /// The measured value as text, with its unit.
     pub(super) fn value(&self) -> String {
         self.format(self.sample.value())
     }
 
+    /// The 95 % interval as text, such as "1.2 to 3.4 %".
     pub(super) fn interval(&self) -> String {
         let Some([low, high]) = self.bounds(Level::P95) else {
             return NO_VALUE.to_owned();
@@ -301,6 +313,7 @@ impl Measurement {
         format!("{} to {}", unit.number(low, decimals), unit.format(Some(high), decimals))
     }
 
+    /// The sample size as text, such as "500 blocks".
     pub(super) fn size(&self) -> String {
         quarry_core::util::format::count(self.sample.size(), &self.counts)
     }

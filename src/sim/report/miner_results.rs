@@ -17,8 +17,8 @@ const MAX_FEATURED: usize = 10;
 /// Shares that differ by no more than this are equal.
 const SHARE_TOLERANCE: f64 = 1e-9;
 
-/// The blocks per hour that the only attacker earns before or after Bitcoin's first retarget, if it is
-/// selfish. The retarget makes up for the stale blocks.
+/// The blocks per hour that the only attacker earns before or after Bitcoin's first retarget, if it
+/// is selfish. The retarget makes up for the stale blocks.
 fn selfish_per_hour(scenario: &Scenario, phase: Phase) -> Option<f64> {
     let config = &scenario.config;
     let [role] = &scenario.attackers[..] else {
@@ -34,13 +34,17 @@ fn selfish_per_hour(scenario: &Scenario, phase: Phase) -> Option<f64> {
     let intended = revenue * 3_600.0 / config.block_time?.as_secs_f64();
     Some(match phase {
         Phase::BeforeRetarget => intended * theory::selfish_main_fraction(share),
-        // Bitcoin times one interval too few, and divides by that random time. Each costs one block.
+        // Two effects each lower the rate by one block per period. Bitcoin measures one interval
+        // too few in a period, and the mean of the reciprocal of that random time exceeds the
+        // reciprocal of its mean.
         Phase::AfterRetarget => {
             intended * f64::from(BITCOIN_PERIOD - 2) / f64::from(BITCOIN_PERIOD)
         }
     })
 }
 
+/// Returns the measurements of every miner. With Bitcoin's retargeting, they include the revenue
+/// per hour before and after the first retarget.
 pub(super) fn measure(run: &Conditions<'_>, sampling: &Sampling<'_>) -> Vec<Measurement> {
     let Conditions { scenario, seen, tally, .. } = *run;
     let config = &scenario.config;

@@ -1,4 +1,5 @@
-//! The miners that a report lists: each group of equal nodes as one, and every other node by itself.
+//! The miners that a report lists: each group of equal nodes as one, and every other node by
+//! itself.
 
 use std::ops::RangeInclusive;
 
@@ -6,6 +7,7 @@ use crate::model::config::LabConfig;
 use crate::scenario::observations::Observations;
 use crate::scenario::tally::Tally;
 
+/// One row in a report's list of miners: a single node, or a group of nodes.
 pub(super) struct Miner<'a> {
     pub(super) name: &'a str,
     /// The numbers of its nodes.
@@ -16,7 +18,8 @@ impl Miner<'_> {
     /// The miner's fraction of the hash rate at the start, unless it was added later.
     pub(super) fn share(&self, config: &LabConfig) -> Option<f64> {
         let members = config.nodes.get(self.nodes.start() - 1..*self.nodes.end())?;
-        // A product has a smaller rounding error than a long sum.
+        // Multiply each run of equal shares by its length, which has a smaller rounding error than
+        // a long sum.
         let equal = members.chunk_by(|a, b| a.share == b.share);
         Some(equal.map(|nodes| nodes[0].share * nodes.len() as f64).sum())
     }

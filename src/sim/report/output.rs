@@ -35,7 +35,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Fails if anything has this name, even a symlink.
+    /// Creates the file `name` in `directory`. Fails if anything has this name, even a symlink.
     pub(super) fn create(directory: &Path, name: &str) -> Result<Self, LabError> {
         let path = directory.join(name);
         let file = File::create_new(&path).map_err(LabError::file("create", &path))?;
@@ -43,7 +43,8 @@ impl Output {
         Ok(Self { path, file })
     }
 
-    /// The header is written at once, so that the file is recognised even if the run is killed.
+    /// Creates a CSV file with its header. The header is flushed at once, so that the file is
+    /// recognised as Quarry's even if the run is killed.
     pub(super) fn csv(
         directory: &Path,
         name: &str,
@@ -69,6 +70,7 @@ impl Output {
     }
 }
 
+/// Creates a file with `content` and a final newline.
 pub(super) fn write(directory: &Path, name: &str, content: impl Display) -> Result<(), LabError> {
     let mut output = Output::create(directory, name)?;
     output.line(content)?;

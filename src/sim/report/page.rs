@@ -20,7 +20,8 @@ const MAX_WARNINGS: usize = 12;
 /// Maximum number of external strategies that a page names.
 const MAX_EXTERNAL_STRATEGIES: usize = 12;
 
-/// How the page of every version starts, up to its title.
+/// How a report starts, up to its title. `document` must keep producing this text, because the
+/// reports of all releases are recognised by it.
 const START: &str = "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
     <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
     <meta http-equiv=\"Content-Security-Policy\" \
@@ -32,6 +33,7 @@ pub(super) fn is_report(text: &str) -> bool {
     title.is_some_and(|(title, _)| title.ends_with(" · Quarry"))
 }
 
+/// Wraps `body` in a complete page. `facts` are short phrases that are listed below the title.
 pub(super) fn document(
     scenario: &Scenario,
     facts: &[String],
@@ -44,7 +46,8 @@ pub(super) fn document(
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                meta http-equiv="Content-Security-Policy"
+                    content="default-src 'none'; style-src 'unsafe-inline'";
                 title { (scenario.title) " · Quarry" }
                 style { (PreEscaped(STYLE)) }
             }
@@ -127,7 +130,8 @@ fn page_footer(backend: BackendKind) -> Markup {
     html! {
         footer.muted {
             (repeatability)
-            "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
+            "Every interval has the 95 % level, so one correct theory in twenty lies outside by \
+             chance. "
             "Within a run, stale rate and revenue take the cycles between moments of agreement as \
              their independent samples."
         }
@@ -150,6 +154,7 @@ pub(super) fn agreement(measurement: &Measurement, suffix: &str) -> Markup {
     }
 }
 
+/// A banner with the first warnings, or nothing if there are none.
 pub(super) fn warnings(texts: &[String]) -> Markup {
     html! {
         @if !texts.is_empty() {
@@ -163,6 +168,7 @@ pub(super) fn warnings(texts: &[String]) -> Markup {
     }
 }
 
+/// A section that lists the limits of the model, or nothing if none applies.
 pub(super) fn limits(texts: &[Cow<'_, str>]) -> Markup {
     html! {
         @if !texts.is_empty() { section.card {

@@ -25,7 +25,8 @@ const SERIES_GAP: f64 = 11.0;
 /// The path of a cross around the current position.
 const CROSS: &str = "m-5.5-5.5l11 11m0-11l-11 11";
 
-/// The markers of the series after the first, which has circles: a square, a triangle and a diamond.
+/// The markers of the series after the first, which has circles: a square, a triangle and a
+/// diamond.
 const MARKERS: [(&str, &str); COLOURS - 1] = [
     ("series-1", "m-4-4h8v8h-8z"),
     ("series-2", "m0-5l4.5 8h-9z"),
@@ -40,11 +41,13 @@ pub(super) struct Point {
     pub(super) interval: Option<[f64; 2]>,
 }
 
+/// One layer of data in a plot. Its coordinates are values, which the axes convert to pixels.
 #[derive(Debug)]
 pub(super) enum Mark {
     /// Measured values with their intervals.
     Points(Vec<Point>),
-    /// One series of a sweep: measured values, the predictions for them, and the curve through those.
+    /// One series of a sweep: measured values, the predictions for them, and the curve through
+    /// those.
     Series { measured: Vec<Point>, expected: Vec<(f64, f64)>, curve: Vec<(f64, f64)> },
     /// A measured curve.
     Line(Vec<(f64, f64)>),
@@ -129,6 +132,7 @@ impl Plot {
             .collect()
     }
 
+    /// The plot as an HTML figure, with its title and its legend.
     pub(super) fn render(&self) -> Markup {
         html! {
             figure.card {
@@ -143,7 +147,8 @@ impl Plot {
         }
     }
 
-    /// A stand-alone document with the legend. It shows no title, because a paper has its own caption.
+    /// A stand-alone document with the legend. It shows no title, because a paper has its own
+    /// caption.
     pub(super) fn to_file(&self) -> String {
         let legend = self.legend();
         let top = |row: usize| HEIGHT + 6.0 + LEGEND_ROW * row as f64;
@@ -177,8 +182,8 @@ impl Plot {
         SERIES_GAP * shifted.saturating_sub(1) as f64 / 2.0
     }
 
-    /// The `transform` of each mark. The top series comes first in the legend, and is drawn furthest to
-    /// the left.
+    /// The `transform` of each mark. The top series comes first in the legend, and is drawn
+    /// furthest to the left.
     fn transforms(&self) -> Vec<Option<String>> {
         let mut shift = self.spread();
         let mut transforms = Vec::new();
@@ -244,7 +249,8 @@ impl Plot {
 
     /// The CSS class of each mark.
     fn classes(&self) -> Vec<String> {
-        // The series of a sweep take their colours in the order of the legend, which starts at the top.
+        // The series of a sweep take their colours in the order of the legend, which starts at the
+        // top.
         let mut series_above =
             self.marks.iter().filter(|(_, mark)| matches!(mark, Mark::Series { .. })).count();
         let mut references = 0;
@@ -252,6 +258,8 @@ impl Plot {
         let mut classes = Vec::new();
         for (_, mark) in &self.marks {
             match mark {
+                // A mark without points is only a legend entry, for the predictions that each
+                // series draws.
                 Mark::Expected(points) if points.is_empty() => classes.push("muted".to_owned()),
                 Mark::Theory(_) | Mark::Expected(_) => classes.push("theory".to_owned()),
                 Mark::Reference(_) => {
@@ -277,6 +285,7 @@ fn is_invalid_in_xml(c: char) -> bool {
     (c.is_control() && c != '\n') || matches!(c, '\u{fffe}' | '\u{ffff}')
 }
 
+/// Draws the marker of the series with this CSS class, centred on the pixel `left`, `top`.
 fn marker(class: &str, left: f64, top: f64) -> Markup {
     match MARKERS.iter().find(|(series, _)| *series == class) {
         Some((_, shape)) => html! { path.marker d={ "M" (left) " " (top) (shape) } {} },
@@ -311,6 +320,7 @@ fn coordinates(points: &[(f64, f64)], x: &Axis, y: &Axis) -> Markup {
     html! { @for (left, top) in points { (x.at(*left)) "," (y.at(*top)) " " } }
 }
 
+/// Draws a mark on the axes `x` and `y`.
 fn draw(mark: &Mark, class: &str, x: &Axis, y: &Axis) -> Markup {
     html! {
         @match mark {
@@ -333,6 +343,7 @@ fn draw(mark: &Mark, class: &str, x: &Axis, y: &Axis) -> Markup {
     }
 }
 
+/// Draws the symbol that stands for a mark in the legend.
 fn symbol(mark: &Mark, class: &str) -> Markup {
     html! {
         @match mark {

@@ -1,8 +1,8 @@
-//! The plots of a report as SVG files. Their names depend on the results, so a plot whose name another
-//! file has takes the next free one, instead of failing at the end of a long run.
+//! The plots of a report as SVG files. Their names depend on the results, so they cannot be checked
+//! before the run. If a name is taken, the plot gets a numbered one instead of failing at the end.
 //!
-//! Users copy and edit plots. Each file therefore ends with a checksum of its name and its content, and
-//! only a file that still matches counts as Quarry's.
+//! Users copy and edit plots. Each file therefore ends with a checksum of its name and its content,
+//! and only a file that still matches counts as Quarry's.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,6 +36,7 @@ fn save(directory: &Path, stem: &str, svg: &str) -> Result<(), LabError> {
     output::write(directory, &name, format!("{svg}\n{}", last_line(&name, svg)))
 }
 
+/// Writes each plot to a file that is named after its title.
 pub(super) fn write(directory: &Path, plots: &[Plot]) -> Result<(), LabError> {
     for plot in plots {
         let words = plot.title.split(|c: char| !c.is_ascii_alphanumeric());
@@ -64,16 +65,21 @@ fn read_plot(entry: &fs::DirEntry) -> Option<(String, String)> {
 
 /// Returns each file that [`read_plot`] accepts, sorted by name.
 fn read_all(directory: &Path) -> impl Iterator<Item = (String, String)> {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    // What cannot be read is not recognised as Quarry's, and so is never deleted or moved.
+    let listing = fs::read_dir(directory).ok();
+    let entries = listing.into_iter().flatten().filter_map(Result::ok);
     entries.filter_map(|entry| read_plot(&entry)).sorted()
 }
 
-/// Returns Quarry's plots. A writer that `was_killed` can have left an empty one.
+/// Returns the paths of Quarry's plots in `directory`. If the last writer `was_killed`, empty files
+/// with a plot's name count too, because it may have left one.
 pub(super) fn all_in(directory: &Path, was_killed: bool) -> Vec<PathBuf> {
     let plots = read_all(directory).filter(|(_, svg)| was_killed || !svg.is_empty());
     plots.map(|(name, _)| directory.join(name)).collect()
 }
 
+/// Moves Quarry's plots to another directory. Each is written again, because its name may have to
+/// change, and its checksum covers the name.
 pub(super) fn move_all(from: &Path, to: &Path) -> Result<(), LabError> {
     for (name, svg) in read_all(from) {
         save(to, name.trim_end_matches(".svg"), &svg)?;

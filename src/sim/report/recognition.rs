@@ -27,7 +27,8 @@ const OLD_RESULT_COLUMNS: [&str; 2] = [
      too_few_samples,warnings",
 ];
 
-/// Bytes that are read to recognise a file. A summary is parsed whole if it is shorter.
+/// How much of a file is read to recognise it. A shorter summary is parsed as JSON, and a longer
+/// one is recognised by its first keys.
 const MAX_START_BYTES: u64 = 2 << 20;
 
 /// Whether `text` is the start of a summary, as Quarry indents it.
@@ -45,6 +46,7 @@ fn starts_summary(text: &str) -> bool {
 fn is_result(name: &str, text: &str) -> bool {
     let first_line = text.lines().next().unwrap_or_default();
     let has_keys = |json: &str, keys: &[&str]| {
+        // Invalid JSON becomes `null`, which has no keys.
         let value = serde_json::from_str::<Value>(json).unwrap_or_default();
         keys.iter().all(|key| value.get(key).is_some())
     };
@@ -98,6 +100,7 @@ pub(super) fn results_in(directory: &Path) -> Vec<PathBuf> {
     let mut empty = Vec::new();
     for name in RUN_FILES.into_iter().chain([RESULTS, RUNS, STATE]) {
         let path = directory.join(name);
+        // The marker of an unfinished attempt vouches for its files, even if they are truncated.
         let is_claimed = markers.iter().any(|marker| marker.files().contains(&name));
         match read_start(&path) {
             Some(text) if is_claimed || is_result(name, &text) => results.push(path),

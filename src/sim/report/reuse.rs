@@ -1,6 +1,7 @@
 //! Decides whether a sweep may keep the runs that an earlier command has finished.
 //!
-//! A fingerprint covers what Quarry can compare. This module covers what it cannot.
+//! The sweep's fingerprint already compares the version, the scenario and the flags. This module
+//! covers two things that it leaves out: the exact build, and external strategy programs.
 
 use std::env;
 use std::fs::File;
@@ -19,16 +20,19 @@ pub struct Reuse {
     pub(super) build: Option<u64>,
     /// Whether a strategy is a program, which can read any file.
     pub(super) has_programs: bool,
-    /// Whether the user has confirmed that the build and the programs give the same results as before.
+    /// Whether the user has confirmed that the build and the programs give the same results as
+    /// before.
     pub(super) is_confirmed: bool,
 }
 
 impl Reuse {
+    /// Describes the running process. This reads the whole executable to compute its checksum.
     pub fn new(has_programs: bool, is_confirmed: bool) -> Self {
         Self { build: executable_checksum(), has_programs, is_confirmed }
     }
 
-    /// Says why a run that `build` has finished may differ from a new one.
+    /// Returns why a run that was finished by the executable with the checksum `build` may differ
+    /// from a new run, or `None` if it can be kept.
     pub(super) fn doubt(&self, build: Option<u64>) -> Option<&'static str> {
         if self.is_confirmed {
             None
@@ -42,6 +46,8 @@ impl Reuse {
     }
 }
 
+/// Hashes the running executable. Returns `None` if it cannot be read, and earlier runs are then in
+/// doubt.
 fn executable_checksum() -> Option<u64> {
     let file = File::open(env::current_exe().ok()?).ok()?;
     let mut reader = BufReader::with_capacity(BUFFER_SIZE, file);

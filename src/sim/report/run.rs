@@ -93,12 +93,14 @@ impl Totals {
 /// Everything that is known at the end of a run.
 pub struct Run<'a> {
     pub scenario: &'a Scenario,
+    /// What was observed of the blocks and the nodes.
     pub seen: &'a Observations,
     pub load: &'a Load,
     pub highlights: &'a Highlights,
     pub traffic: &'a TrafficPeriods,
     /// Unix time of the lab's start, from which all times count.
     pub started_at: f64,
+    /// The end of the run, in seconds since the lab's start.
     pub ended: f64,
     pub results: Results,
 }
@@ -111,14 +113,16 @@ pub struct Results {
     pub status: Status,
     pub error: Option<String>,
     pub analysis: Analysis,
+    /// The result of each assertion.
     pub checks: Vec<Check>,
     /// The evidence that the machine was overloaded.
     pub overload: Option<String>,
     pub totals: Totals,
     pub warnings: Vec<String>,
+    /// The limits of the model that apply to the run.
     #[serde(default)]
     pub limits: Vec<Cow<'static, str>>,
-    /// Identifies the blocks of a simulated run.
+    /// A checksum of the blocks of a simulated run. It is `None` for real nodes.
     pub checksum: Option<u64>,
 }
 

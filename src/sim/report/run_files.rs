@@ -34,7 +34,8 @@ pub struct RunFiles {
     tips: Option<Output>,
     reorgs: Option<Output>,
     events: Option<Output>,
-    /// The number of the cycle to which the next block belongs.
+    /// The number of the cycle to which the next block belongs. A cycle ends whenever all miners
+    /// agree on the tip.
     cycle: u64,
     /// The size of all files at which the run fails.
     max_bytes: Option<u64>,
@@ -48,6 +49,7 @@ fn line(output: &mut Option<Output>, line: Arguments<'_>) -> Result<(), LabError
 }
 
 impl RunFiles {
+    /// Creates `directory`, and the files that are written during a run at this record level.
     pub fn create(directory: &Path, level: RecordLevel) -> Result<Self, LabError> {
         fs::create_dir_all(directory).map_err(LabError::file("create", directory))?;
         let csv = |min_level, name, header| {
@@ -75,6 +77,7 @@ impl RunFiles {
         Self { max_bytes, ..self }
     }
 
+    /// Sets whether the run writes its summary, its report and its replay.
     pub fn with_report(self, has_report: bool) -> Self {
         Self { has_report, ..self }
     }
@@ -92,6 +95,7 @@ impl RunFiles {
         graph_files::write(&self.directory, config)
     }
 
+    /// Fails if the files that grow with the run have exceeded `max_bytes`.
     fn check_size(&self) -> Result<(), LabError> {
         let Some(limit) = self.max_bytes else {
             return Ok(());
@@ -108,6 +112,8 @@ impl RunFiles {
         Ok(())
     }
 
+    /// Writes a record to `events.jsonl` and, if it is an arrival, a new tip or a reorg, to its CSV
+    /// file. The CSV files leave out the setup of the network.
     pub fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
         self.check_size()?;
         if let Some(events) = &mut self.events {
@@ -134,6 +140,7 @@ impl RunFiles {
         line(output, format_args!("{hash},{},{time:.6}", cell(seen.name(*node))))
     }
 
+    /// Writes the outcome of one attack to `trials.csv`.
     pub fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
         line(&mut self.trials, format_args!("{number},{time:.6},{is_won}"))
     }
@@ -164,8 +171,11 @@ impl RunFiles {
         Ok(())
     }
 
+    /// Writes the remaining rows, flushes the files, and writes the summary, the report and its
+    /// plots.
     pub fn finish(mut self, run: &Run<'_>) -> Result<(), LabError> {
-        // A run that has reached its end keeps its results.
+        // Lift the size limit, so that a run which has reached its end does not lose its results
+        // now.
         self.max_bytes = None;
         self.blocks(&run.seen.unsettled(), run.seen)?;
         for Period { start, end, rate, sent } in &run.traffic.periods {

@@ -114,13 +114,15 @@ fn miner_table(config: &LabConfig, seen: &Observations, analysis: &Analysis) -> 
     }
 }
 
+/// The banners for the run's error, for an overloaded machine, and for its warnings.
 fn problems(results: &Results) -> Markup {
     html! {
         @if let Some(error) = &results.error { p.banner.bad { (error) } }
         @if let Some(why) = &results.overload {
             p.banner.warn {
                 strong { "The machine was overloaded: " } (why) ". "
-                "Delays and stale rates include the wait for a CPU. Use fewer nodes or a longer block time."
+                "Delays and stale rates include the wait for a CPU. Use fewer nodes or a longer \
+                 block time."
             }
         }
         (warnings(&results.warnings))
@@ -244,7 +246,8 @@ fn listed_measurements(measurements: &[Measurement]) -> Markup {
     measurement_table("Measurements", "", rows)
 }
 
-/// The plots of the blocks. There are none unless the run has mined continuously, and has found a block.
+/// The plots of the blocks. There are none unless the run has mined continuously, and has found a
+/// block.
 fn mining_plots(run: &Run<'_>, tally: &Tally) -> Vec<Plot> {
     let seen = run.seen;
     let analysis = &run.results.analysis;

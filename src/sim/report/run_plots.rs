@@ -1,4 +1,7 @@
 //! The plots of one run: its block intervals, delays, reorgs, shares, growth and difficulty.
+//!
+//! A find is the discovery of a block. A function returns `None` if the run has no data for its
+//! plot.
 
 use super::analysis::Analysis;
 use super::measurement::{DisplayUnit, Measurement, SHARE_PREFIX, Unit, reorg_rates};
@@ -22,6 +25,8 @@ const DEPTH_BAR_WIDTH: f64 = 0.8;
 /// A time axis uses the largest unit of which it spans at least this many.
 const MIN_TIME_UNITS: f64 = 3.0;
 
+/// A histogram of the block intervals. With an `expected` mean in seconds, it also shows the
+/// exponential distribution.
 pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot> {
     let mean = expected.or(tally.intervals.mean()).filter(|mean| *mean > 0.0)?;
     let width = mean * BAR_WIDTH;
@@ -54,6 +59,7 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
     })
 }
 
+/// The cumulative distribution of the time that a block takes to reach a node.
 pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     let end = seen.arrival_delays.quantile(PLOTTED_DELAYS)?;
     let DisplayUnit { factor, symbol } = Unit::Seconds.shown_near(end);
@@ -74,6 +80,7 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     })
 }
 
+/// Each miner's fraction of the blocks found, beside its share of the hash rate.
 pub(super) fn share_plot(analysis: &Analysis) -> Plot {
     let mut categories = Vec::new();
     let mut expected = Vec::new();
@@ -127,7 +134,8 @@ pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
     }
 }
 
-/// The seconds of the unit in which a time axis of this length is shown, and the axis's label.
+/// Chooses the unit of the time axis by the length of the run. Returns the seconds per unit, and
+/// the axis's label.
 fn time_axis(tally: &Tally) -> (f64, String) {
     let end = tally.growth.points().last().map_or(0.0, |last| last.time);
     let units = [(86_400.0, "days"), (3_600.0, "hours")];
@@ -136,6 +144,7 @@ fn time_axis(tally: &Tally) -> (f64, String) {
     (seconds, format!("Time ({name})"))
 }
 
+/// The difficulty of the main chain over time, if the chain retargets.
 pub(super) fn difficulty_plot(seen: &Observations, tally: &Tally) -> Option<Plot> {
     let (unit, x_label) = time_axis(tally);
     let points = tally
@@ -152,7 +161,8 @@ pub(super) fn difficulty_plot(seen: &Observations, tally: &Tally) -> Option<Plot
     })
 }
 
-/// What the attackers have earned up to each moment, against their part of the intended blocks.
+/// The attackers' main-chain blocks over time, beside what honest mining would earn with their
+/// initial share.
 pub(super) fn earnings_plot(
     scenario: &Scenario,
     seen: &Observations,
@@ -181,6 +191,7 @@ pub(super) fn earnings_plot(
     })
 }
 
+/// A histogram of the depths of the reorgs.
 pub(super) fn reorg_plot(seen: &Observations) -> Option<Plot> {
     let mut bars: Vec<(f64, f64)> = Vec::new();
     for (depth, count) in &seen.reorg_depths {
@@ -209,7 +220,8 @@ pub(super) fn reorg_plot(seen: &Observations) -> Option<Plot> {
     })
 }
 
-/// The rate of reorg events against their depth, for one run or for a few labelled points of a sweep.
+/// The rate of reorg events against their depth, for one run or for a few labelled points of a
+/// sweep.
 pub(super) fn reorg_rate_plot<'a>(
     series: impl DoubleEndedIterator<Item = (String, &'a [Measurement])>,
 ) -> Option<Plot> {

@@ -1,4 +1,7 @@
-//! Derives the [`Uncertainty`] of a run's measurements from its cycles and its retargeting.
+//! Derives the `Uncertainty` of a run's measurements from its cycles and its retargeting.
+//!
+//! A find is the discovery of a block, stale or not. A cycle is the time between two moments at
+//! which all miners agree on the tip. `docs/reference/statistics.md` describes the corrections.
 
 use std::f64::consts::LN_2;
 
@@ -14,10 +17,11 @@ use crate::scenario::observations::Observations;
 use crate::scenario::tally::Tally;
 use crate::statistics::Sample;
 
-/// A run is most likely to end in a long cycle. By the Cauchy-Schwarz inequality, leaving that cycle out
-/// biases any ratio by at most [`Sample::cycle_weight`] standard errors. This is the part of that bound
-/// with which the intervals keep their level in `make calibrate`.
+/// A run is most likely to end in a long cycle. By the Cauchy-Schwarz inequality, leaving that
+/// cycle out biases any ratio by at most [`Sample::cycle_weight`] standard errors. This is the part
+/// of that bound with which the intervals keep their level in `make calibrate`.
 const END_BIAS: f64 = 0.5;
+/// The number of blocks between two of Bitcoin's retargets.
 const PERIOD: f64 = BITCOIN_PERIOD as f64;
 
 /// How one run has sampled its scenario.
@@ -30,7 +34,9 @@ pub(super) struct Sampling<'a> {
     main_blocks: f64,
     /// The number of blocks that are stale because of delays, and not because of an attacker.
     natural_stale: f64,
+    /// The bias that ending the run in the middle of a cycle can cause, in standard errors.
     end_bias: f64,
+    /// Why the run is too short for the long leads of a block-withholding attacker, if it is.
     too_short: Option<String>,
 }
 
@@ -57,19 +63,22 @@ pub(crate) fn too_short(alpha: f64, finds: usize) -> Option<String> {
 
 impl<'a> Sampling<'a> {
     pub(super) fn new(scenario: &'a Scenario, seen: &Observations, tally: &'a Tally) -> Self {
-        let mut honest = 1.0;
-        let mut largest = 0.0_f64;
+        let mut honest_share = 1.0;
+        let mut largest_share = 0.0_f64;
         for role in &scenario.attackers {
             let share = scenario.config.nodes[role.node - 1].share;
-            honest -= share;
+            honest_share -= share;
             if !role.kind.is_race() {
-                largest = largest.max(share);
+                largest_share = largest_share.max(share);
             }
         }
-        // Only the honest miners shorten a lead.
-        let alpha = (largest > 0.0).then(|| largest / (largest + honest));
+        // The strongest withholding attacker competes only with the honest miners, because only
+        // their blocks shorten its lead. So its effective share leaves out the other attackers.
+        let alpha = (largest_share > 0.0).then(|| largest_share / (largest_share + honest_share));
         let ends_with_cycle = scenario.attackers.len() == 1 && scenario.ends_at_trial(seen.trials);
-        // Without attackers, the long cycles of a timeline are its partitions, which chance does not cut.
+        // If the scenario's steps change the network and nobody attacks, the long cycles are
+        // partitions. The steps and not chance decide when those end, so the end of the run causes
+        // no bias.
         let is_scripted = !scenario.is_steady() && scenario.attackers.is_empty();
         Self {
             scenario,
@@ -90,7 +99,8 @@ impl<'a> Sampling<'a> {
         }
     }
 
-    /// A measurement of something that is decided only when a fork ends.
+    /// Creates the measurement of a fraction whose outcomes are decided only when a fork ends, such
+    /// as a revenue. It carries the bias from the end of the run.
     pub(super) fn of_cycles(
         &self,
         key: impl Into<String>,
@@ -104,7 +114,9 @@ impl<'a> Sampling<'a> {
         }
     }
 
-    /// A stale rate. The part that delays cause rises when retargeting makes up for the stale blocks.
+    /// Creates the measurement of a stale rate, with a bias from the start of the run. Retargeting
+    /// speeds up the finds to make up for stale blocks, so delays cause fewer of those at the
+    /// start.
     pub(super) fn stale_rate(&self, key: String, label: String, sample: Sample) -> Measurement {
         let mut rate = self.of_cycles(key, label, sample);
         let stale_blocks = (self.finds - self.main_blocks).max(1.0);
@@ -165,9 +177,12 @@ impl<'a> Sampling<'a> {
         self.timed(rate, None, None)
     }
 
-    /// Corrects a measurement of blocks against time for retargeting, which makes up for the luck of all
-    /// but the latest blocks. What remains is the variation of those blocks against the main chain:
-    /// that of a miner's `revenue` or, without one, of all finds.
+    /// Corrects the uncertainty of a measurement of blocks against time for retargeting.
+    ///
+    /// Retargeting cancels the luck of all but the latest blocks, so the rate varies less than its
+    /// sample suggests. What still varies is the ratio of the measured blocks to the main chain.
+    /// That ratio is a miner's `revenue` or, if `None`, that of all finds. `phase` restricts the
+    /// measurement to the time before or after Bitcoin's first retarget.
     pub(super) fn timed(
         &self,
         mut rate: Measurement,
@@ -188,15 +203,15 @@ impl<'a> Sampling<'a> {
         let inherited =
             if phase.is_some() { blocks.min(PERIOD).powi(2) / PERIOD / blocks } else { 0.0 };
         let variance = || {
-            let of_finds =
+            let find_variance =
                 relative_variance(&self.tally.stale_rate, self.main_blocks / self.finds)?;
-            let of_blocks = match revenue {
+            let block_variance = match revenue {
                 Some(revenue) => relative_variance(revenue, revenue.value()?)?,
-                None => of_finds,
+                None => find_variance,
             };
-            let rest = (1.0 - uncorrected) * of_blocks + inherited * (of_finds + 1.0 / self.finds);
-            let of_sample = relative_variance(&rate.sample, rate.sample.value()?)?;
-            (of_sample > 0.0).then(|| uncorrected + rest * self.main_blocks / blocks / of_sample)
+            let rest = (1.0 - uncorrected) * block_variance + inherited * (find_variance + 1.0 / self.finds);
+            let sample_variance = relative_variance(&rate.sample, rate.sample.value()?)?;
+            (sample_variance > 0.0).then(|| uncorrected + rest * self.main_blocks / blocks / sample_variance)
         };
 
         // The first retarget falls short by the blocks that the faster finds make stale.

@@ -1,8 +1,10 @@
-//! The files from which a simulated sweep learns what has been done.
+//! The files from which a simulated sweep learns which of its runs have finished, so that it can
+//! resume. A sweep runs one scenario with several parameter values or seeds.
 //!
-//! A writer first creates a marker, whose name shows that the directory's result files are Quarry's
-//! even if they are cut short. When those files are complete, it writes the state into the marker,
-//! and renames the marker to `quarry-state.json`.
+//! Before a process writes results to a directory, it creates a marker: an empty file named
+//! `quarry-unfinished-WORK-DIGEST`. The marker shows that the result files there are Quarry's, even
+//! if a crash truncates them. When the results are complete, the process writes a `State` into the
+//! marker, and renames it to `quarry-state.json`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,7 +22,7 @@ use crate::error::LabError;
 
 /// The version of the state's format.
 const FORMAT: u32 = 1;
-/// Maximum size of a state: room for the measurements of a million miners.
+/// Maximum size of a state file, which is enough for the measurements of a million miners.
 const MAX_BYTES: u64 = 512 << 20;
 /// The length of a digest, in bytes. It guards against mistakes, not against forgery.
 const DIGEST_BYTES: usize = 8;
@@ -30,18 +32,25 @@ pub fn digest(bytes: impl AsRef<[u8]>) -> String {
     hex::encode(&Sha256::digest(bytes)[..DIGEST_BYTES])
 }
 
-/// The inputs of a simulated sweep that Quarry can compare. Long parts are digests.
+/// Identifies a sweep by its inputs. A sweep reuses only results with the same fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
+    /// The version of Quarry.
     pub version: String,
+    /// A digest of the scenario's name and text, its CSV files, and the `--strategy` commands.
     pub scenario: String,
+    /// A digest of the keys and values of `--set`.
     pub values: String,
+    /// The number of runs for each combination of values.
     pub repeat: usize,
+    /// A digest of the block times and miners that `--finds` gave, if it was used.
     pub finds: Option<String>,
+    /// The level of `--record`, followed by ` --write-graph` if that flag was given.
     pub record: String,
 }
 
 impl Fingerprint {
+    /// A short hash of the whole fingerprint, for use in file names.
     pub(super) fn digest(&self) -> String {
         digest(serde_json::to_vec(self).expect("a fingerprint has only text keys"))
     }
@@ -95,6 +104,7 @@ pub(super) enum SizeChange {
 pub(super) struct State {
     /// The version of the format. The file is recognised by this first key.
     quarry_state: u32,
+    /// The sweep that wrote the directory.
     pub(super) experiment: Fingerprint,
     pub(super) finished: Finished,
     /// The size of each file that was written, by its name.
@@ -107,7 +117,8 @@ impl State {
         Self { quarry_state: FORMAT, experiment, finished, sizes: BTreeMap::new() }
     }
 
-    /// Returns the state of a directory, if it has one that this version can read.
+    /// Reads the state of a directory. Returns `None` if the file is missing, unreadable, a symlink
+    /// or of another format. All of those mean that the directory has no results to reuse.
     pub(super) fn read(directory: &Path) -> Option<Self> {
         let path = directory.join(STATE);
         if !path.symlink_metadata().ok()?.is_file() {
@@ -116,7 +127,8 @@ impl State {
         let mut bytes = Vec::new();
         let file = File::open(path).ok()?;
         file.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
-        // A `Value` keeps the digits of a number. Parsing straight into an f64 can lose the last bit.
+        // Parse in two steps, so that reused results equal fresh ones bit for bit. A `Value` keeps
+        // the digits of a number, whereas parsing straight into an `f64` can lose the last bit.
         let value: Value = serde_json::from_slice(&bytes).ok()?;
         let state: Self = serde_json::from_value(value).ok()?;
         (state.quarry_state == FORMAT).then_some(state)
@@ -124,6 +136,7 @@ impl State {
 
     /// The files whose size has changed since they were written.
     pub(super) fn changed_files(&self, directory: &Path) -> BTreeMap<PathBuf, SizeChange> {
+        // The names come from a file on disk, so ignore any that Quarry would not have written.
         let is_known = |name: &str| RUN_FILES.contains(&name) || SWEEP_FILES.contains(&name);
         let mut changed = BTreeMap::new();
         for (name, &written) in self.sizes.iter().filter(|(name, _)| is_known(name)) {
@@ -138,27 +151,29 @@ impl State {
     }
 }
 
+/// The size of a file in bytes, or `None` if it is missing or inaccessible.
 fn size(directory: &Path, name: &str) -> Option<u64> {
     Some(directory.join(name).metadata().ok()?.len())
 }
 
-/// Renames the files that have changed since they were written, because a user may have edited them.
+/// Renames each result file whose size has changed to `NAME.changed-N`, so that it is not deleted.
+/// A user may have edited it.
 fn keep_changed_files(directory: &Path) -> Result<(), LabError> {
     let Some(state) = State::read(directory) else {
         return Ok(());
     };
     let exists = |path: &PathBuf| path.symlink_metadata().is_ok();
     for path in state.changed_files(directory).into_keys().filter(exists) {
-        let free = (1..=u32::MAX)
+        let unused_path = (1..=u32::MAX)
             .map(|number| path.with_added_extension(format!("changed-{number}")))
             .find(|name| !exists(name))
             .expect("no directory has so many files");
-        fs::rename(&path, free).map_err(LabError::file("rename", &path))?;
+        fs::rename(&path, unused_path).map_err(LabError::file("rename", &path))?;
     }
     Ok(())
 }
 
-/// What a marker's writer is working on.
+/// What is being written to a directory: the files of one run, or the report of the whole sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "snake_case")]
 pub(super) enum Work {
@@ -175,12 +190,17 @@ pub(super) struct Marker {
 }
 
 impl Marker {
+    /// Returns the markers in `directory`. A directory that is missing or unreadable has none.
     pub(super) fn all_in(directory: &Path) -> Vec<Self> {
-        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-        let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+        let Ok(entries) = fs::read_dir(directory) else {
+            return Vec::new();
+        };
+        let readable_entries = entries.filter_map(Result::ok);
+        let files = readable_entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
         files.filter_map(|entry| Self::parse(entry.file_name().to_str()?)).collect()
     }
 
+    /// Parses a marker's file name, as `path` builds it.
     fn parse(name: &str) -> Option<Self> {
         let (work, digest) = name.strip_prefix("quarry-unfinished-")?.split_once('-')?;
         let work = [Work::Run, Work::Report].into_iter().find(|known| known.to_string() == work)?;
@@ -201,17 +221,18 @@ impl Marker {
         }
     }
 
-    /// Creates the marker, and deletes the files of an earlier attempt. The caller has checked that
-    /// they are Quarry's.
+    /// Creates the marker, and deletes the files of an earlier attempt. Call it before writing any
+    /// result, and only after checking that the existing files are Quarry's.
     pub(super) fn begin(&self, directory: &Path) -> Result<(), LabError> {
         let path = self.path(directory);
+        // If the marker exists already, an earlier attempt ended before it had finished.
         let was_killed = path.symlink_metadata().is_ok_and(|metadata| metadata.is_file());
         if !was_killed {
             keep_changed_files(directory)?;
             File::create_new(&path).map_err(LabError::file("create", &path))?;
         }
-        let named = [STATE].iter().chain(self.files()).map(|name| directory.join(name));
-        for path in named.chain(plot_files::all_in(directory, was_killed)) {
+        let result_files = [STATE].iter().chain(self.files()).map(|name| directory.join(name));
+        for path in result_files.chain(plot_files::all_in(directory, was_killed)) {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed.map_err(LabError::file("delete", &path))?,
@@ -220,11 +241,14 @@ impl Marker {
         Ok(())
     }
 
-    /// Atomically replaces the marker with the state. Nothing is synced: an fsync for each file
-    /// would take longer than a short run.
+    /// Records the sizes of the result files in `state`, and atomically replaces the marker with
+    /// it. Call it after `begin`, when the files are complete.
+    ///
+    /// Nothing is synced, because an fsync for each file would take longer than a short run. The
+    /// sizes reveal a file that a crash has truncated.
     pub(super) fn finish(&self, directory: &Path, mut state: State) -> Result<(), LabError> {
-        let entry = |name: &&str| Some(((*name).to_owned(), size(directory, name)?));
-        state.sizes = self.files().iter().filter_map(entry).collect();
+        let name_and_size = |name: &&str| Some(((*name).to_owned(), size(directory, name)?));
+        state.sizes = self.files().iter().filter_map(name_and_size).collect();
         let marker = self.path(directory);
         let path = directory.join(STATE);
         let text = serde_json::to_string(&state).expect("a state has only text keys") + "\n";

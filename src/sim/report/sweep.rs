@@ -51,12 +51,14 @@ pub(super) struct SweepRun<'a> {
     pub(super) results: &'a Results,
 }
 
+/// The results of all runs of an experiment, grouped by their combination of values.
 #[derive(Debug, Clone)]
 pub struct Sweep {
     /// The keys that have several values.
     pub keys: Vec<String>,
     /// Never empty. The values of the first key change slowest.
     pub points: Vec<Point>,
+    /// The worst status so far, of any run or of the sweep itself.
     pub status: Status,
 }
 
@@ -66,6 +68,7 @@ impl Sweep {
         self.keys.iter().zip(&point.values).map(|(key, value)| format!("{key}={value}")).join(" ")
     }
 
+    /// All runs that have results, in the order of their points.
     pub(super) fn runs(&self) -> impl Iterator<Item = SweepRun<'_>> {
         self.points.iter().flat_map(|point| {
             point.runs.iter().map(move |(directory, results)| SweepRun {
@@ -76,8 +79,8 @@ impl Sweep {
         })
     }
 
-    /// Returns the first set of several values of a key that gave the same simulated blocks, in all
-    /// their runs.
+    /// Looks for several values of one key whose runs all produced identical simulated blocks, as
+    /// their checksums show. Returns the first such group of values.
     fn values_without_effect(&self, key_index: usize) -> Option<Vec<&str>> {
         let mut checksums_by_value: IndexMap<&str, Vec<u64>> = IndexMap::new();
         for run in self.runs() {

@@ -1,8 +1,12 @@
-//! The output directory of a simulated sweep, which can continue and can have several writers.
+//! The output directory of a simulated sweep, which can be resumed and can have several writers.
 //!
-//! Shards share the lock on the directory, and a whole sweep holds it alone. Each run also locks its
-//! own subdirectory. Results count only if their fingerprint is that of this sweep, and if [`Reuse`]
-//! has no doubt about them.
+//! A sweep can be split into shards, each of which is a process that executes some of the runs.
+//! Shards share the lock on the directory, and a whole sweep holds it alone. Each run also locks
+//! its own subdirectory.
+//!
+//! Existing results are reused only if their fingerprint (a summary of the inputs) is that of this
+//! sweep, and if `Reuse` has no doubt about them. The `state` module describes the marker and state
+//! files that show whether results are finished.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -74,6 +78,14 @@ struct Survey {
     doubt: Option<&'static str>,
 }
 
+/// The outcome of reading a sweep's directory.
+enum Inspection {
+    /// The directory holds no results but those of this sweep.
+    Compatible(Survey),
+    /// The first result that belongs to another experiment.
+    Conflicting(Conflict),
+}
+
 /// A run that this process is writing.
 pub struct Claim {
     pub path: PathBuf,
@@ -81,16 +93,22 @@ pub struct Claim {
     _lock: File,
 }
 
+/// The locked output directory of one sweep. For each run, call `claim`, write the run's files, and
+/// call `finish`.
 pub struct SweepDirectory {
     pub output: OutputDirectory,
     fingerprint: Fingerprint,
+    /// The digest of `fingerprint`.
     digest: String,
     reuse: Reuse,
     runs: usize,
+    /// Whether the results go to a staging subdirectory, because `--overwrite` is to replace
+    /// earlier ones.
     is_staged: bool,
 }
 
-/// Where a sweep's results wait while `out` holds earlier ones. The same sweep finds it again.
+/// Returns the subdirectory in which new results wait while `out` holds earlier ones. Its name
+/// depends only on the fingerprint, so an interrupted sweep finds it again.
 pub fn staging(out: &Path, fingerprint: &Fingerprint) -> PathBuf {
     out.join(format!("unfinished-{}", fingerprint.digest()))
 }
@@ -116,28 +134,33 @@ impl SweepDirectory {
 
         let overwrite = matches!(part, Part::Whole { overwrite: true });
         match directory.survey(part)? {
-            Ok(survey) if !overwrite => {
+            Inspection::Compatible(survey) if !overwrite => {
                 let remedy = match part {
                     Part::Whole { .. } => "--overwrite to do them again",
                     Part::Shard(_) => "choose another --out",
                 };
                 return Ok((directory, survey.into_runs(out, remedy)?));
             }
-            // With `--overwrite`, a sweep still continues, but one that is complete starts again.
-            Ok(Survey { finished, doubt: None })
+            // Even with `--overwrite`, an unfinished sweep is resumed in place. A complete one is
+            // run again.
+            Inspection::Compatible(Survey { finished, doubt: None })
                 if !staging.is_dir() && !directory.has_report() =>
             {
                 return Ok((directory, finished));
             }
-            Err(conflict) if !overwrite => return Err(conflict.error(part)),
+            Inspection::Conflicting(conflict) if !overwrite => return Err(conflict.error(part)),
             _ => {}
         }
 
-        // The earlier results stay until the new ones are complete. Fail now if they cannot be replaced.
+        // The earlier results stay until the new ones are complete. Fail now if they cannot be
+        // replaced.
         directory.output.earlier_results()?;
         directory.output.stage_in(staging)?;
         directory.is_staged = true;
-        let survey = directory.survey(part)?.map_err(|conflict| conflict.error(part))?;
+        let survey = match directory.survey(part)? {
+            Inspection::Compatible(survey) => survey,
+            Inspection::Conflicting(conflict) => return Err(conflict.error(part)),
+        };
         let remedy = "delete that directory to do them again";
         let finished = survey.into_runs(directory.output.path(), remedy)?;
         Ok((directory, finished))
@@ -188,6 +211,8 @@ impl SweepDirectory {
             return Err(foreign(path));
         }
 
+        // Results belong to this sweep only if a state, a marker or the name of the staging
+        // directory ties them to its fingerprint.
         let is_ours = finished.is_some() || !markers.is_empty() || self.is_staged;
         let is_expected = |path: &PathBuf| needed.contains(path) || *path == marker.path(directory);
         if let Some(path) = results.iter().find(|path| !is_ours || !is_expected(path)) {
@@ -202,8 +227,9 @@ impl SweepDirectory {
         })
     }
 
-    /// Reads the directory without changing it. The inner error is the first result of another experiment.
-    fn survey(&self, part: Part<'_>) -> Result<Result<Survey, Conflict>, LabError> {
+    /// Finds the finished runs of `part`, and any result of another experiment. It changes no file.
+    /// Fails if something that Quarry did not write is in the way.
+    fn survey(&self, part: Part<'_>) -> Result<Inspection, LabError> {
         let top = self.output.path();
         let mut first_conflict = match self.content(top, Work::Report)? {
             Content::Other(conflict) => Some(conflict),
@@ -235,8 +261,8 @@ impl SweepDirectory {
             first_conflict = first_conflict.or(conflict);
         }
         Ok(match first_conflict {
-            Some(conflict) => Err(conflict),
-            None => Ok(survey),
+            Some(conflict) => Inspection::Conflicting(conflict),
+            None => Inspection::Compatible(survey),
         })
     }
 
@@ -247,7 +273,8 @@ impl SweepDirectory {
         is_ours.then_some(number)
     }
 
-    /// Adds a run to `survey` if it has finished. Returns a conflict if its directory holds other results.
+    /// Adds a run to `survey` if it has finished. Returns a conflict if its directory holds other
+    /// results.
     fn survey_run(
         &self,
         path: PathBuf,
@@ -271,6 +298,8 @@ impl SweepDirectory {
         })
     }
 
+    /// Says how the sweep that wrote `directory` differs from this one, if it has a state and
+    /// differs.
     fn difference_in(&self, directory: &Path) -> Option<String> {
         self.fingerprint.difference(&State::read(directory)?.experiment)
     }

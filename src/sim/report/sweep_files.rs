@@ -22,6 +22,7 @@ fn number(value: Option<f64>) -> String {
     value.map(|value| significant(value, 6, 6)).unwrap_or_default()
 }
 
+/// An integer, or an empty cell.
 fn integer(value: Option<impl Display>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
@@ -31,7 +32,8 @@ fn leading_cells(texts: &[String]) -> String {
     texts.iter().map(|text| cell(text) + ",").collect()
 }
 
-/// The keys of the factors that any run has measured. Each has a column in `runs.csv`.
+/// The keys of the formula inputs (such as `delay`) that any run has measured. Each has a column in
+/// `runs.csv`.
 fn factor_keys(sweep: &Sweep) -> Vec<&str> {
     sweep
         .runs()

@@ -1,4 +1,7 @@
 //! `report.html` of a sweep.
+//!
+//! A point of a sweep is one combination of the swept values. Its repeats are pooled into one
+//! sample.
 
 use maud::{Markup, html};
 use quarry_core::util::format;
@@ -20,7 +23,7 @@ const MAX_ROWS: usize = 1_000;
 /// This many measurements from the start of the list are always shown.
 const LEADING_MEASUREMENTS: usize = 2;
 
-/// One measurement at each point.
+/// A table of the measurement with the key of `wanted`, with a row for each point.
 fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
     let rows = pooled.iter().filter_map(|Pooled { point, measurements }| {
         let has_warnings = point.runs.iter().any(|(_, run)| !run.warnings.is_empty());
@@ -97,6 +100,7 @@ fn facts(sweep: &Sweep) -> Vec<String> {
     facts
 }
 
+/// The banners for overloaded runs, and for tables that are cut short.
 fn banners(sweep: &Sweep) -> Markup {
     let overloaded = sweep.runs().filter(|run| run.results.overload.is_some()).count();
     html! {
@@ -160,7 +164,8 @@ fn shown_measurements(measurements: &[Measurement]) -> Vec<&Measurement> {
     leading.chain(others).collect()
 }
 
-/// The main result on the curve of its theory if that is possible, and otherwise against the swept key.
+/// The main result on the curve of its theory if that is possible, and otherwise against the swept
+/// key.
 fn main_plots(sweep: &Sweep, pooled: &[Pooled<'_>], main_result: &Measurement) -> Vec<Plot> {
     let against_key = sweep_plots(sweep, pooled, main_result);
     let Some(on_curve) = sweep_theory_plot(sweep, pooled) else {

@@ -1,4 +1,7 @@
 //! The plots of a sweep: a measurement against the swept values.
+//!
+//! A point of a sweep is one combination of those values, with the samples of its repeats pooled. γ
+//! is the fraction of the honest hash rate that builds on the attacker's block in a tie.
 
 use itertools::Itertools;
 use quarry_core::util::units::Dimension;
@@ -27,7 +30,8 @@ impl Pooled<'_> {
         first.analysis.comparison.as_ref()
     }
 
-    /// Whether each repeat has a formula, and a γ for which the scenario gives no value.
+    /// Whether the theory should use the measured γ: every repeat has a formula, and the scenario
+    /// gives no γ of its own.
     fn is_gamma_measured(&self) -> bool {
         let has_unknown_gamma =
             find(&self.measurements, GAMMA).is_some_and(|gamma| gamma.theory.is_none());
@@ -98,7 +102,8 @@ impl Series<'_> {
         settings.map(|(key, value)| format!("{key}={value}")).join(" ")
     }
 
-    /// `factor` converts the values to the unit of the axis. Only a numeric axis has a theory's curve.
+    /// Converts the series to a mark of a plot. `factor` converts the values to the unit of the
+    /// axis. The theory's curve is drawn only on a numeric axis.
     fn mark(&self, positions: &Positions, factor: f64) -> Mark {
         let entries = &self.entries;
         let measured = entries
@@ -150,9 +155,10 @@ fn theory_curve(entries: &[Entry<'_>]) -> Vec<(f64, f64)> {
 
 /// The horizontal axis of a plot.
 struct Positions {
-    /// One for each point of the sweep.
+    /// The horizontal position of each point of the sweep.
     xs: Vec<f64>,
     label: String,
+    /// The names on the axis if the values are not numbers. It is empty for a numeric axis.
     categories: Vec<String>,
 }
 
@@ -178,6 +184,7 @@ impl Positions {
             let achieved = pooled
                 .iter()
                 .map(|pooled| find(&pooled.measurements, TRAFFIC_RATE)?.sample.value());
+            // A point without traffic has no such measurement, and belongs at 0.
             self.xs = achieved.map(Option::unwrap_or_default).collect();
             self.label = axis_label("Traffic achieved", Unit::PerSecond);
         }
@@ -203,7 +210,8 @@ fn group_into_series<'a>(
     all_series
 }
 
-/// The legend's entry for the predictions, if there are any. The series draw the predictions themselves.
+/// The legend's entry for the predictions, if there are any. The series draw the predictions
+/// themselves.
 fn theory_legend(label: &str, series: &[Series<'_>]) -> Option<(String, Mark)> {
     let entries = || series.iter().flat_map(|series| &series.entries);
     if entries().all(|entry| entry.theory.is_none()) {

@@ -1,4 +1,8 @@
 //! The published formulas with which measurements are compared.
+//!
+//! An attacker has the share `q` (or `alpha`) of the hash rate, and the honest miners have `p = 1 −
+//! q`. `gamma` (γ) is the fraction of the honest hash rate that builds on the attacker's block in a
+//! tie. Revenue is a fraction of the main chain, and a find is any block, stale or not.
 
 use crate::model::memo::Memo;
 use crate::scenario::strategy::{Kind, optimal};
@@ -14,7 +18,8 @@ struct SolverInputs {
     gamma_bits: u64,
 }
 
-/// The latest revenues from the solver. Each repeat needs the same one.
+/// A cache of the revenues from the solver of the Markov decision process. Each repeat of a run
+/// needs the same one.
 static SOLVED: Memo<SolverInputs, Option<f64>> = Memo::new(64);
 
 /// The probability that two blocks have different miners. For N equal miners it is 1 − 1/N.
@@ -56,6 +61,7 @@ fn overtake(q: f64, deficit: u32, give_up: Option<u32>) -> f64 {
     match give_up {
         None => odds(deficit).min(1.0),
         Some(limit) if deficit >= limit => 0.0,
+        // At q = 1/2 the general formula is 0/0, so use its limit.
         Some(limit) if (q - 0.5).abs() < 1e-9 => f64::from(limit - deficit) / f64::from(limit + 1),
         Some(limit) if odds(limit).is_infinite() => 1.0,
         Some(limit) => (odds(deficit) - odds(limit)) / (1.0 - odds(limit)),
@@ -73,9 +79,9 @@ pub(crate) fn selfish_revenue(alpha: f64, gamma: f64) -> f64 {
     (gain - alpha.powi(3)) / (1.0 - alpha * (1.0 + (2.0 - alpha) * alpha))
 }
 
-/// The fraction of all finds that end in the main chain beside a selfish miner, whatever γ is. A cycle
-/// of Eyal and Sirer's state machine has (p²q + p − q)/(p − q) main-chain blocks, and
-/// 1 + pq + pq/(p − q) finds.
+/// The fraction of all finds that end in the main chain beside a selfish miner, whatever γ is. A
+/// cycle of Eyal and Sirer's state machine has (p²q + p − q)/(p − q) main-chain blocks, and 1 + pq
+/// + pq/(p − q) finds.
 pub(crate) fn selfish_main_fraction(q: f64) -> f64 {
     let p = 1.0 - q;
     (p * p * q + p - q) / ((p - q) * (1.0 + p * q) + p * q)
@@ -86,8 +92,8 @@ fn catalan(q: f64, gamma: f64) -> f64 {
     2.0 / (1.0 + (1.0 - 4.0 * (1.0 - gamma) * (1.0 - q) * q).sqrt())
 }
 
-/// The revenue of a lead-stubborn miner with a share `q` below one half. The tests check this closed
-/// form and the next against the decision process.
+/// The revenue of a lead-stubborn miner with a share `q` below one half. The tests check this
+/// closed form and the next against the decision process.
 pub(crate) fn lead_stubborn_revenue(q: f64, gamma: f64) -> f64 {
     let p = 1.0 - q;
     let gamma = gamma.max(MIN_GAMMA);
@@ -95,7 +101,8 @@ pub(crate) fn lead_stubborn_revenue(q: f64, gamma: f64) -> f64 {
     (q * (p + p * q - q * q) - p * q * (p - q) * lost) / (p + p * q - q)
 }
 
-/// The revenue of an equal-fork stubborn miner with a share `q` below one half. It earns nothing at γ = 0.
+/// The revenue of an equal-fork stubborn miner with a share `q` below one half. It earns nothing at
+/// γ = 0.
 pub(crate) fn equal_fork_stubborn_revenue(q: f64, gamma: f64) -> f64 {
     if gamma < MIN_GAMMA {
         return 0.0;

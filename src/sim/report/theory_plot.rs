@@ -8,11 +8,13 @@ use crate::statistics::Level;
 /// The legend of measured points.
 pub(super) const MEASURED: &str = "Measured, with 95 % interval";
 
+/// Converts a measurement to a point at `x`, in its usual display unit. Returns `None` if it has no
+/// value.
 pub(super) fn point(x: f64, measurement: &Measurement) -> Option<Point> {
     scaled_point(x, measurement, measurement.unit.shown().factor)
 }
 
-/// `factor` converts the measurement to the unit of the axis.
+/// Like `point`, but `factor` converts the measurement to the unit of the axis.
 pub(super) fn scaled_point(x: f64, measurement: &Measurement, factor: f64) -> Option<Point> {
     Some(Point {
         x,
@@ -37,7 +39,9 @@ pub(super) fn with_caveat<'a>(
     }
 }
 
-/// The theory's curves, with the measured points on them.
+/// Plots the theory's curves with the `measured` points, each of which has the formula's input as
+/// its position. `result` gives the label and the unit of the vertical axis, and `gamma` is the
+/// measured fraction of the ties that a selfish miner won.
 pub(super) fn theory_plot(
     comparison: &Comparison,
     result: &Measurement,

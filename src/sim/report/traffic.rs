@@ -6,7 +6,7 @@ use crate::statistics::{Level, Sample};
 /// The fraction of the set rate below which the traffic is reported as too low.
 const MIN_REACHED: f64 = 0.9;
 
-/// A time during which one rate was set.
+/// A time during which one rate was set. Times are in seconds, and rates in payments per second.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Period {
     pub(super) start: f64,
@@ -28,7 +28,8 @@ pub struct TrafficPeriods {
 }
 
 impl TrafficPeriods {
-    /// `sent` is the number of payments since the lab started.
+    /// Starts a new period if `record` starts the scenario or changes the rate. `sent` is the
+    /// number of payments since the lab started.
     pub fn apply(&mut self, record: &Record, sent: u64) {
         match record.event {
             Event::Started => self.since = Some(record.t),
@@ -45,6 +46,8 @@ impl TrafficPeriods {
         self.counted + (self.rate * (time - self.since.unwrap_or(time))) as u64
     }
 
+    /// Ends the current period at `end`, and starts the next. `sent` is the number of payments
+    /// since the lab started. Periods without traffic are not kept.
     pub fn end_period(&mut self, end: f64, sent: u64) {
         let Some(start) = self.since else { return };
         self.since = Some(end);
@@ -71,7 +74,8 @@ impl TrafficPeriods {
         let reached = sample.value()?;
         (high < MIN_REACHED * set_rate).then(|| {
             format!(
-                "the traffic reached {reached:.1} payments per second, although {set_rate:.1} were set"
+                "the traffic reached {reached:.1} payments per second, although {set_rate:.1} \
+                 were set"
             )
         })
     }

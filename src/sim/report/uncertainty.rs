@@ -1,5 +1,5 @@
-//! What a sample cannot show about its own error: the effects of a run's start and end, of retargeting,
-//! and of the differences between repeats (`docs/reference/statistics.md`).
+//! What a sample cannot show about its own error: the effects of a run's start and end, of
+//! retargeting, and of the differences between repeats (`docs/reference/statistics.md`).
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +11,8 @@ const MANY_RUNS: usize = 10;
 /// Fewer random networks than this are too often alike by chance.
 const MIN_NETWORKS: usize = 5;
 
+/// The corrections that turn a sample's own confidence interval into one for the long-run value.
+/// The default corrects nothing.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Uncertainty {
     /// The variance of the value, as a multiple of the variance that the sample shows.
@@ -39,8 +41,8 @@ impl Default for Uncertainty {
 }
 
 impl Uncertainty {
-    /// The uncertainty of the merged samples of several repeats. Repeats shrink the standard error, but
-    /// not the biases.
+    /// The uncertainty of the merged samples of several repeats. Repeats shrink the standard error,
+    /// but not the biases.
     pub(super) fn pooled<'a>(runs: impl Iterator<Item = (&'a Self, &'a Sample)> + Clone) -> Self {
         let sum = |term: fn(&Self) -> f64| runs.clone().map(|(run, _)| term(run)).sum::<f64>();
         let count = runs.clone().count() as f64;
@@ -56,6 +58,8 @@ impl Uncertainty {
     /// The distances from the value to the ends of its interval, by chance alone.
     fn margins(&self, sample: &Sample, level: Level) -> Option<[f64; 2]> {
         let value = sample.value()?;
+        // `within` comes from the variation within the runs. With enough repeats, the scatter
+        // between the runs gives a second estimate, which replaces it or can widen it.
         let within = sample.interval(level)?.map(|end| (end - value).abs() * self.variance.sqrt());
         let min_runs = if self.has_random_network { 2 } else { MANY_RUNS };
         if self.runs.len() < min_runs {
@@ -91,7 +95,8 @@ impl Uncertainty {
         Some([(value - below).max(0.0), (value + above).min(most)])
     }
 
-    /// Why the interval may not keep its level, if so.
+    /// Returns why the interval may contain the true value less often than its confidence level
+    /// says, or `None` if it is reliable.
     pub(super) fn doubt(&self, sample: &Sample) -> Option<&'static str> {
         let [below, above] = self.margins(sample, Level::P95)?;
         let [start_bias, end_bias] = self.biases(sample)?;

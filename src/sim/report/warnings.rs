@@ -13,8 +13,9 @@ use crate::scenario::observations::{BlockSize, Observations};
 
 /// A block with less free space than this is full: the largest background payment would not fit.
 const FULL_MARGIN: usize = 700;
-/// With a longer median delay, as a fraction of the block time, many blocks are found before a tie
-/// has reached their miners.
+/// The longest median delay, as a fraction of the block time, at which a given γ (the attacker's
+/// chance to win a tie) decides the ties alone. With more, many blocks are found before a tie has
+/// reached their miners.
 const MAX_DELAY_WITH_GAMMA: f64 = 0.05;
 /// A difficulty below this multiple of the first is close to its lower limit of 1/256.
 const NEAR_LOWEST_DIFFICULTY: f64 = 1.0 / 200.0;
@@ -79,6 +80,7 @@ fn delay_with_gamma(scenario: &Scenario, seen: &Observations) -> Option<String> 
 fn small_blocks(scenario: &Scenario, largest: BlockSize, varies_block_size: bool) -> Vec<String> {
     let BlockSize { bytes: largest, transactions } = largest;
     let limit = scenario.config.chain.max_block_size as usize;
+    // An empty block has only its coinbase transaction.
     let is_empty = transactions <= 1 && scenario.config.model.block_size.is_none();
     let is_full = !is_empty && largest + FULL_MARGIN >= limit;
     let is_limit_set = scenario.parameters.keys().any(|key| key.ends_with("max_block_size"));
@@ -103,6 +105,7 @@ fn small_blocks(scenario: &Scenario, largest: BlockSize, varies_block_size: bool
 pub(super) fn has_limited_link(scenario: &Scenario) -> bool {
     let config = &scenario.config;
     let overrides = || config.links.iter().filter_map(|(_, link)| link.bandwidth);
+    // The default bandwidth is unused if every listed link overrides it.
     let is_default_unused =
         matches!(&config.topology, Topology::Edges(edges) if edges.len() == overrides().count());
     let is_limited_by_default = config.link.bandwidth.is_some() && !is_default_unused;
