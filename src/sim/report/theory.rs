@@ -80,8 +80,8 @@ pub(crate) fn selfish_revenue(alpha: f64, gamma: f64) -> f64 {
 }
 
 /// The fraction of all finds that end in the main chain beside a selfish miner, whatever γ is. A
-/// cycle of Eyal and Sirer's state machine has (p²q + p − q)/(p − q) main-chain blocks, and 1 + pq
-/// + pq/(p − q) finds.
+/// cycle of Eyal and Sirer's state machine has (p²q + p − q)/(p − q) main-chain blocks, and
+/// 1 + pq + pq/(p − q) finds.
 pub(crate) fn selfish_main_fraction(q: f64) -> f64 {
     let p = 1.0 - q;
     (p * p * q + p - q) / ((p - q) * (1.0 + p * q) + p * q)
