@@ -66,7 +66,8 @@ impl Grant {
     }
 }
 
-/// Returns the permission of a request, if it is for the API and comes from an allowed origin.
+/// Returns the CORS grant for a request, if the request is for the API and comes from an allowed
+/// origin.
 pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<Grant> {
     let origin = request.headers().get(ORIGIN)?;
     let is_named = allowed.contains(&CorsOrigin::Named(origin.to_str().ok()?.to_owned()));
@@ -112,7 +113,8 @@ impl BroadcastPolicy {
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
             Self::Loopback if !is_local => {
-                "Only loopback clients may broadcast; start the node with --esplora-broadcast all to allow others."
+                "Only loopback clients may broadcast; start the node with --esplora-broadcast all \
+                 to allow others."
             }
             Self::Loopback if is_from_unnamed_origin(request) => {
                 "This page may only read; name its origin with --esplora-cors to let it broadcast."

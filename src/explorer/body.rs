@@ -15,6 +15,7 @@ const MAX_BODY_BYTES: usize = 256 << 10;
 /// Time that a client has to send the body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Reads the whole body. Fails with 413 if it is too large or cut off, and with 408 if it is late.
 pub(super) async fn read(request: Request) -> Result<Bytes, RequestError> {
     match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
         Ok(Ok(bytes)) => Ok(bytes),

@@ -31,7 +31,9 @@ pub(super) struct Reorg {
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) reorgs: AtomicU64,
+    /// Blocks connected to the active chain.
     pub(super) connected: AtomicU64,
+    /// Blocks rejected as invalid.
     pub(super) rejected: AtomicU64,
     /// Events skipped because the counting task lagged behind the event log.
     pub(super) missed: AtomicU64,

@@ -38,13 +38,15 @@ pub(super) fn admit(site: &Site, request: &Request) -> Result<Client, RequestErr
         configured(site)?;
         // Unlike a broadcast, this gives coins away, so `--esplora-broadcast all` does not allow it.
         if access::is_from_unnamed_origin(request) {
-            let message = "This page may not use the faucet; name its origin with --esplora-cors to allow that.";
+            let message = "This page may not use the faucet; name its origin with --esplora-cors \
+                to allow that.";
             return Err(RequestError::new(StatusCode::FORBIDDEN, message));
         }
     }
     Ok(Client(quarry_http::client_ip(request)))
 }
 
+/// Pays `amount` to `address`, as the user typed it. `client` must come from `admit`.
 pub(super) async fn pay(
     site: &Arc<Site>,
     client: Client,
@@ -58,7 +60,8 @@ pub(super) async fn pay(
     }
     if let Some(tools) = regtest::tools(site) {
         let mine = move |_: &Site| {
-            // The clock may be a mock time, before which no block may be dated.
+            // Date the blocks from the current time on. That may be a mock time, and no block may
+            // precede it.
             let (txid, block) = tools.faucet(&[address.pubkey_hash()], amount, Dating::StartNow)?;
             Ok(Paid { txid, block: Some((block.hash, block.height)) })
         };

@@ -8,10 +8,12 @@ use quarry_network::Diagnosis;
 
 use super::site::Site;
 
+/// `GET /healthy`: succeeds whenever the server responds.
 pub(super) async fn healthy() -> &'static str {
     "healthy\n"
 }
 
+/// `GET /ready`: responds with 200 if the node is ready, and otherwise with 503 and the reason.
 pub(super) async fn ready(State(site): State<Arc<Site>>, request: Request) -> (StatusCode, String) {
     match why_not_ready(&site, quarry_http::is_local(&request)) {
         None => (StatusCode::OK, "ready\n".to_owned()),
@@ -33,11 +35,12 @@ fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
         return Some(format!("the chain has failed: {detail}"));
     }
 
+    // A node without networking has no peers to wait for, so it is ready.
     let network = site.context.network.as_ref()?;
     let peers = network.status().borrow().peers;
     let mut diagnosis = network.diagnosis();
     if !is_local {
-        // The cause can contain a peer's address.
+        // `alone` explains why no peer is connected, and can contain a peer's address.
         diagnosis.alone = None;
     }
     let lacks_peers = site.config.expects_peers && peers == 0;
@@ -52,6 +55,7 @@ fn why_not_ready(site: &Site, is_local: bool) -> Option<String> {
 /// Returns why the node is stuck behind its peers, or why it has none. `lacks_peers` means that
 /// peers are expected but none is connected.
 fn peer_problem(diagnosis: &Diagnosis, lacks_peers: bool) -> Option<String> {
+    // A node whose configured peers all turned out to be itself has no peer to wait for.
     if !lacks_peers || diagnosis.has_only_itself {
         return diagnosis.stuck.clone();
     }

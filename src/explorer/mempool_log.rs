@@ -55,7 +55,8 @@ enum Arrival {
     Event(u64),
 }
 
-/// Follows the mempool's events.
+/// A copy of the mempool's transaction list, kept up to date from the node's events. It adds their
+/// arrival order, a lookup by script hash, and the recently added and removed transactions.
 pub(super) struct MempoolLog {
     events: EventLog,
     mempool: MempoolHandle,
@@ -64,16 +65,19 @@ pub(super) struct MempoolLog {
 
 /// The mempool as of the latest event.
 pub(super) struct State {
+    /// The events that have not been applied yet.
     unread: EventReader,
+    /// The transactions that are in the mempool.
     entries: HashMap<Txid, (Arc<Transaction>, Arrival)>,
     /// Whether `entries` lacks transactions that predate the log or a gap in the events.
     is_partial: bool,
     /// The scripts that `entries` pay. Built on first use.
     scripts: Option<Scripts>,
-    /// Newest first.
+    /// The transactions that left the mempool unconfirmed, newest first.
     removed: VecDeque<Removed>,
+    /// The total serialized size of `removed`.
     removed_bytes: usize,
-    /// Newest first.
+    /// The transactions that entered the mempool last, newest first.
     recent: VecDeque<Recent>,
 }
 
@@ -111,7 +115,8 @@ impl MempoolLog {
 
     /// Returns the current state. Blocking.
     pub(super) fn current(&self) -> Result<MutexGuard<'_, State>, MempoolStopped> {
-        // The mempool thread publishes its pending events before it responds.
+        // Only the round trip matters: the mempool thread publishes its pending events before it
+        // responds.
         self.mempool.info_blocking()?;
         // Poisoning is harmless: at worst, an entry is missing.
         let mut state = lock(&self.state);

@@ -18,6 +18,7 @@ use super::error::RequestError;
 use super::health::is_ready;
 use super::site::Site;
 
+/// `GET /metrics`: the metrics of the node, and of each optional component that is running.
 pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Result<MetricsPage, RequestError> {
     let mempool = site.context.mempool.info().await?;
     let is_faucet_empty = match site.context.faucet.clone() {
@@ -126,7 +127,8 @@ fn add_mempool(page: &mut MetricsPage, mempool: &MempoolInfo) {
 }
 
 fn add_network(page: &mut MetricsPage, network: &NetworkHandle, reader: &ChainReader) {
-    // Only the names are public, and several conditions can share one.
+    // A condition is a problem that keeps the node from working as usual. Only its name is
+    // exported, because its text may be private. The set removes duplicate names.
     let names: BTreeSet<_> =
         network.conditions(reader).into_iter().map(|condition| condition.name).collect();
     page.labelled(

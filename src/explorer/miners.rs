@@ -10,6 +10,7 @@ use super::site::Site;
 /// Maximum number of blocks whose miner is cached. It exceeds the size of the largest block tree.
 const MAX_CACHED: usize = 6_000;
 
+/// The recipient of a block's reward.
 pub(super) struct Miner {
     pub(super) hash: PubkeyHash,
     pub(super) address: String,
@@ -17,7 +18,7 @@ pub(super) struct Miner {
     pub(super) is_own: bool,
 }
 
-/// Returns `None` if the block is not stored, or pays no address.
+/// Returns the miner of a block, or `None` if the block is not stored or pays no address.
 pub(super) fn miner_of(site: &Site, block: BlockHash) -> Result<Option<Miner>, RequestError> {
     let mining_address = site.context.miner.as_ref().and_then(|miner| miner.status().payout);
     let Some(hash) = recipient(site, block)? else {
@@ -27,6 +28,7 @@ pub(super) fn miner_of(site: &Site, block: BlockHash) -> Result<Option<Miner>, R
     Ok(Some(Miner { hash, address, is_own: mining_address == Some(hash) }))
 }
 
+/// Returns the key hash that the block's first coinbase output pays, from the cache if possible.
 fn recipient(site: &Site, block: BlockHash) -> Result<Option<PubkeyHash>, RequestError> {
     if let Some(cached) = lock(&site.miner_cache).get(&block) {
         return Ok(*cached);

@@ -12,7 +12,8 @@ pub(super) fn tools(site: &Site) -> Option<Regtest> {
     site.reader().spec().is_regtest().then(|| miner.regtest(&context.chain, &context.mempool))
 }
 
-/// Returns when the node mines blocks without being asked.
+/// Returns the settings for automatic blocks, which are mined on a timer or for each transaction.
+/// Both are off on a node without a miner.
 pub(super) fn auto_mining(site: &Site) -> AutoMining {
     site.context.miner.as_ref().map(MinerHandle::auto_mining).unwrap_or_default()
 }
@@ -26,7 +27,8 @@ pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
     Some(format!("test account {index}"))
 }
 
-/// Returns whether automatic blocks are on and leave out this mempool transaction.
+/// Returns whether a mempool transaction is held: a reorg returned it to the mempool, and the node
+/// mines automatic blocks that leave it out.
 pub(super) fn is_held(site: &Site, txid: &Txid) -> bool {
     let auto = auto_mining(site);
     let mines_automatically = auto.automine || auto.block_time.is_some();

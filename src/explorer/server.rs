@@ -35,7 +35,8 @@ const MAX_SUBSCRIBERS: usize = 64;
 
 /// Content Security Policy. Even if block data injected markup, a page could load only this
 /// server's script and stylesheet, and could contact no other origin.
-const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; \
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; \
+                      img-src 'self'; \
                       base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 /// Headers added to every response.
 const RESPONSE_HEADERS: [(HeaderName, &str); 4] = [
@@ -118,7 +119,8 @@ async fn check_parameters(request: Request, next: Next) -> Response {
 
 /// Middleware that enforces the host policy and CORS, and adds the security headers.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
-    // The explorer's own pages need no grant, and must not count as allowed only by `*`.
+    // Only a request that the host policy would reject needs a CORS grant. The explorer's own pages
+    // pass that policy. With a grant from `*`, they would lose the right to broadcast.
     let grant = access::cross_origin(&site.config.cors_origins, &request)
         .filter(|_| site.hosts.check(request.headers()).is_err());
     if let Some(grant) = &grant {

@@ -76,9 +76,11 @@ pub(super) struct Site {
     pub(super) counters: Arc<Counters>,
     /// Concurrency limit for subscribers of the event stream.
     pub(super) subscribers: Arc<Semaphore>,
+    /// Cancelled when the node stops.
     pub(super) cancel: CancellationToken,
     /// Random ID of this run of the node, used in event IDs.
     pub(super) run: u64,
+    /// Checks the `Host` and `Origin` headers of each request.
     pub(super) hosts: HostPolicy,
     /// Concurrency limit for pages that read from disk.
     pub(super) permits: PermitPool,

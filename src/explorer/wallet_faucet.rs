@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use super::error::RequestError;
 
-/// Payments that one client gets per [`WINDOW`]. With more, a script in a loop would drain the
-/// rewards. With fewer, the tests of one service, or a team behind one proxy, would run out.
+/// Payments that one client gets per `WINDOW`. A higher limit would let a script drain the wallet.
+/// A lower one would stop a test suite, or a team that shares one IP address.
 pub(super) const PAYMENTS_PER_CLIENT: usize = 60;
 /// The period over which a client's payments are counted.
 const WINDOW: Duration = Duration::from_secs(3600);
@@ -50,20 +50,21 @@ type SendPayment = dyn Fn(PubkeyHash, Amount) -> Result<Txid, Unpaid> + Send + S
 /// Returns what the wallet can spend now, or `None` if that is unknown. Blocking.
 type QueryBalance = dyn Fn() -> Option<Amount> + Send + Sync;
 
-/// The state of `--faucet`.
+/// Pays coins from a wallet to anyone who requests them, with a limit on each payment and an hourly
+/// quota for each client.
 pub struct Faucet {
     /// The largest payment.
     pub(super) cap: Amount,
-    wallet: Box<SendPayment>,
+    send_payment: Box<SendPayment>,
     balance: Box<QueryBalance>,
     recent: Mutex<RecentPayments>,
     log_limiter: Mutex<LogLimiter>,
     /// The instant from which the times of `log_limiter` are measured.
     started: Instant,
-    /// Payments have a pool of their own, so that they cannot hold up the pages.
-    permits: PermitPool,
-    /// Metrics scrapes have a separate pool, so that they cannot hold up the payments.
-    scrapes: PermitPool,
+    /// Lets one payment run at a time. The pages use another pool, so payments cannot delay them.
+    payment_permits: PermitPool,
+    /// Lets one metrics scrape query the balance at a time, without using the payments' permit.
+    scrape_permits: PermitPool,
 }
 
 /// A client that may use the faucet, identified by its IP address if that is known.
@@ -96,16 +97,16 @@ impl RecentPayments {
 
 impl Faucet {
     /// Creates a faucet that pays at most `cap` per request.
-    pub fn new(cap: Amount, wallet: Box<SendPayment>, balance: Box<QueryBalance>) -> Self {
+    pub fn new(cap: Amount, send_payment: Box<SendPayment>, balance: Box<QueryBalance>) -> Self {
         Self {
             cap,
-            wallet,
+            send_payment,
             balance,
             recent: Mutex::default(),
             log_limiter: Mutex::new(LogLimiter::new("the faucet", LOGGED_FAILURES)),
             started: Instant::now(),
-            permits: PermitPool::new(1, QUEUE_TIMEOUT),
-            scrapes: PermitPool::new(1, SCRAPE_TIMEOUT),
+            payment_permits: PermitPool::new(1, QUEUE_TIMEOUT),
+            scrape_permits: PermitPool::new(1, SCRAPE_TIMEOUT),
         }
     }
 
@@ -113,7 +114,7 @@ impl Faucet {
     /// wallet is busy or has failed.
     pub(super) async fn check_empty(self: Arc<Self>) -> Option<bool> {
         let cap = self.cap;
-        let permit = self.scrapes.acquire().await?;
+        let permit = self.scrape_permits.acquire().await?;
         let query = permit.run(move || (self.balance)());
         let Ok(Ok(Some(balance))) = timeout(SCRAPE_TIMEOUT, query).await else {
             return None;
@@ -121,13 +122,14 @@ impl Faucet {
         Some(balance <= cap)
     }
 
+    /// Waits for the payments ahead of this one, and then pays on a blocking thread.
     pub(super) async fn pay(
         self: Arc<Self>,
         client: Client,
         recipient: PubkeyHash,
         amount: Amount,
     ) -> Result<Txid, RequestError> {
-        let Some(permit) = self.permits.acquire().await else {
+        let Some(permit) = self.payment_permits.acquire().await else {
             return Err(RequestError::unavailable("The faucet is busy"));
         };
         permit
@@ -136,6 +138,7 @@ impl Faucet {
             .map_err(|error| RequestError::internal(&error))?
     }
 
+    /// Enforces the cap and the client's quota, and has the wallet pay. Blocking.
     fn send(
         &self,
         client: Client,
@@ -148,13 +151,14 @@ impl Faucet {
         }
         let now = Instant::now();
         lock(&self.recent).add(now, client).map_err(quota_exceeded)?;
-        (self.wallet)(recipient, amount).map_err(|unpaid| {
+        (self.send_payment)(recipient, amount).map_err(|unpaid| {
             // A failure does not count towards the client's quota.
             lock(&self.recent).remove(now, client);
             self.explain(unpaid, amount)
         })
     }
 
+    /// Converts the wallet's failure into a 503 response that is safe to show to any client.
     fn explain(&self, unpaid: Unpaid, amount: Amount) -> RequestError {
         let message = match unpaid {
             Unpaid::Behind => return RequestError::unavailable("The faucet's node is syncing"),
@@ -187,9 +191,11 @@ impl Faucet {
 
 /// Returns the error for a client that must `wait` for its next payment.
 fn quota_exceeded(wait: Duration) -> RequestError {
+    // Round up, so that the client does not retry too early.
     let minutes = wait.as_secs() / 60 + 1;
     let message = format!(
-        "This faucet pays each client {PAYMENTS_PER_CLIENT} times per hour; try again in {minutes} min."
+        "This faucet pays each client {PAYMENTS_PER_CLIENT} times per hour; try again in {minutes} \
+         min."
     );
     RequestError::new(StatusCode::TOO_MANY_REQUESTS, message)
 }

@@ -1,4 +1,8 @@
-//! `/address/…` and `/scripthash/…`: totals, histories and UTXOs.
+//! The Esplora endpoints under `/address` and `/scripthash`: totals, histories and UTXOs.
+//!
+//! Both prefixes share their handlers, so each route below also exists as `/scripthash/{id}/…`.
+//! Only P2PKH scripts are indexed. The index is keyed by a script's public key hash, which this
+//! file calls its `owner`.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -33,9 +37,12 @@ pub(super) enum IdKind {
     ScriptHash,
 }
 
+/// The path parameters of a route.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Params {
+pub(super) struct ScriptPath {
+    /// An address or a script hash, depending on the route's `IdKind`.
     id: String,
+    /// The last transaction of the previous page. Only `/txs/chain/{last_seen}` has it.
     last_seen: Option<Txid>,
 }
 
@@ -62,21 +69,24 @@ impl ScriptId {
     }
 
     /// Runs `work` with the script's key hash and the mempool transactions that `selector` picks.
-    /// Returns the default for a script hash that no transaction has paid.
-    async fn read<U: Send + 'static, T: Default + Send + 'static>(
+    /// Returns `None` for a script hash that no transaction has paid, because its key hash is
+    /// unknown.
+    async fn read<U: Send + 'static, T: Send + 'static>(
         self,
         site: &Arc<Site>,
         selector: impl Fn(&Pool, &PubkeyHash) -> Unconfirmed<U> + Clone + Send + 'static,
         work: impl Fn(&View<'_, U>, PubkeyHash) -> Result<T, RequestError> + Clone + Send + 'static,
-    ) -> Result<T, RequestError> {
+    ) -> Result<Option<T>, RequestError> {
         let owner = match self {
             Self::Address(address) => Some(address.pubkey_hash()),
             Self::ScriptHash(hash) => script_owner(site, hash).await?,
         };
         let Some(owner) = owner else {
-            return Ok(T::default());
+            return Ok(None);
         };
-        read_with(site, move |pool| selector(pool, &owner), move |view| work(view, owner)).await
+        read_with(site, move |pool| selector(pool, &owner), move |view| work(view, owner))
+            .await
+            .map(Some)
     }
 }
 
@@ -101,6 +111,7 @@ async fn script_owner(
     Ok(owner)
 }
 
+/// The `address` or `scripthash` key with which a `Summary` names its script.
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
 enum ScriptName {
@@ -108,6 +119,7 @@ enum ScriptName {
     ScriptHash(String),
 }
 
+/// The response of `GET /address/{id}`.
 #[derive(Serialize)]
 struct Summary {
     #[serde(flatten)]
@@ -116,15 +128,18 @@ struct Summary {
     mempool_stats: AddressTotals,
 }
 
+/// `GET /address/{id}`: the totals of a script's confirmed and unconfirmed transactions.
 pub(super) async fn summary(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
-    Path(params): Path<Params>,
+    Path(params): Path<ScriptPath>,
 ) -> ApiResult {
     let script = ScriptId::parse(&site, kind, &params.id)?;
-    let totals =
+    let read_totals =
         |view: &View<'_, Amounts>, owner| Ok((view.branch.totals(&owner)?, mempool_totals(view)?));
-    let (chain_stats, mempool_stats) = script.read(&site, Pool::address_amounts, totals).await?;
+    let totals = script.read(&site, Pool::address_amounts, read_totals).await?;
+    // An unknown script has no transactions, so all its totals are zero.
+    let (chain_stats, mempool_stats) = totals.unwrap_or_default();
     json(Summary {
         name: match script {
             ScriptId::Address(address) => ScriptName::Address(address.to_string()),
@@ -135,6 +150,7 @@ pub(super) async fn summary(
     })
 }
 
+/// Adds up what the selected mempool transactions pay to the script and spend from it.
 fn mempool_totals(view: &View<'_, Amounts>) -> Result<AddressTotals, RequestError> {
     let mut totals = AddressTotals::default();
     for (_, amounts) in in_mempool(view)? {
@@ -158,20 +174,22 @@ fn in_mempool<'a, T>(view: &'a View<'_, T>) -> Result<Unconfirmed<&'a T>, Reques
     Ok(unconfirmed)
 }
 
-/// `?after_txid=TXID`, with which clients of mempool.space page through a history. They would
-/// request the first page for ever if it were ignored.
+/// The query `?after_txid=TXID`, with which clients of mempool.space page through a history. If it
+/// were ignored, such a client would get the first page again and again.
 #[derive(Debug, Deserialize)]
-pub(super) struct After {
+pub(super) struct HistoryQuery {
     after_txid: Option<Txid>,
 }
 
-pub(super) async fn newest(
+/// `GET /address/{id}/txs`: a page of unconfirmed transactions followed by a page of confirmed
+/// ones, newest first.
+pub(super) async fn transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
-    Path(params): Path<Params>,
-    Query(After { after_txid }): Query<After>,
+    Path(params): Path<ScriptPath>,
+    Query(HistoryQuery { after_txid }): Query<HistoryQuery>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, Pool::address_transactions, move |view, owner| {
+    respond_with_list(&site, kind, &params.id, Pool::address_transactions, move |view, owner| {
         let mut page = unconfirmed_page(view, after_txid)?;
         page.extend(confirmed_page(view, owner, after_txid)?);
         Ok(page)
@@ -179,38 +197,42 @@ pub(super) async fn newest(
     .await
 }
 
-pub(super) async fn confirmed(
+/// `GET /address/{id}/txs/chain[/{last_seen}]`: a page of confirmed transactions, newest first.
+pub(super) async fn confirmed_transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
-    Path(Params { id, last_seen }): Path<Params>,
+    Path(ScriptPath { id, last_seen }): Path<ScriptPath>,
 ) -> ApiResult {
+    // The mempool is needed only to recognise a `last_seen` that is unconfirmed.
     let selector = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
-    list(&site, kind, &id, selector, move |view, owner| confirmed_page(view, owner, last_seen))
+    respond_with_list(&site, kind, &id, selector, move |view, owner| confirmed_page(view, owner, last_seen))
         .await
 }
 
-pub(super) async fn unconfirmed(
+/// `GET /address/{id}/txs/mempool`: the newest unconfirmed transactions. It has no further pages.
+pub(super) async fn unconfirmed_transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
-    Path(params): Path<Params>,
+    Path(params): Path<ScriptPath>,
 ) -> ApiResult {
     let last_seen = None;
-    list(&site, kind, &params.id, Pool::address_transactions, move |view, _| {
+    respond_with_list(&site, kind, &params.id, Pool::address_transactions, move |view, _| {
         unconfirmed_page(view, last_seen)
     })
     .await
 }
 
+/// `GET /address/{id}/utxo`: the script's unspent outputs, including unconfirmed ones.
 pub(super) async fn utxos(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
-    Path(params): Path<Params>,
+    Path(params): Path<ScriptPath>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, Pool::address_transactions, unspent).await
+    respond_with_list(&site, kind, &params.id, Pool::address_transactions, unspent).await
 }
 
 /// Responds with the `items` of a script, or with an empty list if the script is unknown.
-async fn list<T: Serialize>(
+async fn respond_with_list<T: Serialize>(
     site: &Arc<Site>,
     kind: IdKind,
     id: &str,
@@ -219,13 +241,14 @@ async fn list<T: Serialize>(
 ) -> ApiResult {
     let script = ScriptId::parse(site, kind, id)?;
     let response =
-        script.read(site, selector, move |view, owner| json(items(view, owner)?).map(Some)).await?;
+        script.read(site, selector, move |view, owner| json(items(view, owner)?)).await?;
     match response {
         Some(response) => Ok(response),
         None => json(Vec::<T>::new()),
     }
 }
 
+/// Returns the page of unconfirmed transactions that follows `last_seen`, newest first.
 fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJson>, RequestError> {
     let mut transactions = in_mempool(view)?;
     if transactions.len() > 1 {
@@ -248,6 +271,7 @@ fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJs
         .collect()
 }
 
+/// Returns the page of confirmed transactions that follows `last_seen`, newest first.
 fn confirmed_page(
     view: &View<'_>,
     owner: PubkeyHash,
@@ -284,11 +308,13 @@ fn history_cursor(view: &View<'_>, txid: Txid) -> Result<Option<(u32, u32)>, Req
     )))
 }
 
+/// An entry in the response of `GET /address/{id}/utxo`.
 #[derive(Serialize)]
 struct Utxo {
     txid: Txid,
     vout: u32,
     status: Status,
+    /// In satoshis.
     value: u64,
 }
 
@@ -329,16 +355,20 @@ fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError
     Ok(utxos)
 }
 
-pub(super) async fn with_prefix(
+/// `GET /address-prefix/{prefix}`: the first addresses that start with `prefix` and have a
+/// confirmed transaction.
+pub(super) async fn search_by_prefix(
     State(site): State<Arc<Site>>,
     prefix: Option<Path<String>>,
 ) -> ApiResult {
+    // The route `/address-prefix/` has no parameter, and matches every address.
     let prefix = prefix.map(|Path(prefix)| prefix).unwrap_or_default();
     read_chain(&site, move |view| {
         let version = view.site.reader().spec().address_version;
         let mut addresses = Vec::new();
         for owner in view.branch.store.addresses(&prefix) {
             let owner = owner?;
+            // The index also keeps addresses whose only transactions are in disconnected blocks.
             if view.branch.totals(&owner)?.tx_count > 0 {
                 addresses.push(Address::new(owner, version).to_string());
             }

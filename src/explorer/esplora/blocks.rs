@@ -24,21 +24,22 @@ fn not_found(hash: &BlockHash) -> RequestError {
     RequestError::not_found(format!("Block {hash} not found."))
 }
 
-fn info_of(reader: &ChainReader, hash: &BlockHash) -> Result<HeaderInfo, RequestError> {
+fn require_header(reader: &ChainReader, hash: &BlockHash) -> Result<HeaderInfo, RequestError> {
     reader.header_info(hash).ok_or_else(|| not_found(hash))
 }
 
-fn body_of(reader: &ChainReader, hash: &BlockHash) -> Result<Block, RequestError> {
+fn require_block(reader: &ChainReader, hash: &BlockHash) -> Result<Block, RequestError> {
     reader.block(hash)?.ok_or_else(|| not_found(hash))
 }
 
-fn active_at(reader: &ChainReader, height: u32) -> Result<BlockHash, RequestError> {
+fn require_hash_at(reader: &ChainReader, height: u32) -> Result<BlockHash, RequestError> {
     reader.hash_at(height).ok_or_else(|| {
         let tip = reader.tip().height;
         RequestError::not_found(format!("No block at height {height}; the tip is at height {tip}."))
     })
 }
 
+/// Describes a block in Esplora's format. Fails with 404 if only its header is stored.
 fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestError> {
     let size = reader.raw_block(&info.hash)?.ok_or_else(|| not_found(&info.hash))?.len();
     let header = &info.header;
@@ -59,23 +60,26 @@ fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestErr
     }))
 }
 
+/// `GET /block/{hash}`: the header fields, size and transaction count of a block.
 pub(super) async fn block(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
-        let info = info_of(site.reader(), &hash)?;
+        let info = require_header(site.reader(), &hash)?;
         json(describe(site.reader(), &info)?)
     })
     .await
 }
 
+/// `GET /block/{hash}/header`: the serialized header, in hexadecimal.
 pub(super) async fn header(
     State(site): State<Arc<Site>>,
     Path(hash): Path<BlockHash>,
 ) -> ApiResult {
-    let info = info_of(site.reader(), &hash)?;
+    let info = require_header(site.reader(), &hash)?;
     text(hex::encode(info.header.to_array()))
 }
 
-/// An unknown block is not in the best chain, as on Blockstream's server.
+/// `GET /block/{hash}/status`: whether a block is in the active chain, and its successor there. As
+/// on Blockstream's server, an unknown block is reported as not in that chain, not as an error.
 pub(super) async fn status(
     State(site): State<Arc<Site>>,
     Path(hash): Path<BlockHash>,
@@ -93,13 +97,16 @@ pub(super) async fn status(
     }))
 }
 
+/// The path parameters of `/block/{hash}/txs/{start}`.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(super) struct Page {
     hash: BlockHash,
+    /// The index in the block of the page's first transaction.
     #[serde(default)]
     start: usize,
 }
 
+/// `GET /block/{hash}/txs[/{start}]`: a page of a block's transactions.
 pub(super) async fn transactions(
     State(site): State<Arc<Site>>,
     Path(Page { hash, start }): Path<Page>,
@@ -110,7 +117,7 @@ pub(super) async fn transactions(
         )));
     }
     read_chain(&site, move |view| {
-        let block = body_of(view.site.reader(), &hash)?;
+        let block = require_block(view.site.reader(), &hash)?;
         let mut page = Vec::new();
         for tx in transactions_from(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
             let txid = tx.txid();
@@ -134,27 +141,30 @@ fn transactions_from(block: &Block, index: usize) -> Result<&[Transaction], Requ
     Ok(&block.transactions[index..])
 }
 
+/// `GET /block/{hash}/txids`: the IDs of all transactions of a block.
 pub(super) async fn txids(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
-        let block = body_of(site.reader(), &hash)?;
+        let block = require_block(site.reader(), &hash)?;
         let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
         json(txids)
     })
     .await
 }
 
+/// `GET /block/{hash}/txid/{index}`: the ID of the transaction at `index` in a block.
 pub(super) async fn txid(
     State(site): State<Arc<Site>>,
     Path((hash, index)): Path<(BlockHash, usize)>,
 ) -> ApiResult {
     site.blocking(move |site| {
-        let block = body_of(site.reader(), &hash)?;
+        let block = require_block(site.reader(), &hash)?;
         let tx = &transactions_from(&block, index)?[0];
         text(tx.txid())
     })
     .await
 }
 
+/// `GET /block/{hash}/raw`: the serialized block, in binary.
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
     site.blocking(move |site| {
         let bytes = site.reader().raw_block(&hash)?.ok_or_else(|| not_found(&hash))?;
@@ -163,15 +173,17 @@ pub(super) async fn raw(State(site): State<Arc<Site>>, Path(hash): Path<BlockHas
     .await
 }
 
+/// `GET /block-height/{height}`: the hash of the active chain's block at `height`.
 pub(super) async fn hash_at(State(site): State<Arc<Site>>, Path(height): Path<u32>) -> ApiResult {
-    text(active_at(&site.reader().view(), height)?)
+    text(require_hash_at(&site.reader().view(), height)?)
 }
 
+/// `GET /blocks[/{height}]`: a page of the active chain, from `height` or the tip downwards.
 pub(super) async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> ApiResult {
     site.blocking(move |site| {
         let reader = &site.reader().view();
         let first = match height {
-            Some(Path(height)) => active_at(reader, height)?,
+            Some(Path(height)) => require_hash_at(reader, height)?,
             None => reader.tip().hash,
         };
         let infos = std::iter::successors(reader.header_info(&first), |info| {
@@ -186,10 +198,12 @@ pub(super) async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>
     .await
 }
 
+/// `GET /blocks/tip/height`: the height of the active chain.
 pub(super) async fn tip_height(State(site): State<Arc<Site>>) -> ApiResult {
     text(site.reader().view().tip().height)
 }
 
+/// `GET /blocks/tip/hash`: the hash of the active chain's last block.
 pub(super) async fn tip_hash(State(site): State<Arc<Site>>) -> ApiResult {
     text(site.reader().view().tip().hash)
 }

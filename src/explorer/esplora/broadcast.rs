@@ -1,4 +1,5 @@
-//! `POST /tx` and `POST /txs/package`.
+//! The Esplora endpoints that submit transactions to the mempool: `POST /tx` and
+//! `POST /txs/package`.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// Checks the parameters, and returns the fee limit in sat/kvB.
+    /// Checks the parameters, and returns the fee limit in sat/kvB, or `None` for no limit.
     fn max_fee_rate(&self) -> Result<Option<u64>, RequestError> {
         if let Some(text) = &self.maxburnamount {
             parse_coins("maxburnamount", text)?;
@@ -53,6 +54,7 @@ async fn read_body(site: &Site, request: Request) -> Result<Bytes, RequestError>
     body::read(request).await
 }
 
+/// Decodes a hexadecimal transaction, and attaches the fee limit in sat/kvB.
 fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {
     let bytes = hex::decode(digits.trim_ascii()).map_err(|error| {
         RequestError::bad_request(format!("TX decode failed: expected hexadecimal: {error}"))
@@ -67,7 +69,8 @@ fn describe_rejection(error: &RejectError) -> String {
     format!("{}, {error}", error.reject_reason())
 }
 
-/// Waits until the transactions `txids` are mined, if automine is on.
+/// Waits until the transactions `txids` are mined, if automine is on: the regtest mode in which the
+/// node mines a block for each new transaction.
 fn confirm(site: &Site, txids: &[Txid]) -> Result<(), RequestError> {
     if let Some(tools) = regtest::tools(site) {
         tools.confirm(txids)?;
@@ -75,6 +78,7 @@ fn confirm(site: &Site, txids: &[Txid]) -> Result<(), RequestError> {
     Ok(())
 }
 
+/// `POST /tx`: submits the hexadecimal transaction in the body, and responds with its ID.
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,
     Query(limits): Query<Limits>,
@@ -115,7 +119,8 @@ pub(super) fn coins(amount: Amount) -> Option<Number> {
     amount.to_decimal_string8().parse().ok()
 }
 
-/// Responds as Bitcoin Core's `submitpackage` does, with fees in coins.
+/// `POST /txs/package`: submits a child and its parents, given as a JSON array of hexadecimal
+/// transactions. Responds as Bitcoin Core's `submitpackage` does, with fees in coins.
 pub(super) async fn package(
     State(site): State<Arc<Site>>,
     Query(limits): Query<Limits>,
@@ -148,6 +153,7 @@ fn decode_package(
     }
 }
 
+/// Fails with 400 unless the package is well formed and consists of a child and its parents.
 fn check_package(package: &[TxSubmission], txids: &[Txid]) -> Result<(), RequestError> {
     if !Policy::is_child_with_parents(package, txids) {
         return Err(RequestError::bad_request(

@@ -1,4 +1,5 @@
-//! `POST /faucet`, with the request and the response of Nigiri's faucet.
+//! `POST /faucet`. The request and the response are those of the faucet of Nigiri, a regtest
+//! toolkit, so that clients written for Nigiri work unchanged.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ use crate::error::RequestError;
 use crate::faucet::{self, Paid};
 use crate::site::Site;
 
-/// Unknown keys are rejected, because a misspelt `amount` would pay the default.
+/// The request body. Unknown keys are rejected, because a misspelt `amount` would otherwise pay the
+/// default amount.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Payment {
@@ -24,12 +26,13 @@ struct Payment {
     /// In coins, as a number or a string.
     #[serde(default)]
     amount: Value,
-    /// Nigiri reads this key only on Liquid.
+    /// Accepted and ignored. Nigiri uses this key only on the Liquid sidechain.
     #[serde(default, rename = "asset")]
     _asset: IgnoredAny,
 }
 
 impl Payment {
+    /// Returns the requested amount, which is one coin by default.
     fn amount(&self) -> Result<Amount, RequestError> {
         match &self.amount {
             Value::Null => parse_coins("amount", "1"),
@@ -39,6 +42,7 @@ impl Payment {
     }
 }
 
+/// `POST /faucet`: pays an address. On regtest, the response also names the confirming block.
 pub(super) async fn pay(State(site): State<Arc<Site>>, request: Request) -> ApiResult {
     let client = faucet::admit(&site, &request)?;
     let body = body::read(request).await?;

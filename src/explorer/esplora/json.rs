@@ -99,7 +99,7 @@ struct Output {
 }
 
 impl TxJson {
-    /// `spent` has the output that each input spends.
+    /// Describes `tx`. `spent` has the output that each input spends, or `None` if that is unknown.
     pub(super) fn new(
         tx: &Transaction,
         spent: &[Option<TxOut>],
@@ -125,6 +125,7 @@ impl TxJson {
             vout: outputs.collect(),
             size,
             weight: size * WEIGHT_PER_BYTE,
+            // The format always has a fee, so a coinbase or an unknown spent output gives 0.
             fee: fee(tx, spent).unwrap_or(0),
             status,
         }

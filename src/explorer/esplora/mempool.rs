@@ -1,4 +1,4 @@
-//! `/mempool/…` and `/fee-estimates`.
+//! The Esplora endpoints for the mempool and for fee estimates.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,6 +37,7 @@ fn per_byte(rate: u64) -> f64 {
     rate as f64 / 1000.0
 }
 
+/// `GET /mempool`: the mempool's transaction count, size, total fee and fee histogram.
 pub(super) async fn summary(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
@@ -83,6 +84,7 @@ fn histogram(rates: impl Iterator<Item = (u64, u64)>) -> Vec<(f64, u64)> {
     bars
 }
 
+/// `GET /mempool/txids`: the IDs of all mempool transactions.
 pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
@@ -91,6 +93,7 @@ pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
     .await
 }
 
+/// `GET /mempool/recent`: the transactions that entered the mempool last.
 pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         require_loaded(site)?;
@@ -99,6 +102,7 @@ pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
     .await
 }
 
+/// `GET /fee-estimates`: a fee rate in sat/vB for each confirmation target, in blocks.
 pub(super) async fn fee_estimates(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         let info = require_loaded(site)?;

@@ -28,6 +28,7 @@ struct ContainingBlock {
     txids: Vec<Txid>,
 }
 
+/// `GET /tx/{txid}`: a transaction of the active chain or the mempool, as JSON.
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
@@ -39,7 +40,8 @@ pub(super) async fn transaction(
     .await
 }
 
-/// An unknown transaction is unconfirmed, as on Blockstream's server.
+/// `GET /tx/{txid}/status`: the block that confirms a transaction, if any. As on Blockstream's
+/// server, an unknown transaction is reported as unconfirmed, not as an error.
 pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
     read_tx(&site, txid, move |view| {
         let position = view.branch.position(&txid)?;
@@ -48,6 +50,7 @@ pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>
     .await
 }
 
+/// `GET /tx/{txid}/hex`: the serialized transaction, in hexadecimal.
 pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
     read_tx(&site, txid, move |view| {
         let (indexed, _) = view.find(&txid)?;
@@ -56,6 +59,7 @@ pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -
     .await
 }
 
+/// `GET /tx/{txid}/raw`: the serialized transaction, in binary.
 pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
     read_tx(&site, txid, move |view| {
         let (indexed, _) = view.find(&txid)?;
@@ -64,6 +68,7 @@ pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -
     .await
 }
 
+/// `GET /tx/{txid}/merkle-proof`: the proof of inclusion in a block, in Electrum's format.
 pub(super) async fn merkle_proof(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
@@ -76,6 +81,8 @@ pub(super) async fn merkle_proof(
     .await
 }
 
+/// `GET /tx/{txid}/merkleblock-proof`: the proof of inclusion as a BIP37 merkle block, in
+/// hexadecimal.
 pub(super) async fn merkle_block(
     State(site): State<Arc<Site>>,
     Path(txid): Path<Txid>,
@@ -100,11 +107,13 @@ fn containing_block(view: &View<'_>, txid: &Txid) -> Result<ContainingBlock, Req
 /// Returns the sibling of each node on the path from leaf `index` to the merkle root.
 fn merkle_branch(mut level: Vec<Txid>, mut index: usize) -> Vec<Txid> {
     let mut branch = Vec::new();
+    // The pattern matches every level below the root, which has at least two nodes.
     while let [_, .., last] = level[..] {
         if level.len() % 2 == 1 {
             level.push(last);
         }
-        branch.push(level[index ^ 1]);
+        let sibling_index = index ^ 1;
+        branch.push(level[sibling_index]);
         level = level.iter().tuples().map(|(left, right)| merkle_parent(left, right)).collect();
         index /= 2;
     }
@@ -130,7 +139,8 @@ struct Spender {
     status: Status,
 }
 
-/// An unknown output is not spent, as on Blockstream's server.
+/// `GET /tx/{txid}/outspend/{vout}`: the input that spends an output, if any. As on Blockstream's
+/// server, an unknown output is reported as unspent, not as an error.
 pub(super) async fn outspend(
     State(site): State<Arc<Site>>,
     Path((txid, vout)): Path<(Txid, u32)>,
@@ -139,6 +149,7 @@ pub(super) async fn outspend(
     json(outspends.pop())
 }
 
+/// `GET /tx/{txid}/outspends`: the input that spends each output of a transaction, if any.
 pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
     let (indexed, _) = read_tx(&site, txid, move |view| view.find(&txid)).await?;
     let output_count = indexed.tx.outputs.len();
@@ -146,6 +157,7 @@ pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Tx
     json(find_outspends(&site, outpoints).await?)
 }
 
+/// Looks up the spender of each outpoint, first in the active chain and then in the mempool.
 async fn find_outspends(
     site: &Arc<Site>,
     outpoints: Vec<OutPoint>,

@@ -22,9 +22,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Mempool transactions, or what an endpoint needs of them.
 pub(super) type Unconfirmed<T = Arc<Transaction>> = Vec<(Txid, T)>;
 
-/// What an endpoint reads from.
+/// A consistent view of the index and the mempool, from which an endpoint builds its response. `T`
+/// is what the endpoint needs of each mempool transaction.
 pub(super) struct View<'a, T = Arc<Transaction>> {
     pub(super) site: &'a Site,
+    /// The index, restricted to the active chain as it was when the mempool was read.
     pub(super) branch: &'a Branch,
     /// The mempool transactions that the endpoint has selected.
     pub(super) unconfirmed: Unconfirmed<T>,
@@ -122,6 +124,8 @@ pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
     }
 }
 
+/// Makes one attempt of `read_with`. The mempool is read first, together with a view of the chain,
+/// and the index is then read at the tip of that view.
 async fn try_read<U: Send + 'static, T: Send + 'static>(
     site: &Arc<Site>,
     selector: impl Fn(&Pool) -> Unconfirmed<U> + Send + 'static,

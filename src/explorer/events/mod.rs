@@ -80,6 +80,7 @@ struct Subscriber {
     _permit: OwnedSemaphorePermit,
 }
 
+/// `GET /events`: streams the node's events until the client disconnects or the node stops.
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
     Query(query): Query<ResumeQuery>,
@@ -117,6 +118,7 @@ fn subscribe(site: &Site, resume_at: Option<EventId>) -> (EventReader, Option<Me
     } else {
         Message::default()
     };
+    // The reader's position is the number of the next event, so this is -1 before the first event.
     let latest = i128::from(events.position()) - 1;
     (events, Some(message.id(event_id(site, latest))))
 }
@@ -125,12 +127,14 @@ fn subscribe(site: &Site, resume_at: Option<EventId>) -> (EventReader, Option<Me
 /// new events only.
 fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
     if let Some(last) = headers.get("last-event-id") {
+        // A header that is not text becomes the empty string, which fails to parse.
         let last: EventId = last.to_str().unwrap_or_default().parse()?;
         return Ok(Some(EventId { run: last.run, number: last.number.saturating_add(1) }));
     }
     query.from.as_deref().map(str::parse).transpose()
 }
 
+/// Waits for the next event, as one step of `stream::unfold`. Ends the stream when the node stops.
 async fn next_message(
     mut subscriber: Subscriber,
 ) -> Option<(Result<Message, Infallible>, Subscriber)> {
@@ -185,6 +189,7 @@ fn describe_entry(entry: &Published) -> StreamRecord {
 fn describe(event: &Event) -> StreamEvent {
     match event {
         Event::Chain(event) => describe_chain_event(event),
+        // The event log has dropped the body of this connected block, and kept its summary.
         Event::Released(block) => block_connected(block),
         Event::BlockSeen(seen) => StreamEvent::BlockSeen {
             hash: seen.hash,

@@ -1,4 +1,8 @@
 //! [`Branch`]: the index as seen from one tip.
+//!
+//! The index store keeps the entries of disconnected blocks. A branch filters them out, by checking
+//! that an entry's block is the tip or one of its ancestors. An `owner` is the public key hash of
+//! an address.
 
 use std::sync::Arc;
 
@@ -23,7 +27,8 @@ pub(crate) struct Branch {
 }
 
 impl Branch {
-    /// Returns the index as seen from the tip of `view`, unless it lacks that block.
+    /// Returns the index as seen from the tip of `view`, or `None` if that block is not indexed
+    /// yet.
     pub(crate) fn at(&self, view: ChainReader) -> Result<Option<Self>, StorageError> {
         let tip = view.tip();
         let is_indexed = tip == self.tip || self.store.has_chain(&tip.hash)?;
@@ -60,6 +65,7 @@ impl Branch {
         owner: &PubkeyHash,
         before: Option<(u32, u32)>,
     ) -> impl Iterator<Item = Result<AddressEntry, StorageError>> + use<'_> {
+        // Without a cursor, start after the last transaction of the tip.
         let before = before.unwrap_or((self.tip.height, u32::MAX));
         self.store.history(owner, before).filter_ok(|entry| self.contains(&entry.position))
     }
@@ -75,6 +81,8 @@ impl Branch {
         owner: &PubkeyHash,
         before: Option<(u32, u32)>,
     ) -> Result<AddressTotals, StorageError> {
+        // Each entry has the running totals up to its transaction. Without an entry, all totals are
+        // zero.
         let newest = self.history(owner, before).next().transpose()?;
         Ok(newest.map(|entry| entry.totals).unwrap_or_default())
     }

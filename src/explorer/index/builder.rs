@@ -14,17 +14,17 @@ pub(crate) fn output_of(coin: &Coin) -> TxOut {
     TxOut { value: coin.value.into(), script_pubkey: Script::p2pkh(&coin.pubkey_hash) }
 }
 
-/// Indexes the blocks of `branch` that are missing, lowest first. Calls `proceed` with the height
-/// of each. Returns `false` if `proceed` or a missing block ended the work early.
+/// Indexes the missing blocks of `branch`, lowest first. Before each block, calls `should_continue`
+/// with its height. Returns `false` if that callback or a missing block ended the work early.
 pub(super) fn index_branch(
     branch: &Branch,
-    mut proceed: impl FnMut(u32) -> bool,
+    mut should_continue: impl FnMut(u32) -> bool,
 ) -> Result<bool, StorageError> {
     for height in first_missing_height(branch)?..=branch.tip.height {
         let Some(hash) = branch.reader.ancestor(&branch.tip.hash, height) else {
             return Ok(false);
         };
-        if !proceed(height) || !index_connected(branch, hash, height)? {
+        if !should_continue(height) || !index_connected(branch, hash, height)? {
             return Ok(false);
         }
     }
@@ -84,6 +84,7 @@ fn index_connected(branch: &Branch, hash: BlockHash, height: u32) -> Result<bool
         }
     }
     batch.put_block(&hash);
+    // The parent is fully indexed, so this block and all its ancestors now are.
     batch.put_chain(&hash);
     branch.store.commit(batch)?;
     Ok(true)
@@ -122,14 +123,14 @@ fn add_transaction(
     owners
 }
 
-/// Indexes the transactions of all stored blocks outside the active chain, until `proceed` returns
-/// `false`. These blocks have no undo data, so they get no address histories.
+/// Indexes the transactions of all stored blocks outside the active chain, until `should_continue`
+/// returns `false`. These blocks have no undo data, so they get no address histories.
 pub(super) fn index_side_branches(
     branch: &Branch,
-    proceed: impl Fn() -> bool,
+    should_continue: impl Fn() -> bool,
 ) -> Result<(), StorageError> {
     let Branch { reader, store, .. } = branch;
-    for header in reader.side_headers(0..u32::MAX)?.take_while(|_| proceed()) {
+    for header in reader.side_headers(0..u32::MAX)?.take_while(|_| should_continue()) {
         let (height, hash) = header?;
         if !store.has_block(&hash)? {
             index_side_block(branch, hash, height)?;

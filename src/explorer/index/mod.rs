@@ -1,4 +1,4 @@
-//! The index behind the Esplora API, and behind the pages' links between rival transactions.
+//! The index behind the Esplora API, and behind the pages' links between double spends.
 //!
 //! The index is opened by the first request that needs it, so it costs a node that nobody queries
 //! neither memory nor sync time. From then on a background task keeps it at the tip. The chain

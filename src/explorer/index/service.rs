@@ -1,4 +1,8 @@
 //! [`Index`]: the task that opens and fills the index, and the handle that waits for it.
+//!
+//! The task works in passes. A pass opens the database if necessary, and adds the blocks that it
+//! lacks. A caller that finds the index behind requests a pass, and waits for one that started
+//! after its request. Requests are numbered from 1 for that purpose.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -45,8 +49,9 @@ enum Outcome {
 
 /// A finished pass over the chain.
 struct Pass {
-    /// The number of requests that preceded the start of the pass.
-    served: u64,
+    /// The number of the last request before the pass started. The pass covers all requests up to
+    /// it.
+    last_request: u64,
     outcome: Outcome,
 }
 
@@ -57,6 +62,7 @@ pub(crate) struct Index {
     cancel: CancellationToken,
     /// The number of passes requested so far.
     requested: watch::Sender<u64>,
+    /// Whether a request since the start of the last pass needs `Scope::AllBranches`.
     wants_side_branches: AtomicBool,
     /// The value of [`ChainReader::side_changes`] that the open index covers.
     side_changes: AtomicU64,
@@ -80,7 +86,7 @@ impl Index {
             requested: watch::Sender::new(0),
             wants_side_branches: AtomicBool::new(false),
             side_changes: AtomicU64::new(NO_SIDE_BRANCHES),
-            finished: watch::Sender::new(Pass { served: 0, outcome: Outcome::Interrupted }),
+            finished: watch::Sender::new(Pass { last_request: 0, outcome: Outcome::Interrupted }),
             height: AtomicU32::new(0),
         }
     }
@@ -105,7 +111,7 @@ impl Index {
         }
         while Instant::now() < deadline {
             let request = self.request_pass(scope);
-            let next_pass = finished.wait_for(|pass| pass.served >= request);
+            let next_pass = finished.wait_for(|pass| pass.last_request >= request);
             let Ok(Ok(pass)) = timeout_at(deadline, next_pass).await else {
                 break;
             };
@@ -134,6 +140,8 @@ impl Index {
         number
     }
 
+    /// Returns the index that a pass left, unless the pass was incomplete or the database has since
+    /// been closed or found corrupt.
     fn branch_of(&self, outcome: &Outcome) -> Option<Branch> {
         let Outcome::Complete { store, tip } = outcome else {
             return None;
@@ -146,27 +154,28 @@ impl Index {
     pub(crate) async fn run(self: Arc<Self>, events: EventLog) {
         let mut requested = self.requested.subscribe();
         let mut store = None;
-        let mut served = 0;
+        let mut last_request = 0;
         let mut tips = events.tip_changes();
         loop {
             let is_following = store.is_some();
             tokio::select! {
                 biased;
                 () = self.cancel.cancelled() => break,
-                _ = requested.wait_for(|requested| *requested > served) => {}
+                _ = requested.wait_for(|requested| *requested > last_request) => {}
                 _ = tips.changed(), if is_following => {}
             }
             // This pass covers all earlier changes.
             tips.mark_unchanged();
-            served = *requested.borrow();
+            last_request = *requested.borrow();
             let index = Arc::clone(&self);
             let task = spawn_blocking(move || {
                 let outcome = index.pass(&mut store);
                 (outcome, store)
             });
+            // If the pass panicked, it has dropped the database, and the next pass reopens it.
             let (outcome, returned_store) = task.await.unwrap_or((Outcome::Failed, None));
             store = returned_store;
-            self.finished.send_replace(Pass { served, outcome });
+            self.finished.send_replace(Pass { last_request, outcome });
         }
         if store.is_some() {
             // Closing waits for RocksDB's background work. A failure loses nothing.
@@ -174,6 +183,7 @@ impl Index {
         }
     }
 
+    /// Makes one pass. `store` holds the open database between passes. Blocking.
     fn pass(&self, store: &mut Option<Arc<IndexStore>>) -> Outcome {
         let wants_side_branches = self.wants_side_branches.swap(false, Ordering::Relaxed);
         let scope = if wants_side_branches { Scope::AllBranches } else { Scope::ActiveChain };
@@ -230,8 +240,9 @@ impl Index {
             return Ok(Outcome::Interrupted);
         }
 
-        // A year leaves tens of thousands of stale blocks, too many to check for each page. So they
-        // are checked only after a side branch has changed.
+        // A year of mining leaves tens of thousands of stale blocks, too many to check for each
+        // page view. So they are checked only if a side branch has gained a block since the last
+        // check.
         let changes = self.reader.side_changes();
         if scope == Scope::AllBranches {
             let covered_changes = self.side_changes.swap(changes, Ordering::Relaxed);

@@ -68,6 +68,7 @@ impl BalanceChange {
     }
 }
 
+/// `GET /address/{address}`: renders the balance and one page of the history.
 pub(super) async fn address(
     State(site): State<Arc<Site>>,
     Path(text): Path<String>,
@@ -95,6 +96,7 @@ pub(super) async fn address(
     .await
 }
 
+/// Returns the confirmed balance: from the index if possible, and otherwise from the UTXO set.
 fn balance(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Result<Balance, RequestError> {
     if let Some(balance) = indexed_balance(site, view, owner) {
         return Ok(balance);
@@ -103,7 +105,8 @@ fn balance(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Result<Balance
     Ok(Balance { coins, satoshis })
 }
 
-/// Returns an address's balance without reading its coins, if the index is ready.
+/// Returns an address's balance without reading its coins. Returns `None` if the index is not ready
+/// or fails. No error is reported, because the caller then falls back to the UTXO set.
 fn indexed_balance(site: &Site, view: &ChainReader, owner: PubkeyHash) -> Option<Balance> {
     let Ok(Some(branch)) = site.index.current()?.at(view.clone()) else {
         return None;
@@ -175,7 +178,7 @@ fn history_table(rows: &[BalanceChange]) -> Markup {
 }
 
 /// Computes each listed transaction's effect on `owner`. An entry of `listed` has the height, the
-/// index in the block and the txid.
+/// index in the block and the txid. An entry that no longer matches the chain is skipped.
 fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,

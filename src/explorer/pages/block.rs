@@ -1,4 +1,6 @@
 //! `/block/{hash or height}`: a block's rivals, proof of work, header bytes and transactions.
+//!
+//! A rival is another block at the same height.
 
 use std::sync::Arc;
 
@@ -25,6 +27,7 @@ const MAX_RIVALS: usize = 20;
 /// Maximum number of outputs listed for each transaction.
 const MAX_OUTPUTS: usize = 3;
 
+/// `GET /block/{id}`: renders a block of any branch, or only its header if the body is missing.
 pub(super) async fn block(
     State(site): State<Arc<Site>>,
     Path(id): Path<String>,
@@ -54,6 +57,7 @@ pub(super) async fn block(
     .await
 }
 
+/// Looks up a block by its hash, or by its height in the active chain.
 fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
     // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
@@ -121,6 +125,7 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
 /// Lists the other blocks at the same height, the active one first.
 fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Result<Markup, RequestError> {
     let mut hashes: Vec<_> = reader.hash_at(info.height).into_iter().collect();
+    // Take one extra header, because the block itself may be among them.
     for header in reader.side_headers(info.height..info.height + 1)?.take(MAX_RIVALS + 1) {
         let (_, hash) = header?;
         hashes.push(hash);

@@ -19,6 +19,7 @@ const AHEAD: u32 = 6;
 /// many forks.
 const MAX_BRANCHES: usize = 48;
 
+/// Renders the element in which the tree is drawn, with the blocks as JSON in an attribute.
 pub(super) fn block_tree(site: &Site) -> Markup {
     let reader = site.reader();
     let tip = reader.tip();
@@ -31,6 +32,7 @@ pub(super) fn block_tree(site: &Site) -> Markup {
         .take(MAX_BRANCHES)
         .filter_map(|tip| reader.ancestor(&tip.hash, tip.height.min(highest)));
 
+    // Walk down each branch until it leaves the range or joins a branch that is already listed.
     let mut seen = HashSet::new();
     let mut blocks = Vec::new();
     for branch_tip in once(tip.hash).chain(side_tips) {
@@ -59,7 +61,7 @@ pub(super) fn block_tree(site: &Site) -> Markup {
 
 fn describe_block(site: &Site, info: &HeaderInfo) -> Value {
     let state = BlockState::of(info);
-    // A block that cannot be read keeps its position in the tree.
+    // Ignore a read error: the block is then drawn without a miner, and leaves no hole in the tree.
     let miner = miner_of(site, info.hash).unwrap_or_default();
     json!({
         "hash": info.hash,

@@ -23,6 +23,7 @@ pub(super) struct Before {
     before: Option<u32>,
 }
 
+/// `GET /blocks`: renders one page of the active chain.
 pub(super) async fn blocks(
     State(site): State<Arc<Site>>,
     Query(Before { before }): Query<Before>,
@@ -60,8 +61,8 @@ pub(super) async fn blocks(
 /// blocks.
 pub(super) fn older_link(highest: u32, count: u32) -> Markup {
     html! {
-        @if let Some(last) = highest.checked_sub(count) {
-            a href={ "/blocks?before=" (last + 1) } { "older →" }
+        @if let Some(next_highest) = highest.checked_sub(count) {
+            a href={ "/blocks?before=" (next_highest + 1) } { "older →" }
         }
     }
 }

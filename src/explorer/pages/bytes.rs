@@ -49,7 +49,8 @@ impl Field<'_> {
     }
 }
 
-/// Splits a serialization into consecutive fields, so the bytes shown are the real ones.
+/// Builds an annotated hex dump. Each call of `field` labels the next bytes of the real
+/// serialization, so fields must be added in their serialized order.
 pub(super) struct Annotated<'a> {
     rest: &'a [u8],
     offset: usize,
@@ -61,7 +62,7 @@ impl<'a> Annotated<'a> {
         Self { rest: bytes, offset: 0, fields: Vec::new() }
     }
 
-    /// Labels the next `length` bytes. An empty field is not listed.
+    /// Labels the next `length` bytes. A field that is empty or runs past the end is not listed.
     pub(super) fn field(
         &mut self,
         length: usize,

@@ -16,6 +16,7 @@ const BLOCKS: usize = 120;
 const MIN_SPACINGS: f64 = 2.0;
 const MAX_SPACINGS: f64 = 12.0;
 
+/// Renders both charts, or nothing if the chain has only its genesis block.
 pub(super) fn charts(reader: &ChainReader) -> Markup {
     // The oldest header gets no bar. It only starts the first interval.
     let headers = reader.recent_headers(BLOCKS + 1);
@@ -70,6 +71,7 @@ fn maximum(values: &[f64]) -> f64 {
 
 /// Draws `values` from 0 to `top`, with the latest on the right, and a line at `target`.
 fn bars(values: &[f64], top: f64, target: Option<f64>, label: impl Fn(f64) -> String) -> Markup {
+    // The chart is 100 units high, and y grows downwards. The limit of 99 keeps a zero bar visible.
     let y = |value: f64| format!("{:.1}", (100.0 - 100.0 * value / top).clamp(0.0, 99.0));
     html! {
         svg viewBox={ "0 0 " (values.len()) " 100" } preserveAspectRatio="none" aria-hidden="true" {

@@ -26,6 +26,7 @@ pub(super) async fn render(State(site): State<Arc<Site>>, mut response: Response
 /// Fallback handler for unknown paths.
 pub(super) async fn unknown() -> RequestError {
     RequestError::not_found(
-        "Page not found. Use the search box to look up a height, block hash, transaction ID or address.",
+        "Page not found. Use the search box to look up a height, block hash, transaction ID or \
+         address.",
     )
 }

@@ -15,12 +15,14 @@ use crate::site::Site;
 use crate::wallet_faucet::{Client, PAYMENTS_PER_CLIENT};
 use crate::{body, faucet, regtest};
 
+/// The fields of the form, as the user typed them. The amount is in coins.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Order {
     address: String,
     amount: String,
 }
 
+/// `GET /faucet`: renders the form, with the largest payment filled in.
 pub(super) async fn form(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
     let cap = faucet::configured(&site)?.cap;
     let order = Order { amount: cap.to_string(), ..Order::default() };
@@ -28,7 +30,8 @@ pub(super) async fn form(State(site): State<Arc<Site>>) -> Result<Html<String>, 
     render(&site, &order, error)
 }
 
-/// Pays, and redirects to the transaction, so that a reload does not pay again.
+/// `POST /faucet`: pays, and redirects to the transaction, so that a reload does not pay again. If
+/// the payment fails, renders the form again with the error.
 pub(super) async fn submit(
     State(site): State<Arc<Site>>,
     request: Request,

@@ -16,6 +16,7 @@ use crate::site::Site;
 /// Branches per page.
 const PAGE_SIZE: usize = 50;
 
+/// `GET /forks`: renders one page of the side branches, and the latest reorgs.
 pub(super) async fn forks(
     State(site): State<Arc<Site>>,
     Query(paging): Query<Paging>,

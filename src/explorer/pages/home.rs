@@ -24,9 +24,11 @@ use crate::site::Site;
 
 /// Number of recent blocks listed.
 const RECENT_BLOCKS: u32 = 15;
-/// Number of transactions listed of each kind: unconfirmed, dropped and removed.
+/// Maximum number of transactions in each of the three lists: in the mempool, dropped from the
+/// chain by the regtest command `reorg`, and removed from the mempool unconfirmed.
 const MAX_LISTED: usize = 10;
 
+/// `GET /`: renders the overview page.
 pub(super) async fn home(
     State(site): State<Arc<Site>>,
     request: Request,
@@ -58,8 +60,8 @@ pub(super) async fn home(
     .await
 }
 
-/// Renders a notice for each condition of the node. A remote viewer sees only the name of a
-/// condition whose text is not public.
+/// Renders a notice for each condition, that is, each problem that keeps the node from working as
+/// usual. If a condition's text is not public, a remote viewer sees only its name.
 fn conditions(site: &Site, is_local: bool) -> Markup {
     let Some(network) = &site.context.network else {
         return html! {};
@@ -78,6 +80,7 @@ fn conditions(site: &Site, is_local: bool) -> Markup {
     }
 }
 
+/// Renders the row of headline statistics at the top of the page.
 fn tiles(site: &Site, tip: &Tip, mempool: &MempoolInfo) -> Markup {
     let auto = regtest::auto_mining(site);
     html! {
@@ -101,7 +104,8 @@ fn tiles(site: &Site, tip: &Tip, mempool: &MempoolInfo) -> Markup {
 }
 
 fn miner_tile(miner: &MinerStatus, auto: AutoMining) -> Markup {
-    // Beside automatic blocks, an idle miner would suggest that nothing is mined.
+    // On regtest, the node may mine on a timer or for each transaction, without the CPU miner. Hide
+    // the tile then, because "idle" would suggest that no blocks are mined.
     let mines_automatically = auto.automine || auto.block_time.is_some();
     if mines_automatically && !miner.running {
         return html! {};
@@ -114,6 +118,7 @@ fn tile(name: &str, value: String, note: String) -> Markup {
     html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
 }
 
+/// Renders the card with the node's identity, network and miners.
 fn node(site: &Site, tip: &Tip) -> Markup {
     let spec = site.reader().spec();
     let tip_difficulty = tip.header.bits.to_target().map_or(0.0, |target| target.difficulty());
@@ -151,6 +156,7 @@ fn node(site: &Site, tip: &Tip) -> Markup {
     card("node", "This node", body)
 }
 
+/// Renders the card with the mempool transactions that are next to be mined.
 fn mempool(site: &Site) -> Result<Markup, RequestError> {
     let mempool = &site.context.mempool;
     let mut entries = Vec::new();
@@ -179,6 +185,8 @@ fn mempool(site: &Site) -> Result<Markup, RequestError> {
     Ok(card("mempool", "Mempool: next to be mined", body))
 }
 
+/// Marks a transaction that a regtest reorg returned to the mempool. Automatically mined blocks
+/// leave it out.
 fn held_badge() -> Markup {
     let hint = "Automatic blocks leave it out; quarry mine 1 confirms it";
     html! { span.badge.warn title=(hint) { "held" } }

@@ -69,6 +69,7 @@ fn auto_mining(site: &Site) -> Markup {
         @if let Some(time) = auto.block_time {
             span.badge.good { "block every " (format_duration(time)) }
         }
+        // A mock time of 0 means that the system clock is in use.
         @if let Ok(time @ 1..) = u32::try_from(site.config.time.mock_time()) {
             span.badge.warn title=(utc(time)) { "mock time" }
         }
@@ -114,6 +115,7 @@ impl Paging {
                 }
             }
         };
+        // An empty list has one page, but no chunk.
         let listed = items.chunks(page_size).nth(page - 1).unwrap_or_default();
         Ok((listed, links))
     }
@@ -147,12 +149,14 @@ pub(super) fn address_link(site: &Site, hash: PubkeyHash) -> Markup {
     }
 }
 
-/// The state of a block. It may differ from that of its branch's tip.
+/// How a block relates to the active chain. Blocks of one branch can have different states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum BlockState {
     Active,
+    /// Stored, but on a side branch.
     Stale,
+    /// Only the header is known.
     Pending,
     Invalid,
 }

@@ -11,6 +11,7 @@ use quarry_network::PeerInfo;
 use super::layout::{self, card};
 use crate::site::Site;
 
+/// `GET /peers`: lists the connected peers, or says why there are none.
 pub(super) async fn peers(State(site): State<Arc<Site>>, request: Request) -> Html<String> {
     let is_local = quarry_http::is_local(&request);
     let (mut peers, cause) = match &site.context.network {

@@ -67,9 +67,10 @@ impl Pattern {
         text.starts_with(&self.head) && text.ends_with(&self.tail)
     }
 
-    /// Returns the whole bytes of one end. The tail is preferred, because block hashes start with
-    /// zeros.
+    /// Returns the key with which an index is searched: one end of the hash, without an odd digit.
+    /// The tail is preferred, because block hashes start with zeros.
     fn part(&self) -> HashPart {
+        // Decoding cannot fail: `new` has checked the digits, and an even number of them is passed.
         let decode = |digits: &str| hex::decode(digits).unwrap_or_default();
         if self.tail.len() >= MIN_DIGITS {
             let start = self.tail.len() % 2;
@@ -81,7 +82,10 @@ impl Pattern {
     }
 }
 
-/// Handles a search. Redirect targets are built from parsed values, never from the raw query text.
+/// `GET /search?q=TEXT`: tries the text as an address, a height, a whole hash and part of a hash,
+/// in that order. Redirects to a single match, and lists several.
+///
+/// Redirect targets are built from parsed values, never from the raw query text.
 pub(super) async fn search(
     State(site): State<Arc<Site>>,
     Query(Search { q }): Query<Search>,
@@ -96,7 +100,7 @@ pub(super) async fn search(
     };
 
     let height = text.trim_start_matches('#').replace(',', "").parse::<u32>().ok();
-    // Leading zeros mark the digits as part of a hash.
+    // Digits with leading zeros, such as 0042, are more likely part of a hash than a height.
     let is_padded = text.len() >= MIN_DIGITS && text.starts_with('0');
     if let Some(height) = height
         && !is_padded

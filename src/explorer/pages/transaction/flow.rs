@@ -30,6 +30,9 @@ enum Side {
     },
 }
 
+/// Renders the inputs and the outputs, with a Sankey diagram between them: bands from the inputs
+/// merge into a trunk, which splits into the outputs. `spends` has the status of each listed
+/// output.
 pub(super) fn render(site: &Site, details: &TxDetails, spends: &[Spend]) -> Markup {
     html! {
         div.flow {
@@ -114,6 +117,7 @@ fn diagram(details: &TxDetails) -> Markup {
     let satoshis = |output: &TxOut| output.value.0 as f64;
     let paid: f64 = tx.outputs.iter().map(satoshis).sum();
     let fee = details.fee().map(|fee| fee as f64);
+    // The lower limit of one satoshi avoids a division by zero.
     let total = (paid + fee.unwrap_or(0.0)).max(1.0);
 
     // A coinbase, or an input of unknown value, gets an equal part.
@@ -126,6 +130,7 @@ fn diagram(details: &TxDetails) -> Markup {
         .collect();
     let outputs: Vec<f64> = tx.outputs.iter().take(MAX_LISTED).map(satoshis).chain(fee).collect();
 
+    // The trunk is level with the middle of the shorter column.
     let shorter_rows = inputs.len().min(outputs.len());
     let centre = ROW_MIDDLE + (shorter_rows.saturating_sub(1) * ROW_PITCH) as f64 / 2.0;
     let height = inputs.len().max(outputs.len()) * ROW_PITCH;

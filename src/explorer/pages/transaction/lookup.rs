@@ -1,5 +1,5 @@
-//! Finds a transaction wherever the node has seen it, with its rivals and the spenders of its
-//! outputs.
+//! Finds a transaction wherever the node has seen it, with the spenders of its outputs and its
+//! rivals: the other transactions that spend one of the same coins.
 
 use std::collections::HashSet;
 
@@ -86,14 +86,16 @@ struct Confirmed {
     spent: Option<Vec<TxOut>>,
 }
 
-/// The sources of a transaction page. Without the index, side branches are not searched.
+/// Looks up the data of a transaction page. Without `index`, side branches are not searched.
 pub(super) struct Lookup<'a> {
     pub(super) site: &'a Site,
     pub(super) index: Option<&'a Branch>,
 }
 
 impl Lookup<'_> {
-    /// Finds a transaction. `hint` is a side-branch block to search if there is no index.
+    /// Finds a transaction. The first source that has it decides its status: the mempool, the
+    /// active chain, the transactions dropped by `reorg`, those removed from the mempool, or a side
+    /// branch. `hint` is a side-branch block to search if there is no index.
     pub(super) fn find(
         &self,
         txid: Txid,

@@ -1,4 +1,6 @@
 //! `/tx/{txid}`: a transaction's status, rivals, flow of value, scripts and bytes.
+//!
+//! A rival is another transaction that spends one of the same coins.
 
 mod flow;
 mod lookup;
@@ -33,6 +35,8 @@ pub(super) struct BlockHint {
     block: Option<BlockHash>,
 }
 
+/// `GET /tx/{txid}`: renders a transaction. If the index is not ready, the page lacks the parts
+/// that need it, and says so.
 pub(super) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<String>,
@@ -101,7 +105,7 @@ fn badge(status: &Status, has_confirmed_rival: bool) -> Markup {
     html! { span class={ "badge " (tone) } { (label) } }
 }
 
-/// Explains what `reorg` did to a transaction, and how to confirm it again.
+/// Explains what the regtest command `reorg` did to a transaction, and how to confirm it again.
 fn reorg_notice(site: &Site, details: &TxDetails) -> Markup {
     let is_held = regtest::is_held(site, &details.txid);
     html! {

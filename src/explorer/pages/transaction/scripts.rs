@@ -8,6 +8,7 @@ use super::lookup::TxDetails;
 use super::{MAX_LISTED, unlisted_note};
 use crate::format::asm;
 
+/// Renders a collapsible section for each listed input and output.
 pub(super) fn render(details: &TxDetails) -> Markup {
     let tx = &details.tx;
     let digests = SighashCache::new(tx);

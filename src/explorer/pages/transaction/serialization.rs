@@ -17,6 +17,8 @@ use crate::site::Site;
 /// Lock times from this value on are Unix times, and lower ones are heights.
 const LOCK_TIME_THRESHOLD: u32 = 500_000_000;
 
+/// Renders the serialized transaction as an annotated hex dump. The first argument of each `field`
+/// call is the field's length in bytes.
 pub(super) fn render(site: &Site, tx: &Transaction) -> Markup {
     let bytes = tx.to_bytes();
     let mut fields = Annotated::new(&bytes);
@@ -70,6 +72,7 @@ fn annotate_input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinb
     annotate_script_length(fields, script);
     match parse_script_sig(script) {
         Ok((signature, _)) if !is_coinbase => {
+            // The first push has the DER signature and one more byte, the sighash type.
             let length = signature.to_der().len();
             fields.field(1, Role::Structure, "Push", count(length + 1, "byte"));
             fields.field(length, Role::Proof, "Signature", "ECDSA r and s, in DER");
