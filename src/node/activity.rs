@@ -1,4 +1,7 @@
 //! Collects what the operator of a node wants to know: peers, blocks, wallet payments and reorgs.
+//!
+//! The operator is the user who runs the node, and owns its wallets and its mining address. A
+//! reward is what a block's coinbase pays to the operator.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -61,9 +64,11 @@ pub struct ActivityWatch {
     chain: ChainHandle,
     wallets: WalletService,
     network: NetworkHandle,
+    /// The mining address, which need not belong to a wallet.
     payout: Option<PubkeyHash>,
     /// `None` unless a terminal polls the watch, because unread events keep their blocks in memory.
     subscriptions: Option<Subscriptions>,
+    /// Reorg notices from the event logger, which `next_reorg` reads.
     notices: Receiver<ReorgNotice>,
     /// Keeps the channel of `notices` open.
     _notice_sender: Sender<ReorgNotice>,
@@ -166,6 +171,7 @@ impl ActivityWatch {
         activities
     }
 
+    /// Converts the pending chain and wallet events into activities. Blocking.
     fn read_events(&mut self, stop: &CancellationToken) -> Vec<Activity> {
         let Some(Subscriptions { node_events, payments }) = &mut self.subscriptions else {
             return Vec::new();
@@ -173,6 +179,7 @@ impl ActivityWatch {
         // Payments are read first and listed last, so that a payment follows its block.
         let payments = read_payments(payments);
 
+        // Stop at the events published so far, so that a busy node cannot keep this loop running.
         let end = self.chain.events().next_number();
         let mut activities = Vec::new();
         let mut mined: HashSet<_> = self.last_mined.into_iter().collect();
@@ -266,7 +273,8 @@ impl ActivityWatch {
     }
 
     /// Returns the operator's rewards that the active chain lacks, in the `count` blocks up to
-    /// `old_tip`.
+    /// `old_tip`, and records their blocks in `lost_blocks`. Returns `None` if the node stops or a
+    /// block cannot be read; the reorg is then not reported.
     fn find_lost_rewards(
         &mut self,
         old_tip: BlockHash,
@@ -285,7 +293,8 @@ impl ActivityWatch {
             let amount = reward(&block, &self.operator_addresses([&block]));
             if amount > Amount::ZERO && reader.transaction(&txid).ok()?.is_none() {
                 lost.push((txid, amount));
-                // Only a watch that is polled sees the block return.
+                // Only `poll` removes a block that is connected again. Without polling, the set
+                // would only grow.
                 if self.subscriptions.is_some() {
                     self.lost_blocks.insert(hash);
                 }

@@ -16,7 +16,7 @@ use quarry_core::primitives::{Block, Decode, DecodeError};
 pub type XorKey = [u8; 8];
 
 /// The key that changes nothing.
-const PLAIN: XorKey = [0; 8];
+const ZERO_KEY: XorKey = [0; 8];
 
 /// Size of the smallest possible block: header, transaction count and a 60-byte coinbase.
 const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
@@ -26,7 +26,8 @@ const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
 pub enum BlockFileError {
     /// The record does not start with the network's magic.
     #[error(
-        "byte {offset}: found magic {found}, expected {expected}: the file belongs to another network, is not a block file, or lacks the xor.dat that Bitcoin Core keeps beside it"
+        "byte {offset}: found magic {found}, expected {expected}: the file belongs to another \
+         network, is not a block file, or lacks the xor.dat that Bitcoin Core keeps beside it"
     )]
     Magic {
         /// Byte offset of the record.
@@ -85,7 +86,7 @@ pub fn write_record(out: &mut impl Write, magic: [u8; 4], block: &[u8]) -> io::R
 pub fn xor_key_beside(path: &Path) -> io::Result<XorKey> {
     let file = path.with_file_name("xor.dat");
     if !file.is_file() {
-        return Ok(PLAIN);
+        return Ok(ZERO_KEY);
     }
     let wrong_size = |_| io::Error::other("the key is not 8 bytes long");
     fs::read(file)?.try_into().map_err(wrong_size)
@@ -104,7 +105,7 @@ pub struct BlockFileReader<R> {
 impl<R: BufRead> BlockFileReader<R> {
     /// Creates a reader for the network with the given magic and maximum block size.
     pub const fn new(input: R, magic: [u8; 4], max_block_size: u32) -> Self {
-        Self { input, magic, max_block_size, offset: 0, key: PLAIN }
+        Self { input, magic, max_block_size, offset: 0, key: ZERO_KEY }
     }
 
     /// Reads a file that is obfuscated with `key`, whose input is positioned at `offset`.
@@ -166,7 +167,8 @@ impl<R: BufRead> BlockFileReader<R> {
     /// Skips zeros and reads a record's magic. Returns the record's offset, or `None` at the end of
     /// the file.
     fn next_magic(&mut self) -> Result<Option<u64>, BlockFileError> {
-        // An obfuscated magic may itself start with a zero, so a window slides over the gap.
+        // Zeros cannot simply be skipped, because an obfuscated magic may itself start with a zero
+        // byte. So a four-byte window advances one byte at a time, until it holds the magic.
         let mut window = Vec::with_capacity(self.magic.len());
         let mut offset = self.offset;
         loop {
@@ -175,8 +177,9 @@ impl<R: BufRead> BlockFileReader<R> {
             if window.is_empty() {
                 return Ok(None);
             }
+            // A file that starts with the plain magic is not obfuscated, whatever `xor.dat` says.
             if offset == 0 && window == self.magic {
-                self.key = PLAIN;
+                self.key = ZERO_KEY;
             }
 
             let mut buffer = [0; 4];
@@ -229,7 +232,7 @@ impl<R: BufRead> BlockFileReader<R> {
 
     /// Removes the obfuscation from `bytes`, which were read at `position`.
     fn unmask(&self, bytes: &mut [u8], position: u64) {
-        if self.key == PLAIN {
+        if self.key == ZERO_KEY {
             return;
         }
         let key_start = (position % self.key.len() as u64) as usize;
@@ -291,7 +294,7 @@ mod tests {
     fn obfuscated_records_are_read_across_gaps() {
         let blocks = read(&file(), MAGIC).unwrap();
         // The second key turns the first byte of the first magic into a zero.
-        for key in [PLAIN, [0xfa, 1, 2, 3, 4, 5, 6, 7], [9, 8, 7, 6, 5, 4, 3, 2]] {
+        for key in [ZERO_KEY, [0xfa, 1, 2, 3, 4, 5, 6, 7], [9, 8, 7, 6, 5, 4, 3, 2]] {
             let mut masked = [file(), vec![0; 5], file()].concat();
             for (byte, key) in masked.iter_mut().zip(key.iter().cycle()) {
                 *byte ^= key;

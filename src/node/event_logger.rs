@@ -24,7 +24,8 @@ const BLOCK_LINES: u64 = 1_000;
 /// The time in which the allowance of [`BLOCK_LINES`] refills.
 const BLOCK_LINES_PERIOD: Duration = Duration::from_secs(100);
 
-/// Notifies the terminal UI of a reorg, without a subscription that would keep blocks in memory.
+/// Notifies the terminal UI of a reorg. The UI could subscribe to the node's events instead, but
+/// unread events would keep their blocks in memory.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReorgNotice {
     /// Height of the last common block.
@@ -32,7 +33,7 @@ pub(super) struct ReorgNotice {
     pub(super) old_tip: BlockHash,
 }
 
-/// Logs events until `cancel` is cancelled.
+/// Logs events, and sends each reorg to `notices`, until `cancel` is cancelled.
 pub(super) async fn report(
     mut events: EventReader,
     notices: broadcast::Sender<ReorgNotice>,

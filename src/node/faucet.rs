@@ -30,7 +30,8 @@ pub(super) fn start(config: &Config, services: Arc<RpcContext>) -> Option<Arc<Fa
     Some(Arc::new(faucet))
 }
 
-/// Returns what the wallet `name` can spend now, or `None` if that is unknown.
+/// Returns what the wallet `name` can spend now. A missing wallet counts as empty. Any other error
+/// gives `None`, because the balance is then unknown.
 fn spendable(context: &WalletContext, wallets: &WalletService, name: &str) -> Option<Amount> {
     let read = |wallet: &LoadedWallet| {
         wallet.with_synced(context, |open| open.tx_store.balances().trusted)
@@ -41,8 +42,8 @@ fn spendable(context: &WalletContext, wallets: &WalletService, name: &str) -> Op
     }
 }
 
-/// Pays as the command `send` does. It does not load the wallet, because that would change which
-/// wallet RPC calls reach.
+/// Pays `recipient` from the wallet `name`, as the command `send` does. The wallet is not added to
+/// the loaded wallets, because that would change which wallet an RPC call selects by default.
 fn send(
     context: &WalletContext,
     wallets: &WalletService,
@@ -63,6 +64,7 @@ fn send(
     Ok(receipt.txid)
 }
 
+/// Classifies a wallet error for the explorer, which words the response.
 fn unpaid_reason(error: Error) -> Unpaid {
     match error {
         Error::Payment(PaymentError::NotEnoughFunds { .. })

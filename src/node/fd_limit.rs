@@ -18,7 +18,8 @@ const MINIMUM: u64 = 192;
 /// The file descriptor limit is too low to run a node.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "too few open files are allowed: the limit is {limit}, a node needs {MINIMUM}; raise it, for example with `ulimit -n 1024`"
+    "too few open files are allowed: the limit is {limit}, a node needs {MINIMUM}; raise it, for \
+     example with `ulimit -n 1024`"
 )]
 pub struct TooFewFiles {
     limit: u64,

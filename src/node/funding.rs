@@ -24,10 +24,10 @@ pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
     if spec.is_regtest() { ACCOUNTS.clone() } else { Vec::new() }
 }
 
-/// Mines to those of the first `count` test accounts that have no spendable coins. Blocking.
+/// Mines one block to each of the first `count` test accounts that has no spendable coins. Then
+/// mines blocks to the faucet until those rewards are mature. Blocking.
 ///
-/// # Errors
-/// Reading the chain or mining failed, or the block subsidy has run out.
+/// Fails if reading the chain or mining fails, or if the block subsidy has run out.
 pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result<()> {
     let reader = chain.reader();
     // Each recipient, and the number of blocks to mine to it.
@@ -42,8 +42,8 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     }
 
     let spec = reader.spec();
-    let rewards: u32 = payouts.iter().map(|(_, blocks)| blocks).sum();
-    if spec.subsidy_at(reader.tip().height.saturating_add(rewards)) == Amount::ZERO {
+    let account_blocks: u32 = payouts.iter().map(|(_, blocks)| blocks).sum();
+    if spec.subsidy_at(reader.tip().height.saturating_add(account_blocks)) == Amount::ZERO {
         return Err(io::Error::other(
             "the block subsidy of this chain has run out; use --ephemeral or another --datadir",
         ));
@@ -52,7 +52,7 @@ pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result
     payouts.push((faucet_payout(), spec.coinbase_maturity));
     let never_cancelled = AtomicBool::new(false);
     let mempool = None;
-    let mut remaining = rewards + spec.coinbase_maturity;
+    let mut remaining = account_blocks + spec.coinbase_maturity;
     for (payout, blocks) in payouts {
         remaining -= blocks;
         let options =

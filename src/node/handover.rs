@@ -1,7 +1,8 @@
-//! The state that outlives the restart with which a running node restores a snapshot.
+//! The state that a node keeps when it restores a snapshot.
 //!
-//! The node's sockets and HTTP connections stay open, and requests wait for the restored state.
-//! `node.json` and the cookie stay valid.
+//! To restore a snapshot, a running node stops its components and starts them again in the same
+//! process. Its sockets and HTTP connections stay open, and requests wait for the restored state.
+//! `node.json` and the RPC cookie stay valid.
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use super::servers::Servers;
 pub(super) struct RuntimeSettings {
     /// The clock, which `setmocktime` may have set.
     pub(super) time: SettableClock,
+    /// The allowed peers, and the latency and bandwidth limits of links.
     pub(super) controls: Controls,
     pub(super) hash_rate: Option<HashRate>,
     pub(super) auto_mining: AutoMining,
@@ -58,7 +60,7 @@ impl Drop for PublishedFiles {
     }
 }
 
-/// The part of a stopped node that its clients can see.
+/// What clients use to reach the node: its servers, and the files that say where they are.
 pub(super) struct Frontend {
     pub(super) servers: Servers,
     pub(super) published: PublishedFiles,

@@ -15,7 +15,8 @@ pub(super) fn warn_if_low() {
         && limit < NEEDED_BYTES
     {
         log::warn!(
-            "the virtual memory limit (ulimit -v) is {} MiB; a node needs about {} MiB, and aborts if it gets less",
+            "the virtual memory limit (ulimit -v) is {} MiB; a node needs about {} MiB, and aborts \
+             if it gets less",
             limit >> 20,
             NEEDED_BYTES >> 20
         );

@@ -34,15 +34,16 @@ pub(super) async fn gate(
     cancel: CancellationToken,
 ) -> Result<(), Infallible> {
     let StopOnDrop(miner) = &miner;
-    let mines = miner.status().payout.is_some();
-    if !mines && stratum.is_none() {
+    let has_cpu_miner = miner.status().payout.is_some();
+    if !has_cpu_miner && stratum.is_none() {
         cancel.cancelled().await;
         return Ok(());
     }
 
     let mut status = network.status();
-    // A node in a lab does not wait for its peers, because its share of an experiment must not
-    // depend on its connections.
+    // The lab, which runs mining experiments on several nodes, gives each node a hash rate and a
+    // list of allowed peers. Such a node does not wait for its peers, because its share of the
+    // blocks must not depend on how fast it connects.
     let is_in_lab = miner.requested_hash_rate().is_some() && network.controls().allowed.is_some();
     let mut was_enabled = None;
     loop {
@@ -50,7 +51,7 @@ pub(super) async fn gate(
         let waits_for_peers = sync.connecting && !is_in_lab;
         let is_enabled = !sync.pauses_mining() && !waits_for_peers;
         if was_enabled != Some(is_enabled) {
-            if mines {
+            if has_cpu_miner {
                 miner.set_enabled(is_enabled);
             }
             if let Some(stratum) = &stratum {

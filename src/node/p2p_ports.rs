@@ -28,6 +28,8 @@ pub(super) struct P2pPorts {
 }
 
 impl P2pPorts {
+    /// Chooses the primary port, and reserves every listen address. A further address without a
+    /// port of its own shares the primary port.
     pub(super) fn reserve(config: &Config) -> Result<Self, StartError> {
         let listen = with_defaults(&config.listen);
         let (&first, others) = listen.split_first().expect("there is at least one address");
@@ -92,13 +94,15 @@ fn share(listener: TcpListener) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
+/// Returns a socket that holds `address` without listening on it.
 fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
         SocketAddr::V6(_) => TcpSocket::new_v6(),
     }?;
     socket.set_reuseport(true)?;
-    // `SO_REUSEADDR` ignores connections in TIME_WAIT. If it stayed set, any listener could bind.
+    // `SO_REUSEADDR` lets the bind succeed despite old connections in TIME_WAIT. It is cleared
+    // afterwards, because it would also let any other listener bind the reserved port.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.set_reuseaddr(false)?;

@@ -71,6 +71,7 @@ enum StopReason {
 pub(super) struct Parts {
     pub(super) view: NodeView,
     pub(super) servers: Servers,
+    /// Signals that an RPC call has requested a restart to restore a snapshot.
     pub(super) restart: Restart,
     /// Removes `node.json` and the RPC cookie when dropped.
     pub(super) published: PublishedFiles,
@@ -134,7 +135,7 @@ impl NodeView {
         self.network.sync_progress(self.chain.reader())
     }
 
-    /// Returns the conditions that hold now.
+    /// Returns the node's current conditions: the problems that keep it from working as usual.
     pub fn conditions(&self) -> Vec<Condition> {
         self.network.conditions(self.chain.reader())
     }
@@ -240,6 +241,7 @@ impl RunningNode {
         Ok(Some(Handover { frontend, runtime_settings }))
     }
 
+    /// Waits until shutdown is requested, a task exits, or a restore is ready to begin.
     async fn wait_for_stop(&mut self) -> StopReason {
         let Parts { restart, servers, .. } = &self.parts;
         let ready_to_restart = async {
@@ -262,9 +264,11 @@ impl RunningNode {
         }
     }
 
+    /// Collects the settings that must survive a restart.
     fn runtime_settings(&self) -> RuntimeSettings {
         let view = &self.parts.view;
         let wallets = view.wallets.names();
+        // If the wallets cannot be listed, the restart merely loads all startup wallets again.
         let mut unloaded_wallets = view.wallets.names_on_disk().unwrap_or_default();
         unloaded_wallets.retain(|name| !wallets.contains(name));
         RuntimeSettings {
@@ -297,6 +301,7 @@ impl RunningNode {
         }
     }
 
+    /// Waits for one task to exit during shutdown, and records its error in `failure`.
     async fn join_next(&mut self, failure: &mut Option<NodeError>) {
         let is_stopping = true;
         if let Some(exit) = self.tasks.next().await

@@ -1,4 +1,6 @@
-//! The node's sockets and HTTP servers. They outlive the restart that restores a snapshot.
+//! The node's sockets and HTTP servers. To restore a snapshot, the node restarts its other
+//! components, while these stay open. An application is the set of routes that a server currently
+//! serves.
 
 use std::convert::Infallible;
 use std::io;
@@ -104,7 +106,7 @@ impl Servers {
         self.stratum.as_ref().map(listen).transpose()
     }
 
-    /// Returns the handle with which one run of the node is restarted.
+    /// Returns a new handle with which an RPC call can request a restart of the node.
     pub(super) fn restart(&self) -> Restart {
         Restart::new(vec![self.rpc.clone(), self.explorer.clone()])
     }
@@ -140,7 +142,8 @@ impl Servers {
         self.remove_applications();
     }
 
-    /// Releases the applications' handles of the chain, which keep the database open.
+    /// Drops the routes of both servers, so that further requests wait. The routes hold handles of
+    /// the chain, which would keep the database open.
     fn remove_applications(&self) {
         self.rpc.hold_requests();
         self.explorer.hold_requests();

@@ -464,7 +464,9 @@ impl Starting<'_> {
 
     /// Lets the HTTP servers handle requests, including those that have been waiting.
     fn serve_http(&mut self, servers: &Servers, rpc: Router, explorer: Router) {
-        // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
+        // Install the explorer first. Once the RPC routes are installed, a call may begin a
+        // restore, which removes the routes of both servers. Routes installed after that would
+        // serve the old chain.
         servers.explorer.install(explorer, self.cancel.clone());
         servers.rpc.install(rpc, self.cancel.clone());
         self.tasks.spawn("http", servers.supervise(self.cancel.clone()));
@@ -489,8 +491,8 @@ impl Starting<'_> {
     }
 }
 
-/// Loads the startup wallets, or after a restore those that were loaded before it. A node works
-/// without them, so failures are only logged.
+/// Loads the startup wallets. After a restore, also loads and unloads wallets to match the state
+/// `before` it. A node works without wallets, so failures are only logged.
 fn load_wallets(service: &WalletService, before: &RuntimeSettings) {
     service.load_startup_wallets();
     for name in &before.unloaded_wallets {

@@ -45,8 +45,9 @@ impl Tasks {
         self.supervise(name, Box::pin(task));
     }
 
-    /// Supervises an OS thread. `ended` completes when the thread is exiting, and returns the
-    /// function that joins it, so that no second thread has to wait until then.
+    /// Supervises an OS thread. `ended` completes when the thread is about to exit, and returns the
+    /// function that joins it. Joining only then avoids blocking a second thread for the life of
+    /// the first.
     pub(super) fn spawn_join<E: Into<TaskError>, J: FnOnce() -> Result<(), E> + Send + 'static>(
         &mut self,
         name: &'static str,

@@ -84,7 +84,8 @@ pub enum LogFormat {
 pub enum TelemetryError {
     /// The level or filter directives are invalid.
     #[error(
-        "invalid log level '{text}' ({reason}): expected error, warn, info, debug or trace, or directives such as info,quarry::network=debug"
+        "invalid log level '{text}' ({reason}): expected error, warn, info, debug or trace, or \
+         directives such as info,quarry::network=debug"
     )]
     Level {
         /// The rejected input.

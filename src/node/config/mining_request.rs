@@ -1,7 +1,9 @@
-//! What the command line itself says about mining.
+//! What the command line itself says about mining, apart from the other sources of settings.
 //!
-//! The configuration file and the environment variables apply to all networks, and may have been set
-//! long before the node joined this one. So only a flag makes a guest of a paced network mine.
+//! A paced network is one whose miners keep to set hash rates, and a guest is a node that joins it
+//! from outside. A guest mines only if a flag requests it. The configuration file and the
+//! environment do not count, because they apply to all networks and may have been set long before
+//! the node joined this one.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
@@ -45,7 +47,7 @@ impl FromArgMatches for MiningRequest {
     }
 }
 
-/// The request has no flag of its own.
+/// Adds no arguments, because the request is derived from the flags of `NodeSettings`.
 impl Args for MiningRequest {
     fn augment_args(command: Command) -> Command {
         command

@@ -52,7 +52,8 @@ pub struct Config {
     pub external_addresses: Vec<String>,
     /// Makes the router forward the P2P port.
     pub upnp: bool,
-    /// Facts about the installation that the node's conditions and its guests depend on.
+    /// How the node is installed and started. The network needs this mainly to suggest commands
+    /// that the user can run to fix a problem.
     pub installation: Installation,
     /// Manual peers, to which the node stays connected.
     pub peers: Vec<String>,
@@ -78,11 +79,12 @@ pub struct Config {
     pub stratum: Option<StratumSettings>,
     /// The hash rate to which the CPU miner is paced. `None` mines as fast as possible.
     pub hash_rate: Option<HashRate>,
-    /// The limit on a guest of a paced network.
+    /// How this node may mine if it is a guest, that is, if it has joined a network whose miners
+    /// keep to set hash rates.
     pub guest: Option<GuestMining>,
     /// When the node mines blocks by itself, apart from the CPU miner.
     pub auto_mining: AutoMining,
-    /// The allowed peers and link shapes with which the network starts.
+    /// The initial list of allowed peers, and the artificial latency and bandwidth limits of links.
     pub controls: Controls,
     /// The name that the explorer and the RPC report for this node.
     pub node_name: Option<String>,

@@ -146,7 +146,8 @@ impl<'de> Deserialize<'de> for ListenAt {
 #[derive(Debug, thiserror::Error)]
 pub enum PortError {
     /// An explicitly configured port is in use.
-    #[error("cannot listen on {address} for {service}: port {port} is in use by another program; choose another with {flag} IP:PORT", port = .address.port())]
+    #[error("cannot listen on {address} for {service}: port {port} is in use by another program; \
+        choose another with {flag} IP:PORT", port = .address.port())]
     Busy {
         /// The service's name.
         service: &'static str,
@@ -177,7 +178,8 @@ pub enum PortError {
     },
     /// Binding failed for another reason.
     #[error(
-        "cannot listen on {address} for {service}: {source}; choose another address with {flag} IP:PORT"
+        "cannot listen on {address} for {service}: {source}; choose another address with {flag} \
+         IP:PORT"
     )]
     Other {
         /// The service's name.
@@ -215,7 +217,8 @@ pub(crate) fn bind_unless(
     is_busy: impl Fn(SocketAddr) -> bool,
 ) -> Result<Bound, PortError> {
     let ip = listen.ip.unwrap_or(service.default_ip());
-    // libp2p needs a socket for each family.
+    // In an IPv6 Kubernetes cluster, `listen_ip` turns 0.0.0.0 into `::`, which serves both IP
+    // families. P2P is exempt, because libp2p needs a separate socket for each family.
     let ip = if service == Service::P2p { ip } else { quarry_core::os::pod::listen_ip(ip) };
     match listen.port {
         Some(port) => {

@@ -255,8 +255,9 @@ impl NodeSettings {
         Self::read_with(path, parse)
     }
 
-    /// Like [`Self::read`], but skips the lines that are invalid on their own. Returns `None` if
-    /// the line `chain` is invalid, because a command would then address another node.
+    /// Like `read`, but skips the lines that are invalid on their own. Returns `None` if the file
+    /// is unreadable or its `chain` line is invalid: without that line, a command would select the
+    /// default network, and so reach the wrong node.
     pub fn read_valid_lines(path: &Path) -> Option<Self> {
         Self::read_with(path, parse_valid_lines).ok()
     }
@@ -289,7 +290,8 @@ impl NodeSettings {
         }
     }
 
-    /// Fills the unset fields of `self` from `other`, which is not the command line.
+    /// Fills the unset fields of `self` from `other`, a source of lower priority. `mining_request`
+    /// is always that of `self`, because only the command line can set it.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -335,7 +337,7 @@ impl NodeSettings {
         }
     }
 
-    /// Returns the allowed peers and link shapes with which the network starts.
+    /// Returns the initial list of allowed peers, and the latency and bandwidth limits of links.
     pub(crate) fn controls(&self) -> Controls {
         Controls { allowed: self.allow_peer.clone(), links: self.link.clone().unwrap_or_default() }
     }

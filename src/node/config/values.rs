@@ -33,7 +33,7 @@ fn as_typed<E: Error>(value: Value) -> Result<String, E> {
     }
 }
 
-/// Reads one value.
+/// Deserializes a TOML string or number with the `FromStr` parser that the flag uses.
 pub(super) fn parsed<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
@@ -41,7 +41,7 @@ pub(super) fn parsed<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(
     cleaned(&text).map_err(Error::custom)
 }
 
-/// Reads one value into an optional field.
+/// Like `parsed`, for a field of type `Option`.
 pub(super) fn some<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
@@ -72,6 +72,7 @@ fn split_entries(text: &str, delimiter: char) -> impl Iterator<Item = &str> {
     text.split(delimiter).map(input::clean).filter(|entry| !entry.is_empty())
 }
 
+/// Parses a value of `--threads`.
 pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
     text.parse().map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
 }
@@ -79,6 +80,7 @@ pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
 // The list parsers below accept empty entries, as `$ONE,$OTHER` can produce. `NodeSettings::or`
 // removes them.
 
+/// Checks a value of `--peer` or `--bootnode`.
 pub(super) fn peer_address(text: &str) -> Result<String, String> {
     let text = input::clean(text);
     if text.parse::<Invitation>().is_ok() {
@@ -90,6 +92,7 @@ pub(super) fn peer_address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Checks a value of `--external-address`.
 pub(super) fn external_address(text: &str) -> Result<String, String> {
     let text = input::clean(text);
     if !text.is_empty() {
@@ -98,6 +101,7 @@ pub(super) fn external_address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Checks a value of `--allow-host`.
 pub(super) fn host_name(text: &str) -> Result<String, String> {
     let text = input::clean(text);
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');

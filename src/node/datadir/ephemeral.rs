@@ -44,14 +44,15 @@ impl DataDir {
         is_locked(self.ephemeral(spec).path())
     }
 
-    /// Returns a message with the reason and the log, if the ephemeral node of network `spec` has
-    /// died.
+    /// If the ephemeral node of network `spec` has died, returns a message with the reason and the
+    /// path of its log.
     pub fn ephemeral_death(&self, spec: &ChainSpec) -> Option<String> {
         let dir = self.ephemeral(spec);
         // Check the lock first, because a node that stops deletes the directory before it unlocks it.
         if is_locked(dir.path()) || !is_directory(dir.path()) {
             return None;
         }
+        // A node that was killed has written no failure file, so a read error means "no reason".
         let recorded = read_small_file(&dir.path().join(FAILURE_FILE)).unwrap_or_default();
         let reason = if recorded.is_empty() { "it was killed or it crashed" } else { &recorded };
         let mut text = format!("the ephemeral node of network '{}' has died: {reason}", spec.name);
@@ -75,6 +76,7 @@ impl DataDir {
     }
 }
 
+/// Returns true if the directory `path` exists and is locked exclusively, even by this process.
 fn is_locked(path: &Path) -> bool {
     let is_held = |dir: File| matches!(dir.try_lock_shared(), Err(TryLockError::WouldBlock));
     path.is_dir() && File::open(path).is_ok_and(is_held)
@@ -92,6 +94,7 @@ pub struct Ephemeral {
 }
 
 impl Ephemeral {
+    /// Creates and locks the ephemeral directory inside `selected`, and leaves its contents alone.
     fn open(selected: &DataDir, spec: &ChainSpec) -> io::Result<Self> {
         let dir = selected.ephemeral(spec);
         let path = dir.path().to_owned();
@@ -164,6 +167,7 @@ impl Ephemeral {
     }
 }
 
+/// Creates the directory `path` if necessary, and locks it until the returned file is dropped.
 fn lock(path: &Path) -> io::Result<File> {
     // Emptying the directory must not reach through a link into the user's files.
     if path.is_symlink() {

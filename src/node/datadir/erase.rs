@@ -1,7 +1,7 @@
 //! Deletes the chains and wallets of a data directory, and nothing else.
 //!
-//! A name proves nothing, because the directory may be another program's. A chain or a wallet is
-//! recognised by its content, and no symbolic link is followed.
+//! The user may have named another program's directory by mistake, so a familiar file name is not
+//! enough. A chain or a wallet is recognised by its content, and no symbolic link is followed.
 
 use std::fs;
 use std::io;
@@ -47,7 +47,8 @@ impl DataDir {
     ) -> io::Result<bool> {
         let has_own_spec = self.has_own_spec();
         let is_chain = |network: &NetworkDir| {
-            // A corrupt database cannot show its spec.
+            // The spec cannot be read from a corrupt database, so such a chain is recognised by the
+            // files around it.
             let is_corrupt_chain =
                 || has_own_spec && network.has_chain() && network.path().join("node.key").exists();
             is_directory(network.path()) && (is_corrupt_chain() || network.stored_spec().is_ok())
@@ -79,6 +80,7 @@ impl DataDir {
     }
 }
 
+/// Deletes the files that a node writes in `network`, and those named in `extra`.
 fn erase_network(network: &NetworkDir, extra: &[&str]) -> io::Result<()> {
     for path in entries(network.path())? {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();

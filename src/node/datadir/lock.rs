@@ -38,7 +38,7 @@ impl DatabaseLock {
     }
 }
 
-/// What runs in a network's directory.
+/// The kind of process that is using a network's directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occupant {
     /// A node with this process ID, which may be that of another container.
@@ -48,7 +48,9 @@ pub enum Occupant {
 }
 
 impl NetworkDir {
-    /// Returns what holds the database's lock. `node.json` alone may be left from a killed node.
+    /// Returns the process that is using this directory, if any. The file `node.json` is not proof
+    /// of a running node, because a killed node leaves it behind. So the lock or an RPC response
+    /// must confirm it.
     pub fn occupant(&self) -> Option<Occupant> {
         let holder = self.lock_holder_pid();
         let is_locked = locks::is_held(&self.database().join("LOCK"));
@@ -58,15 +60,17 @@ impl NetworkDir {
         {
             return Some(Occupant::Node(pid));
         }
-        // A node releases the lock while it restores a snapshot, and has another ID in a container.
-        // In both cases it still responds to RPC requests.
+        // The check above misses two kinds of node: one that has released the lock to restore a
+        // snapshot, and one in a container, whose process ID differs from the recorded one. Both
+        // still respond to RPC requests.
         if let Ok(client) = Client::find(self.path()) {
             return Some(Occupant::Node(client.node().pid));
         }
         is_locked.then_some(Occupant::Process)
     }
 
-    /// Returns the process ID in `node.json`. That process may no longer be running.
+    /// Returns the process ID in `node.json`, or `None` if the file is missing or unreadable. That
+    /// process may no longer be running.
     pub(crate) fn recorded_pid(&self) -> Option<u32> {
         NodeFile::read(self.path()).ok().flatten().map(|node| node.pid)
     }

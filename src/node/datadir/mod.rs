@@ -126,7 +126,8 @@ impl DataDir {
         NetworkDir(network_path(&self.0, spec))
     }
 
-    /// Returns a subdirectory for `spec` alone, which [`Self::network`] prefers once it exists.
+    /// Returns a subdirectory whose name includes the chain ID, for a network that shares its name
+    /// with another. Once that directory exists, `network` returns it too.
     pub fn network_by_id(&self, spec: &ChainSpec) -> NetworkDir {
         NetworkDir(path_by_id(&self.0, spec))
     }
@@ -167,11 +168,13 @@ impl DataDir {
 
 /// Iterates over a directory, and ignores all errors. An unreadable directory has no entries.
 pub(crate) fn readable_entries(dir: &Path) -> impl Iterator<Item = DirEntry> + use<> {
-    fs::read_dir(dir).into_iter().flatten().flatten()
+    let entries = fs::read_dir(dir).into_iter().flatten();
+    entries.filter_map(Result::ok)
 }
 
-/// Normalises a typed value of `--chain`: the name of a built-in network in any case, or a path.
-/// An existing file in `base` keeps its meaning.
+/// Normalises a `--chain` value as the user typed it. The name of a built-in network is converted
+/// to lower case, and `~` in a path is expanded. If `typed` names an existing file relative to
+/// `base`, it is returned unchanged.
 pub fn chain_choice(typed: &str, base: &Path) -> String {
     if base.join(typed).is_file() {
         return typed.to_owned();
@@ -183,6 +186,7 @@ pub fn chain_choice(typed: &str, base: &Path) -> String {
     }
 }
 
+/// Reads a chain spec from a TOML file, or from a RocksDB directory (which has a `CURRENT` file).
 fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
     // A database stores the spec with which it was created.
     let text = if path.join("CURRENT").exists() {

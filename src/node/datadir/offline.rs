@@ -26,6 +26,7 @@ use crate::mock_time;
 pub struct OfflineChain {
     /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
+    /// The chain's clock, which has a mock time if the chain is dated in the future.
     pub(crate) time: SettableClock,
 }
 

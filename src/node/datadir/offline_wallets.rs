@@ -1,5 +1,5 @@
-//! The wallets of a data directory without a node: the node's own wallet service and RPC methods, on
-//! the stored chain and the saved mempool.
+//! Wallet access for commands that run while no node does. It runs the node's own wallet service
+//! and RPC methods in this process, on the stored chain and the saved mempool.
 
 use std::io;
 use std::sync::atomic::AtomicBool;
@@ -21,7 +21,8 @@ const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The fee delta, in satoshis, that moves a transaction to the front of the next block.
 const PRIORITY_FEE_DELTA: i64 = (MAX_MONEY / 1000).cast_signed();
 
-/// Wallets that this process has opened. Like [`OfflineChain`], they keep a node from starting.
+/// The wallets of a data directory, opened by this process. It holds the database lock, so no node
+/// can start until it is dropped.
 pub struct OfflineWallets {
     // The fields are dropped in this order, so that nothing outlives the chain.
     rpc: InProcess,

@@ -43,7 +43,8 @@ pub enum OpenError {
     #[error("the restore of a snapshot is unfinished: {0}; fix that, or restore another snapshot")]
     UnfinishedRestore(SnapshotError),
     /// A reindex is running or was interrupted.
-    #[error("the reindex of {} is unfinished: resume it with `quarry reindex`, adding --salvage if it was started with that flag", .0.display())]
+    #[error("the reindex of {} is unfinished: resume it with `quarry reindex`, adding --salvage if \
+        it was started with that flag", .0.display())]
     UnfinishedReindex(PathBuf),
     /// The database has data files but no `CURRENT` file. Opening it would create a new chain on
     /// top of the old files.
@@ -128,6 +129,7 @@ pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
     OpenError::InUse { path: dir.path().to_owned(), pid }
 }
 
+/// Fails if a reindex is running or was interrupted.
 pub(crate) fn check_no_reindex(dir: &NetworkDir) -> Result<(), OpenError> {
     if dir.has_unfinished_reindex() {
         Err(OpenError::UnfinishedReindex(dir.path().to_owned()))

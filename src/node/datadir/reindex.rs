@@ -45,11 +45,13 @@ pub enum RebuildError {
     /// The network directory has no database to reindex.
     #[error("there is no database in {}", .0.display())]
     NoChain(PathBuf),
-    /// A rename cannot replace the database directory.
-    #[error("cannot replace {} because it is a symbolic link or a mount point, or part of a container's image: link or mount its parent {} instead", .0.display(), parent(.0).display())]
+    /// The database directory is fixed in place: the new database cannot replace it by a rename.
+    #[error("cannot replace {} because it is a symbolic link or a mount point, or part of a \
+        container's image: link or mount its parent {} instead", .0.display(), parent(.0).display())]
     Fixed(PathBuf),
     /// There is not enough disk space for a second database.
-    #[error("not enough disk space in {} for a second database: about {needed} bytes needed, {free} free", .path.display())]
+    #[error("not enough disk space in {} for a second database: about {needed} bytes needed, \
+        {free} free", .path.display())]
     NoSpace {
         /// The network directory.
         path: PathBuf,
@@ -300,8 +302,8 @@ fn build(
     }
 }
 
-/// Clones a database directory: SST files, which are immutable, as hard links where possible, and
-/// other files as copies.
+/// Clones a database directory, and returns `to`. SST files, which are immutable, become hard links
+/// where possible. Other files are copied.
 fn link_files(from: &Path, to: &Path) -> Result<PathBuf, RebuildError> {
     remove_all(to)?;
     fs::create_dir_all(to).map_err(io_error(to))?;
@@ -354,6 +356,7 @@ pub(crate) fn dir_size(path: &Path) -> u64 {
         .sum()
 }
 
+/// Removes a directory with its contents, if it exists.
 pub(crate) fn remove_all(path: &Path) -> Result<(), RebuildError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(path)(error)),

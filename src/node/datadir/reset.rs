@@ -27,9 +27,11 @@ impl DataDir {
         }))
     }
 
-    /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The indexes
-    /// of the explorer and the wallets are rebuilt at their next use. The wallets abandon their
-    /// payments. With `forgets_ids`, they also delete the payments and their idempotency keys.
+    /// Deletes the blocks and the mempool of a network, even if its database is corrupt. The
+    /// indexes of the explorer and the wallets are rebuilt at their next use.
+    ///
+    /// The wallets abandon their payments. With `forgets_ids`, they also delete those payments and
+    /// their IDs, the idempotency keys that stop a repeated request from paying twice.
     pub fn reset_chain(&self, spec: &ChainSpec, forgets_ids: bool) -> Result<(), Box<dyn Error>> {
         let network = self.network(spec);
         let database = network.database();
@@ -43,8 +45,9 @@ impl DataDir {
         create_private_dir_all(&database)?;
         let database_lock = DatabaseLock::acquire(&database)?.ok_or_else(|| in_use(&network))?;
 
-        // The new chain can repeat the rewards of the old one. The wallets would then broadcast their
-        // old payments again, unless those are abandoned.
+        // The new chain can contain the same coinbase transactions as the old one. The old payments
+        // would then be valid again, and the wallets would rebroadcast them unless they are
+        // abandoned.
         let chain = spec.chain_id();
         for wallet in self.wallets()? {
             match wallet {
@@ -67,10 +70,12 @@ impl DataDir {
         drop(restore_lock);
 
         let genesis = OfflineChain::open(&network, spec)?;
-        // This comes last, so that an interruption cannot leave the payments without their IDs.
+        // Delete the IDs last. If the reset were interrupted with the IDs gone and the old chain
+        // still there, a repeated request could pay twice. A wallet that does not open was logged
+        // above, and is skipped.
         if forgets_ids {
             let backup = None;
-            for mut wallet in self.wallets()?.flatten() {
+            for mut wallet in self.wallets()?.filter_map(Result::ok) {
                 wallet.roll_back(&chain, backup, forgets_ids)?;
             }
         }

@@ -1,4 +1,7 @@
 //! Restores a snapshot while no node is running, and finishes a pending restore.
+//!
+//! A restore has two steps: `begin_restore` records it on disk, and `finish_restore` carries it
+//! out. In between it is pending, and the next process that opens the chain finishes it.
 
 use std::error::Error;
 
@@ -11,7 +14,9 @@ use super::lock::DatabaseLock;
 use super::open::{OpenError, check_no_reindex, in_use};
 
 impl NetworkDir {
-    /// Restores a snapshot without opening the current database, which may be corrupt.
+    /// Restores the snapshot `name` without opening the current database, which may be corrupt.
+    /// With `forgets_ids`, the wallets also forget the idempotency keys of the payments that are
+    /// rolled back.
     pub fn restore_snapshot(
         &self,
         name: &str,
@@ -21,7 +26,8 @@ impl NetworkDir {
         let snapshots = self.snapshots();
         let lock = snapshots.lock()?;
         check_no_reindex(self)?;
-        // Check before committing, or a restore that is reported as failed would happen later.
+        // Check that the database is free before the restore is recorded. Otherwise this call would
+        // fail, but the restore would stay pending and happen later.
         if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
             return Err(in_use(self).into());
         }

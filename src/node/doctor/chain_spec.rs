@@ -48,7 +48,7 @@ pub(super) fn report_unloadable(
 
 /// Reports a `network.toml` that differs from the spec stored in the database, for example after a
 /// manual edit. Returns true if it differs.
-pub(super) fn contradicts_chain(
+pub(super) fn report_mismatch(
     report: &mut DoctorReport,
     dir: &DataDir,
     spec: &ChainSpec,
@@ -78,6 +78,7 @@ pub(super) fn contradicts_chain(
     true
 }
 
+/// Returns true for the specs of `dev` and `regtest`, which are compiled into the binary.
 pub(super) fn is_built_in(spec: &ChainSpec) -> bool {
     [ChainSpec::dev(), ChainSpec::regtest()].contains(spec)
 }

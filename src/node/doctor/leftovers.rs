@@ -25,7 +25,8 @@ pub(super) fn check_ephemeral(
     quarry: CommandLine<'_>,
 ) {
     if let Some(death) = dir.ephemeral_death(spec) {
-        let why = "commands for this network fail until the fix has deleted its data; the fix reports the death a last time";
+        let why = "commands for this network fail until the fix has deleted its data; the fix \
+            reports the death a last time";
         report.problem(death, why, Some(quarry("stop")));
     }
 }
@@ -38,7 +39,8 @@ pub(super) fn check_network_dir(report: &mut DoctorReport, dir: &NetworkDir) {
     }
     report_leftover_databases(report, dir);
     if !report.is_used && dir.snapshots().is_restoring() {
-        let why = "the database may look damaged until a command opens the chain, which finishes the restore";
+        let why = "the database may look damaged until a command opens the chain, which finishes \
+            the restore";
         report.note("the restore of a snapshot was interrupted", why, None);
     }
 }
@@ -67,7 +69,8 @@ fn report_leftover_databases(report: &mut DoctorReport, dir: &NetworkDir) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_temporary = path == dir.salvage() || path == dir.scratch();
         let why = if name.starts_with(BACKUP_PREFIX) {
-            "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
+            "this is an old database that the node does not need; it may hold the only copy of \
+             blocks that a reindex could not recover and no peer has"
         } else if is_temporary && !report.is_used {
             "an interrupted command left this temporary database; the node does not need it"
         } else {

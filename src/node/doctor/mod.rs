@@ -34,6 +34,7 @@ use crate::datadir::{DataDir, NetworkDir};
 /// doctor` is derived from it, so it must not change.
 pub const DATADIR_FACT: &str = "Data folder";
 
+/// The consequence that is reported for a database that cannot be used.
 const UNUSABLE: &str = "the chain is unusable until this is fixed; wallets are not affected";
 
 /// The bits of a file mode that allow the group, and all other users, to write.
@@ -196,7 +197,8 @@ fn check_chain(
         if !network.path().exists() {
             chain_spec::report_hidden_chains(report, dir, quarry);
         }
-        if chain_spec::contradicts_chain(report, dir, spec, quarry) {
+        let has_mismatch = chain_spec::report_mismatch(report, dir, spec, quarry);
+        if has_mismatch {
             return;
         }
     }
@@ -214,7 +216,8 @@ fn check_mode(report: &mut DoctorReport, path: &Path, metadata: &fs::Metadata) {
     };
     if mode & forbidden != 0 {
         let what = format!("{} is writable by other users (mode {mode:03o})", path.display());
-        let why = "they could replace the wallet or the chain database; if its file system has fixed modes, as exFAT does, move it elsewhere instead";
+        let why = "they could replace the wallet or the chain database; if its file system has \
+            fixed modes, as exFAT does, move it elsewhere instead";
         report.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
     }
 }
@@ -238,6 +241,8 @@ fn check_disks(report: &mut DoctorReport, dirs: &[PathBuf]) -> bool {
     false
 }
 
+/// Checks a network's directory: its node, its files and its database. Sets `report.is_used`, on
+/// which the checks after the first depend.
 fn check_network(
     report: &mut DoctorReport,
     dir: &NetworkDir,
@@ -303,7 +308,8 @@ fn check_node(report: &mut DoctorReport, dir: &NetworkDir) -> bool {
             report.note(what, why, None);
         }
         Err(error) => {
-            let why = "a process that has the database open may be starting, stopping or suspended, or in another container";
+            let why = "a process that has the database open may be starting, stopping or \
+                suspended, or in another container";
             let remove = occupant.is_none().then(|| format!("rm {}", shell_word(&dir.node_file())));
             report.note(error.to_string(), why, remove);
         }
@@ -311,6 +317,8 @@ fn check_node(report: &mut DoctorReport, dir: &NetworkDir) -> bool {
     occupant.is_some()
 }
 
+/// Inspects the database, and reports its statistics and any corruption. Every entry is read,
+/// unless another process has the database open.
 fn check_database(
     report: &mut DoctorReport,
     dir: &NetworkDir,
@@ -335,7 +343,8 @@ fn check_database(
     let inspection = match inspect(&path, spec, read_all, &mut |column| progress(column)) {
         Ok(Some(inspection)) => inspection,
         Ok(None) => {
-            let why = "the process creating the database is still running or was killed; the next command completes it";
+            let why = "the process creating the database is still running or was killed; the next \
+                command completes it";
             report.note("the database has no block yet", why, Some(quarry("up")));
             return;
         }
@@ -378,7 +387,8 @@ fn check_database(
         format!("column family '{column}' has {entries} entries, expected {expected}")
     });
     for what in unreadable.chain(miscounted) {
-        let why = "the node stops when it reads the corrupt data; after a reindex, lost blocks are downloaded from peers";
+        let why = "the node stops when it reads the corrupt data; after a reindex, lost blocks are \
+            downloaded from peers";
         report.problem(what, why, Some(quarry("reindex")));
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn check_network_dir(report: &mut DoctorReport, dir: &NetworkDir) {
     let mempool_file = dir.mempool_file();
     for (path, error) in corrupt_files(&mempool_file) {
         let why = if path == mempool_file {
-            "the node loads only the transactions before the corruption, and rewrites the file at shutdown"
+            "the node loads only the transactions before the corruption, and rewrites the file at \
+             shutdown"
         } else {
             "the node restarts fee estimation from scratch"
         };

@@ -27,8 +27,9 @@ struct Inaccessible {
     error: Errno,
 }
 
-/// Returns the ID of the user who owns `dir` and a chain or wallet in it, unless that is root or the
-/// current user. The directory alone says little: a container's volume often has another owner.
+/// Returns the ID of the user who owns both `dir` and a chain or wallet in it, unless that is root
+/// or the current user. Owning the directory alone does not count, because a container's volume
+/// often belongs to a user who never runs a node.
 pub fn other_owner(dir: &DataDir) -> Option<u32> {
     let owner = owner_of(dir.path())?;
     if owner == ROOT || owner == geteuid().as_raw() {

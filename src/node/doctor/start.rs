@@ -1,5 +1,5 @@
-//! Reports why a node would not start. The checks are those of the start itself; this file adds only
-//! the consequences and the fixes.
+//! Reports why a node would not start. It runs the same checks as a real start, and adds the
+//! consequence and the fix to each error.
 
 use std::io;
 
@@ -33,16 +33,20 @@ pub struct PlannedStart {
     pub config: Option<Config>,
 }
 
+/// Reports a configuration file that cannot be loaded.
 pub(super) fn report_settings_file(report: &mut DoctorReport, start: &PlannedStart) {
     if let Some(error) = &start.settings_error {
-        let why = "the node and most commands fail until you correct this file, or the --config that names it";
+        let why = "the node and most commands fail until you correct this file, or the --config \
+            that names it";
         report.problem(error, why, None);
     }
 }
 
+/// Reports a selected wallet that cannot provide a mining address.
 pub(super) fn report_wallet(report: &mut DoctorReport, start: &PlannedStart) {
     if let Some(error) = &start.wallet_refusal {
-        let why = "the block rewards go to this wallet, so the node starts only with --no-mine or --mining-address";
+        let why = "the block rewards go to this wallet, so the node starts only with --no-mine or \
+            --mining-address";
         report.problem(error, why, None);
     }
 }
@@ -102,7 +106,8 @@ fn report_start_error(
         StartError::Network(
             NetworkError::File { path, .. } | NetworkError::BadIdentity { path, .. },
         ) => {
-            let why = "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change";
+            let why = "the node cannot start with this key; without the file it generates a new \
+                peer ID, so its /p2p/… addresses change";
             (why, Some(move_aside_command(path)))
         }
         StartError::Network(NetworkError::NetworkKey(_)) => {
@@ -113,6 +118,7 @@ fn report_start_error(
     report.problem(error.to_string(), why, fix);
 }
 
+/// Reports an unfinished reindex: still running, interrupted in its swap, or interrupted earlier.
 fn report_reindex(
     report: &mut DoctorReport,
     dir: &NetworkDir,

@@ -11,7 +11,8 @@ use super::leftovers::entries;
 use super::{CommandLine, DoctorReport, backup_path, move_aside_command, shell_word};
 use crate::datadir::DataDir;
 
-/// The commands that restore a wallet under its name, where it keeps its journal.
+/// The command lines that restore a wallet. Both keep the wallet's name, so that the restored
+/// wallet finds its existing journal.
 struct RestoreCommands {
     from_phrase: String,
     from_backup: String,
@@ -55,7 +56,8 @@ pub(super) fn check_all(
     };
     if named.iter().all(|(name, _)| name != selected) {
         let what = format!("wallet '{selected}' does not exist");
-        let why = "it was selected with --wallet; to recover a lost wallet from its recovery phrase, use `restore-wallet` instead of `create-wallet`";
+        let why = "it was selected with --wallet; to recover a lost wallet from its recovery \
+            phrase, use `restore-wallet` instead of `create-wallet`";
         report.problem(what, why, Some(wallet_command(selected, "create-wallet", quarry)));
     }
     healthy.iter().any(|(name, _)| *name == selected)
@@ -122,7 +124,9 @@ fn check_wallet(
                 copy.display(),
                 file.display()
             );
-            let why = "the passphrase does not protect the wallet; set it again with `wallet passphrase`, which removes the keys from snapshots, and move any other copy out of the data directory";
+            let why = "the passphrase does not protect the wallet; set it again with `wallet \
+                passphrase`, which removes the keys from snapshots, and move any other copy out of \
+                the data directory";
             report.problem(what, why, None);
         }
     }
@@ -133,7 +137,9 @@ fn check_wallet(
             "corrupt lines, or lines of another wallet, in {}.sent: {lines}",
             file.display()
         );
-        let why = "unconfirmed transactions recorded only in those lines may be lost, and a recently generated address may be generated again; do not delete the file: its other lines are still needed";
+        let why = "unconfirmed transactions recorded only in those lines may be lost, and a \
+            recently generated address may be generated again; do not delete the file: its other \
+            lines are still needed";
         report.note(what, why, None);
     }
 
@@ -143,7 +149,8 @@ fn check_wallet(
         && !coin_types.contains(&spec.coin_type)
     {
         let what = format!("{} has no address for network '{}'", file.display(), spec.name);
-        let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
+        let why = "the wallet has been used only on networks with another coin type, and its coins \
+            there are not visible on this network";
         report.note(what, why, None);
     }
     Some(if wallet.is_encrypted() { "encrypted" } else { "without passphrase" })
@@ -156,7 +163,8 @@ fn fix_for(
     wallet: &Path,
     restore: &RestoreCommands,
 ) -> (String, Option<String>) {
-    // A copy usually has the wrong mode on all its files.
+    // Fix all of the wallet's files at once, because a copied wallet usually has the wrong mode on
+    // each.
     let files = data_files(wallet)
         .into_iter()
         .filter(|file| file.is_file())
@@ -165,18 +173,21 @@ fn fix_for(
     let chmod = Some(format!("chmod 600 {files}"));
     let (why, fix) = match error {
         WalletError::WrongMode { path, .. } if path == wallet => (
-            "any user who can read the file can spend its coins; if its file system has fixed modes, as exFAT does, move the data directory instead",
+            "any user who can read the file can spend its coins; if its file system has fixed \
+             modes, as exFAT does, move the data directory instead",
             chmod,
         ),
         WalletError::WrongMode { .. } => (
-            "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
+            "this file reveals the wallet's payments, so the wallet does not open while other \
+             users can read it",
             chmod,
         ),
         WalletError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
             ("the wallet cannot be opened unless this file is accessible", chmod)
         }
         WalletError::Symlink { path } if path.is_file() => (
-            "a wallet's files must be regular files; the fix replaces the link with a copy of its target",
+            "a wallet's files must be regular files; the fix replaces the link with a copy of its \
+             target",
             Some(replace_link_command(path)),
         ),
         WalletError::NotAFile { path } if path != wallet => (
@@ -184,14 +195,17 @@ fn fix_for(
             Some(move_aside_command(path)),
         ),
         WalletError::Symlink { path } | WalletError::Io { path, .. } if path != wallet => (
-            "the wallet does not open without this file, which records its payments; bring the file back, or restore a backup under another name",
+            "the wallet does not open without this file, which records its payments; bring the \
+             file back, or restore a backup under another name",
             None,
         ),
         WalletError::Mounted { .. } => ("the wallet makes no payment and no new address", None),
         WalletError::UnknownVersion { .. } => ("the file is not corrupt and needs no repair", None),
         _ => {
             let why = format!(
-                "the wallet cannot be used; if you have a backup, move only this file away, start the node, and run `{}`; otherwise the recovery phrase restores everything except imported keys",
+                "the wallet cannot be used; if you have a backup, move only this file away, start \
+                 the node, and run `{}`; otherwise the recovery phrase restores everything except \
+                 imported keys",
                 restore.from_backup
             );
             return (
