@@ -1,6 +1,10 @@
 //! Activation of the best chain (Bitcoin Core's `ActivateBestChain`). A tip change is written as
 //! one atomic batch, or as several if one would use too much memory.
 //!
+//! A `Route` lists the blocks between the tip and the best chain, a `Step` is the part of a route
+//! that fits in one batch, and a `TipChange` holds the state across steps. A *manual* change is one
+//! that `invalidateblock`, `reconsiderblock` or `preciousblock` has caused.
+//!
 //! # Invariants
 //! - Every batch leaves a valid, complete chain on disk. After a crash between two batches, the
 //!   next startup continues to the best chain.
@@ -34,6 +38,15 @@ const SYNC_EVERY: u32 = 500;
 /// to grow is copied.
 const BATCH_BYTES_PER_BLOCK_BYTE: usize = 5;
 
+/// Tip updates that are committed, but whose events are not published yet.
+#[derive(Clone, Copy)]
+struct Unpublished {
+    /// The last tip that subscribers have seen.
+    old_tip: BlockHash,
+    /// The lowest height that the tip has had since then.
+    fork_height: u32,
+}
+
 /// State of a tip change in progress, which may span several write batches.
 pub(super) struct TipChange<'p> {
     /// Block index changes that are not on disk yet. They are written with the first batch that
@@ -49,13 +62,13 @@ pub(super) struct TipChange<'p> {
     is_manual: bool,
     /// Whether the new block is one of a series, such as a download or an import.
     expects_more: bool,
-    /// The last published tip, and the lowest tip height since then. `None` if the published tip is
-    /// current.
-    unpublished: Option<(BlockHash, u32)>,
+    /// `None` if the subscribers have seen the current tip.
+    unpublished: Option<Unpublished>,
     /// Whether any block was disconnected.
     has_disconnected: bool,
     /// Blocks of the last batch, cached so that their events need no disk read.
     cached_blocks: HashMap<BlockHash, CheckedBlock>,
+    /// The blocks found invalid so far, each with the rule that it violates.
     rejected: Vec<(BlockHash, RuleError)>,
 }
 
@@ -83,9 +96,10 @@ impl<'p> TipChange<'p> {
 
     /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
     fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
-        let (published_tip, lowest_height) =
-            self.unpublished.unwrap_or((route.old_tip, route.old_height));
-        self.unpublished = Some((published_tip, lowest_height.min(base_height)));
+        let unpublished = self
+            .unpublished
+            .get_or_insert(Unpublished { old_tip: route.old_tip, fork_height: route.old_height });
+        unpublished.fork_height = unpublished.fork_height.min(base_height);
         self.has_disconnected |= base_height < route.old_height;
     }
 
@@ -117,7 +131,8 @@ struct Route<'s> {
 }
 
 impl<'s> Route<'s> {
-    /// Returns `None` if the best chain is already active, or if the archive cannot be read.
+    /// Plans the route to the best tip candidate. Returns `None` if that is already the tip, or if
+    /// old headers cannot be read from the database.
     fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
         let mut block_index = shared.block_index_mut();
         let (old_tip, &old_record) = block_index.tip();
@@ -252,6 +267,7 @@ impl Engine {
     pub(super) fn step(&mut self, change: &mut TipChange<'_>) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
         let Some(route) = Route::to_best_chain(&shared, change) else {
+            // Distinguish a read error from having reached the best chain.
             shared.store.check_readable()?;
             return Ok(false);
         };
@@ -279,7 +295,9 @@ impl Engine {
         let mut update = ChainUpdate::new(shared, &block_index, &self.coins, batch);
 
         let base_height = route.disconnect_blocks(&mut update)?;
-        if base_height < self.archived {
+        // Only active blocks may be archived (kept on disk instead of in the block index). The
+        // blocks that remain active are those at the heights 0 to `base_height`.
+        if base_height < self.archived_count {
             update.batch().put_archived_count(base_height + 1);
         }
 
@@ -293,6 +311,7 @@ impl Engine {
         update.verify()?;
 
         let last_connected = route.connect[..connected].last().copied();
+        // The lookup fails only after a read error, and the database then rejects the commit.
         let tip = last_connected.or_else(|| block_index.active_at(base_height)).unwrap_or_default();
         Ok(Step { update: update.finish(&self.stats, &tip)?, base_height, connected, tip })
     }
@@ -315,6 +334,7 @@ impl Engine {
         let connected = &route.connect[..step.connected];
         let mut block_index = self.shared.block_index_mut();
         block_index.set_active(step.base_height, connected);
+        // Readers keep their old view while a reorg passes through chains with less work.
         let has_more_work = block_index.tip_record().chainwork > self.shared.view().tip.chainwork;
         if has_more_work || step.tip == route.target {
             self.shared.publish_view(&block_index);
@@ -328,7 +348,7 @@ impl Engine {
             self.coins.clear();
         }
         self.stats = step.update.stats;
-        self.archived = self.archived.min(step.base_height + 1);
+        self.archived_count = self.archived_count.min(step.base_height + 1);
         change.cached_blocks = step.update.cached_blocks;
         if step.base_height == route.fork_height {
             // `build_step` put the pending changes into this batch.
@@ -371,7 +391,7 @@ impl Engine {
     /// disconnected blocks, the connected blocks, the reorg (if any) and the new tip.
     fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
         self.publish_block_seen(change);
-        let Some((old_tip, fork_height)) = change.unpublished.take() else {
+        let Some(Unpublished { old_tip, fork_height }) = change.unpublished.take() else {
             return Ok(());
         };
         let new_tip = self.stats.tip;
@@ -405,6 +425,7 @@ impl Engine {
             && let Some(seen) = change.seen.take()
             && !self.shared.block_index().is_invalid(&seen.hash)
         {
+            // If the events of a tip change follow, they wake the subscribers for this one too.
             if change.unpublished.is_some() {
                 self.shared.events.publish_with_next(Event::BlockSeen(seen));
             } else {
@@ -453,17 +474,17 @@ impl Engine {
     /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer`, only one commit
     /// per `SYNC_EVERY` blocks is, and the others wait for [`Engine::sync`].
     pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
-        self.unsynced += blocks;
-        if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {
+        self.unsynced_blocks += blocks;
+        if !self.sync_writes || (may_defer && self.unsynced_blocks < SYNC_EVERY) {
             return Durability::Buffered;
         }
-        self.unsynced = 0;
+        self.unsynced_blocks = 0;
         Durability::Synced
     }
 
     /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
     pub(super) const fn has_unsynced(&self) -> bool {
-        self.sync_writes && self.unsynced > 0
+        self.sync_writes && self.unsynced_blocks > 0
     }
 
     /// Fsyncs all commits so far.
@@ -471,7 +492,7 @@ impl Engine {
         if self.has_unsynced() {
             self.shared.store.sync()?;
         }
-        self.unsynced = 0;
+        self.unsynced_blocks = 0;
         Ok(())
     }
 

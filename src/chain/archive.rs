@@ -1,5 +1,9 @@
 //! Archiving: old headers leave the block index's memory, and are read from
 //! the database on demand (decision 31 in `docs/dev/decisions`).
+//!
+//! The lowest blocks of the active chain are archived. Archiving a block stores a summary of what
+//! the block index derives from its ancestors. The other headers at its height go into the *side
+//! list*, through which side branches are found at startup.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -48,10 +52,12 @@ impl Archive {
         &self.store
     }
 
+    /// The hash of the active chain's block at `height`. A missing block counts as a read failure.
     pub(super) fn hash_at(&self, height: u32) -> Option<BlockHash> {
         self.ok_or_reject_writes(active_hash(&self.store, height))
     }
 
+    /// The record of a header, or `None` if the header is unknown or cannot be read.
     pub(super) fn header(&self, hash: &BlockHash) -> Option<HeaderRecord> {
         self.ok_or_reject_writes(self.store.header(hash)).flatten()
     }
@@ -75,22 +81,22 @@ impl Archive {
     }
 }
 
-/// Archives the blocks that are old enough, given that the lowest `archived` blocks are archived
-/// already. Returns the new number of archived blocks.
+/// Archives the blocks that are old enough, given that the lowest `archived_count` blocks are
+/// archived already. Returns the new number of archived blocks.
 pub(super) fn extend(
     store: &Store,
-    mut archived: u32,
+    mut archived_count: u32,
     tip_height: u32,
 ) -> Result<u32, StorageError> {
     let end = tip_height.saturating_sub(recent_blocks());
     let mut progress = ProgressLog::start();
-    while end.saturating_sub(archived) >= min_batch_blocks() {
-        progress.log("archiving old headers", archived.into(), end.into());
-        let batch_end = end.min(archived.saturating_add(max_batch_blocks()));
-        archive_blocks(store, archived..batch_end)?;
-        archived = batch_end;
+    while end.saturating_sub(archived_count) >= min_batch_blocks() {
+        progress.log("archiving old headers", archived_count.into(), end.into());
+        let batch_end = end.min(archived_count.saturating_add(max_batch_blocks()));
+        archive_blocks(store, archived_count..batch_end)?;
+        archived_count = batch_end;
     }
-    Ok(archived)
+    Ok(archived_count)
 }
 
 /// Archives the active chain's blocks at `heights` in one write batch.
@@ -108,6 +114,7 @@ fn archive_blocks(store: &Store, heights: Range<u32>) -> Result<(), StorageError
     let mut recent_times = VecDeque::new();
     let mut batch = store.batch();
     for height in first_height..heights.end {
+        // If the headers have run out, the search below reports the missing block.
         let same_height = headers_by_height.next().unwrap_or_default();
         let hash = active_hash(store, height)?;
         let active = same_height
@@ -143,6 +150,7 @@ fn active_hash(store: &Store, height: u32) -> Result<BlockHash, StorageError> {
     store.hash_at(height)?.ok_or_else(|| no_block_at("heights", height))
 }
 
+/// A corruption error: `column` lacks the entry of the active chain's block at `height`.
 pub(super) fn no_block_at(column: &'static str, height: u32) -> StorageError {
     StorageError::Damaged {
         column,

@@ -1,4 +1,7 @@
 //! In-memory UTXO cache, which saves disk reads for recently created coins during IBD.
+//!
+//! During initial block download (IBD), blocks are *staged*: they are connected in memory, and
+//! committed later in one batch. The cache already reflects the staged blocks.
 
 use std::cmp::Reverse;
 use std::hash::BuildHasher;
@@ -11,8 +14,9 @@ fn shard_count() -> usize {
     small_in_unit_tests(256, 2)
 }
 
-/// Maximum coins per shard: the capacity of a table with 2^13 slots. All shards together then hold
-/// 1.8 million coins in 138 MiB. Small in tests, so that they exercise eviction.
+/// Maximum coins per shard: the capacity of a table with 2^13 slots, which `HashMap` fills to 7/8.
+/// All shards together then hold 1.8 million coins in 138 MiB. Small in tests, so that they
+/// exercise eviction.
 fn max_shard_coins() -> usize {
     small_in_unit_tests((1 << 13) / 8 * 7, 7)
 }
@@ -32,8 +36,8 @@ struct PackedCoin {
 }
 
 impl PackedCoin {
-    /// Returns `None` for a coinbase output. On a chain that rarely spends them, they would fill
-    /// the cache.
+    /// Packs a coin, or returns `None` for a coinbase output. Those are not cached: on a chain that
+    /// rarely spends them, they would fill the cache.
     fn new(coin: &Coin) -> Option<Self> {
         (!coin.is_coinbase).then_some(Self {
             value: coin.value,
@@ -60,12 +64,13 @@ impl PackedCoin {
 /// cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
-    /// Empty until the first diff.
+    /// The hash tables among which `shard_of` divides the coins. Empty until the first diff.
     shards: Vec<CoinMap<PackedCoin>>,
     hasher: CoinHasher,
 }
 
 impl CoinCache {
+    /// Looks up a coin. A miss does not mean that the coin is spent.
     pub(super) fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
         let shard = self.shards.get(self.shard_of(outpoint))?;
         shard.get(outpoint).map(|coin| coin.unpack())
@@ -79,7 +84,9 @@ impl CoinCache {
         }
         for (outpoint, coin) in diff.created() {
             let shard = self.shard_mut(outpoint);
-            // Removals leave tombstones, so a table can be full well below its original capacity.
+            // Rebuild a full table rather than let it grow beyond the maximum size. Removals leave
+            // tombstones, so a table can be full well below its original capacity. A table with
+            // less than half the maximum of coins is left to grow or rehash by itself.
             if shard.len() == shard.capacity() && shard.len() >= max_shard_coins() / 2 {
                 rebuild(shard);
             }

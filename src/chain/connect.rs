@@ -1,6 +1,9 @@
 //! Block connection and disconnection, collected into one atomic write batch (Bitcoin Core's
 //! `ActivateBestChainStep`).
 //!
+//! Scripts are verified in the background while later blocks are connected. A block may come with
+//! *hints*, untrusted data that speeds up the verification of its signatures.
+//!
 //! Disconnecting a block is the exact inverse of connecting it in every derived column family.
 
 use std::collections::{HashMap, VecDeque};
@@ -76,13 +79,17 @@ pub(super) struct ChainUpdate<'s, 't> {
     cache: &'t CoinCache,
     batch: Batch<'s>,
     diff: UtxoDiff,
+    /// The connected blocks whose scripts have not been waited for, oldest first.
     unverified: VecDeque<Unverified>,
+    /// Total serialized size of the blocks in `unverified`.
     unverified_bytes: usize,
     cached_blocks: HashMap<BlockHash, CheckedBlock>,
+    /// Total serialized size of all blocks of the update, including those that were not cached.
     cached_bytes: usize,
 }
 
-/// A [`ChainUpdate`] that is ready to commit.
+/// A [`ChainUpdate`] that is ready to commit, with its net UTXO changes and the statistics after
+/// them.
 pub(super) struct FinishedUpdate<'s> {
     pub batch: Batch<'s>,
     pub diff: UtxoDiff,
@@ -305,6 +312,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         if let Some(record) = self.block_index.get(hash) {
             put_connected(&mut self.batch, &block, &effects.undo, &record);
         }
+        // Moving the first block's diff saves copying its entries.
         if self.diff == UtxoDiff::default() {
             self.diff = effects.diff;
         } else {
@@ -330,6 +338,8 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         Ok(())
     }
 
+    /// Waits for the scripts of the oldest unverified block. Then adds its hints to the batch, and
+    /// its transactions to the signature cache.
     fn verify_next(&mut self) -> Result<(), ConnectError> {
         let Some(Unverified { block, scripts }) = self.unverified.pop_front() else {
             return Ok(());
@@ -342,6 +352,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         Ok(())
     }
 
+    /// Keeps a block in memory for its event, unless the update's blocks exceed the size limit.
     fn cache_block(&mut self, block: &CheckedBlock) {
         self.cached_bytes = self.cached_bytes.saturating_add(block.encoded_len());
         if self.cached_bytes <= max_cached_bytes() {
@@ -368,6 +379,8 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         })
     }
 
+    /// The height of a block that is in the block index. The lookup fails only after a read error,
+    /// and the database then rejects the commit.
     fn height_of(&self, hash: &BlockHash) -> u32 {
         self.block_index.get(hash).map_or(0, |record| record.height)
     }

@@ -1,5 +1,8 @@
 //! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
 //! current time as an argument.
+//!
+//! Old blocks of the active chain are *archived*: their headers leave the block index's memory, and
+//! are read from the database on demand.
 
 use std::sync::Arc;
 
@@ -7,7 +10,7 @@ use quarry_core::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
 use quarry_core::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 
 use super::archive::{self, Archive};
-use super::block_index::BlockIndex;
+use super::block_index::{BlockIndex, LoadError};
 use super::coin_cache::CoinCache;
 use super::connect::{ChainUpdate, ConnectError, NewBlock};
 use super::error::{ChainError, SubmitError};
@@ -67,13 +70,15 @@ impl PendingWrite {
 /// The only writer of the block index and the database.
 pub(super) struct Engine {
     pub(super) shared: Arc<SharedState>,
+    /// The UTXO set statistics of the last commit, which also name the tip and its height.
     pub(super) stats: CoinStats,
     pub(super) coins: CoinCache,
+    /// Whether commits are fsynced at all.
     pub(super) sync_writes: bool,
     /// Number of blocks committed since the last fsync.
-    pub(super) unsynced: u32,
-    /// Number of archived blocks.
-    pub(super) archived: u32,
+    pub(super) unsynced_blocks: u32,
+    /// Number of archived blocks, which is also the lowest height that is not archived.
+    pub(super) archived_count: u32,
 }
 
 impl Engine {
@@ -95,20 +100,20 @@ impl Engine {
         };
 
         // After an upgrade, this archives nearly the whole chain.
-        let archived = archive::extend(&store, store.archived_count()?, stats.height)?;
+        let archived_count = archive::extend(&store, store.archived_count()?, stats.height)?;
         let records = if is_new {
             vec![(genesis_hash, genesis_record(&genesis))]
         } else {
             store.unarchived_headers()?
         };
         let store = Arc::new(store);
-        let block_index = load_block_index(&store, genesis_hash, archived, records)?;
+        let block_index = load_block_index(&store, genesis_hash, archived_count, records)?;
 
         let shared =
             SharedState::new(spec, store, block_index, events).map_err(ChainError::Thread)?;
         let shared = Arc::new(shared);
         let mut engine =
-            Self { shared, stats, coins: CoinCache::default(), sync_writes, unsynced: 0, archived };
+            Self { shared, stats, coins: CoinCache::default(), sync_writes, unsynced_blocks: 0, archived_count };
         if is_new {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
@@ -127,7 +132,7 @@ impl Engine {
         self.activate(None)?;
         // Old side branches that a change has loaded would otherwise stay in memory until more
         // blocks are archived.
-        self.shared.block_index_mut().evict(self.archived)?;
+        self.shared.block_index_mut().evict(self.archived_count)?;
         Ok(())
     }
 
@@ -137,15 +142,16 @@ impl Engine {
 
     /// Archives the blocks that have become old. No tip change may be in progress.
     pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
-        let archived = archive::extend(&self.shared.store, self.archived, self.stats.height)?;
-        let has_grown = archived > self.archived;
-        self.archived = archived;
+        let archived_count = archive::extend(&self.shared.store, self.archived_count, self.stats.height)?;
+        let has_grown = archived_count > self.archived_count;
+        self.archived_count = archived_count;
         if has_grown {
-            self.shared.block_index_mut().evict(archived)?;
+            self.shared.block_index_mut().evict(archived_count)?;
         }
         Ok(())
     }
 
+    /// Stores and connects the genesis block in a new database.
     fn write_genesis(&mut self, genesis: Block, hash: BlockHash) -> Result<(), ChainError> {
         let shared = Arc::clone(&self.shared);
         let mut batch = shared.store.batch();
@@ -183,12 +189,12 @@ impl Engine {
     ) -> Result<HeadersAccepted, SubmitError> {
         let shared = Arc::clone(&self.shared);
         let mut batch = shared.store.batch();
-        let mut new = 0;
+        let mut new_count = 0;
         let mut outcome = Ok(());
         let old_best_work = shared.block_index().best_header_record().chainwork;
         for header in headers {
             match self.accept_header(&mut batch, header, now) {
-                Ok(is_new) => new += usize::from(is_new),
+                Ok(is_new) => new_count += usize::from(is_new),
                 Err(error) => {
                     outcome = Err(error);
                     break;
@@ -198,7 +204,7 @@ impl Engine {
 
         // A rejection must not blame the sender for a header that this node cannot read.
         shared.store.check_readable()?;
-        if new > 0 {
+        if new_count > 0 {
             // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;
         }
@@ -206,7 +212,7 @@ impl Engine {
         if best.chainwork > old_best_work {
             self.publish(ChainEvent::HeadersAdvanced { height: best.height });
         }
-        outcome.map(|()| HeadersAccepted { new })
+        outcome.map(|()| HeadersAccepted { new: new_count })
     }
 
     /// Validates a header, and adds it to the block index and to `batch`. Returns `false` if the
@@ -227,7 +233,9 @@ impl Engine {
         drop(block_index);
 
         batch.put_header(&hash, &record);
-        if record.height < self.archived {
+        // The active block at an archived height is known already, so this header is on a side
+        // branch. Startup finds such headers only through the list of side branches.
+        if record.height < self.archived_count {
             batch.put_side(&hash, record.height);
         }
         self.shared.block_index_mut().insert(hash, record);
@@ -271,6 +279,8 @@ impl Engine {
         false
     }
 
+    /// Validates the header and the body, records the body in the block index, and moves the tip to
+    /// the best chain. The activation writes the body, whether or not the block becomes active.
     fn process_block(
         &mut self,
         mut block: PreparedBlock,
@@ -283,7 +293,8 @@ impl Engine {
             return Ok(BlockAccepted::AlreadyKnown);
         }
 
-        if !self.accept_header_with_body(&mut block, now) {
+        let is_header_accepted = self.accept_header_with_body(&mut block, now);
+        if !is_header_accepted {
             self.accept_headers(&[block.block().header], now)?;
         }
         // A separate statement releases the read lock before `persist_invalid` takes the write
@@ -292,6 +303,7 @@ impl Engine {
         let checked = match body_check {
             Ok(checked) => checked,
             Err(rule) => {
+                // A mutated body says nothing about the real block, so it does not mark the header.
                 if rule.validation_result() == BlockValidationResult::Invalid {
                     self.persist_invalid(hash)?;
                 }
@@ -301,6 +313,8 @@ impl Engine {
 
         let tx_count = u32::try_from(checked.txids().len()).unwrap_or(u32::MAX);
         let mut changed = shared.block_index_mut().body_stored(hash, tx_count);
+        // `body_stored` omits the block if an ancestor's body is missing, but its record has
+        // changed.
         if !changed.contains(hash) {
             changed.push(*hash);
         }
@@ -330,15 +344,20 @@ impl Engine {
 fn load_block_index(
     store: &Arc<Store>,
     genesis_hash: BlockHash,
-    archived: u32,
+    archived_count: u32,
     records: Vec<(BlockHash, HeaderRecord)>,
 ) -> Result<BlockIndex, ChainError> {
     let archive = Archive::new(Arc::clone(store));
-    let loaded = BlockIndex::load(genesis_hash, archive, archived, records);
+    let loaded = BlockIndex::load(genesis_hash, archive, archived_count, records);
     // Report a read failure first, because it makes a header look unconnected.
     store.check_readable()?;
-    loaded.map_err(|hash| {
-        ChainError::Damaged(format!("header {hash} does not connect to its parent"))
+    loaded.map_err(|error| match error {
+        LoadError::UnreadableArchive => {
+            ChainError::Damaged("the archived headers cannot be read".into())
+        }
+        LoadError::UnconnectedHeader(hash) => {
+            ChainError::Damaged(format!("header {hash} does not connect to its parent"))
+        }
     })
 }
 

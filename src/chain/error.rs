@@ -91,7 +91,11 @@ pub enum ChainError {
     #[error("{0}")]
     Storage(#[from] StorageError),
     /// The data directory belongs to another network.
-    #[error("data directory {path} belongs to another network; differing fields (stored / requested):\n  {}\nuse another --datadir, or the --chain it was created with", .differences.join("\n  "))]
+    #[error(
+        "data directory {path} belongs to another network; differing fields (stored / \
+         requested):\n  {}\nuse another --datadir, or the --chain it was created with",
+        .differences.join("\n  ")
+    )]
     OtherNetwork {
         /// Path of the database.
         path: String,

@@ -17,12 +17,13 @@ use super::state::SharedState;
 use crate::events::{EventLog, EventReader};
 use crate::storage::StorageError;
 
+/// The channel on which the chain thread responds to a command.
 pub(super) type Reply<T> = oneshot::Sender<Result<T, SubmitError>>;
 
 /// A request to the chain thread.
 pub(super) enum Command {
     Block(Box<PreparedBlock>, Reply<BlockAccepted>),
-    /// A block of a series, which may share a write batch with the blocks that follow.
+    /// A block that more blocks will follow, as in a download. It may share their write batch.
     BatchedBlock(Box<PreparedBlock>, Reply<BlockAccepted>),
     Headers(Vec<BlockHeader>, Reply<HeadersAccepted>),
     Invalidate(BlockHash, Reply<()>),

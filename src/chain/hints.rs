@@ -1,5 +1,8 @@
 //! Verification hints that arrive with a block, and the peer that is responsible for them.
 //!
+//! A hint is untrusted data that speeds up the verification of one input's signature. Hints are not
+//! part of the block or of consensus.
+//!
 //! A block has one hint per non-coinbase input, in block order. Hints are never trusted: a wrong
 //! one marks its [`HintSource`] and has no effect on the validity of the block.
 

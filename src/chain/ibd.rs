@@ -1,5 +1,8 @@
 //! Batched block connection for initial block download (IBD) and imports.
 //!
+//! The *single-block path* is `Engine::accept_block`, which handles any block but commits each one
+//! separately. A *series* is a run of blocks whose submitter has said that more will follow.
+//!
 //! A series of blocks on the tip is staged in a [`Segment`]: their coins go into a UTXO diff,
 //! and their scripts to the script pool. A segment is committed in one write batch when it is full
 //! or no more blocks arrive. A second segment fills meanwhile, so that script verification overlaps
@@ -64,16 +67,27 @@ struct Staged {
 /// Consecutive blocks that are committed in one write batch.
 #[derive(Default)]
 struct Segment {
+    /// The net change that the blocks make to the UTXO set.
     diff: UtxoDiff,
+    /// Total serialized size of the blocks.
     bytes: usize,
+    /// Sum of the coins that each block spends or creates.
     coins: usize,
     blocks: Vec<Staged>,
 }
 
-/// A segment's write batch, which lacks only the signature hints, and the resulting statistics.
+/// A segment's write batch, and the UTXO set statistics after it. The batch lacks only the
+/// signature hints, which are a result of script verification.
 struct Encoded<'s> {
     batch: Batch<'s>,
     stats: CoinStats,
+}
+
+/// The header record that a block will have once it is committed.
+struct StageableHeader {
+    record: HeaderRecord,
+    /// Whether the header still has to be added to the block index.
+    is_new: bool,
 }
 
 /// The uncommitted segments: one being filled, and at most one being verified.
@@ -81,6 +95,7 @@ pub(super) struct IbdPipeline<'s> {
     shared: &'s SharedState,
     /// A full segment that is waiting for script verification.
     full: Option<(Segment, Encoded<'s>)>,
+    /// The segment to which new blocks are added.
     open: Segment,
 }
 
@@ -208,7 +223,9 @@ impl<'s> IbdPipeline<'s> {
         let shared = self.shared;
         let mut block = block.defer_sync();
         let block_index = shared.block_index();
-        let Some((record, is_new)) = self.stageable_record(&block_index, &block, now) else {
+        let Some(StageableHeader { record, is_new }) =
+            self.stageable_header(&block_index, &block, now)
+        else {
             return Ok(Some((block, reply)));
         };
         let Ok(checked) = shared.check_body(&block_index, &mut block) else {
@@ -255,14 +272,15 @@ impl<'s> IbdPipeline<'s> {
         Ok(None)
     }
 
-    /// Returns the block's future header record and whether the header is new. `None` if the block
-    /// needs the single-block path.
-    fn stageable_record(
+    /// Checks that a block's header is valid and extends the staged blocks, and that no other tip
+    /// change is due. Returns `None` if the block needs the single-block path, which also reports
+    /// any error.
+    fn stageable_header(
         &self,
         block_index: &BlockIndex,
         block: &PreparedBlock,
         now: u64,
-    ) -> Option<(HeaderRecord, bool)> {
+    ) -> Option<StageableHeader> {
         let header = &block.block().header;
         let hash = block.hash();
         let active_tip = block_index.tip_hash();
@@ -278,9 +296,11 @@ impl<'s> IbdPipeline<'s> {
                 (record, true)
             }
         };
+        // Predict the sequence number that the commit will assign: each staged block takes one
+        // first.
         let received = block_index.next_received() + self.staged().count() as u64;
         let record = HeaderRecord { received: Some(received), ..record };
-        Some((record, is_new))
+        Some(StageableHeader { record, is_new })
     }
 
     /// Adds a header to the block index, as if it had been submitted without its body.
@@ -313,6 +333,7 @@ impl<'s> IbdPipeline<'s> {
         let mut encoded_open = None;
         if let Some((mut full, encoded_full)) = self.full.take() {
             let batch = open.empty_batch(shared);
+            // `written` is the result of the commit, or `None` if a script is invalid.
             let (encoded, written) = open.encode_during(batch, encoded_full.stats, || {
                 if full.has_valid_scripts() {
                     Some(commit_blocks(engine, encoded_full, &full.blocks))
@@ -322,6 +343,8 @@ impl<'s> IbdPipeline<'s> {
             });
             encoded_open = encoded;
             let Some(written) = written else {
+                // The cache holds coins of the staged blocks, which will not be committed as
+                // staged.
                 engine.coins.clear();
                 full.blocks.extend(open.blocks);
                 return resubmit_individually(engine, full.blocks, now);
@@ -333,6 +356,7 @@ impl<'s> IbdPipeline<'s> {
         }
 
         if !open.blocks.is_empty() {
+            // Encode on this thread if there was no commit to overlap with, or no second thread.
             let encoded_open =
                 encoded_open.unwrap_or_else(|| open.encode(open.empty_batch(shared), engine.stats));
             match encoded_open {

@@ -9,7 +9,8 @@ use quarry_core::primitives::{Block, BlockHash, DecodeError, Encode, Txid};
 use super::hints::{HintSource, OfferedHints};
 use crate::events::BlockSeen;
 
-/// When the chain fsyncs a block that extends the tip. The new tip is visible before that.
+/// When the chain fsyncs a block that extends the tip, relative to its response to the submitter.
+/// The new tip is visible before the fsync in every case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fsync {
     BeforeResponse,
@@ -27,12 +28,16 @@ pub(super) enum Fsync {
 pub struct PreparedBlock {
     block: Arc<Block>,
     hash: BlockHash,
+    /// The consensus serialization, if the block was decoded from it.
     raw: Option<Vec<u8>>,
     /// The txids, if they are known before the checks.
     txids: Option<Vec<Txid>>,
+    /// The result of the context-free checks, once they have run.
     checked: Option<Result<CheckedBlock, RuleError>>,
+    /// Untrusted data from the sender that speeds up the verification of the signatures.
     hints: Option<OfferedHints>,
     pub(super) fsync: Fsync,
+    /// Whether this node mined the block.
     is_mined: bool,
     first_seen: SystemTime,
 }

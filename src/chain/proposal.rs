@@ -105,6 +105,8 @@ impl SharedState {
             .collect())
     }
 
+    /// Checks the rules that need the spent `coins`, and verifies the scripts. Discards the
+    /// effects.
     fn connect_proposal(
         &self,
         block: &CheckedBlock,
@@ -122,6 +124,7 @@ impl SharedState {
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);
         let effect = connect_block(&self.spec, block, &context, coins, &is_verified)?;
+        // A proposal comes without the hints that speed up signature verification.
         let hints = None;
         if let Some(scripts) = self.scripts.verify(block, effect.script_checks, hints, Urgency::Now)
         {
@@ -131,6 +134,7 @@ impl SharedState {
     }
 }
 
+/// Fails if the block is already known, with the error that matches its validation status.
 fn check_not_duplicate(block_index: &BlockIndex, hash: &BlockHash) -> Result<(), ProposalError> {
     let Some(record) = block_index.get(hash) else {
         return Ok(());

@@ -1,5 +1,9 @@
 //! [`ChainReader`]: concurrent read access to the block index and the database.
 //!
+//! An archived block is an old block of the active chain whose header is read from the database on
+//! demand, instead of being kept in memory. Those are the blocks below the block index's height
+//! `base`.
+//!
 //! Block index queries are fast: an old header costs a few point lookups in the database, and an
 //! unknown hash a check of its Bloom filters. Methods that return a [`StorageError`] can read much
 //! more, so async callers must use `spawn_blocking`.
@@ -73,7 +77,7 @@ pub(crate) type AllCoins<'a> =
 /// A cloneable, read-only view of the chain.
 #[derive(Clone)]
 pub struct ChainReader {
-    /// `None` for a reader that follows the tip.
+    /// The snapshot to which the reader is pinned. `None` for a reader that follows the tip.
     view: Option<Arc<View>>,
     shared: Arc<SharedState>,
 }
@@ -101,7 +105,8 @@ impl ChainReader {
         &self.shared.store
     }
 
-    /// The store for data that depends on the tip, which headers and bodies do not.
+    /// The store for data that depends on the tip: the pinned snapshot, if there is one. Headers
+    /// and bodies do not depend on the tip, and are read from the live database.
     fn chainstate(&self) -> &Store {
         self.view.as_ref().map_or(self.store(), |view| &view.snapshot)
     }
@@ -160,6 +165,7 @@ impl ChainReader {
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let block_index = self.shared.block_index();
         let mut info = block_index.describe(hash)?;
+        // The block index describes the current chain, so correct the flag for a pinned reader.
         match &self.view {
             Some(view) if view.is_prefix_of(&block_index) => {
                 info.in_active_chain &= info.height <= view.tip.height;
@@ -179,6 +185,7 @@ impl ChainReader {
     ) -> Result<impl Iterator<Item = Result<(u32, BlockHash), StorageError>>, StorageError> {
         let base = self.shared.block_index().base();
         let listed = self.store().side_and_recent_headers(heights)?;
+        // The list already omits the active blocks below `base`, so only higher ones need a lookup.
         Ok(listed.filter_ok(move |(height, hash)| {
             *height < base || self.hash_at(*height) != Some(*hash)
         }))
@@ -308,6 +315,7 @@ impl ChainReader {
             .iter()
             .filter_map(|hash| view.header_info(hash))
             .find(|info| info.in_active_chain);
+        // Without a common block, start after the genesis block, which every peer has.
         let start = fork_point.map_or(1, |info| info.height + 1);
 
         let mut scanned = view.scan_old_headers(start..base);
@@ -354,10 +362,12 @@ impl ChainReader {
     /// cause.
     pub fn old_blocks_from(&self, first: &BlockHash) -> impl Iterator<Item = StoredBlock> {
         let block_index = self.shared.block_index();
+        // An unknown block gives an empty range.
         let start = block_index.get(first).map_or(u32::MAX, |record| record.height);
         self.old_blocks(start..block_index.base())
     }
 
+    /// Iterates over the active chain's blocks at `heights`, and ends at the first unreadable one.
     fn old_blocks(&self, heights: Range<u32>) -> impl Iterator<Item = StoredBlock> {
         let blocks = (!heights.is_empty()).then(|| self.chainstate().active_blocks(heights));
         blocks.into_iter().flatten().map_while(Result::ok)
@@ -442,7 +452,8 @@ impl ChainReader {
         self.store().raw_body(hash)
     }
 
-    /// Reads the concatenated verification hints of a block. `None` if it was stored without hints.
+    /// Reads the concatenated hints of a block, which speed up the verification of its signatures.
+    /// `None` if it was stored without hints.
     pub fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.store().hints(hash)
     }

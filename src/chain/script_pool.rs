@@ -1,6 +1,10 @@
 //! Parallel script verification (Bitcoin Core's `CCheckQueue`): one thread per core, shared by all
 //! blocks, with no lock held while verifying.
 //!
+//! A *job* is the script checks of one block. A *unit* is the inputs that one thread verifies
+//! together, which may come from several jobs. A *hint* is untrusted data that speeds up the
+//! verification of one input's signature; verification also yields the correct hint.
+//!
 //! A block's checks are split by input, so even a single transaction with thousands of inputs uses
 //! all cores. The chain thread continues with the next block meanwhile. [`ScriptPool`] spawns the
 //! threads `scripts-…`, which exit when it is dropped.
@@ -47,17 +51,21 @@ struct Check {
 struct Job {
     block: CheckedBlock,
     checks: Vec<Check>,
+    /// The hints that came with the block, if any.
     offered: Option<OfferedHints>,
     progress: Mutex<Progress>,
+    /// Notified when no input remains to be verified.
     done: Condvar,
 }
 
+/// The results of a job so far.
 struct Progress {
     /// Number of inputs not verified yet.
     remaining: usize,
     /// The verified hint of each input.
     hints: Vec<Hint>,
-    /// The earliest failure in block order, regardless of the order of verification.
+    /// The earliest failure in block order, regardless of the order of verification, with the
+    /// number of the first input of the range that failed.
     first_failure: Option<(usize, RuleError)>,
     /// Whether a worker panicked on a unit with inputs of this job.
     has_panicked: bool,
@@ -71,10 +79,13 @@ pub(super) struct PendingScripts {
     jobs: Arc<JobQueue>,
 }
 
+/// The queue that the workers share with the submitters of jobs.
 struct JobQueue {
     queue: Mutex<ScriptQueue<Job>>,
+    /// Notified when units become ready, and when the pool closes.
     changed: Condvar,
-    /// Set while `queue` is locked, so that no worker misses the notification.
+    /// Tells the workers to exit. Set while `queue` is locked, so that no worker misses the
+    /// notification.
     is_closed: AtomicBool,
 }
 
@@ -205,8 +216,9 @@ fn run(unit: &Unit<Job>) {
 /// Verifies each block of a unit up to its first failure.
 fn verify_unit(unit: &Unit<Job>) {
     let is_hinted = unit.is_hinted();
-    // For each range, `origins` has its job and first input, and `block_ends` has the index after
-    // the last range of its block.
+    // These lists are parallel. For each range of inputs, `origins` has its job and first input.
+    // `block_ends` has the index after the last range of its block, where verification continues
+    // if the range fails.
     let mut ranges = Vec::new();
     let mut origins = Vec::new();
     let mut block_ends = Vec::new();

@@ -1,5 +1,8 @@
 //! The script pool's queue, which groups the inputs of consecutive blocks into units of work.
 //!
+//! A *job* is the script checks of one block. A hint is untrusted data that speeds up the
+//! verification of one input's signature. The *source* of hints is the peer that sent them.
+//!
 //! Signatures verify faster in large batches, so the inputs of small blocks are held back until
 //! they fill a unit, the queue is flushed, or someone waits for them. A unit has the hints of one
 //! source at most, so that a wrong hint can be attributed.
@@ -65,6 +68,7 @@ impl<J> Unit<J> {
 
 /// The units that no thread has claimed yet.
 pub(super) struct ScriptQueue<J> {
+    /// The number of threads among which a unit is divided when someone waits for it.
     threads: usize,
     /// Units that threads may claim, oldest first.
     ready: VecDeque<Unit<J>>,
@@ -133,6 +137,7 @@ impl<J> ScriptQueue<J> {
         self.ready.pop_front()
     }
 
+    /// Removes and returns the first held-back unit that `matches`.
     fn take_filling(&mut self, matches: impl Fn(&Unit<J>) -> bool) -> Option<Unit<J>> {
         let index = self.filling.iter().position(matches)?;
         Some(self.filling.swap_remove(index))

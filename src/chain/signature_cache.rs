@@ -1,5 +1,9 @@
 //! Cache of transactions with verified scripts, so that signatures checked by the mempool are not
 //! checked again in a block. It keeps their hints, which are stored with that block.
+//!
+//! A hint is untrusted data that speeds up the verification of one input's signature. The cache has
+//! two generations. New entries go into the young one; when that is full, it replaces the old one,
+//! whose entries are dropped.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -36,6 +40,7 @@ pub struct SignatureCache {
 #[derive(Debug, Default)]
 struct Generations {
     young: HashMap<Txid, Box<[Hint]>, CoinHasher>,
+    /// Approximate memory used by `young`.
     young_bytes: usize,
     old: HashMap<Txid, Box<[Hint]>, CoinHasher>,
 }

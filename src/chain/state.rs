@@ -26,24 +26,25 @@ pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
     pub store: Arc<Store>,
     block_index: RwLock<BlockIndex>,
-    /// The view at the tip. It stays behind while a large reorg passes through chains with less
-    /// work.
+    /// The database snapshot that consistent queries read. It is normally at the tip, but stays
+    /// behind while a large reorg passes through chains with less work.
     view: Mutex<Arc<View>>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
     pub scripts: ScriptPool,
     /// Set at shutdown: multi-block tip changes are then neither started nor continued.
     pub is_shutting_down: AtomicBool,
-    /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
+    /// Counts the calls of `invalidateblock` and `reconsiderblock`.
     pub manual_validity_changes: AtomicU64,
     /// Counts the commits that have stored a block without connecting it.
     pub side_commits: AtomicU64,
-    /// See [`ChainHandle::new_block`](super::ChainHandle::new_block).
+    /// The latest block that `offer_new_block` has offered for announcement to peers.
     pub new_block: watch::Sender<Option<Arc<CheckedBlock>>>,
 }
 
 impl SharedState {
-    /// Fails if the script verification threads cannot be spawned.
+    /// Creates the state and starts the script verification threads. Fails if they cannot be
+    /// spawned.
     pub(super) fn new(
         spec: Arc<ChainSpec>,
         store: Arc<Store>,
@@ -65,7 +66,8 @@ impl SharedState {
         })
     }
 
-    /// Readers must hold this lock only for lookups, never while waiting or reading a block.
+    /// Locks the block index for reading. Readers must hold this lock only for lookups, never while
+    /// waiting or reading a block.
     pub(super) fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
         self.block_index.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -97,6 +99,8 @@ impl SharedState {
         self.validate_header(&block_index, header, &hash, now).map(|_| ())
     }
 
+    /// Checks all rules for a new header, and returns its block index record. Stores nothing. `now`
+    /// is the Unix time in seconds.
     pub(super) fn validate_header(
         &self,
         block_index: &BlockIndex,

@@ -25,7 +25,9 @@ const OP_PUSHBYTES_4: u8 = 4;
 
 /// A running chain. Dropping it stops its thread and deletes its directory.
 pub struct TestChain {
+    /// The chain's handle and thread. `None` while it is stopped.
     running: Option<(ChainHandle, ChainWriter)>,
+    /// The mock time, in Unix seconds.
     pub clock: Arc<AtomicU64>,
     pub dir: TempDir,
     spec: ChainSpec,
@@ -43,6 +45,7 @@ impl TestChain {
         })
     }
 
+    /// Starts a new chain with the given parameters, and without fsync.
     pub fn with_spec(spec: ChainSpec) -> Self {
         let dir = TempDir::new().unwrap();
         let clock = Arc::new(AtomicU64::new(START_TIME));
@@ -64,7 +67,8 @@ impl TestChain {
         }
     }
 
-    /// Returns the storage error that terminated the chain thread.
+    /// Stops the chain, and returns the storage error that terminated its thread. Panics if there
+    /// was none.
     pub fn failure(mut self) -> String {
         let (handle, writer) = self.running.take().unwrap();
         handle.stop_blocking();
@@ -145,6 +149,7 @@ impl Drop for TestChain {
     }
 }
 
+/// Builds a block on `parent`, with a coinbase but without a merkle root or proof of work.
 fn child_of(
     spec: &ChainSpec,
     parent: &HeaderInfo,

@@ -36,11 +36,13 @@ impl Tip {
     }
 }
 
-/// What [`ChainReader::view`](super::ChainReader::view) reads instead of the current state.
+/// The active chain, frozen at one tip. A reader from
+/// [`ChainReader::view`](super::ChainReader::view) queries this instead of the current state, so
+/// that all its results agree.
 pub(super) struct View {
     pub snapshot: Store,
     pub tip: Tip,
-    /// The block index's count of rollbacks at that tip.
+    /// How many tip changes had disconnected blocks when the snapshot was taken.
     rollback_count: u64,
 }
 
@@ -73,6 +75,7 @@ impl View {
         } else if self.is_prefix_of(block_index) {
             block_index.active_at(height)
         } else {
+            // After a reorg, the block index describes another chain, so only the snapshot knows.
             let archive = Archive::new(Arc::clone(store));
             archive.ok_or_reject_writes(self.snapshot.hash_at(height)).flatten()
         }

@@ -1,5 +1,8 @@
 //! The `chain` thread, which owns the engine and processes commands in order.
 //!
+//! During a download, blocks are *staged*: the IBD (initial block download) pipeline connects them
+//! in memory, and commits many in one write batch.
+//!
 //! [`open`] spawns it. It exits after [`ChainHandle::stop`], when the last handle is dropped, or on
 //! the first storage error. Writes are never retried, because only a restart reveals whether a
 //! failed write reached the disk.
@@ -106,6 +109,8 @@ pub(super) fn to_chain_error(error: StorageError, path: &Path, spec: &ChainSpec)
     ChainError::OtherNetwork { path: path.display().to_string(), differences }
 }
 
+/// The body of the chain thread. Reports a storage error to `failure_sender` as well as returning
+/// it.
 fn run(
     mut engine: Engine,
     receiver: mpsc::Receiver<Command>,
@@ -124,6 +129,8 @@ fn run(
     engine.flush()
 }
 
+/// Executes commands until it is told to stop, or until a storage error. A pause in the commands
+/// first commits the staged blocks, and a further pause fsyncs them.
 fn process_commands(
     engine: &mut Engine,
     ibd: &mut IbdPipeline<'_>,
@@ -131,8 +138,8 @@ fn process_commands(
     clock: &Clock,
 ) -> Result<(), StorageError> {
     loop {
-        let is_idle = ibd.is_empty();
-        let timeout = if !is_idle {
+        let has_staged_blocks = !ibd.is_empty();
+        let timeout = if has_staged_blocks {
             Some(BATCH_TIMEOUT)
         } else if engine.has_unsynced() {
             Some(SYNC_AFTER)
@@ -148,7 +155,7 @@ fn process_commands(
             ibd.commit_all(engine, now)?;
         }
         let Some(command) = command else {
-            if is_idle {
+            if !has_staged_blocks {
                 engine.sync()?;
             }
             continue;
@@ -238,7 +245,8 @@ impl Queue {
         Self { receiver, received: Vec::new(), waker }
     }
 
-    /// Returns `None` after the timeout. The loss of all senders counts as [`Command::Stop`].
+    /// Waits for the next command. Returns `None` after the timeout. The loss of all senders counts
+    /// as [`Command::Stop`].
     fn next(&mut self, timeout: Option<Duration>) -> Option<Command> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         loop {

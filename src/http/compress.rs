@@ -20,7 +20,8 @@ const MIN_BYTES: u64 = 1024;
 /// The beginnings of the content types that are worth compressing.
 const TEXT_TYPES: [&str; 3] = ["text/", "application/json", "image/svg+xml"];
 
-/// Middleware that compresses text.
+/// Middleware that compresses a text response to a `GET` request, if the client accepts gzip and
+/// the body is not small.
 pub(super) async fn compress(request: Request, next: Next) -> Response {
     let wants_gzip = request.method() == Method::GET && accepts_gzip(request.headers());
     let (mut head, body) = next.run(request).await.into_parts();
@@ -75,6 +76,7 @@ fn encoder() -> GzEncoder<Vec<u8>> {
     GzEncoder::new(Vec::new(), Compression::default())
 }
 
+/// Compresses a body of known length on a blocking thread.
 async fn compress_whole(body: Body) -> io::Result<Vec<u8>> {
     let bytes = to_bytes(body, usize::MAX).await.map_err(io::Error::other)?;
     spawn_blocking(move || {
@@ -85,7 +87,8 @@ async fn compress_whole(body: Body) -> io::Result<Vec<u8>> {
     .await?
 }
 
-/// Flushes after each chunk, so that the client can decode an event as soon as it is sent.
+/// Compresses a body of unknown length, such as an event stream. Flushes after each chunk, so that
+/// the client can decode an event as soon as it is sent.
 fn compress_stream(body: Body) -> Body {
     // The state becomes `None` once the gzip trailer has been sent.
     let initial_state = Some((body.into_data_stream(), encoder()));

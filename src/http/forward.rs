@@ -77,6 +77,7 @@ pub async fn forward(
     }
 }
 
+/// Looks up the server's current address and connects to it, both within `CONNECT_TIMEOUT`.
 async fn connect_to_server(
     locate: impl FnOnce() -> io::Result<SocketAddr> + Send + 'static,
 ) -> io::Result<TcpStream> {
@@ -107,13 +108,15 @@ async fn relay(client: TcpStream, client_ip: IpAddr, server: TcpStream, traffic:
     }
 }
 
+/// Copies bytes in both directions, until the server's output ends or cannot be delivered.
 async fn relay_bytes(client: Stream, server: Stream) {
     let (mut from_client, mut to_client) = split(client);
     let (mut from_server, mut to_server) = split(server);
     let upstream = async {
         let _ = copy(&mut from_client, &mut to_server).await;
         let _ = to_server.shutdown().await;
-        // The response may still come.
+        // The client has finished sending, but the response may still come. Never complete, so that
+        // only the other direction ends the relay.
         pending::<()>().await;
     };
     tokio::select! {
@@ -122,6 +125,8 @@ async fn relay_bytes(client: Stream, server: Stream) {
     }
 }
 
+/// Passes each HTTP request on to the server with `client_ip` as its `X-Forwarded-For`, replacing
+/// any value that the client sent. Returns when either connection has ended.
 async fn relay_requests(client: &mut Stream, server: Stream, client_ip: IpAddr) {
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(server)).await;
     let Ok((sender, upstream)) = handshake else {

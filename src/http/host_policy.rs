@@ -26,7 +26,8 @@ pub enum HostRejection {
     BadHost,
     /// The `Host` header names a host that is not allowed.
     #[error(
-        "host name '{0}' is not allowed; connect by IP address, or start the server with --allow-host {0}"
+        "host name '{0}' is not allowed; connect by IP address, or start the server with \
+         --allow-host {0}"
     )]
     ForeignHost(String),
     /// The `Origin` header names another site.
@@ -47,6 +48,7 @@ impl HostPolicy {
     pub fn check(&self, headers: &HeaderMap) -> Result<(), HostRejection> {
         let host = single_header(headers, &HOST)?.ok_or(HostRejection::BadHost)?;
         let authority: Authority = host.parse().map_err(|_| HostRejection::BadHost)?;
+        // `Authority` accepts `user@host`, which is not valid in a `Host` header.
         if host.contains('@') {
             return Err(HostRejection::BadHost);
         }
@@ -61,6 +63,8 @@ impl HostPolicy {
         Ok(())
     }
 
+    /// Whether `host`, which has no port, is an IP address, a `localhost` name or a configured
+    /// name.
     fn is_allowed(&self, host: &str) -> bool {
         let without_brackets = host.trim_start_matches('[').trim_end_matches(']');
         let name = host.to_ascii_lowercase();
@@ -86,7 +90,8 @@ fn single_header<'a>(
     value.to_str().map(Some).map_err(|_| HostRejection::BadHost)
 }
 
-/// The origin `null`, which browsers send for sandboxed pages and local files, never matches.
+/// Whether `origin` names the same host and port as the `Host` header, with any scheme. The origin
+/// `null`, which browsers send for sandboxed pages and local files, never matches.
 fn is_same_origin(origin: &str, host: &str) -> bool {
     origin.split_once("://").is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
 }

@@ -67,12 +67,13 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    /// Registers a new connection as idle. Evicting it cancels `close`.
     pub(super) fn new(list: Arc<IdleList>, close: CancellationToken) -> Arc<Self> {
         let list_key = AtomicU64::new(list.insert(&close));
         Arc::new(Self { list, close, list_key, busy_count: AtomicUsize::new(0) })
     }
 
-    /// Marks the connection as busy with a new request.
+    /// Marks the connection as busy with a new request, until the returned guard is dropped.
     pub(super) fn begin(self: &Arc<Self>) -> Busy {
         if self.busy_count.fetch_add(1, Ordering::Relaxed) == 0 {
             self.list.remove(self.list_key.load(Ordering::Relaxed));

@@ -1,7 +1,7 @@
 //! Closes a connection in stages (RFC 9112, section 9.6).
 //!
-//! Closing a socket with unread input resets the connection. A client that is still sending its request
-//! then gets a broken pipe instead of the response.
+//! Closing a socket with unread input resets the connection. A client that is still sending its
+//! request then gets a broken pipe instead of the response.
 
 use std::time::Duration;
 
@@ -9,13 +9,14 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Longest pause of the client, as nginx's `lingering_timeout`.
+/// How long the client may send nothing before the socket is closed (nginx's `lingering_timeout`).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest time for the rest of a request, as nginx's `lingering_time`.
+/// How long the client's remaining input is discarded in total (nginx's `lingering_time`).
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of the buffer into which the remaining input is discarded.
 const DISCARD_BUFFER_BYTES: usize = 16 * 1024;
-/// Bounds the file descriptors that linger in the background, where no server counts them.
+/// Limits the connections that are being closed in the background. Each holds a file descriptor,
+/// but no longer counts towards its server's connection limit.
 static BACKGROUND_PERMITS: Semaphore = Semaphore::const_new(32);
 
 /// Ends the output, and discards the input until the client closes its side or a timeout expires.

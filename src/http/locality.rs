@@ -11,8 +11,10 @@ pub(super) const FORWARDED_FOR: &str = "x-forwarded-for";
 const PROXY_HEADERS: [&str; 6] =
     ["forwarded", "via", FORWARDED_FOR, "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
 
-/// Returns the client's address. A Compose replica trusts `X-Forwarded-For`, because other machines
-/// reach it only through the forwarder (`quarry entrance`), which sets that header.
+/// Returns the client's address, which is normally that of the TCP peer.
+///
+/// A node that runs as a replica under Docker Compose trusts `X-Forwarded-For` instead. Other
+/// machines reach it only through the forwarder (`quarry entrance`), which sets that header.
 pub fn client_ip(request: &Request) -> Option<IpAddr> {
     let ip = trusted_forwarded_ip(request).or_else(|| peer_ip(request))?;
     Some(ip.to_canonical())
@@ -25,6 +27,7 @@ pub fn is_local(request: &Request) -> bool {
     is_loopback && !is_proxied
 }
 
+/// Returns the address in `X-Forwarded-For`, if it is valid and this node trusts that header.
 fn trusted_forwarded_ip(request: &Request) -> Option<IpAddr> {
     let header = request.headers().get(FORWARDED_FOR)?;
     if !is_replica() {

@@ -23,7 +23,7 @@ pub struct PermitPool {
 }
 
 /// One or more permits of a [`PermitPool`]. They are released on drop, or when the work passed to
-/// [`run`](Self::run) finishes.
+/// [`run`](Self::run) finishes. The cell is empty only while [`lend`](Self::lend) waits.
 #[derive(Debug)]
 pub struct Permit(RefCell<Option<OwnedSemaphorePermit>>);
 
@@ -44,6 +44,7 @@ impl PermitPool {
     /// timeout. Requests are served in FIFO order.
     pub async fn acquire_many(&self, count: u32) -> Option<Permit> {
         let acquire = Arc::clone(&self.semaphore).acquire_many_owned(count.min(self.size));
+        // Only the timeout can fail, because the semaphore is never closed.
         let permit = timeout(self.acquire_timeout, acquire).await.ok()?.ok()?;
         Some(Permit(RefCell::new(Some(permit))))
     }

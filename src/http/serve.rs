@@ -144,6 +144,8 @@ fn bind_ipv6_loopback(port: u16) -> io::Result<TcpListener> {
     TcpListener::from_std(socket)
 }
 
+/// Accepts connections within `limits`, and serves each in a task of its own. Once `cancel` fires,
+/// closes the listener and waits for those tasks. `name` identifies the server in logs.
 async fn accept_loop(
     name: &'static str,
     listener: Listener,
@@ -175,9 +177,12 @@ async fn accept_loop(
             }
         };
 
-        if slots.available_permits() == 0 && !idle.evict_oldest() {
-            reject_connection(socket, BUSY);
-            continue;
+        if slots.available_permits() == 0 {
+            let has_evicted = idle.evict_oldest();
+            if !has_evicted {
+                reject_connection(socket, BUSY);
+                continue;
+            }
         }
         // A slot is free now, or will be once the evicted connection's task has run.
         let Ok(slot) = slots.clone().acquire_owned().await else {
@@ -237,6 +242,8 @@ pub(super) fn prepare_stream(socket: TcpStream) -> Stream {
     Box::pin(stream)
 }
 
+/// Serves the requests of one connection until it ends, is evicted while idle, or `cancel` fires.
+/// After `cancel`, a request in flight gets `SHUTDOWN_GRACE` to finish.
 async fn serve_connection(
     stream: &mut Stream,
     client: Option<SocketAddr>,

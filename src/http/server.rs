@@ -1,5 +1,8 @@
 //! An HTTP server whose application can be replaced without closing a connection.
 //!
+//! The *application* is the router that handles the requests. To replace it, call `hold_requests`,
+//! cancel the old application's token, wait for `drained`, and then call `install`.
+//!
 //! While no application is installed, requests wait for the next one. A node uses this to restore a
 //! snapshot unnoticed by its clients.
 
@@ -30,13 +33,17 @@ const GRACE: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 struct App {
     router: Router,
+    /// Fires when the application must end its work.
     cancel: CancellationToken,
+    /// Cancels the token in `Server::released` when the last reference to the application is
+    /// dropped.
     _on_release: DropGuard,
 }
 
 /// A handle to a running server, through which its application is replaced.
 #[derive(Debug, Clone, Default)]
 pub struct Server {
+    /// The installed application. `None` while requests are held.
     app: watch::Sender<Option<Arc<App>>>,
     /// Cancelled once the last installed application has been removed and has no request in flight.
     released: watch::Sender<Option<CancellationToken>>,
@@ -120,6 +127,7 @@ async fn dispatch(State(server): State<Server>, request: Request) -> Response {
     }
 }
 
+/// Completes `GRACE` after `cancel` has fired.
 async fn grace_ends(cancel: &CancellationToken) {
     cancel.cancelled().await;
     sleep(GRACE).await;

@@ -7,6 +7,7 @@ use std::time::Duration;
 /// A parsed HTTP response.
 #[derive(Debug)]
 pub struct Response {
+    /// The status code, or 0 if no valid status line arrived.
     pub status: u16,
     /// The status line and headers, in lower case.
     pub head: String,

@@ -1,4 +1,9 @@
 //! Moves the archived blocks of the active chain out of memory, and back when a fork needs them.
+//!
+//! The archive is the part of the database from which old headers are read on demand. The block
+//! index keeps two chains in memory, `active` and `best_headers`, which both start at the height
+//! `base`. Eviction raises `base`, and loading a fork lowers it. `sides` tells which headers of
+//! side branches are archived too: those below the height `sides.below`.
 
 use std::borrow::Cow;
 
@@ -8,8 +13,21 @@ use super::{BlockIndex, Entry};
 use crate::archive::Archive;
 use crate::storage::{BlockSummary, BranchState, HeaderRecord, StorageError};
 
+/// The reason why the block index could not be loaded.
+pub(crate) enum LoadError {
+    /// A read from the archive failed. The store has recorded the cause.
+    UnreadableArchive,
+    /// The parent of this header is unknown, is not one block lower, or does not have less work.
+    UnconnectedHeader(BlockHash),
+}
+
 impl Entry {
-    fn archived(record: HeaderRecord, summary: BlockSummary, branch: Option<BranchState>) -> Self {
+    /// Builds the entry of an archived header. `branch` is `None` for a block of the active chain.
+    fn from_archive(
+        record: HeaderRecord,
+        summary: BlockSummary,
+        branch: Option<BranchState>,
+    ) -> Self {
         Self {
             record,
             branch,
@@ -23,30 +41,28 @@ impl Entry {
 }
 
 impl BlockIndex {
-    /// Builds the index from an archive of `archived` blocks and the `records` of all other
-    /// headers, lowest first. Call [`BlockIndex::restore_active`] next.
-    ///
-    /// # Errors
-    /// The hash of a header that does not connect to its parent, or that cannot be read.
+    /// Builds the index from an archive that holds the lowest `archived_count` blocks of the active
+    /// chain, and the `records` of all headers that are not archived, lowest first. Call
+    /// [`BlockIndex::restore_active`] next.
     pub(crate) fn load(
         genesis: BlockHash,
         archive: Archive,
-        archived: u32,
+        archived_count: u32,
         records: Vec<(BlockHash, HeaderRecord)>,
-    ) -> Result<Self, BlockHash> {
+    ) -> Result<Self, LoadError> {
         let mut index = Self::new(genesis, Vec::new());
         let sides = archive.store().archived_sides();
-        index.sides = archive.ok_or_reject_writes(sides).ok_or(genesis)?;
+        index.sides = archive.ok_or_reject_writes(sides).ok_or(LoadError::UnreadableArchive)?;
         index.archive = Some(archive.clone());
 
         // Both chains start at the highest archived block.
-        if let Some(height) = archived.checked_sub(1) {
-            let hash = archive.hash_at(height).unwrap_or_default();
-            let root = index.known_entry(&hash).ok_or(hash)?.into_owned();
+        if let Some(height) = archived_count.checked_sub(1) {
+            let hash = archive.hash_at(height).ok_or(LoadError::UnreadableArchive)?;
+            let root = index.known_entry(&hash).ok_or(LoadError::UnreadableArchive)?.into_owned();
             index.active = vec![hash];
             index.best_headers = vec![hash];
             index.base = height;
-            index.len = archived as usize + index.sides.count;
+            index.len = archived_count as usize + index.sides.count;
             index.add_entry(hash, root);
         }
 
@@ -55,7 +71,7 @@ impl BlockIndex {
                 parent.height + 1 == record.height && parent.chainwork < record.chainwork
             });
             if !connects && hash != genesis {
-                return Err(hash);
+                return Err(LoadError::UnconnectedHeader(hash));
             }
             index.add(hash, record);
         }
@@ -67,29 +83,37 @@ impl BlockIndex {
         if let Some(entry) = self.entries.get(hash) {
             return Some(Cow::Borrowed(entry));
         }
+        // Nothing has been evicted, so every known header is in memory.
         if self.base == 0 {
             return None;
         }
         let record = self.archive.as_ref()?.header(hash)?;
+        // From `base` up, the headers in memory are all that the index knows.
         if record.height >= self.base {
             return None;
         }
         self.archived_entry(hash, record).map(Cow::Owned)
     }
 
+    /// Completes an archived header's record with its stored summary. Returns `None` if the archive
+    /// cannot be read.
     fn archived_entry(&self, hash: &BlockHash, record: HeaderRecord) -> Option<Entry> {
         let archive = self.archive.as_ref()?;
         let height = record.height;
+        // A header is on a side branch if the active chain has another block at its height. That
+        // test costs a read, so skip it at heights where no side branch is archived.
         let may_be_side = self.sides.count > 0 && height < self.sides.below;
-        if may_be_side && archive.hash_at(height)? != *hash {
+        let is_side = may_be_side && archive.hash_at(height)? != *hash;
+        if is_side {
             let side = archive.side_summary(hash, height)?;
-            Some(Entry::archived(record, side.block, Some(side.branch)))
+            Some(Entry::from_archive(record, side.block, Some(side.branch)))
         } else {
-            Some(Entry::archived(record, archive.summary(height)?, None))
+            Some(Entry::from_archive(record, archive.summary(height)?, None))
         }
     }
 
-    /// Like [`Self::entry`], for a block that is known to exist.
+    /// Like [`Self::entry`], for a block that is known to exist. If its header is missing, that
+    /// counts as corruption, and the database rejects all later writes.
     pub(super) fn known_entry(&self, hash: &BlockHash) -> Option<Cow<'_, Entry>> {
         if let Some(entry) = self.entry(hash) {
             return Some(entry);
@@ -101,7 +125,9 @@ impl BlockIndex {
     /// Brings a block into memory if it is only in the archive.
     pub(super) fn load_entry(&mut self, hash: &BlockHash) {
         if let Some(Cow::Owned(mut entry)) = self.entry(hash) {
-            if entry.branch.is_none() {
+            // The archive stores no children. An active block's child is the next active block.
+            let is_active = entry.branch.is_none();
+            if is_active {
                 entry.children = self.active_at(entry.record.height + 1).into_iter().collect();
             }
             self.entries.insert(*hash, Box::new(entry));
@@ -117,6 +143,7 @@ impl BlockIndex {
             return false;
         }
 
+        // Walk down the active chain from `base` to the fork point.
         let mut lowest = self.active[0];
         let mut loaded = Vec::new();
         for _ in fork_height..self.base {
@@ -139,26 +166,28 @@ impl BlockIndex {
         true
     }
 
-    /// Drops the lowest `archived` blocks of the active chain from memory, and the side branches at
-    /// those heights, unless the index still needs them. No tip change may be in progress.
-    pub(crate) fn evict(&mut self, archived: u32) -> Result<(), StorageError> {
+    /// Drops the lowest `archived_count` blocks of the active chain from memory, and the side
+    /// branches at those heights, unless the index still needs them. No tip change may be in
+    /// progress.
+    pub(crate) fn evict(&mut self, archived_count: u32) -> Result<(), StorageError> {
         let archived_in_both_chains = std::iter::zip(&self.active, &self.best_headers)
-            .take(self.len_in_memory(archived))
+            .take(self.len_in_memory(archived_count))
             .take_while(|(active, best)| active == best)
             .count();
         // The highest of those blocks stays, as the start of both chains.
-        let evicted = archived_in_both_chains.saturating_sub(1);
-        for hash in self.active.drain(..evicted) {
+        let evicted_count = archived_in_both_chains.saturating_sub(1);
+        for hash in self.active.drain(..evicted_count) {
             // A fork point stays as long as its side branch is in memory.
             if self.entries[&hash].children.len() == 1 {
                 self.entries.remove(&hash);
             }
         }
-        self.best_headers.drain(..evicted);
-        self.base += u32::try_from(evicted).expect("heights are 32-bit");
+        self.best_headers.drain(..evicted_count);
+        self.base += u32::try_from(evicted_count).expect("heights are 32-bit");
         self.archive_sides()?;
 
-        // Free the spare capacity that a download or a deep reorg has left.
+        // Free the spare capacity that a download or a deep reorg has left. Shrinking rehashes the
+        // map, so wait until it is less than a quarter full.
         if self.entries.capacity() > 4 * self.entries.len() {
             self.entries.shrink_to_fit();
             self.active.shrink_to_fit();

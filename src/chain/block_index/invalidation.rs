@@ -1,5 +1,9 @@
 //! Setting and clearing invalid flags (`BLOCK_FAILED_VALID`). The cost depends on the number of
 //! blocks above the affected block and on side branches, not on the length of the chain.
+//!
+//! Old headers are *archived*: they are on disk only, and must be loaded before they can change.
+//! These are the active blocks below the height `base`, and old side branches. If loading fails,
+//! the database rejects all later writes, so these methods return no error.
 
 use std::collections::HashSet;
 
@@ -10,10 +14,12 @@ use super::BlockIndex;
 use crate::storage::BodyState;
 
 impl BlockIndex {
-    /// Marks a block invalid and its descendants as having an invalid ancestor.
+    /// Marks a block invalid and its descendants as having an invalid ancestor. The caller must
+    /// then store the block's record, and move the tip if the block is on the active chain.
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
         self.load_side(hash);
-        // If the tip loses work, a branch at any height may win.
+        // Invalidating an active block takes work from the tip, so a side branch at any height may
+        // win. Load them all, and the active chain from the block's parent up.
         if let Some(info) = self.describe(hash)
             && info.in_active_chain
         {
@@ -75,6 +81,7 @@ impl BlockIndex {
     /// The blocks whose invalid flags are cleared when `hash` is reconsidered: the block with its
     /// descendants, and then its invalid ancestors.
     fn reconsidered_with(&self, hash: &BlockHash) -> Vec<BlockHash> {
+        // An archived block lists no children, so its descendants need a search.
         let mut blocks = match self.describe(hash) {
             Some(info) if info.in_active_chain && info.height < self.base => {
                 self.invalid_descendants(hash, info.height)

@@ -1,6 +1,11 @@
 //! The block index: the tree of all known headers, and fork choice. It has no clock, and the engine
 //! reports changes to it. Old headers are read from the [`Archive`], and all others are in memory.
 //!
+//! The index follows two chains through the tree: `active`, whose blocks are connected, and
+//! `best_headers`, the valid chain of headers with the most work. A block is *linked* once its body
+//! and the bodies of all its ancestors are stored. It then gets a sequence number (`received`),
+//! which breaks ties between chains of equal work.
+//!
 //! # Invariants
 //! - `entries` holds the active blocks from height `base` up, and the side-branch headers from
 //!   height `sides.below` up, with their parents. `sides.below` is at most `base`.
@@ -19,6 +24,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
+pub(crate) use eviction::LoadError;
 use quarry_core::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
 use quarry_core::primitives::{BlockHash, BlockHeader, CoinHasher, Work};
 pub use tips::{ChainTip, TipStatus};
@@ -36,7 +42,7 @@ struct Rank {
 }
 
 impl Rank {
-    /// Returns `None` for a block without a sequence number.
+    /// The rank of a block, or `None` if it is not linked and so has no sequence number.
     fn of(hash: BlockHash, record: &HeaderRecord) -> Option<Self> {
         Some(Self { chainwork: record.chainwork, received: Reverse(record.received?), hash })
     }
@@ -47,10 +53,12 @@ impl Rank {
     }
 }
 
+/// A node of the header tree: the stored record, and what the index derives from its neighbours.
 #[derive(Clone)]
 struct Entry {
     record: HeaderRecord,
-    /// A boxed slice, to avoid spare capacity: most blocks have one child.
+    /// The headers that build on this one. A boxed slice avoids spare capacity: most blocks have
+    /// one child.
     children: Box<[BlockHash]>,
     /// Whether an ancestor is invalid (`BLOCK_FAILED_CHILD`).
     invalid_ancestor: bool,
@@ -60,7 +68,8 @@ struct Entry {
     median_time: u32,
     /// Cumulative transaction count up to this block, valid once all those bodies are stored.
     transactions: u64,
-    /// Set only for an archived header of a side branch.
+    /// The state of the side branch up to this header. Set only if the header is on a side branch
+    /// and is archived.
     branch: Option<BranchState>,
 }
 
@@ -81,7 +90,7 @@ impl Entry {
     }
 }
 
-/// A block index entry.
+/// All that the block index knows about one header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderInfo {
     /// The block hash.
@@ -106,6 +115,7 @@ pub struct HeaderInfo {
 
 /// The blocks to disconnect and connect in order to move the active tip to another block.
 pub(crate) struct TipPath {
+    /// Height of the last block that both chains share.
     pub fork_height: u32,
     /// Highest first.
     pub disconnect: Vec<BlockHash>,
@@ -125,11 +135,12 @@ pub(crate) struct ChainDiff {
 
 /// The tree of all known headers.
 pub struct BlockIndex {
-    /// Entries are boxed, because a hash map leaves up to half of its slots empty. Like a txid,
-    /// a header's hash cannot be chosen, so the fast hasher is safe.
+    /// The headers in memory, by hash. Entries are boxed, because a hash map leaves up to half of
+    /// its slots empty. Like a txid, a header's hash cannot be chosen, so the fast hasher is safe.
     entries: HashMap<BlockHash, Box<Entry>, CoinHasher>,
-    /// Without an archive, all headers stay in memory.
+    /// Reads old headers from the database. Without an archive, all headers stay in memory.
     archive: Option<Archive>,
+    /// Which headers of side branches are archived.
     sides: ArchivedSides,
     /// The number of known headers, including the archived ones.
     len: usize,
@@ -139,12 +150,15 @@ pub struct BlockIndex {
     active: Vec<BlockHash>,
     /// The valid chain of headers with the most work, by height; bodies may be missing.
     best_headers: Vec<BlockHash>,
+    /// The tip candidates, worst first. Those with less work than the tip are pruned.
     candidates: BTreeSet<Rank>,
     /// Tips of all valid header chains: valid entries without a valid child.
     header_tips: BTreeSet<(Work, BlockHash)>,
     /// Entries without children, highest first.
     leaves: BTreeSet<(Reverse<u32>, BlockHash)>,
+    /// The sequence number for the next block that becomes linked.
     next_received: u64,
+    /// The `Entry::arrival` for the next body that is stored.
     next_arrival: u64,
     /// Number of updates of the active chain.
     tip_change_count: u64,
@@ -180,11 +194,14 @@ impl BlockIndex {
 
     /// Adds a header whose parent is known.
     pub fn insert(&mut self, hash: BlockHash, record: HeaderRecord) {
+        // The parent gains a child, so it must be in memory even if it is on an archived side
+        // branch.
         self.load_sides(record.height.saturating_sub(1));
         self.add(hash, record);
         self.choose_best_headers();
     }
 
+    /// Counts and attaches a new header, without updating the best header chain.
     fn add(&mut self, hash: BlockHash, record: HeaderRecord) {
         self.len += 1;
         self.attach(hash, record, self.median_time_of(&record));
@@ -219,6 +236,7 @@ impl BlockIndex {
         self.add_entry(hash, entry);
     }
 
+    /// Puts an entry without children into memory, and into the sets of tips and candidates.
     fn add_entry(&mut self, hash: BlockHash, entry: Entry) {
         let record = entry.record;
         let parent = record.header.prev_block;
@@ -285,7 +303,8 @@ impl BlockIndex {
         self.entry(hash).map(|entry| entry.record)
     }
 
-    /// Like [`Self::get`], but avoids an archive lookup for a new header near the tip.
+    /// Like [`Self::get`], but avoids an archive lookup for a new header near the tip. If the
+    /// parent is in memory and does not list the header as a child, the header is unknown.
     pub(super) fn get_header(
         &self,
         hash: &BlockHash,
@@ -301,6 +320,7 @@ impl BlockIndex {
     pub fn describe(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let entry = self.entry(hash)?;
         let record = entry.record;
+        // An owned entry comes from the archive, where only side branches have a `branch`.
         let in_active_chain = match &entry {
             Cow::Owned(archived) => archived.branch.is_none(),
             Cow::Borrowed(_) => self.active_at(record.height) == Some(*hash),
@@ -447,6 +467,7 @@ impl BlockIndex {
     /// disconnected from genesis or lacks a body.
     pub(crate) fn restore_active(&mut self, tip: &BlockHash) -> bool {
         let (shared_len, path) = self.path_to(&self.active, tip);
+        // The stored chain must contain the block at `base`, and so share more than `base` blocks.
         if shared_len <= self.base || !path.iter().all(|hash| self.has_body(hash)) {
             return false;
         }
@@ -553,6 +574,9 @@ impl BlockIndex {
         let is_tip_best = tip_record.chainwork >= most_work && !self.is_invalid(&tip);
         let best = if is_tip_best { tip } else { most_work_header };
         let (shared_len, path) = self.path_to(&self.best_headers, &best);
+        // A chain that forks below `base` needs the archived headers from its fork point on. If
+        // they cannot be read, the database rejects all later writes, so there is nothing more to
+        // do.
         if shared_len <= self.base && !self.load_fork(&best) {
             return;
         }
@@ -573,11 +597,11 @@ impl BlockIndex {
 
         // Blocks with a complete chain of bodies form a prefix, so binary search finds the first
         // gap.
-        let linked = shared
+        let linked_count = shared
             .partition_point(|hash| self.get(hash).is_some_and(|record| record.received.is_some()));
-        let gap_height = shared_start_height + u32::try_from(linked).expect("heights are 32-bit");
+        let gap_height = shared_start_height + u32::try_from(linked_count).expect("heights are 32-bit");
         (gap_height..)
-            .zip(shared[linked..].iter().chain(&branch))
+            .zip(shared[linked_count..].iter().chain(&branch))
             .filter(|(_, hash)| !self.has_body(hash))
             .take(max)
             .map(|(height, hash)| (height, *hash))
@@ -598,6 +622,7 @@ impl BlockIndex {
         let mut current = *hash;
         loop {
             let Entry { record, branch, .. } = *self.entry(&current)?;
+            // Below the fork point of an archived side branch, the ancestors are active blocks.
             if branch.is_some_and(|branch| height < branch.shared_len) {
                 return self.active_at(height);
             }
@@ -607,6 +632,7 @@ impl BlockIndex {
             if record.height == height {
                 return Some(current);
             }
+            // Once the walk reaches a chain that is indexed by height, jump to the ancestor.
             for chain in [&self.active, &self.best_headers] {
                 if self.hash_in(chain, record.height) == Some(current) {
                     return self.hash_in(chain, height);

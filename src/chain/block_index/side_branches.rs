@@ -1,8 +1,10 @@
 //! Moves the old headers of side branches to the archive, and back before anything changes them.
 //!
-//! The headers below one height are archived and the others are in memory, so a long branch can
-//! have both kinds. A change to an archived header first lowers that height, and then proceeds in
-//! memory as usual. This module is the only part of the block index that writes to the database.
+//! An archived header is read from the database on demand, with a stored summary of its branch.
+//! Side-branch headers below the height `sides.below` are archived and the others are in memory, so
+//! a long branch can have both kinds. A change to an archived header first lowers that height, and
+//! then proceeds in memory as usual. This module is the only part of the block index that writes to
+//! the database.
 
 use std::cmp::Reverse;
 
@@ -15,7 +17,8 @@ use crate::storage::{
 };
 
 impl BlockIndex {
-    /// Archives the headers of side branches below `base`, unless fork choice still needs them.
+    /// Archives the headers of side branches below `base`, the lowest height at which the active
+    /// chain is in memory, unless fork choice still needs them.
     pub(super) fn archive_sides(&mut self) -> Result<(), StorageError> {
         let Some(archive) = self.archive.clone() else {
             return Ok(());
@@ -33,6 +36,8 @@ impl BlockIndex {
             }
             headers.push((height, hash));
         }
+        // A height is archived as a whole, so leave out the headers at the height that stopped the
+        // loop.
         headers.retain(|(height, _)| *height < below);
         if headers.is_empty() {
             return Ok(());
@@ -47,7 +52,8 @@ impl BlockIndex {
         store.commit(batch, Durability::Buffered)?;
         self.sides = sides;
 
-        // A header with children stays in memory until they are archived too.
+        // Each header removes its parent from memory, and a tip also removes itself. A header with
+        // children therefore stays until they are archived too.
         for (_, hash) in &headers {
             let entry = &self.entries[hash];
             let parent = entry.record.header.prev_block;
@@ -68,7 +74,8 @@ impl BlockIndex {
         })
     }
 
-    /// Summarizes an entry whose parent is active or summarized.
+    /// Computes the summary of a side-branch header, and records its branch state in its entry. The
+    /// parent must be on the active chain, or have been summarized before.
     fn summarize(&mut self, hash: &BlockHash) -> SideSummary {
         let parent = self.entries[hash].record.header.prev_block;
         let parent_branch = self.entries.get(&parent).and_then(|parent| parent.branch);
@@ -91,6 +98,7 @@ impl BlockIndex {
         }
     }
 
+    /// Removes a header from memory, and from the sets of tips and candidates.
     fn remove_entry(&mut self, hash: &BlockHash) -> Option<Box<Entry>> {
         let entry = self.entries.remove(hash)?;
         let record = entry.record;
@@ -102,7 +110,8 @@ impl BlockIndex {
         Some(entry)
     }
 
-    /// Brings a header of a side branch into memory, with its descendants.
+    /// Brings a header of a side branch into memory, with all side-branch headers at its height and
+    /// above, which include its descendants. A failure makes the database reject all later writes.
     pub(super) fn load_side(&mut self, hash: &BlockHash) {
         if let Some(record) = self.get(hash) {
             self.load_sides(record.height);
@@ -122,12 +131,15 @@ impl BlockIndex {
         archive.ok_or_reject_writes(result).is_some()
     }
 
+    /// Attaches the archived side-branch headers from `min_height` up to the tree, and stores that
+    /// they are no longer archived.
     fn unarchive_sides(&mut self, store: &Store, min_height: u32) -> Result<(), StorageError> {
         let mut count = self.sides.count;
         for listed in store.side_summaries(min_height..self.sides.below) {
             let ListedSide { hash, height, summary } = listed?;
             let record = store.known_header(&hash)?;
-            // The highest archived headers are in memory already if they have children.
+            // An archived header is still in memory if its children are not archived. Attach it
+            // again like the others, but keep those children.
             let old_entry = self.remove_entry(&hash);
             self.attach(hash, record, summary.block.median_time);
             if let Some(old_entry) = old_entry

@@ -1,4 +1,7 @@
 //! Enumeration of chain tips, for `getchaintips`.
+//!
+//! The tips of recent branches are found in memory. Those of old branches are *archived*: they are
+//! read from the database, each with a stored `BranchState`.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -68,6 +71,7 @@ impl BlockIndex {
         tips
     }
 
+    /// Appends the side-branch tips that are in memory, from `min_height` up.
     fn add_loaded_side_tips(&self, min_height: u32, tips: &mut Vec<ChainTip>) {
         let active_tip = self.tip_hash();
         let mut shared_len_memo = HashMap::new();
@@ -90,6 +94,8 @@ impl BlockIndex {
         }
     }
 
+    /// Appends the archived side-branch tips from `min_height` up. A read error ends the list, and
+    /// makes the database reject all later writes.
     fn add_archived_side_tips(&self, min_height: u32, tips: &mut Vec<ChainTip>) {
         let Some(archive) = &self.archive else {
             return;
@@ -150,6 +156,7 @@ impl BlockIndex {
             let active_count = best_headers.partition_point(|hash| self.is_active(hash));
             Some(self.base + u32::try_from(active_count).expect("heights are 32-bit"))
         });
+        // The walk fails only if an ancestor cannot be read, which the archive has then reported.
         shared_len.unwrap_or(0)
     }
 

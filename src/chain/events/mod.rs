@@ -26,8 +26,8 @@ pub enum Event {
     Peer(PeerEvent),
     /// A new block was stored.
     BlockSeen(BlockSeen),
-    /// What remains of a [`ChainEvent::Connected`] after the log has released its block. Only a
-    /// subscription that starts in the past can find one.
+    /// A [`ChainEvent::Connected`] whose block the log has dropped to save memory, after all
+    /// subscribers had read it. Only a subscription that starts in the past can find one.
     Released(BlockSummary),
 }
 
@@ -260,6 +260,7 @@ impl EventLog {
         });
     }
 
+    /// Runs `push` with the ring locked, and then wakes the subscribers.
     fn append(&self, push: impl FnOnce(&mut Ring)) {
         let next = {
             let mut ring = self.ring();

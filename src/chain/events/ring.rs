@@ -1,4 +1,7 @@
 //! The entries that the event log retains, within limits on their number and memory.
+//!
+//! Each event has a sequence number, and each subscriber has a *cursor*: the number that it reads
+//! next. To *release* a block is to replace its event by a small summary, which frees the block.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,19 +27,24 @@ const MAX_BYTES: usize = 32 << 20;
 /// During initial block download, they would otherwise take more memory than anything else.
 pub(super) const RELEASE_BYTES: usize = 1 << 20;
 
+/// An event in the ring, with its time of publication and its share of the limits.
 struct Retained {
     event: Arc<Event>,
     time: SystemTime,
+    /// Serialized size of the block or transaction that the event holds.
     bytes: usize,
     /// Cost towards the count limit: 1 for a mempool removal or an [`Event::BlockSeen`], and
     /// `REMOVALS_PER_EVENT` otherwise.
     cost: usize,
 }
 
+/// The most recent events, oldest first, and the subscribers' positions in them.
 #[derive(Default)]
 pub(super) struct Ring {
     retained: VecDeque<Retained>,
+    /// The sum of `bytes` over the retained events.
     bytes: usize,
+    /// The sum of `cost` over the retained events.
     cost: usize,
     /// Sequence number of the next event. The retained events immediately precede it.
     pub(super) next: u64,
@@ -60,7 +68,9 @@ impl Ring {
         cursor
     }
 
-    /// Returns the event at `cursor`, and moves the cursor past it.
+    /// Returns the event at `cursor`, and moves the cursor past it. Returns `None` if that event
+    /// has not been published yet. If it was dropped already, moves the cursor to the oldest
+    /// retained event and returns `Lagged`.
     pub(super) fn read(&self, cursor: &AtomicU64) -> Option<Result<Published, Lagged>> {
         let first = self.first();
         let number = cursor.load(Ordering::Relaxed);
@@ -75,6 +85,7 @@ impl Ring {
         Some(Ok(Published { number, time: retained.time, event: Arc::clone(&retained.event) }))
     }
 
+    /// Appends an event, and then drops the oldest events while a limit is exceeded.
     pub(super) fn push(&mut self, event: Event) {
         let (bytes, cost) = match &event {
             Event::Mempool(MempoolEvent::Removed { .. }) | Event::BlockSeen(_) => (0, 1),

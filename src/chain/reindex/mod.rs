@@ -134,6 +134,7 @@ pub fn reindex(
 /// Rejects a source of another network or with a newer schema. A source that lost its identity is
 /// allowed, because only descendants of `spec`'s genesis block are imported.
 fn check_source(source: &Store, spec: &ChainSpec) -> Result<(), ChainError> {
+    // An unreadable identity counts as lost.
     let Ok(identity) = source.identity() else {
         return Ok(());
     };
@@ -248,7 +249,8 @@ struct Importer<'a> {
     index: &'a SourceIndex,
     engine: Engine,
     ibd: IbdPipeline<'a>,
-    /// Pending results of the staged blocks.
+    /// Pending results of the staged blocks, which the pipeline has connected but not yet
+    /// committed.
     results: VecDeque<oneshot::Receiver<Result<BlockAccepted, SubmitError>>>,
     now: u64,
     summary: Reindexed,
@@ -280,10 +282,12 @@ impl Importer<'_> {
             Some(BodyState::HeaderOnly) | None => {}
         }
 
+        // A block has a sequence number (`received`) once it and all its ancestors have bodies.
         let has_all_ancestors =
             extends_staged || parent.is_some_and(|parent| parent.received.is_some());
         if !has_all_ancestors {
-            // Skip it: connecting a long chain once the gap is filled would cost as much again.
+            // An ancestor's body is lost, so the block cannot be connected now. Storing it would
+            // save little: it would still have to be validated once the gap is filled.
             self.summary.above_gap += 1;
             return Ok(());
         }
@@ -301,7 +305,8 @@ impl Importer<'_> {
         self.submit(block)
     }
 
-    /// Stages a block, or accepts it at once if it needs the single-block path.
+    /// Adds a block to the pipeline's next write batch. A block that cannot be batched, such as a
+    /// fork, is accepted by itself.
     fn submit(&mut self, block: PreparedBlock) -> Result<(), ChainError> {
         let (reply, response) = oneshot::channel();
         if let Some((block, _)) = self.ibd.stage(&mut self.engine, block, reply, self.now)? {
@@ -331,6 +336,7 @@ impl Importer<'_> {
         Ok(())
     }
 
+    /// Adds the result of one block to the summary. Fails only on a storage error in the target.
     fn count(&mut self, outcome: Result<BlockAccepted, SubmitError>) -> Result<(), ChainError> {
         match outcome {
             Ok(_) => self.summary.blocks += 1,

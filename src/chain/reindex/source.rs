@@ -1,4 +1,6 @@
 //! Recovers the headers of a reindex source and determines the order in which to import its blocks.
+//!
+//! The *source* is the old, possibly corrupt database from which a reindex builds a new one.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,6 +13,7 @@ use crate::storage::{BodyState, HeaderRecord, Store};
 pub(super) struct SourceHeader {
     pub header: BlockHeader,
     pub height: u32,
+    /// The block's sequence number in the source, which orders blocks by their reception.
     received: Option<u64>,
     pub state: BodyState,
 }
@@ -42,6 +45,8 @@ pub(super) struct SourceIndex {
 }
 
 impl SourceIndex {
+    /// Reads all headers that survive in `source`, recovers lost ones from their bodies, and orders
+    /// the selected blocks for import. Never fails: whatever cannot be read is counted.
     pub(super) fn read(source: &Store, genesis: &BlockHeader, selection: BlockSelection) -> Self {
         let mut headers = HashMap::new();
         let mut corrupt = Vec::new();
@@ -82,6 +87,7 @@ impl SourceIndex {
         lost.extend(corrupt.into_iter().filter(|hash| !headers.contains_key(hash)));
 
         let active: Vec<BlockHash> = active.into_iter().map(|(_, hash)| hash).collect();
+        // The height index proves that these blocks were connected, whatever their records say.
         for hash in &active {
             if let Some(recovered) = headers.get_mut(hash) {
                 recovered.state = BodyState::Connected;
@@ -185,7 +191,8 @@ fn body_order(
     parents_first: &[BlockHash],
 ) -> Vec<BlockHash> {
     let active_indexes: HashMap<_, _> = active.iter().zip(0_usize..).collect();
-    // A position is the index in the active chain, followed by the sequence number.
+    // A position is the index in the active chain, followed by the sequence number. A block that
+    // lacks either gets the maximum value there, and so sorts last.
     let mut positions: HashMap<BlockHash, (usize, u64)> = HashMap::with_capacity(headers.len());
     // Walk back from the leaves, giving each parent a position no later than its children's.
     for hash in parents_first.iter().rev() {

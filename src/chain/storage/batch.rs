@@ -133,7 +133,8 @@ impl<'s> Batch<'s> {
         self.put(column::META, &key, &value);
     }
 
-    /// Adds a header to the list of side branches at archived heights.
+    /// Adds a header to the list of side branches at archived heights. Headers at those heights are
+    /// not loaded at startup unless they are in this list.
     pub(crate) fn put_side(&mut self, hash: &BlockHash, height: u32) {
         self.put(column::META, &keys::listed(meta::SIDE, height, hash), &[]);
     }
@@ -143,6 +144,8 @@ impl<'s> Batch<'s> {
         self.delete(column::META, &keys::listed(meta::SIDE, height, hash));
     }
 
+    /// Stores the summary of a side-branch header that is being archived, in its entry of the list
+    /// of side branches.
     pub(crate) fn put_side_summary(
         &mut self,
         hash: &BlockHash,
@@ -153,15 +156,19 @@ impl<'s> Batch<'s> {
         self.put(column::META, &key, &codec::encode(summary));
     }
 
+    /// Stores which headers of side branches are archived.
     pub(crate) fn put_archived_sides(&mut self, sides: ArchivedSides) {
         self.put(column::META, meta::ARCHIVED_SIDES, &codec::encode(&sides));
     }
 
+    /// Stores the summary of the active chain's block at `height`, which is being archived.
     pub(crate) fn put_summary(&mut self, height: u32, summary: &BlockSummary) {
         let key = keys::list_start(meta::SUMMARIES, height);
         self.put(column::META, &key, &codec::encode(summary));
     }
 
+    /// Stores how many of the active chain's lowest blocks are archived, that is, read on demand
+    /// instead of being loaded at startup.
     pub(crate) fn put_archived_count(&mut self, count: u32) {
         self.put(column::META, meta::ARCHIVED, &codec::encode(&count));
     }

@@ -20,6 +20,7 @@ fn has_checksum(column: &str, key: &[u8]) -> bool {
 fn checksum(column: &str, key: &[u8], value: &[u8]) -> [u8; LEN] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(column.as_bytes());
+    // A zero byte separates the name, whose length varies, from the key.
     hasher.update(&[0]);
     hasher.update(key);
     hasher.update(value);

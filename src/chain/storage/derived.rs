@@ -13,11 +13,15 @@ use super::error::StorageError;
 
 /// The name of the database in checksums and error messages.
 pub(super) const NAME: &str = "index";
+/// The key of the identity: bytes by which the owner recognises its format and network.
 const IDENTITY_KEY: &[u8] = b"v";
 
+/// A database of derived entries. It verifies the checksum of every entry that it reads, and
+/// remembers any corruption, so that its owner can delete and rebuild it.
 pub(super) struct DerivedDb {
     db: DB,
     is_corrupt: AtomicBool,
+    /// This database's share of the process's file descriptors, held until it is closed.
     _descriptors: Reservation,
 }
 
@@ -62,7 +66,8 @@ impl DerivedDb {
         self.record_corruption(self.db.write(batch.batch).map_err(StorageError::from))
     }
 
-    /// Iterates over entries. `parse` gets the key, without its first byte, and the value.
+    /// Iterates over entries. Each key starts with a one-byte tag for its kind of entry. `parse`
+    /// gets the key without that tag, and the value.
     pub(crate) fn entries<T, F>(
         &self,
         options: ReadOptions,
@@ -79,6 +84,7 @@ impl DerivedDb {
         })
     }
 
+    /// Reads the value of `key`, verifies its checksum and passes it to `parse`.
     pub(super) fn get<T>(
         &self,
         key: &[u8],
@@ -137,6 +143,7 @@ impl DerivedBatch {
         let entry = &mut self.buffer;
         entry.clear();
         write(entry);
+        // `suffix` returns `None` only for the chain database's schema version, so never here.
         entry.extend(checksum::suffix(NAME, key, entry).unwrap_or_default());
         self.batch.put(key, entry);
     }

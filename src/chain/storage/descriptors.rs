@@ -1,5 +1,7 @@
-//! The file descriptors of the explorer's index and the wallet indexes, whose number is not known
-//! at startup.
+//! Divides the process's file descriptors among its indexes.
+//!
+//! The explorer and each loaded wallet have an index, which is a RocksDB database of its own. Their
+//! number is not known at startup, so each reserves its descriptors when it is opened.
 
 use std::io;
 use std::sync::Mutex;
@@ -10,9 +12,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Descriptors that the rest of a node needs if every server has all its connections.
 const NODE_DESCRIPTORS: u64 = 2048;
 /// Open files of one index. With fewer, a large index reopens files for its lookups.
-const WANTED: u8 = 64;
+const WANTED_PER_INDEX: u8 = 64;
 /// Open files of one index under a low hard limit. RocksDB accepts no less.
-const MINIMUM: u8 = 20;
+const MIN_PER_INDEX: u8 = 20;
 
 /// The sum of all reservations.
 static RESERVED: Mutex<u64> = Mutex::new(0);
@@ -27,7 +29,7 @@ impl Reservation {
     /// the chain database needs.
     pub(super) fn acquire() -> io::Result<Self> {
         let mut reserved = lock(&RESERVED);
-        let limit = raise_fd_limit(NODE_DESCRIPTORS + *reserved + u64::from(WANTED));
+        let limit = raise_fd_limit(NODE_DESCRIPTORS + *reserved + u64::from(WANTED_PER_INDEX));
         let count = grant(limit, *reserved)?;
         *reserved += u64::from(count);
         Ok(Self { count })
@@ -44,15 +46,16 @@ impl Drop for Reservation {
     }
 }
 
-/// Returns the number of descriptors for the next index.
+/// Returns the number of descriptors for the next index, given the process's `limit` and the number
+/// that other indexes have `reserved`.
 fn grant(limit: u64, reserved: u64) -> io::Result<u8> {
     // Under a low limit, the indexes share an eighth of it, but the explorer and one wallet always
     // fit.
-    let low_limit_share = (limit / 8).max(2 * u64::from(MINIMUM));
-    if NODE_DESCRIPTORS + reserved + u64::from(WANTED) <= limit {
-        Ok(WANTED)
-    } else if reserved + u64::from(MINIMUM) <= low_limit_share {
-        Ok(MINIMUM)
+    let low_limit_share = (limit / 8).max(2 * u64::from(MIN_PER_INDEX));
+    if NODE_DESCRIPTORS + reserved + u64::from(WANTED_PER_INDEX) <= limit {
+        Ok(WANTED_PER_INDEX)
+    } else if reserved + u64::from(MIN_PER_INDEX) <= low_limit_share {
+        Ok(MIN_PER_INDEX)
     } else {
         Err(io::Error::other(format!(
             "Too many open files: the limit of {limit} leaves none for another index; raise \

@@ -30,7 +30,11 @@ pub enum StorageError {
     #[error("data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// The database was written by a newer version of Quarry.
-    #[error("data directory {} has schema version {found}, but this program supports version {known}: use a newer quarry, or another --datadir", .path.display())]
+    #[error(
+        "data directory {} has schema version {found}, but this program supports version \
+         {known}: use a newer quarry, or another --datadir",
+        .path.display()
+    )]
     NewerSchema {
         /// Path of the database.
         path: PathBuf,
@@ -90,7 +94,8 @@ impl StorageError {
             return Some(Self::InUse(path));
         }
         let reason = format!(
-            "cannot lock the database: {reason}; use a --datadir on a file system that supports locks"
+            "cannot lock the database: {reason}; use a --datadir on a file system that \
+             supports locks"
         );
         Some(Self::Io { path, reason })
     }

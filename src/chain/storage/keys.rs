@@ -39,7 +39,8 @@ pub(super) mod column {
     }
 }
 
-/// Keys of the `meta` column family.
+/// Keys of the `meta` column family. Besides single records, it holds three lists that are ordered
+/// by height.
 pub(super) mod meta {
     pub(crate) const SCHEMA: &[u8] = b"schema";
     pub(crate) const CHAIN_ID: &[u8] = b"chain-id";
@@ -49,12 +50,17 @@ pub(super) mod meta {
     pub(crate) const ARCHIVED_SIDES: &[u8] = b"archived-sides";
 
     // The first byte of the keys of each list. None of the keys above starts with such a byte.
+    /// The list of all headers.
     pub(crate) const BY_HEIGHT: u8 = b'H';
+    /// The list of side-branch headers at archived heights, where the active chain's headers are
+    /// not loaded at startup.
     pub(crate) const SIDE: u8 = b'B';
+    /// The list of the summaries of archived blocks, one per height.
     pub(crate) const SUMMARIES: u8 = b'A';
 }
 
-/// The key of a summary, and the lowest key at `height` in the other lists of `meta`.
+/// The tag of a list in `meta`, followed by a height. This is the whole key in the list of
+/// summaries, and a lower bound for the keys at `height` in the other lists.
 pub(super) fn list_start(list: u8, height: u32) -> [u8; LIST_START_LEN] {
     let mut key = [list; LIST_START_LEN];
     key[1..].copy_from_slice(&height.to_be_bytes());
@@ -104,6 +110,7 @@ pub(super) fn parse_block(key: &[u8]) -> Option<BlockHash> {
     Some(BlockHash::from_bytes(hash))
 }
 
+/// The key of a coin in the UTXO set: txid and output index.
 pub(super) fn outpoint(outpoint: &OutPoint) -> [u8; OUTPOINT_LEN] {
     let mut key = [0; OUTPOINT_LEN];
     key[..HASH_LEN].copy_from_slice(outpoint.txid.as_bytes());
@@ -119,6 +126,7 @@ pub(super) fn parse_outpoint(key: &[u8]) -> Option<OutPoint> {
     })
 }
 
+/// The key of a coin in the address UTXO index: key hash and outpoint.
 pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; ADDRESS_COIN_LEN] {
     let mut key = [0; ADDRESS_COIN_LEN];
     key[..PUBKEY_HASH_LEN].copy_from_slice(hash.as_bytes());
@@ -126,6 +134,7 @@ pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; ADDRESS_C
     key
 }
 
+/// The key of a transaction in an address's history: key hash, height and index in the block.
 pub(super) fn address_history(
     hash: &PubkeyHash,
     height: u32,

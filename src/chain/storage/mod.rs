@@ -1,6 +1,9 @@
 //! The chain database: one RocksDB instance with typed column families. No other module uses
 //! RocksDB.
 //!
+//! An *archived* header is an old one that the block index reads on demand, instead of loading it
+//! at startup. *Signature hints* are optional data that speeds up the verification of signatures.
+//!
 //! Every tip update is one atomic [`Batch`], so after a crash all column families describe the same
 //! tip. Keys are big-endian, so that they sort by height. The record formats are private and
 //! versioned by [`SCHEMA_VERSION`].

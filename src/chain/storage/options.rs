@@ -1,4 +1,6 @@
-//! RocksDB options.
+//! RocksDB options for the chain database, the explorer's index and the wallet indexes.
+//!
+//! The *small caches* mode shrinks the memory limits, for running many nodes on one machine.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{LazyLock, OnceLock};
@@ -47,11 +49,12 @@ const SMALL_ARENA_BLOCK_BYTES: usize = 32 << 10;
 /// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
 /// The `rocksdb` crate has no setter for this option.
 const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
-/// Once any snapshot has been released, RocksDB would rewrite each file of the last level, and so
-/// all blocks, only to reset their sequence numbers. This is the longest delay that can be set.
+/// Postpones the compaction of the last level for as long as RocksDB allows. Otherwise, once any
+/// snapshot has been released, RocksDB would rewrite each file of that level, and so all blocks,
+/// only to reset their sequence numbers.
 const NO_BOTTOMMOST_REWRITE: &str = "bottommost_file_compaction_delay=4294967295";
-/// RocksDB would reserve 22 MiB for the write-ahead log and the manifest of even an empty database.
-/// The `rocksdb` crate has no setter for this option.
+/// Disables the preallocation of files. RocksDB would reserve 22 MiB for the write-ahead log and
+/// the manifest of even an empty database. The `rocksdb` crate has no setter for this option.
 const NO_PREALLOCATION: &str = "allow_fallocate=false";
 /// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
 /// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
@@ -118,7 +121,7 @@ pub(super) fn database_options() -> Options {
 pub(super) struct WriteBuffers(WriteBufferManager);
 
 impl WriteBuffers {
-    /// Replaces the fixed limit in `options`.
+    /// Creates an adjustable memtable limit, and puts it in place of the fixed one in `options`.
     pub(super) fn install(options: &mut Options) -> Self {
         let allow_stall = false;
         let manager =

@@ -1,4 +1,7 @@
 //! Database records that are not consensus types, and their on-disk formats.
+//!
+//! An *archived* header is an old one that the block index reads on demand. A stored summary
+//! replaces what the index would otherwise derive from the header's ancestors.
 
 use quarry_core::primitives::{
     BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, CompactTarget, Decode, Work,
@@ -71,6 +74,7 @@ pub(crate) struct BlockSummary {
 pub(crate) struct BranchState {
     /// The number of blocks that the header's chain shares with the active chain.
     pub shared_len: u32,
+    /// Whether the header or one of its ancestors is invalid.
     pub is_invalid: bool,
     /// Whether all bodies are stored.
     pub is_linked: bool,

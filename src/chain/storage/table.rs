@@ -1,4 +1,8 @@
 //! [`Table`]: an ordered map that starts in memory, and can move its rows to a [`TableDb`].
+//!
+//! Wallets keep their indexes in such tables. Changes always collect in memory first. To commit
+//! them, the owner calls `AnyTable::write` for each table, `TableDb::commit` for the batch, and
+//! then `AnyTable::attach` for each table.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -101,6 +105,7 @@ impl Order {
 pub struct Table<const TAG: u8, const N: usize, V> {
     /// The rows that differ from the database. `None` hides a row of the database.
     changes: BTreeMap<[u8; N], Option<V>>,
+    /// The database with the other rows. `None` while all rows are in memory.
     db: Option<TableDb>,
 }
 
@@ -117,6 +122,8 @@ impl<const TAG: u8, const N: usize, V: Clone + DeserializeOwned> Table<TAG, N, V
             return change.as_ref().map(Cow::Borrowed);
         }
         let db = self.db.as_ref()?;
+        // Both the read and the decoding can fail. Either failure is recorded, and the row then
+        // counts as absent.
         let row = db.shared.db.get(&tagged(TAG, key), |value| Ok(decode(key, value)));
         let decoded = db.ok_or_record_failure(row).flatten()?;
         db.ok_or_record_failure(decoded).map(Cow::Owned)
@@ -216,10 +223,12 @@ impl<const TAG: u8, const N: usize, V: Serialize> AnyTable for Table<TAG, N, V> 
     }
 }
 
+/// The database key of a row: its table's tag, followed by its key.
 fn tagged(tag: u8, key: &[u8]) -> Vec<u8> {
     [&[tag], key].concat()
 }
 
+/// Decodes a row from all remaining bytes of `value`. Taking those bytes cannot fail.
 fn decode<V: DeserializeOwned>(key: &[u8], value: &mut Reader<'_>) -> Result<V, StorageError> {
     codec::decode(NAME, key, value.take(value.remaining()).unwrap_or_default())
 }

@@ -147,6 +147,7 @@ struct Replay<'s> {
     parent: Option<BlockHash>,
     /// Header record of the previous block, if it could be read.
     parent_record: Option<HeaderRecord>,
+    /// Statistics of the UTXO set that the blocks so far have produced.
     coins: CoinStats,
     digests: Digests,
     faults: Vec<String>,
@@ -166,6 +167,7 @@ impl<'s> Replay<'s> {
         }
     }
 
+    /// Counts an inconsistency, and keeps its description if it is one of the first.
     fn report(&mut self, what: impl Into<String>) {
         self.fault_count += 1;
         if self.faults.len() < MAX_REPORTED {
@@ -181,6 +183,7 @@ impl<'s> Replay<'s> {
         };
         self.digests.add_height(height, &hash);
         self.digests.undo.add(&[hash.as_bytes()]);
+        // The genesis block has no parent, and names the zero hash instead.
         let parent = self.parent.replace(hash).unwrap_or_default();
         let parent_record = self.parent_record.take();
 

@@ -52,7 +52,7 @@ pub(crate) fn check_local_corruption(
     let block = match new_block {
         Some(block) if block.hash() == *hash => block,
         _ => {
-            stored = matching_header(store.body(hash)?, hash)?;
+            stored = require_matching_body(store.body(hash)?, hash)?;
             &stored
         }
     };
@@ -122,6 +122,7 @@ impl CrossCheck<'_> {
             let key = format!("{}:{}", outpoint.txid, outpoint.vout);
             Err(corrupt("coins", key, reason))
         };
+        // The database is still at the old tip: the disconnects have not been committed.
         match (stored, created) {
             (Some(stored), Some((created, _))) if stored != created => {
                 corrupt_coin("the UTXO differs from the transaction output that created it")
@@ -130,13 +131,16 @@ impl CrossCheck<'_> {
                 corrupt_coin("the UTXO was not created by any block of the active chain")
             }
             (Some(_), Some(_)) => Ok(()),
+            // The reorg removes the block that created the coin, so the coin is rightly
+            // unavailable.
             (None, Some((_, block))) if self.disconnected.contains(&block) => Ok(()),
             (None, Some((created, _))) => {
                 if self.may_be_spent(outpoint, &created)? {
                     Ok(())
                 } else {
                     corrupt_coin(
-                        "the UTXO is missing, although the active chain created it and never spent it",
+                        "the UTXO is missing, although the active chain created it and never \
+                         spent it",
                     )
                 }
             }
@@ -159,7 +163,7 @@ impl CrossCheck<'_> {
         };
         let block = match self.source.take() {
             Some((hash, block)) if hash == location.block => block,
-            _ => matching_header(Some(self.body(&location.block)?), &location.block)?,
+            _ => require_matching_body(Some(self.body(&location.block)?), &location.block)?,
         };
         let (_, block) = self.source.insert((location.block, block));
 
@@ -213,6 +217,7 @@ impl CrossCheck<'_> {
         coin: &Coin,
     ) -> Result<(), StorageError> {
         let position = spending_inputs(block).position(|input| input.previous_output == *outpoint);
+        // Missing undo data fails the comparison below, and so is reported as corruption.
         let undo = self.store.undo(hash)?.unwrap_or_default();
         if position.and_then(|position| undo.spent.get(position)) == Some(coin) {
             Ok(())
@@ -227,7 +232,7 @@ impl CrossCheck<'_> {
 }
 
 /// Returns a stored body, unless it is missing or does not match the header `hash`.
-fn matching_header(body: Option<Block>, hash: &BlockHash) -> Result<Block, StorageError> {
+fn require_matching_body(body: Option<Block>, hash: &BlockHash) -> Result<Block, StorageError> {
     let reason = "the body is not the one that its header commits to";
     body.filter(|block| body_matches_header(block, hash))
         .ok_or_else(|| corrupt("bodies", hash, reason))

@@ -64,6 +64,7 @@ pub fn inspect(
     }
     let store = Store::open_read_only(path)?;
     let genesis = spec.genesis_block().hash();
+    // Corruption is a finding of the inspection. Any other error of the identity check ends it.
     let consistency = match check_identity(&store, path, spec) {
         Ok(()) if store.is_blank()? => return Ok(None),
         Ok(()) if read_all => {
@@ -93,6 +94,8 @@ pub fn stored_spec(path: &Path) -> Result<String, ChainError> {
     identity.spec.ok_or_else(|| ChainError::Damaged("the chain spec is missing".into()))
 }
 
+/// Checks that the database has a supported schema version and belongs to the network of `spec`. A
+/// database to which nothing was written yet passes.
 fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), ChainError> {
     let identity = store.identity()?;
     match identity.schema {

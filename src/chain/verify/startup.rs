@@ -54,7 +54,8 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Result<(), Chai
         }
     }
 
-    // The oldest schema has no lists of headers.
+    // Later schemas also list the headers by height, and startup loads them through those lists.
+    // The oldest schema that can be upgraded has no such lists.
     if store.identity()?.schema > Some(UPGRADABLE_SCHEMA) {
         let listed = count_listed_headers(store)?;
         if listed != count {
@@ -64,8 +65,9 @@ pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Result<(), Chai
     Ok(())
 }
 
-/// Counts the headers that the block index would know after a startup. Fails if the summary of an
-/// archived header cannot be read.
+/// Counts the headers that the block index would know after a startup: the archived ones, which
+/// stay on disk, and those that it loads. Fails if the summary of an archived header cannot be
+/// read.
 fn count_listed_headers(store: &Store) -> Result<usize, ChainError> {
     let archived = store.archived_count()?;
     for height in 0..archived {
@@ -77,6 +79,7 @@ fn count_listed_headers(store: &Store) -> Result<usize, ChainError> {
     Ok(archived as usize + archived_sides + store.unarchived_headers()?.len())
 }
 
+/// Checks that the height index starts at `genesis` and ends at the tip that `stats` names.
 fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Result<(), ChainError> {
     if store.hash_at(0)? != Some(*genesis) {
         return Err(corrupt("the height index does not start with the genesis block"));
@@ -98,6 +101,7 @@ fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Resul
     Ok(())
 }
 
+/// Checks the tip's header record and body, and returns the body.
 fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, ChainError> {
     let tip = stats.tip;
     let record = store

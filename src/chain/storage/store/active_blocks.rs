@@ -18,7 +18,8 @@ pub struct StoredBlock {
     pub hash: BlockHash,
     /// The consensus serialization.
     pub body: Vec<u8>,
-    /// The signature hints. Empty if the block has none or if they cannot be read.
+    /// The hints that speed up the verification of the block's signatures. Empty if the block has
+    /// none or if they cannot be read.
     pub hints: Vec<u8>,
 }
 

@@ -164,6 +164,7 @@ impl Store {
     }
 }
 
+/// Like `parse_history`, but reports a malformed entry as corruption.
 fn history_entry((key, value): &Entry) -> Result<HistoryEntry, StorageError> {
     parse_history(key, value).ok_or_else(|| StorageError::malformed(column::ADDRESS_HISTORY, key))
 }

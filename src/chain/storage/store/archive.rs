@@ -2,7 +2,8 @@
 //!
 //! The lowest blocks of the active chain are *archived*: each has a [`BlockSummary`], and the block
 //! index reads it on demand. The lowest headers of side branches are archived too, each with a
-//! [`SideSummary`]. All other headers are found at startup through two lists.
+//! [`SideSummary`]. All other headers are found at startup through two lists in the `meta`
+//! column family: the *list by height* and the *side list*.
 //!
 //! # Invariants
 //! - Every stored header is in the list by height.
@@ -52,6 +53,7 @@ impl Store {
         self.required_meta_record(&keys::list_start(meta::SUMMARIES, height))
     }
 
+    /// Reads which headers of side branches are archived. Without a record, none are.
     pub(crate) fn archived_sides(&self) -> Result<ArchivedSides, StorageError> {
         Ok(self.meta_record(meta::ARCHIVED_SIDES)?.unwrap_or_default())
     }
@@ -134,6 +136,8 @@ impl Store {
         })
     }
 
+    /// Iterates over the entries within `heights` of the list whose keys start with the byte
+    /// `list`.
     fn list(
         &self,
         list: u8,
@@ -159,11 +163,13 @@ impl Store {
         batch.put(column::META, meta::SCHEMA, &SCHEMA_VERSION.to_be_bytes());
         self.commit(batch, Durability::Synced)?;
         log::warn!(
-            "upgraded the chain database to schema {SCHEMA_VERSION}, which earlier releases cannot open"
+            "upgraded the chain database to schema {SCHEMA_VERSION}, which earlier releases \
+             cannot open"
         );
         Ok(())
     }
 
+    /// Adds every stored header to the list by height.
     fn list_all_headers(&self) -> Result<(), StorageError> {
         let total = self.coin_stats()?.map_or(0, |stats| stats.height);
         let mut progress = ProgressLog::start();

@@ -21,8 +21,9 @@ pub(crate) struct HashedBody {
 /// after another.
 pub(super) struct LastBody {
     hash: BlockHash,
-    /// Cached only from the second consecutive lookup on, because caching would slow down random
-    /// lookups. The hash determines the body, so it never becomes stale.
+    /// The serialized block. It is cached only from the second consecutive lookup on, because
+    /// caching would slow down random lookups. The hash determines the body, so it never becomes
+    /// stale.
     body: Option<RawBlock>,
 }
 
@@ -144,6 +145,8 @@ impl Store {
         let undecodable =
             |error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error);
 
+        // The first lookup in a block only records its hash. The second caches its body, and
+        // further ones use that.
         let mut last_body = lock(&self.last_body);
         let is_repeated = last_body.as_ref().is_some_and(|last| last.hash == *hash);
         if is_repeated && let Some(LastBody { body: Some(body), .. }) = &mut *last_body {

@@ -23,6 +23,7 @@ impl Store {
         Ok(())
     }
 
+    /// Copies the database file by file, while RocksDB is kept from deleting any.
     fn copy(&self, dir: &Path) -> Result<(), StorageError> {
         self.flush()?;
         self.db.disable_file_deletions()?;

@@ -66,14 +66,16 @@ type Entry = (Box<[u8]>, Vec<u8>);
 /// The database of one network.
 pub struct Store {
     db: Arc<DB>,
-    /// Set by [`Store::snapshot`].
+    /// The RocksDB snapshot that all reads use, or `None` to read the latest state. Set by
+    /// [`Store::snapshot`].
     snapshot: Option<Arc<snapshot::OwnedSnapshot>>,
     path: PathBuf,
-    /// `None` for a database that is opened for inspection or repair.
+    /// The adjustable memtable limit. `None` for a snapshot, and for a database that is opened for
+    /// inspection or repair.
     write_buffers: Option<WriteBuffers>,
     /// The error that was passed to [`Store::reject_writes`].
     read_failure: OnceLock<String>,
-    /// False for the database of an ephemeral node, whose write-ahead log is never fsynced.
+    /// Whether the write-ahead log is ever fsynced. False for the database of an ephemeral node.
     needs_sync: bool,
     /// The cache of [`Store::body_transaction`].
     last_body: Mutex<Option<LastBody>>,
@@ -138,6 +140,7 @@ impl Store {
         }
 
         if self.get(column::META, meta::CHAIN_ID)?.as_deref() != Some(&id.as_bytes()[..]) {
+            // The stored spec only adds detail to the error, so it may be missing.
             let stored_spec = self.get(column::META, meta::SPEC)?.unwrap_or_default();
             return Err(StorageError::OtherNetwork {
                 path: self.path.clone(),
@@ -226,6 +229,7 @@ impl Store {
         column::handle(&self.db, name)
     }
 
+    /// Reads a value, and verifies and strips its checksum.
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.db
             .get_cf_opt(self.column(column), key, &self.read_options())?

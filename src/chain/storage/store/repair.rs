@@ -73,9 +73,8 @@ impl Store {
         let options = database_options();
         let open = || DB::open_cf_descriptors(&options, path, column_descriptors());
         // If the MANIFEST is intact and only `CURRENT` is lost, restoring that file loses no data.
-        if point_to_newest_manifest(path).is_some()
-            && let Ok(db) = open()
-        {
+        let has_restored_current = point_to_newest_manifest(path).is_some();
+        if has_restored_current && let Ok(db) = open() {
             return Ok(Self::from_db(db, path));
         }
         DB::repair(&options, path)?;
@@ -138,6 +137,8 @@ impl Store {
             let Ok(hash) = key.try_into() else {
                 return;
             };
+            // If the checksum does not match, try the entry as a value that has none. The decoder
+            // checks the header against its hash.
             let value = checksum::verify(column::HEADERS, key, entry).unwrap_or(entry);
             visit(BlockHash::from_bytes(hash), decode_header(key, value).ok());
         })
@@ -146,6 +147,8 @@ impl Store {
     /// Visits every readable entry of the height index, lowest first.
     pub(crate) fn scan_heights(&self, visit: &mut dyn FnMut(u32, BlockHash)) -> Scan {
         self.scan(column::HEIGHTS, &mut |key, entry| {
+            // If the checksum does not match, try the entry as a value that has none. It is used
+            // only if it has the length of a hash.
             let value = checksum::verify(column::HEIGHTS, key, entry).unwrap_or(entry);
             if let (Ok(height), Ok(hash)) = (key.try_into(), value.try_into()) {
                 visit(u32::from_be_bytes(height), BlockHash::from_bytes(hash));
@@ -168,6 +171,7 @@ impl Store {
     pub(crate) fn salvage_body(&self, height: u32, hash: &BlockHash) -> Option<Vec<u8>> {
         let key = keys::block(height, hash);
         let entry = self.db.get_cf(self.column(column::BODIES), key).ok()??;
+        // If the checksum does not match, try the entry as a value that has none.
         let value = checksum::verify(column::BODIES, &key, &entry).unwrap_or(&entry);
         let header = BlockHeader::from_bytes(value.get(..HEADER_LEN)?).ok()?;
         (header.hash() == *hash).then(|| value.to_vec())
@@ -273,6 +277,7 @@ fn after_prefix(key: &[u8], prefix_len: usize) -> Option<Vec<u8>> {
     let mut next = vec![0; prefix_len];
     let copied = prefix_len.min(key.len());
     next[..copied].copy_from_slice(&key[..copied]);
+    // Add one to the prefix, as a big-endian number.
     for byte in next.iter_mut().rev() {
         let (sum, overflow) = byte.overflowing_add(1);
         *byte = sum;
