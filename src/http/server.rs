@@ -1,7 +1,8 @@
 //! An HTTP server whose application can be replaced without closing a connection.
 //!
 //! The *application* is the router that handles the requests. To replace it, call `hold_requests`,
-//! cancel the old application's token, wait for `drained`, and then call `install`.
+//! wait for `drained`, and then call `install`. Cancelling the old application's token bounds that
+//! wait, because its requests are then dropped after a grace period.
 //!
 //! While no application is installed, requests wait for the next one. A node uses this to restore a
 //! snapshot unnoticed by its clients.
