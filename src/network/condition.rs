@@ -1,5 +1,8 @@
-//! Conditions: what keeps a node from working as usual, in the words that every command, page and
-//! log line uses. `diagnosis` decides which of them hold.
+//! A condition is a state that keeps a node from working as usual, such as having no peers. It has
+//! a name, a cause and a remedy, which commands, web pages and the log all show in the same words.
+//!
+//! This file has the type, and the conditions that follow from the chain and the disks alone. The
+//! `diagnosis` module decides which conditions hold at the moment.
 
 use std::fmt::{self, Display};
 use std::path::PathBuf;
@@ -25,6 +28,7 @@ const SLOW_MEDIAN_SPACINGS: u64 = 3;
 /// rare.
 const SLOW_TIP_SPACINGS: u64 = 9;
 
+/// The remedy when a chain with more work is known, but no peer sends its blocks.
 pub(super) const UNDELIVERED_REMEDY: &str = "connect a peer that delivers it";
 
 /// Something that keeps a node from working as usual.
@@ -36,7 +40,9 @@ pub struct Condition {
     pub cause: String,
     /// What ends the condition.
     pub remedy: String,
-    /// Identifies the condition among those of its name. By default, the remedy does.
+    /// Distinguishes conditions that have the same name. Without a topic, their remedies
+    /// distinguish them. A condition needs a topic if the text of its remedy changes while it
+    /// lasts.
     #[serde(skip)]
     pub(super) topic: Option<&'static str>,
     /// Whether it is part of normal operation, and so is not among the `warnings` of the RPC.
@@ -66,6 +72,7 @@ impl Condition {
         }
     }
 
+    /// Marks the condition as part of normal operation, so that it is not a warning.
     pub(super) const fn ordinary(mut self) -> Self {
         self.is_ordinary = true;
         self
@@ -80,7 +87,8 @@ impl Condition {
         )
     }
 
-    /// Whether conditions of this name never quote an address or a path.
+    /// Whether conditions of this name may be shown to anyone, because their texts never contain an
+    /// IP address or a path.
     pub fn is_public(name: &str) -> bool {
         matches!(
             name,
@@ -97,6 +105,8 @@ impl Condition {
         conditions.iter().any(|other| self.is_same_as(other))
     }
 
+    /// Whether both values describe the same ongoing condition. The causes are not compared,
+    /// because they contain details that change, such as a block height.
     fn is_same_as(&self, other: &Self) -> bool {
         self.name == other.name
             && self.topic == other.topic
@@ -104,13 +114,14 @@ impl Condition {
             && (self.topic.is_some() || self.remedy == other.remedy)
     }
 
-    /// Formats the condition for a terminal, where a command gets a line of its own.
+    /// Formats the condition for a terminal. If the remedy ends in a command to run, that command
+    /// is put on a line of its own, so that it is easy to copy.
     pub fn lines(&self) -> String {
         let remedy = self.remedy.replace("run: ", "run:\n    ");
         format!("{}: {}\n  {remedy}", self.name, self.cause)
     }
 
-    /// The condition of a node that has not finished syncing.
+    /// Returns the condition of a node that has not finished syncing, or `None` if it is synced.
     pub fn behind(sync: SyncProgress) -> Option<Self> {
         let remedy = match sync.state {
             SyncStage::Synced => return None,
@@ -131,7 +142,8 @@ impl Condition {
         Some(Self::new(Self::BEHIND, cause, remedy).ordinary())
     }
 
-    /// The condition of a node that continues on its chain, because no peer delivers a better one.
+    /// Returns a condition if the node knows of a chain with more work, but stays on its own chain
+    /// because no peer sends the blocks.
     pub fn undelivered(sync: SyncProgress) -> Option<Self> {
         if !sync.undelivered {
             return None;
@@ -140,14 +152,20 @@ impl Condition {
         Some(Self::new(Self::UNDELIVERED, cause, UNDELIVERED_REMEDY).ordinary())
     }
 
-    /// The condition of a network with too little hash rate. The tip counts as at most `uptime`
-    /// seconds old, because it is always old after a night in which no node ran.
+    /// Returns a condition if blocks arrive much more slowly than the target spacing, which means
+    /// that miners have left.
+    ///
+    /// `now` is the Unix time, and `uptime` the seconds since this node started. The tip is late
+    /// only if the node has also been running for that long. Otherwise every start after a pause of
+    /// the whole network would report slow blocks.
     pub(super) fn slow_blocks(chain: &ChainReader, now: u64, uptime: u64) -> Option<Self> {
         let spec = chain.spec();
+        // The remedy below holds only for a chain whose difficulty adjusts with each block.
         if !matches!(spec.retarget, Retarget::Exponential { .. }) {
             return None;
         }
         let spacing = u64::from(spec.target_spacing);
+        // One more header than intervals is needed.
         let headers = chain.recent_headers(RECENT_BLOCKS + 1);
 
         let tip_age = now.saturating_sub(headers.last()?.time.into());
@@ -171,8 +189,11 @@ impl Condition {
         Some(Self::new(Self::SLOW_BLOCKS, cause, remedy).ordinary())
     }
 
-    /// Returns the free bytes of the fullest disk that holds one of `dirs`, and a condition if that
-    /// disk is almost full.
+    /// Measures the free space of the disks that hold `dirs`.
+    ///
+    /// Returns the free bytes of the fullest disk, together with a condition if they are below
+    /// `MIN_FREE_BYTES`. A directory that cannot be measured, perhaps because it does not exist
+    /// yet, is skipped. Returns `None` if no directory can be measured.
     pub fn of_disks(dirs: &[PathBuf]) -> Option<(u64, Option<Self>)> {
         let (free_bytes, dir) =
             dirs.iter().filter_map(|dir| Some((fs4::available_space(dir).ok()?, dir))).min()?;

@@ -10,19 +10,22 @@ use super::condition::Condition;
 use super::controls::Controls;
 use super::limits::MAX_INBOUND;
 
-/// How the node is installed and started. Conditions quote this in their remedies, and joining
-/// nodes learn whether the network is paced.
+/// How the node is installed and started. The network layer mainly needs this to put commands that
+/// the user can run into the remedy of a `Condition`.
 #[derive(Debug, Clone, Default)]
 pub struct Installation {
     /// The flags that select this node on the command line, each after a space.
     pub flags: String,
-    /// The command that replaces this node with a node of another network, without its ` --join`.
+    /// The `quarry up` command, with its flags, that starts a node in place of this one. A remedy
+    /// appends `--join` or `--chain` to it. `None` stands for plain `quarry up`.
     pub up_command: Option<String>,
     /// The directories in which the node stores its data.
     pub directories: Vec<PathBuf>,
-    /// A setting from an earlier start that can explain a lack of peers.
+    /// Describes a setting that was stored at an earlier start and can explain a lack of peers. It
+    /// is reported while the node has no peers.
     pub remembered: Option<Condition>,
-    /// Whether the node was started with a hash rate, or has joined such a node.
+    /// Whether the network's miners are limited to a set hash rate: this node was started with one,
+    /// or has joined such a node. Nodes that join receive this flag with the chain spec.
     pub is_paced: bool,
 }
 

@@ -1,4 +1,7 @@
 //! The resources that all drivers share, and the effects by which they notify each other.
+//!
+//! A driver is the code that connects one job, such as sync or relay, to the swarm. The event loop
+//! calls the drivers one at a time, and passes each the `Context`.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -91,10 +94,12 @@ impl NetworkId {
 /// The state of the wait for peers after a start. It is dropped when the wait ends.
 #[derive(Debug, Default)]
 pub(crate) struct Startup {
-    /// Whether the node has configured peers, or is a replica of the Compose file.
+    /// Whether the node joins an existing network: it has configured peers, or it is one of the
+    /// replicas that Docker Compose starts.
     pub(crate) is_joining: bool,
     /// Whether the node has configured peers, or has had peers before.
     pub(crate) expects_peers: bool,
+    /// The latest rejection by a peer. While it is set, the node keeps waiting.
     pub(crate) last_rejection: Option<StartupRejection>,
 }
 
@@ -114,17 +119,20 @@ pub(crate) struct Context {
     pub(crate) peers: PeerTable,
     pub(crate) chain: ChainHandle,
     pub(crate) mempool: MempoolHandle,
+    /// Background tasks, whose results return to the event loop.
     pub(crate) tasks: JoinSet<TaskResult>,
     pub(crate) counters: Arc<Counters>,
     /// Why a configured peer last failed to connect. Cleared by any successful handshake.
     pub(crate) last_failure: Option<String>,
     /// The LAN node that last failed to connect, and why.
     pub(crate) lan_failure: Option<(PeerId, String)>,
+    /// The wait for the first peers; `None` once it has ended.
     pub(crate) startup: Option<Startup>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiters: HashMap<String, LogLimiter>,
     clock: Clock,
     open_requests: HashMap<RequestKey, OpenRequest>,
+    /// The effects that the event loop has yet to deliver, oldest first.
     effects: VecDeque<Effect>,
 }
 
@@ -207,6 +215,7 @@ impl Context {
         limiter.allows(millis(self.clock.now()))
     }
 
+    /// Queues an effect, which the event loop delivers after the current call has returned.
     pub(crate) fn emit(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
@@ -254,13 +263,18 @@ impl Context {
         !self.open_requests.is_empty()
     }
 
-    /// Returns the requests whose responses are arriving in time, and the totals for sync requests.
-    /// Only trusted peers count, because a slow response keeps other peers from being tried.
+    /// Measures how much of each pending response has arrived since the last call.
+    ///
+    /// Returns the purpose and progress of each request whose response is arriving fast enough, and
+    /// the totals over all sync requests. While a response is arriving, the same data is not
+    /// requested from another peer. An attacker could abuse that by sending slowly, so only
+    /// requests to trusted peers are measured.
     pub(crate) fn measure_responses(&mut self) -> (Vec<(Outgoing, Progress)>, Arrivals) {
         let now = self.now();
         let mut arriving = Vec::new();
         let mut arrivals = Arrivals::default();
 
+        // The map is moved out, so that the loop can borrow the rest of `self`.
         let mut requests = std::mem::take(&mut self.open_requests);
         for request in requests.values_mut().filter(|request| self.is_trusted(&request.peer)) {
             let round_trip = self.peers.get(&request.peer).and_then(|peer| peer.latency);

@@ -1,4 +1,5 @@
-//! Controls for experiments: which peers may connect, and the shape of each link.
+//! Controls for network experiments: which peers may connect, and the shape of each link, which is
+//! its artificial latency, jitter and bandwidth limit.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -36,7 +37,8 @@ pub struct Controls {
 #[allow(missing_docs, reason = "its message describes each variant")]
 pub enum ControlError {
     #[error(
-        "invalid allowed peer '{0}': expected a peer ID, a multiaddr such as /ip4/10.0.0.7/tcp/7667/p2p/<id>, or none"
+        "invalid allowed peer '{0}': expected a peer ID, a multiaddr such as \
+         /ip4/10.0.0.7/tcp/7667/p2p/<id>, or none"
     )]
     AllowedPeer(String),
     #[error("invalid link peer '{0}': expected a peer ID or *")]
@@ -201,6 +203,7 @@ fn parse_id(text: &str) -> Option<PeerId> {
     text.parse().ok()
 }
 
+/// Truncates user input for an error message.
 fn shortened(text: &str) -> String {
     truncate(text, MAX_QUOTED_LEN).to_owned()
 }

@@ -49,7 +49,8 @@ pub enum NetworkError {
     Address(#[from] AddressError),
     /// A configured external address is invalid.
     #[error(
-        "invalid --external-address {input}: {reason}; use a reachable host and port, such as 203.0.113.5:7667, or the equivalent multiaddr"
+        "invalid --external-address {input}: {reason}; use a reachable host and port, such as \
+         203.0.113.5:7667, or the equivalent multiaddr"
     )]
     External {
         /// The address as configured.

@@ -139,7 +139,8 @@ impl NetworkHandle {
         self.diagnosis.borrow().clone()
     }
 
-    /// Returns the conditions of this node, whose chain is `chain`.
+    /// Returns everything that currently keeps this node from working as usual. `chain` is this
+    /// node's chain.
     pub fn conditions(&self, chain: &ChainReader) -> Vec<Condition> {
         let progress = self.sync_progress(chain);
         let mut conditions = self.diagnosis().conditions;
@@ -278,8 +279,10 @@ impl NetworkHandle {
         Ok(())
     }
 
-    /// Restores the configured list of allowed peers after `time`, unless this is called again.
-    /// Returns false if an earlier lease has expired since the list was set.
+    /// Starts or renews a lease on the current list of allowed peers. Unless the lease is renewed
+    /// within `time`, the node returns to the list from its configuration.
+    ///
+    /// Returns false if an earlier lease has already expired since the list was set.
     pub async fn lease_allowed_peers(&self, time: Duration) -> bool {
         self.request(|reply| Command::LeaseAllowed(time, reply)).await.unwrap_or(false)
     }

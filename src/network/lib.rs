@@ -1,4 +1,5 @@
-//! Owns the connections to peers: discovery, gossip and sync. This is the only crate that uses libp2p.
+//! Owns the connections to peers: discovery, gossip and sync. This is the only crate that uses
+//! libp2p.
 //!
 //! `start` builds the swarm and starts one tokio task that owns it. The task ends when its token
 //! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool

@@ -2,6 +2,10 @@
 //!
 //! Message sizes are in `wire::limits`. The serving side enforces the quotas, and as a client we
 //! use at most 80% of them. See `docs/reference/p2p.md`.
+//!
+//! A slot is the capacity for one connected peer. A manual peer was added by the operator, and an
+//! allowed peer is on the operator's list of the only peers that may connect. A peer is untrusted
+//! if it is neither of these, and has dialed us from a public address.
 
 use std::time::Duration;
 
@@ -57,8 +61,8 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(4_500);
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for idle connections. It is long because ping detects dead connections.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Ping interval and timeout. Two failures close the connection, after 20 to 40 s, unless other data
-/// is arriving.
+/// Ping interval and timeout. Two failures close the connection, after 20 to 40 s, unless other
+/// data is arriving.
 pub(super) const PING: Duration = Duration::from_secs(10);
 /// Time allowed for a graceful close before the connection is dropped. libp2p alone would wait
 /// forever for a non-reading peer, keeping its buffers and its slot.
@@ -109,7 +113,8 @@ pub(super) const SMALL_RESPONSE_BYTES: usize = 320 << 10;
 /// A peer that leaves a response unread this long may be disconnected to free memory. This is the
 /// time for two full responses at 8.3 Mbit/s.
 pub(super) const UNREAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// A block up to this size is always sent in full, because a request would cost as much.
+/// A block of up to this many bytes is always sent in full, because requesting its missing
+/// transactions would cost as much as sending them.
 pub(super) const TINY_BLOCK: usize = 1 << 10;
 /// Maximum gossiped blocks under validation, shared through `gossip::ValidationQuota`. Further
 /// messages are ignored, and we request headers from their sender instead.
@@ -163,7 +168,8 @@ pub(super) const REQUEST_COST: u64 = 1 << 10;
 /// Bytes charged per requested block, for the lookup, whether or not the block exists.
 const BLOCK_COST: u64 = 256;
 
-/// The cost of a request for `blocks` blocks, excluding the response size.
+/// The bytes charged to `chain_quota` for a request for `blocks` blocks, excluding the response
+/// size. An unmetered request, as from a peer on the LAN, pays nothing for each block.
 pub(super) const fn blocks_request_cost(blocks: usize, is_unmetered: bool) -> u64 {
     if is_unmetered { REQUEST_COST } else { REQUEST_COST + BLOCK_COST * blocks as u64 }
 }
@@ -227,8 +233,8 @@ pub(super) fn side_blocks_quota() -> TokenBucket {
 /// until it is archived.
 pub(super) const MIN_SIDE_BLOCK_COST: usize = 8 << 10;
 
-/// Node-wide quota, in bytes, for serving old blocks to untrusted peers. A lower one would stall
-/// the first sync of a few friends.
+/// Node-wide quota, in bytes, for serving old blocks to untrusted peers. A lower quota would stall
+/// the initial block download when a few new nodes sync from this one on the same day.
 pub(super) fn old_blocks_quota() -> TokenBucket {
     TokenBucket::new(16 << 30, Duration::from_secs(86_400))
 }
@@ -254,8 +260,9 @@ impl MinRate {
 /// Time without a response after which a request counts as stalled, and other peers are tried too.
 /// A longer one lets a peer that withholds a block delay it for longer.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time for which a request waits for our own reconstruction of a compact block. It is below
-/// [`STALL_TIMEOUT`], so that the response cannot arrive on top of a download from another peer.
+/// Maximum time for which a request waits for our own reconstruction of a compact block. It is
+/// below [`STALL_TIMEOUT`], so that the response cannot arrive on top of a download from another
+/// peer.
 pub(super) const MAX_DEFERRAL: Duration = Duration::from_millis(1_500);
 
 /// Time for a message of `protocol` to start arriving. Each received byte extends the deadline

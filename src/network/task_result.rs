@@ -119,7 +119,8 @@ impl AnnouncementResult {
     }
 }
 
-/// The result of validating a page of a peer's mempool.
+/// The result of validating a page of a peer's mempool. A peer sends its mempool in pages of
+/// limited size, each in response to one request.
 #[derive(Debug)]
 pub(crate) struct PageResult {
     pub(crate) misbehavior: Option<Misbehavior>,
@@ -127,6 +128,7 @@ pub(crate) struct PageResult {
     pub(crate) added: usize,
     /// The added transactions that are recent enough to gossip.
     pub(crate) new: Vec<Arc<Transaction>>,
+    /// The transactions that the mempool has rejected.
     pub(crate) rejected: Vec<Rejection>,
     /// Our tip before the validation. A block that arrived meanwhile may have outdated `rejected`.
     pub(crate) tip: BlockHash,
@@ -137,10 +139,12 @@ pub(crate) struct PageResult {
 /// The result of validating a transaction batch.
 #[derive(Debug)]
 pub(crate) struct BatchResult {
+    /// Whether gossipsub forwards the batch to other peers.
     pub(crate) relay: MessageAcceptance,
     pub(crate) misbehavior: Option<Misbehavior>,
     /// Whether no transaction was rejected.
     pub(crate) is_complete: bool,
+    /// The transactions that spend outputs of unknown transactions.
     pub(crate) orphans: Vec<Txid>,
     /// The transactions that were added to the mempool.
     pub(crate) new: Vec<Arc<Transaction>>,

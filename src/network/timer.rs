@@ -25,6 +25,7 @@ impl Clock {
 #[derive(Debug)]
 pub(crate) struct Timer {
     period: Duration,
+    /// When the timer fires next, as a time of the `Clock`.
     due: Duration,
 }
 

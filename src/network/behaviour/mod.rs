@@ -104,6 +104,8 @@ pub(super) fn requests(chain: &ChainId, protocol: Protocol) -> request_response:
     versioned_requests(chain, protocol, [(Version::V1, ProtocolSupport::Full)])
 }
 
+/// A request-response behaviour for `protocol`, which serves or requests each of `versions` as
+/// given.
 fn versioned_requests(
     chain: &ChainId,
     protocol: Protocol,
@@ -118,6 +120,7 @@ fn versioned_requests(
     request_response::Behaviour::with_codec(Codec::new(protocol), ids, config)
 }
 
+/// Creates all behaviours. Those that `config` turns off are disabled.
 fn behaviour(config: &Config, chain: &ChainId, key: &Keypair) -> Result<Behaviour, NetworkError> {
     let local_id = PeerId::from(key.public());
     let mdns_config =

@@ -13,9 +13,11 @@ use quarry_core::util::log;
 /// Largest clock adjustment between two checks, in seconds, that is not reported.
 const TOLERANCE: u64 = 10;
 
-/// The wall and monotonic times of the previous check.
+/// Detects jumps of the system clock, by comparing it with the monotonic clock.
 pub(super) struct ClockWatch {
+    /// The system time at the previous check, in Unix seconds.
     wall: u64,
+    /// The monotonic time at the previous check.
     monotonic: Instant,
 }
 
@@ -24,11 +26,13 @@ impl ClockWatch {
         Self { wall: unix_now(), monotonic: Instant::now() }
     }
 
+    /// Logs a warning if the system clock has jumped since the previous check.
     pub(super) fn check(&mut self) {
         if let Some(seconds) = self.jump(unix_now(), Instant::now()) {
             log::warn!(
                 seconds,
-                "the system clock jumped or the machine was suspended; block timestamps are validated against this clock"
+                "the system clock jumped or the machine was suspended; block timestamps are \
+                 validated against this clock"
             );
         }
     }

@@ -1,7 +1,7 @@
 //! Detects a wrong clock, which makes nodes reject each other's blocks.
 //!
-//! A peer's time is requested only while its tip differs from ours, or its last reported time did.
-//! The times serve only for a warning, and never adjust our clock.
+//! We request a peer's time only while its tip differs from ours, or while its clock is known to
+//! differ. The times serve only for a warning, and never adjust our clock.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -20,9 +20,12 @@ const REQUEST_DELAY: Duration = Duration::from_secs(5);
 /// The number of blocks in the median time past.
 const MEDIAN_SPAN: u32 = 11;
 
+/// What we know of one peer's clock.
 struct PeerClock {
+    /// The earliest time at which we request the peer's time.
     next_request: Duration,
-    /// Seconds by which our clock is ahead, if that exceeds the future time limit.
+    /// Seconds by which our clock is ahead of the peer's; negative if it is behind. `None` if the
+    /// difference is unknown, or too small to make blocks invalid.
     offset: Option<i64>,
 }
 
@@ -33,6 +36,7 @@ pub(crate) struct PeerClocks {
 }
 
 impl PeerClocks {
+    /// Starts tracking a peer, if it supports the `info` protocol, which reports its time.
     pub(crate) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
         if message.protocols.contains(&info::PROTOCOL) {
             self.clocks
@@ -58,6 +62,7 @@ impl PeerClocks {
         }
     }
 
+    /// Records the Unix `time` that a peer has reported.
     pub(crate) fn on_time(&mut self, ctx: &Context, id: &PeerId, time: u64) {
         // A smaller difference could be the response's time in transit.
         let drift = u64::from(ctx.chain.reader().spec().max_future_drift);
@@ -90,7 +95,8 @@ impl PeerClocks {
     }
 }
 
-/// Warns if our own chain is dated in the future, as after mining with a clock that was ahead.
+/// Returns a condition if our own chain is dated in the future, as after mining with a clock that
+/// was ahead. `now` is the Unix time, and `flags` select this node in the suggested command.
 pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<Condition> {
     let limit = now.saturating_add(reader.spec().max_future_drift.into());
     let is_future = |time: u32| u64::from(time) > limit;
@@ -101,6 +107,8 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
     // Unlike the timestamps, their medians never decrease, which allows a binary search.
     let first_future_median =
         first_height(tip.height, |height| is_future(reader.median_time_at(height)));
+    // A block with a future timestamp precedes the first future median by at most the median's
+    // span. The genesis block cannot be invalidated, so the search starts at height 1 or later.
     let search_start = first_future_median.saturating_sub(MEDIAN_SPAN).max(1);
     let first_future_block = (search_start..=tip.height)
         .filter_map(|height| reader.header_info(&reader.hash_at(height)?))
@@ -112,7 +120,8 @@ pub(crate) fn future_tip(reader: &ChainReader, now: u64, flags: &str) -> Option<
     let cause =
         format!("the clock is behind the chain tip by {ahead}, which can stop mining and sync");
     let remedy = format!(
-        "correct the clock if it is wrong; if it is right, wait that long, or, to give up the last {blocks}, run: quarry{flags} rpc invalidateblock {hash}"
+        "correct the clock if it is wrong; if it is right, wait that long, or, to give up the \
+         last {blocks}, run: quarry{flags} rpc invalidateblock {hash}"
     );
     Some(Condition {
         topic: Some("future tip"),

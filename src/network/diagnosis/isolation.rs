@@ -17,6 +17,7 @@ struct Isolation {
     /// The setting or the failed connection that explains it, if any.
     known_cause: Option<String>,
     remedy: String,
+    /// Whether the lack of peers is reported without being a warning.
     is_ordinary: bool,
 }
 
@@ -42,7 +43,8 @@ impl Isolation {
             known_cause: ctx.last_failure.clone().or(lan_failure),
             remedy: "a chain with more work can replace any blocks that this node mines alone"
                 .into(),
-            // A rejection has a warning of its own.
+            // Only a failure to reach a configured peer is a warning. If that peer has rejected us,
+            // another condition already warns about it.
             is_ordinary: ctx.last_failure.is_none() || dialer.rejection(has_accepted).is_some(),
         }
     }
@@ -58,8 +60,10 @@ impl Isolation {
     }
 }
 
-/// Adds why the node has no peers. A node that has never had a peer, and has seen no failure, is a
-/// whole network by itself, so it does not get the condition `alone`.
+/// Records in `diagnosis` why the node has no peers.
+///
+/// The condition `alone` is added only if a cause is known, or if the node expects peers and its
+/// wait for them has ended. Any other node may simply be the only one of its network.
 pub(super) fn explain_isolation(
     ctx: &Context,
     dialer: &Dialer,
@@ -101,6 +105,8 @@ fn why_no_peer_yet(ctx: &Context, dialer: &Dialer) -> &'static str {
     } else if ctx.now() < LISTEN_DELAY || ctx.swarm.listeners().any(is_on_lan) {
         "mDNS has found no other node, and no --peer or --bootnode is given"
     } else {
-        "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not work, and no --peer or --bootnode is given; after a move to a LAN without IPv4, restart the node"
+        "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not \
+         work, and no --peer or --bootnode is given; after a move to a LAN without IPv4, restart \
+         the node"
     }
 }

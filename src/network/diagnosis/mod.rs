@@ -1,4 +1,5 @@
-//! Decides the node's conditions, and logs the start and the end of each.
+//! Decides the node's conditions, and logs the start and the end of each. A condition is a state
+//! that keeps the node from working as usual, with its cause and its remedy.
 //!
 //! `clocks`, `clock_watch` and `other_networks` collect evidence. `isolation` explains a lack of
 //! peers. `reporter` publishes the status.
@@ -47,9 +48,11 @@ pub(crate) struct Diagnoser {
     pub(crate) clocks: PeerClocks,
     pub(crate) port_mapping: PortMapping,
     pub(crate) multicast: MulticastCheck,
+    /// The result of the latest disk check.
     pub(crate) low_disk_space: Option<Condition>,
     clock_watch: ClockWatch,
     machine_timer: Timer,
+    /// Whether the one check for a first peer, after `FIRST_PEER_DELAY`, is still to come.
     awaits_first_peer: bool,
     /// Set while the current download replaces many of our blocks.
     deep_reorg: Option<Condition>,
@@ -189,6 +192,7 @@ fn serve_info(ctx: &mut Context, id: PeerId, channel: ResponseChannel<Info>) {
     }
 }
 
+/// Measures the free disk space in a background task.
 fn start_disk_check(ctx: &mut Context) {
     let directories = ctx.config.installation.directories.clone();
     ctx.tasks.spawn_blocking(move || {
@@ -227,6 +231,8 @@ fn deep_reorg(ctx: &Context, chains: PeerChains) -> Option<Condition> {
     if fork.replaced <= IBD_THRESHOLD {
         return None;
     }
+    // Name the peer whose tip is closest to the end of the new chain, among those that have its
+    // work.
     let (_, source) = ctx
         .peers
         .iter()
@@ -288,6 +294,7 @@ fn obstacle(ctx: &Context, sync: &SyncDriver, peer: &Peer, our_work: Work) -> Op
     }
 }
 
+/// The condition that explains `obstacle` to the user.
 fn describe(obstacle: Obstacle) -> Condition {
     let (name, cause, remedy) = match obstacle {
         Obstacle::FutureBlock => (

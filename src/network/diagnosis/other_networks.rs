@@ -29,13 +29,14 @@ const CLOSE_DELAY: Duration = Duration::from_secs(1);
 /// A node of another network.
 struct Node {
     id: PeerId,
-    /// The `<net>` of its protocol IDs.
+    /// Its network's short chain ID, which is part of its protocol IDs.
     net: String,
     /// Its listen address.
     address: Multiaddr,
     spec: Option<ChainSpec>,
     /// Whether it supports the optional `info` protocol, which carries the chain spec.
     serves_info: bool,
+    /// Whether we or the operator chose it, or it has a private address.
     is_trusted: bool,
     /// Whether mDNS has ever listed it. Such a node is forgotten when mDNS no longer lists it.
     is_on_lan: bool,
@@ -43,6 +44,7 @@ struct Node {
     expires_at: Duration,
 }
 
+/// The nodes of other networks that this node has recently met.
 #[derive(Default)]
 pub(crate) struct OtherNetworks {
     /// Ordered from oldest to newest.
@@ -104,6 +106,7 @@ impl OtherNetworks {
         built_in.into_iter().chain(received).find(|spec| spec.chain_id().short() == net)
     }
 
+    /// Stores the chain spec that a node has sent, if it matches the network in its protocol IDs.
     pub(crate) fn on_spec(&mut self, id: &PeerId, spec: ChainSpec) {
         if let Some(node) = self.nodes.iter_mut().find(|node| node.id == *id)
             && node.net == spec.chain_id().short()
@@ -120,6 +123,7 @@ impl OtherNetworks {
                 && peer.has_our_spec
                 && node.spec.is_some()
             {
+                // Such a peer never completes the handshake, so this deadline disconnects it.
                 peer.handshake_until = peer.handshake_until.min(now + CLOSE_DELAY);
             }
 
@@ -141,6 +145,7 @@ impl OtherNetworks {
         self.nodes
             .iter()
             .filter(|node| !awaits_spec(node) && (is_alone || node.is_trusted || node.is_on_lan))
+            // For each network, describe the node about which we can say the most.
             .sorted_by_key(|node| (!node.serves_info, node.spec.is_none(), node.id))
             .unique_by(|node| &node.net)
             .take(MAX_WARNINGS)
@@ -150,6 +155,7 @@ impl OtherNetworks {
 }
 
 impl Node {
+    /// The condition that names this node's network, and says how to join it with `up_command`.
     fn describe(&self, up_command: &str) -> Condition {
         let net = &self.net;
         let location = socket_text(&self.address).unwrap_or_default();
@@ -160,13 +166,15 @@ impl Node {
         {
             let cause = format!("{summary}, '{}' (chain id {net})", spec.name);
             let remedy = format!(
-                "either it joins this network, or you stop this node and run: {up_command} --join {invitation}"
+                "either it joins this network, or you stop this node and run: {up_command} \
+                 --join {invitation}"
             );
             return Condition::new("other_network", cause, remedy);
         }
         let cause = format!("{summary} (chain id {net}), and has not sent its chain spec");
         let remedy = format!(
-            "to join that network, save the output of `quarry chain show` on that node as FILE, stop this node and run: {up_command} --chain FILE"
+            "to join that network, save the output of `quarry chain show` on that node as FILE, \
+             stop this node and run: {up_command} --chain FILE"
         );
         Condition::new("other_network", cause, remedy)
     }

@@ -23,7 +23,7 @@ pub(crate) fn log_sync(progress: SyncProgress) {
     }
 }
 
-/// Owns the status channel and the bandwidth counters.
+/// Publishes the network's state to each `NetworkHandle`, through watch channels.
 pub(crate) struct Reporter {
     status: watch::Sender<NetworkStatus>,
     peer_chains: watch::Sender<PeerChains>,
@@ -39,6 +39,7 @@ impl Reporter {
         Self { status, peer_chains, bandwidth }
     }
 
+    /// The bytes received from all peers since startup.
     pub(crate) fn received_bytes(&self) -> u64 {
         self.bandwidth.total().received
     }
@@ -65,7 +66,8 @@ impl Reporter {
         chains: PeerChains,
     ) {
         let have_chains_changed = self.peer_chains.send_replace(chains) != chains;
-        // The miners wait for this status. `invalidateblock` can pause them without any other change.
+        // The miners wait on this channel while mining is paused. `invalidateblock` can pause
+        // mining without changing the status, so subscribers are always notified during a pause.
         let must_notify = have_chains_changed || sync.progress(ctx).pauses_mining();
 
         let counts = ctx.peers.ready_counts();

@@ -33,6 +33,7 @@ impl DuplicateIdDetector {
         Self { local, settings, listener: None }
     }
 
+    /// Starts the second mDNS instance, or extends its deadline if it is running.
     fn listen(&mut self) {
         let deadline = Instant::now() + LISTEN_TIME;
         if let Some((_, old_deadline)) = &mut self.listener {

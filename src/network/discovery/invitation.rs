@@ -20,13 +20,17 @@ pub struct Invitation {
 }
 
 impl Invitation {
-    /// The peer ID is left out, because the chain ID alone authenticates the chain spec.
+    /// Creates an invitation to the node at `address`. Returns `None` if that is not a valid peer
+    /// address. A peer ID in the address is dropped: the joining node checks the chain spec against
+    /// the chain ID, so it does not matter which node sends the spec.
     pub(crate) fn new(chain_id: ChainId, address: &Multiaddr) -> Option<Self> {
         let route = Route::from_multiaddr(&strip_peer_id(address)).ok()?;
         Some(Self { chain_id, route })
     }
 
-    /// The invitation to this node, with the TCP address that the most machines can reach.
+    /// Creates the invitation to this node, with the TCP address that the most machines can reach.
+    /// In order of preference, that is an `external` multiaddr, the address of a network interface
+    /// on which we `listen`, or a listen address that may work only on this machine.
     pub(crate) fn to_this_node(
         chain_id: ChainId,
         external: &[String],

@@ -1,5 +1,6 @@
-//! libp2p's mDNS, without announcements to the Compose networks that this machine hosts. Their nodes
-//! would dial this node, and its chain would replace theirs.
+//! libp2p's mDNS discovery over IPv4, except that it does not announce this node to the Docker
+//! Compose networks on this machine. The nodes in those containers would otherwise dial this node,
+//! and its chain could replace theirs.
 
 use std::convert::Infallible;
 use std::io;
@@ -11,6 +12,7 @@ use libp2p::{PeerId, mdns};
 use super::multicast::is_container;
 use super::without_streams::without_streams;
 
+/// Wraps libp2p's mDNS behaviour, and hides our addresses in container networks from it.
 pub(crate) struct MdnsIpv4 {
     inner: mdns::tokio::Behaviour,
 }
@@ -36,7 +38,8 @@ impl NetworkBehaviour for MdnsIpv4 {
 
     without_streams!();
 
-    /// On each interface, libp2p announces only the listen addresses of that interface.
+    /// Forwards all events except new listen addresses in a container network. On each interface,
+    /// libp2p announces only that interface's listen addresses, so it announces nothing there.
     fn on_swarm_event(&mut self, event: FromSwarm) {
         if !matches!(event, FromSwarm::NewListenAddr(new) if is_container(new.addr)) {
             self.inner.on_swarm_event(event);

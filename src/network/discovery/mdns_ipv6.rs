@@ -37,11 +37,14 @@ const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 /// The ID of every multicast DNS message.
 const MESSAGE_ID: u16 = 0;
 
-/// Reports each peer and address when it appears, also for our own peer ID.
+/// An mDNS client and responder for IPv6. It emits each pair of peer ID and address when that pair
+/// is first announced, even if the peer ID is our own.
 pub(crate) struct MdnsIpv6 {
     local: PeerId,
+    /// The listen addresses that we announce.
     listening: Vec<Multiaddr>,
-    /// Opened before a query if it is missing, because an interface may have appeared.
+    /// `None` while no socket could be opened. Each query tries again, because a network interface
+    /// may have appeared meanwhile.
     socket: Option<UdpSocket>,
     query_timer: Interval,
     response_timer: Interval,
@@ -55,6 +58,7 @@ fn service_name() -> Name {
     Name::from_ascii("_p2p._udp.local.").expect("the name is valid")
 }
 
+/// Opens a socket in the mDNS multicast group, on the LAN's interface if that is known.
 fn open_socket() -> io::Result<UdpSocket> {
     let socket = share_port(Ipv6Addr::UNSPECIFIED.into())?;
     // With index 0, the system takes the first interface that came up, such as an idle bridge.
@@ -109,6 +113,7 @@ impl MdnsIpv6 {
         self.seen.keys().any(|(listed, _)| listed == peer)
     }
 
+    /// Builds the response that announces our listen addresses.
     fn response(&self) -> Message {
         let local = self.local;
         let ttl = MDNS_TTL.as_secs() as u32;

@@ -16,7 +16,8 @@ const MAX_HOST_LEN: usize = 253;
 /// The port of a peer whose address has none.
 const DEFAULT_PORT: u16 = 7667;
 /// The remedy for an invalid peer address.
-const FORMATS: &str = "use host, host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667; a multiaddr may end in /p2p/<id>";
+const FORMATS: &str = "use host, host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 \
+    or /dns4/name/tcp/7667; a multiaddr may end in /p2p/<id>";
 
 /// The address of a peer to dial.
 #[derive(Debug, Clone, PartialEq, Eq)]

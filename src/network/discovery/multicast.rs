@@ -1,7 +1,8 @@
 //! Detects that mDNS cannot work: its port is busy, or an interface is a tunnel without multicast.
+//! Also has the socket and address helpers that the mDNS behaviours share.
 //!
-//! libp2p reports that only by logging an error for every packet, so its mDNS log is turned off and
-//! we send one packet of our own instead.
+//! libp2p reports such a failure only by logging an error for every packet, so its mDNS log is
+//! turned off and we send one packet of our own instead.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
@@ -28,6 +29,7 @@ pub(crate) struct MulticastCheck {
 }
 
 impl MulticastCheck {
+    /// Checks that mDNS can work for a new listen address.
     pub(crate) fn on_listen_address(&mut self, address: &Multiaddr) {
         if ip_of(address).is_some_and(|ip| !ip.is_loopback()) {
             self.busy_port = check_port();
@@ -37,7 +39,8 @@ impl MulticastCheck {
         }
     }
 
-    /// Returns a warning if `address` is on the first interface that fails to `send` a query.
+    /// Tries to `send` a query from the IP of `address`, and returns a warning if that fails. Only
+    /// the first failure yields a warning.
     fn check(
         &mut self,
         address: &Multiaddr,
@@ -51,7 +54,8 @@ impl MulticastCheck {
         let error = send(ip).err()?;
         self.has_warned = true;
         Some(format!(
-            "mDNS cannot find peers through the interface with address {ip} ({error}); reach them with --peer, and pass --no-mdns if no other interface needs it"
+            "mDNS cannot find peers through the interface with address {ip} ({error}); reach \
+             them with --peer, and pass --no-mdns if no other interface needs it"
         ))
     }
 }
@@ -73,7 +77,8 @@ pub(crate) fn is_from_lan(address: &Multiaddr) -> bool {
         && ip_of(address).is_some_and(|ip| ip.is_ipv6() || is_on_link(ip))
 }
 
-/// Whether an address is in a Compose network that this machine hosts. The node dials it only on request.
+/// Whether an address is in a Docker Compose network on this machine. The node dials such an
+/// address only if the operator asks for it.
 pub(crate) fn is_container(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(is_in_docker_network)
 }

@@ -26,6 +26,8 @@ pub(crate) struct Confirmed {
 /// Our addresses as reported by peers.
 #[derive(Debug, Default)]
 pub(crate) struct ObservedAddresses {
+    /// The addresses with too few reports, each with the netgroups (IPv4 /16 or IPv6 /32) of the
+    /// peers that have reported it.
     unconfirmed: BTreeMap<Multiaddr, BTreeSet<NetGroup>>,
     /// Ordered from least to most recently reported.
     confirmed: Vec<Multiaddr>,

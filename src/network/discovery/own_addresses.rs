@@ -32,7 +32,8 @@ impl OwnAddresses {
         }
     }
 
-    /// Our external addresses: configured ones first, then mapped ones, then confirmed observed ones.
+    /// Our external addresses: configured ones first, then mapped ones, then confirmed observed
+    /// ones.
     pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
         self.configured.iter().chain(self.mapped.keys()).chain(self.observed.confirmed())
     }

@@ -16,6 +16,7 @@ use quarry_core::os::interfaces::on_default_routes;
 use super::multiaddr::ip_of;
 use super::without_streams::without_streams;
 
+/// Wraps libp2p's UPnP client, and filters the listen addresses that it learns of.
 pub(crate) struct Upnp {
     client: upnp::tokio::Behaviour,
     /// The addresses from `--listen`.
@@ -43,6 +44,8 @@ impl Upnp {
         }
     }
 
+    /// Forgets a listen address. If the client knew it, the client is given the listener's address
+    /// that is now on the default route instead.
     fn on_expired_address(&mut self, expired: ExpiredListenAddr) {
         self.all_addresses.retain(|(_, address)| address != expired.addr);
         if !self.shown_addresses.remove(expired.addr) {
@@ -71,8 +74,8 @@ fn default_route_ip() -> Option<IpAddr> {
     on_default_routes().find(IpAddr::is_ipv4)
 }
 
-/// Whether to map `ip`, given the address on the default route. An address from `--listen` is
-/// always mapped.
+/// Whether to request a port mapping for `ip`. That is so if it is `routed`, our address on the
+/// default route, if that address is unknown, or if the operator has named `ip` in `--listen`.
 fn is_mapped(ip: IpAddr, routed: Option<IpAddr>, listen: &[SocketAddr]) -> bool {
     routed.is_none_or(|routed| routed == ip) || listen.iter().any(|address| address.ip() == ip)
 }

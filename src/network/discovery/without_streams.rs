@@ -1,5 +1,6 @@
 //! The part of `NetworkBehaviour` that is the same for all behaviours that open no streams.
 
+/// Expands to the handler type and the connection methods, inside an `impl NetworkBehaviour`.
 macro_rules! without_streams {
     () => {
         type ConnectionHandler = libp2p::swarm::dummy::ConnectionHandler;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::transport::ByteCounts;
 
-/// How long after its last byte a peer counts as alive. This exceeds the 20 s between the pings of a
-/// peer whose pings time out, and is below the 30 s after which our second ping has failed.
+/// How long after its last byte a peer counts as alive. This exceeds the 20 s between the pings of
+/// a peer whose pings time out, and is below the 30 s after which our second ping has failed.
 const ALIVE_TIME: Duration = Duration::from_secs(25);
 /// Bytes between two samples that show a large message in transit: half a frame.
 const BUSY_BYTES: u64 = 8 << 10;
@@ -18,6 +18,7 @@ const BUSY_TIME: Duration = Duration::from_secs(30);
 /// When the link to one peer last carried data.
 #[derive(Debug, Default)]
 pub(crate) struct LinkActivity {
+    /// The peer's byte counters at the previous sample.
     counts: ByteCounts,
     alive_until: Duration,
     busy_until: Duration,

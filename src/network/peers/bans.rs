@@ -161,6 +161,9 @@ impl Bans {
         self.entry(target, unix_time).until = until;
     }
 
+    /// Returns the entry of `target` for a new ban, and creates it if needed. If the list is full,
+    /// that evicts the ban which expires first. Unless a ban is active, `created` becomes
+    /// `unix_time`.
     fn entry(&mut self, target: &BanTarget, unix_time: u64) -> &mut BanEntry {
         let key = target.to_string();
         if self.entries.len() >= MAX_BANS

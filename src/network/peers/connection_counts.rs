@@ -31,6 +31,8 @@ pub(super) enum Direction {
 /// Pending and established connections, with their limits.
 #[derive(Debug)]
 pub(super) struct ConnectionCounts {
+    /// Maximum inbound peers. `INBOUND_OVERFLOW` more connections are accepted, so that new peers
+    /// can learn that the node is full.
     inbound_slots: usize,
     /// Pending inbound connections allowed above [`MAX_PENDING_INBOUND`].
     extra_pending: u32,
@@ -108,7 +110,8 @@ impl ConnectionCounts {
         Some(oldest)
     }
 
-    /// Checks the limits for a connection whose peer ID is now known.
+    /// Checks the limits for a connection whose handshake has finished, so that its peer ID is
+    /// known. The connection no longer counts as pending, whatever the result.
     pub(super) fn check(
         &mut self,
         id: ConnectionId,

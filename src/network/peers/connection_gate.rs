@@ -41,6 +41,9 @@ impl Default for BanClock {
 }
 
 /// Enforces the list of allowed peers, bans, and the limits on handshakes and connections.
+///
+/// To block a peer or subnet is to deny its connections for a time. Blocks enforce bans, and also
+/// keep incompatible peers away.
 #[derive(Default)]
 pub(crate) struct ConnectionGate {
     clock: BanClock,
@@ -57,6 +60,7 @@ pub(crate) struct ConnectionGate {
     /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
     ban_counts: HashMap<Subnet, usize>,
     counts: ConnectionCounts,
+    /// Receives the abort handle of each new inbound handshake from the transport.
     pub(crate) handshakes: Handshakes,
     /// The handle that aborts the handshake of each inbound connection.
     abort_handles: HashMap<ConnectionId, AbortHandle>,
@@ -197,6 +201,7 @@ impl ConnectionGate {
         self.counts.remove(id);
     }
 
+    /// Denies `peer` if networking is disabled, or if the peer is excluded or blocked.
     fn check_ban(&self, peer: &PeerId) -> Result<(), Denied> {
         if self.is_closed {
             return Err(Denied("networking is disabled"));
@@ -210,6 +215,7 @@ impl ConnectionGate {
         Ok(())
     }
 
+    /// Decides on a connection after its handshake, when the peer ID is known.
     fn check_peer(
         &mut self,
         id: ConnectionId,
@@ -223,6 +229,7 @@ impl ConnectionGate {
         self.counts.check(id, peer, direction).map_err(ConnectionDenied::new)
     }
 
+    /// Decides on an inbound connection before its handshake, when only the IP is known.
     fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
         if self.is_closed {
             return Err(Denied("networking is disabled"));

@@ -39,6 +39,8 @@ pub(crate) fn select_inbound_to_evict<P: Copy>(
     ip: IpAddr,
     mut candidates: Vec<EvictionCandidate<P>>,
 ) -> Option<P> {
+    // Narrow the candidates down, from wide ranges to small ones. Until the new peer has earned a
+    // slot, follow its own range. From then on, follow the range with the most slots.
     let mut gets_slot = is_local(ip);
     for lengths in [NETGROUP, SUBNET, HOST] {
         let slots_by_range = candidates.iter().counts_by(|candidate| prefix(candidate.ip, lengths));
@@ -54,6 +56,8 @@ pub(crate) fn select_inbound_to_evict<P: Copy>(
     if !gets_slot {
         return None;
     }
+    // Evict the peer that has gone longest without relaying a new block, then without relaying new
+    // transactions, and then the one that connected last.
     let least_useful = candidates.iter().min_by_key(|candidate| {
         (candidate.block_at, candidate.transactions_at, Reverse(candidate.since))
     })?;

@@ -36,7 +36,7 @@ pub fn check_identity(path: &Path) -> Result<(), NetworkError> {
     load(path).map(drop)
 }
 
-/// Returns `None` if the file does not exist.
+/// Reads and parses the key. Returns `None` if the file does not exist.
 fn load(path: &Path) -> Result<Option<Keypair>, NetworkError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,

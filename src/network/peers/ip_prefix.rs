@@ -4,8 +4,11 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+/// The range that one provider may control, as Bitcoin Core's netgroup.
 pub(super) const NETGROUP: PrefixLengths = PrefixLengths { ipv4: 16, ipv6: 32 };
+/// The range that one site usually has.
 pub(super) const SUBNET: PrefixLengths = PrefixLengths { ipv4: 24, ipv6: 48 };
+/// The range that one machine can use.
 pub(super) const HOST: PrefixLengths = PrefixLengths { ipv4: 32, ipv6: 64 };
 
 /// The size of a range, as the length of its prefix in bits for each IP version.

@@ -1,10 +1,10 @@
 //! Peer management: which peers to have, and when to close or ban them.
 //!
-//! `finder`, `dialer`, `slots` and `stale_tip` decide whom to dial. `connection_gate` admits a connection
-//! within the limits of `connection_counts`, and `eviction` shares the slots. The peer enters
-//! the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync. `score`
-//! adds up its misbehavior and decides on a ban, which `driver::bans` carries out and `bans`
-//! remembers.
+//! `finder`, `dialer`, `slots` and `stale_tip` decide whom to dial. `connection_gate` admits a
+//! connection within the limits of `connection_counts`, and `eviction` shares the slots. The peer
+//! enters the `table`, and sends its tip in `driver::status_exchange`, which passes it to sync.
+//! `score` adds up its misbehavior and decides on a ban, which `driver::bans` carries out and
+//! `bans` remembers.
 
 mod activity;
 mod bans;

@@ -67,6 +67,7 @@ pub(crate) enum BanAction {
     Ban,
 }
 
+/// A peer's score as it was at the time `updated`.
 #[derive(Debug, Clone, Copy)]
 struct Score {
     value: f64,
@@ -74,6 +75,7 @@ struct Score {
 }
 
 impl Score {
+    /// The score after its decay until `now`.
     fn at(self, now: Duration) -> f64 {
         let elapsed = now.saturating_sub(self.updated);
         self.value * 0.5_f64.powf(elapsed.div_duration_f64(HALF_LIFE))

@@ -1,4 +1,4 @@
-//! Keeps outbound connection slots free.
+//! Chooses an outbound connection to close when there are too many.
 
 use std::hash::{BuildHasher, Hash};
 
@@ -10,12 +10,14 @@ use crate::limits::MAX_OUTBOUND;
 /// Outbound slots kept free for redialing lost peers.
 const SPARE: usize = 2;
 
-/// Selects an outbound connection to close when there are more than `limit` plus [`SPARE`].
+/// Selects one of the `outbound` peers to disconnect, if there are more public peers than `limit`
+/// plus [`SPARE`], or if the hard maximum of connections is almost reached.
 ///
-/// Lost peers are redialed without a free slot so that partitions heal, which would let an attacker
-/// that keeps disconnecting collect all slots. The surplus is taken from the largest netgroup, at
-/// random, because connection age may correlate with the sides of a partition. LAN peers are kept
-/// while there are free slots to dial others.
+/// A surplus arises because lost peers are redialed even without a free slot, so that partitions
+/// heal. An attacker that keeps disconnecting could thus collect all slots. The peer is therefore
+/// taken from the largest netgroup (IPv4 /16 or IPv6 /32). It is chosen at random and not by age,
+/// because the age may correlate with the sides of a partition. LAN peers are chosen only near the
+/// hard maximum.
 pub(crate) fn select_surplus<P: Copy + Hash>(
     limit: usize,
     salt: &impl BuildHasher,

@@ -17,11 +17,14 @@ const MAX_EXTRA: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct StaleTip {
     tip: BlockHash,
+    /// When `tip` became the tip.
     since: Duration,
 }
 
 impl StaleTip {
-    /// Returns the extra outbound connections wanted: one per stale period since the tip changed.
+    /// Records the current `tip`, and returns the number of extra outbound connections wanted. One
+    /// more is wanted each time that the tip stays unchanged for long enough to be stale. `spacing`
+    /// is the target block spacing in seconds.
     pub(crate) fn extra_outbound(&mut self, now: Duration, tip: BlockHash, spacing: u32) -> usize {
         if tip != self.tip {
             self.tip = tip;

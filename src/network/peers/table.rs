@@ -1,4 +1,7 @@
 //! The state of connected peers.
+//!
+//! A peer's *status* is its message with its chain ID and tip. The first exchange of statuses is
+//! the handshake, after which the peer is *ready*. Times count from the network's start.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -95,6 +98,7 @@ pub(crate) struct Peer {
     pub(crate) status_requests: TokenBucket,
     /// User agent from the latest status.
     pub(crate) agent: String,
+    /// When the link last carried data.
     pub(crate) activity: LinkActivity,
     /// Latest ping time.
     pub(crate) latency: Option<Duration>,
@@ -113,6 +117,7 @@ pub(crate) struct Peer {
     pub(crate) awaited_height: Option<u32>,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) is_manual: bool,
+    /// Whether the peer is one of the configured bootnodes.
     pub(crate) is_bootnode: bool,
     /// Whether the peer has a loopback or private address.
     pub(crate) is_local: bool,
@@ -239,7 +244,8 @@ impl Peer {
         self.status_due = Some(self.status_due.map_or(due, |earlier| earlier.min(due)));
     }
 
-    /// The best block that the peer has claimed or that gossip has carried; `None` before the handshake.
+    /// The best block that the peer has claimed or that gossip has carried; `None` before the
+    /// handshake.
     pub(crate) fn best(&self) -> Option<PeerStatus> {
         let status = self.status.as_ref()?;
         let relayed = self.relayed.filter(|relayed| relayed.work > status.total_work);
@@ -434,7 +440,8 @@ impl PeerTable {
             .collect()
     }
 
-    /// Whether we have dialed a peer only because we discovered it, and also have a manual peer.
+    /// Whether we can do without our connection to this peer. That is so if we dialed it only
+    /// because we discovered it, and a manual peer already links us to the network.
     pub(crate) fn is_optional(&self, id: &PeerId) -> bool {
         let is_discovered =
             |peer: &Peer| !(peer.is_inbound() || peer.is_manual || peer.is_bootnode);

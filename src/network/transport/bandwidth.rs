@@ -30,6 +30,7 @@ pub struct ByteCounts {
     pub last_sent: u64,
 }
 
+/// The shared, atomic form of `ByteCounts`.
 #[derive(Debug, Default)]
 struct Counter {
     received: AtomicU64,

@@ -75,7 +75,8 @@ pub(crate) fn is_handshake_aborted(error: &DialError) -> bool {
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
     let handshake_failure = |reason: &str| {
         format!(
-            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, or none, and an address that is not banned; behind a proxy, the node must be running"
+            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, \
+             or none, and an address that is not banned; behind a proxy, the node must be running"
         )
     };
     match error {

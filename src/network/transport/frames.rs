@@ -14,11 +14,14 @@ pub(super) const SYN: u8 = 1;
 /// The flag that resets a stream.
 const RST: u8 = 8;
 
+/// A parsed Yamux frame header.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Header {
     kind: u8,
     flags: u8,
     pub(super) stream: u32,
+    /// The size of the body in a data frame. Other frames use it for a value, such as an error
+    /// code.
     length: u32,
 }
 
@@ -43,6 +46,7 @@ impl Header {
         self.flags & RST != 0
     }
 
+    /// Whether the frame opens a stream.
     pub(super) const fn is_syn(self) -> bool {
         matches!(self.kind, DATA | WINDOW_UPDATE) && self.flags & SYN != 0
     }

@@ -28,6 +28,7 @@ impl Handshakes {
         Watched { inner, handshakes: self.clone() }
     }
 
+    /// Takes the handle that aborts the handshake of the most recent inbound connection.
     pub(crate) fn take_latest(&self) -> Option<AbortHandle> {
         lock(&self.latest).take()
     }

@@ -83,7 +83,9 @@ pub(crate) fn build(
         .multiplex_ext(move |peer, _| Yamux::new(yamux_config, shaper.link(*peer)))
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
         .map_err(|error| {
-            // Each of the three handshakes puts the errors of the layers below it on the left.
+            // The error is a nest of `Either`s, one for each handshake: Yamux, Noise and the
+            // pre-shared key. In each, `Left` holds the error of the layer below, so three lefts
+            // lead to the socket.
             let below_yamux = error.as_ref().left();
             let below_noise = below_yamux.and_then(|error| error.as_ref().left());
             let is_socket_error = below_noise.is_some_and(|error| error.is_left());

@@ -34,6 +34,8 @@ impl Yamux {
         Self { config, link }
     }
 
+    /// Stacks the layers on the encrypted connection `io`. From the bottom, they are link shaping,
+    /// the limit on unread data, closing after a GoAway frame, and Yamux.
     fn start<C: AsyncRead + AsyncWrite + Unpin>(self, io: C, mode: Mode) -> Muxer<C> {
         let unread = Unread::default();
         let io = Backpressure::new(Shaped::new(io, self.link), unread.clone());
@@ -88,6 +90,7 @@ pub(crate) struct Muxer<C> {
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
+    /// Registers a new stream for the accounting of unread data.
     fn wrap(&self, inner: yamux::Stream) -> Stream {
         let unread = self.unread.clone();
         unread.on_opened(inner.id().val());

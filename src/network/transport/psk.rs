@@ -29,13 +29,21 @@ const GROUP_AND_OTHER_BITS: u32 = 0o077;
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkKeyError {
     /// The file to create already exists and was not overwritten.
-    #[error("{} already exists and was not overwritten; choose another file with --out", .0.display())]
+    #[error(
+        "{} already exists and was not overwritten; choose another file with --out",
+        .0.display()
+    )]
     Exists(PathBuf),
     /// The path is not a regular file or a symbolic link to one.
     #[error("the network key {} is not a regular file", .0.display())]
     NotAFile(PathBuf),
     /// The file is accessible to other users.
-    #[error("the network key {} is accessible to other users (mode {mode:04o}); unless its file system has fixed modes, as exFAT does, restrict it with: chmod 600 {}", .path.display(), shell_word(.path))]
+    #[error(
+        "the network key {} is accessible to other users (mode {mode:04o}); unless its file \
+         system has fixed modes, as exFAT does, restrict it with: chmod 600 {}",
+        .path.display(),
+        shell_word(.path)
+    )]
     WrongMode {
         /// Path of the key file.
         path: PathBuf,
@@ -43,7 +51,10 @@ pub enum NetworkKeyError {
         mode: u32,
     },
     /// The file does not have the `swarm.key` format.
-    #[error("invalid network key file {}: expected {what}; copy it again from a node of the network", .path.display())]
+    #[error(
+        "invalid network key file {}: expected {what}; copy it again from a node of the network",
+        .path.display()
+    )]
     Malformed {
         /// Path of the key file.
         path: PathBuf,

@@ -36,6 +36,7 @@ const JITTER_PERIOD: Duration = Duration::from_millis(1);
 const BITS_PER_BYTE: u64 = 8;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
+/// The current link rules, and the seed from which the links draw their jitter.
 #[derive(Debug, Default)]
 struct Rules {
     list: Vec<LinkRule>,
@@ -133,6 +134,7 @@ impl Link {
         self.busy_until > now + self.shape.latency + self.shape.jitter + MAX_BACKLOG
     }
 
+    /// The most bytes that one queued chunk may hold at this link's bandwidth.
     fn max_chunk(&self) -> usize {
         let bytes_per_second = self.shape.bandwidth.unwrap_or(u64::MAX) / BITS_PER_BYTE;
         let bytes = usize::try_from(bytes_per_second / CHUNKS_PER_SECOND).unwrap_or(usize::MAX);
@@ -180,6 +182,7 @@ pub(crate) struct Shaped<C> {
     queue: VecDeque<Chunk>,
     /// Size of the queue, including [`CHUNK_OVERHEAD`].
     queued_bytes: usize,
+    /// Wakes the task when the first chunk of the queue is due.
     timer: Option<Pin<Box<Sleep>>>,
 }
 

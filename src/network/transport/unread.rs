@@ -23,6 +23,7 @@ use crate::limits::MAX_UNREAD_BYTES;
 /// Bytes charged per buffered frame. This also keeps the frame queues short, which never shrink.
 const FRAME_COST: usize = 4 << 10;
 
+/// The data that Yamux has received for one stream, and that the stream has not read yet.
 #[derive(Debug, Default, Clone, Copy)]
 struct Buffered {
     bytes: usize,
@@ -31,13 +32,16 @@ struct Buffered {
 }
 
 impl Buffered {
+    /// The estimated memory use, in bytes.
     const fn cost(self) -> usize {
         self.bytes + self.frames * FRAME_COST
     }
 }
 
+/// The accounts of one connection.
 #[derive(Debug, Default)]
 struct State {
+    /// The unread data of each open stream, by stream ID.
     streams: HashMap<u32, Buffered>,
     /// The cost of data for dropped streams. Yamux frees that data only while it can write.
     dropped: usize,
@@ -60,6 +64,7 @@ impl Unread {
         let mut state = lock(&self.state);
         if let Some(buffered) = state.streams.get_mut(&stream) {
             buffered.bytes = buffered.bytes.saturating_sub(bytes);
+            // Each remaining frame holds at least one byte.
             buffered.frames = buffered.frames.min(buffered.bytes);
         }
         state.wake();
@@ -79,6 +84,7 @@ impl State {
         }
     }
 
+    /// Charges a received frame to its stream.
     fn on_header(&mut self, header: Header) {
         if header.is_reset() {
             return;
@@ -109,6 +115,8 @@ pub(crate) struct Backpressure<C> {
     inner: C,
     frames: FrameParser,
     unread: Unread,
+    /// Whether the last write could not proceed. Until it does, Yamux keeps the data of dropped
+    /// streams.
     is_write_blocked: bool,
 }
 

@@ -77,8 +77,14 @@ impl NetGroup {
     pub(crate) fn of(ip: IpAddr) -> Self {
         match ip.to_canonical() {
             ip if is_local(ip) => Self::Local,
-            IpAddr::V4(ip) => Self::V4(u16::try_from(ip.to_bits() >> 16).unwrap_or(u16::MAX)),
-            IpAddr::V6(ip) => Self::V6(u32::try_from(ip.to_bits() >> 96).unwrap_or(u32::MAX)),
+            IpAddr::V4(ip) => {
+                let [a, b, ..] = ip.octets();
+                Self::V4(u16::from_be_bytes([a, b]))
+            }
+            IpAddr::V6(ip) => {
+                let [a, b, c, d, ..] = ip.octets();
+                Self::V6(u32::from_be_bytes([a, b, c, d]))
+            }
         }
     }
 
@@ -116,6 +122,7 @@ fn in_scope(ip: IpAddr, address: &Multiaddr) -> bool {
 pub(crate) struct Entry {
     /// Ordered from oldest to newest.
     addresses: Vec<Multiaddr>,
+    /// When we, or a peer that advertised the address, last saw the peer.
     last_seen: u64,
     /// Time of the last successful dial; 0 if none.
     #[serde(default, rename = "reached")]
@@ -287,8 +294,10 @@ impl AddressBook {
         }
     }
 
-    /// Whether `peer` may have moved to the `address` that the peer at `source` advertises, because
-    /// its known addresses fail.
+    /// Whether `peer` may have moved to `address`, which the peer at `source` advertises for it.
+    ///
+    /// That is plausible if our last dial of `peer` has failed, the address is new to its entry,
+    /// and no working peer is known to be at that address.
     pub(crate) fn may_have_moved(
         &self,
         peer: &PeerId,
@@ -394,8 +403,9 @@ impl AddressBook {
         }
     }
 
-    /// The [`PERMANENT_PEERS`] most recently seen former peers. Tried peers come first, because
-    /// anyone can connect to us.
+    /// The former peers that are never removed for age or failures: the [`PERMANENT_PEERS`] most
+    /// recently seen. Tried peers are preferred to those that only dialed us, because anyone can
+    /// dial us.
     fn permanent_peers(&self) -> Vec<PeerId> {
         self.peers
             .iter()

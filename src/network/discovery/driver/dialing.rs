@@ -1,4 +1,7 @@
 //! Outbound connections: dials due targets, resolves DNS names, and handles mDNS and dial errors.
+//!
+//! A target is a peer, an address or a DNS name that we want to connect to. The `Dialer` decides
+//! when each target is due. This file carries out the dials, and reports their results back to it.
 
 use std::collections::HashMap;
 use std::hash::RandomState;
@@ -113,10 +116,12 @@ impl DialManager {
         mut addresses: Vec<Multiaddr>,
         peer: Option<PeerId>,
     ) {
-        // libp2p would skip these addresses, and report only that there are none.
+        // Take out our own listen addresses. libp2p would skip them silently, and then report only
+        // that the peer has no addresses.
         let own_listeners: Vec<_> =
             addresses.extract_if(.., |address| is_own_listener(ctx, address)).collect();
-        // The attempt ends first, because a target is not reported while an attempt is in flight.
+        // If nothing is left, end the attempt before dropping our own addresses. The warning about
+        // them is logged only for a target without an attempt in flight.
         if addresses.is_empty() {
             self.dial_failed(ctx, discovery, target, peer);
         }
@@ -146,7 +151,8 @@ impl DialManager {
             let gate = &ctx.swarm.behaviour().gate;
             addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
         }
-        // Docker gives the addresses of a deleted network to the next one.
+        // Skip discovered addresses in container networks. Docker reuses the addresses of a deleted
+        // network, so they may now belong to unrelated nodes.
         if matches!(source, Some(Source::Known | Source::Advertised | Source::Mdns)) {
             addresses.retain(|address| !is_container(address));
         }
@@ -184,7 +190,8 @@ impl DialManager {
         }
     }
 
-    /// Dials all `addresses` at once, without expecting a peer ID.
+    /// Dials all `addresses` at once, without expecting a peer ID. As in `dial_options`, only QUIC
+    /// dials from the listen port.
     fn dial_each_address(
         &mut self,
         ctx: &mut Context,
@@ -304,8 +311,9 @@ impl DialManager {
             Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
             Err(error) => {
                 log::debug!(%error, "DNS lookup failed");
-                // Outside a pod, the name is mistyped or DNS is down, and the peer is still
-                // expected.
+                // In Kubernetes, a Service has no DNS record until one of its pods is ready, so
+                // there may be no peer to wait for. Elsewhere, the name is mistyped or DNS is down,
+                // and the peer is still expected.
                 if is_pod() {
                     self.dialer.on_lookup_failed(target);
                 }
@@ -339,6 +347,8 @@ impl DialManager {
         }
     }
 
+    /// Handles a failed dial: tries its TCP fallback if it has one, and otherwise records the
+    /// failure. If another peer ID was found at the address, this also corrects our records.
     pub(crate) fn on_dial_error(
         &mut self,
         ctx: &mut Context,
@@ -437,7 +447,8 @@ impl DialManager {
         if is_first_time && !is_ours {
             let key = ctx.config.identity_file.display();
             log::warn!(
-                "the node at {address} has our own peer ID; unless it is this node, stop one of them, delete its node.key (here {key}) and restart it"
+                "the node at {address} has our own peer ID; unless it is this node, stop one of \
+                 them, delete its node.key (here {key}) and restart it"
             );
             ctx.last_failure = Some(format!("the node at {address} has our node.key"));
         }
@@ -462,6 +473,7 @@ impl DialManager {
         }
     }
 
+    /// Makes the peers that mDNS has discovered into dial targets.
     pub(crate) fn on_mdns(&mut self, ctx: &Context, discovery: &Discovery, event: mdns::Event) {
         // Expiry affects neither connections nor targets; failing targets back off on their own.
         let mdns::Event::Discovered(discovered) = event else {
@@ -522,6 +534,7 @@ impl DialManager {
         true
     }
 
+    /// Lists the manual peers, each with its current connections.
     pub(crate) fn manual_peers(&self, ctx: &Context) -> Vec<AddedPeer> {
         let mut added_peers = Vec::new();
         for (route, peers) in self.dialer.manual_targets() {
@@ -540,7 +553,8 @@ impl DialManager {
 /// The options for dialing `peer` at `addresses`, which all use the same transport.
 ///
 /// TCP dials use a new port. From the listen port, two nodes that dial each other at once would get
-/// a single connection with two Noise initiators, and a quick redial would find its port pair in use.
+/// a single connection with two Noise initiators, and a quick redial would find its port pair in
+/// use.
 fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, condition: PeerCondition) -> DialOpts {
     let reuses_port = addresses.iter().any(is_quic);
     let options = DialOpts::peer_id(peer).condition(condition).addresses(addresses);

@@ -64,6 +64,7 @@ impl Discovery {
         }
     }
 
+    /// Borrows the address book together with `dialer`, to record one event in both.
     pub(crate) fn finder<'a>(
         &'a mut self,
         dialer: &'a mut Dialer,
@@ -160,6 +161,8 @@ impl Discovery {
         }
 
         let observed = strip_peer_id(&info.observed_addr);
+        // An inbound peer has dialed our listen port. An outbound peer sees only the temporary port
+        // from which we dialed.
         let our_address = if is_inbound {
             Some(observed)
         } else {
@@ -228,6 +231,7 @@ impl Discovery {
         }
     }
 
+    /// Lists the address book in random order.
     pub(crate) fn known_peers(&self, ctx: &Context) -> Vec<KnownPeer> {
         // Use a different order on each call.
         let salt = self.salt.wrapping_add(millis(ctx.now()));
@@ -243,8 +247,11 @@ impl Discovery {
             .collect()
     }
 
-    /// Starts a save that is due. The node saves as soon as it has its first peer, because `send`
-    /// and `reset` must know, even after a crash, that this network has other nodes.
+    /// Starts writing the peers file, if that is due and no write is in progress.
+    ///
+    /// A write also becomes due when the node gets its first peer. The commands `send` and `reset`
+    /// read from the file whether this network has other nodes, and must know that even after a
+    /// crash.
     pub(crate) fn save_if_due(&mut self, ctx: &mut Context) {
         if !self.store.has_had_peers && ctx.peers.has_ready_peers() {
             self.store.record_peer();
@@ -255,9 +262,12 @@ impl Discovery {
         }
     }
 
+    /// Updates the address book and the anchors from the connected peers, and writes the peers file
+    /// in the background if it has changed. No earlier write may still be running.
     pub(crate) fn save(&mut self, ctx: &mut Context) {
         self.is_save_due = false;
         self.store.renew(&ctx.peers, unix_now());
+        // A node without peers may be offline itself, so it keeps its old addresses.
         if ctx.peers.has_ready_peers() {
             self.store.address_book_mut().expire(unix_now());
         }
@@ -282,6 +292,7 @@ fn anchor_candidates(ctx: &Context) -> impl Iterator<Item = PeerId> {
         .map(|(id, _)| *id)
 }
 
+/// Whether `peer` is neither this node nor blocked.
 fn may_dial(ctx: &Context, peer: &PeerId) -> bool {
     peer != ctx.swarm.local_peer_id() && !ctx.swarm.behaviour().gate.is_blocked(peer)
 }

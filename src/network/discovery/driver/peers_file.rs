@@ -1,4 +1,5 @@
-//! Persistence of the address book, anchors and bans in `peers.json`.
+//! Persistence of the address book, anchors and bans in `peers.json`. As in Bitcoin Core, anchors
+//! are outbound peers of the last run, which are dialed first after a restart.
 //!
 //! The file is not essential: if it is corrupt, it is renamed with a warning and the node starts
 //! with an empty one. All its lists are bounded.
@@ -14,8 +15,9 @@ use serde::{Deserialize, Serialize};
 use crate::discovery::address_book::{AddressBook, FilePeers, PeerAddresses};
 use crate::peers::{BanEntry, BanTarget, Bans, PeerTable};
 
+/// The name of the file in a network's data directory.
 pub(crate) const PEERS_FILE: &str = "peers.json";
-/// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
+/// Maximum number of anchors. They keep an attacker from taking all outbound slots at a restart.
 const MAX_ANCHORS: usize = 2;
 /// Maximum file size; we never write a larger file.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -24,34 +26,45 @@ const FILE_VERSION: u32 = 1;
 /// The extension to which a corrupt file is renamed.
 const CORRUPT_EXTENSION: &str = "json.damaged";
 
+/// The JSON format of the peers file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {
+    /// The `FILE_VERSION` of the release that wrote the file. It is not checked on reading.
     version: u32,
+    /// The address book.
     peers: FilePeers,
+    /// The peer IDs of the anchors.
     #[serde(default)]
     anchors: Vec<String>,
     #[serde(default)]
     bans: Bans,
+    /// Whether a peer has ever completed the status handshake. Older releases do not write this.
     #[serde(default)]
     has_had_peers: bool,
 }
 
 impl File {
-    /// Neither field alone is enough: releases up to 27c1dc6 do not write the flag, and addresses
-    /// expire.
+    /// Whether the node has ever known a peer.
+    ///
+    /// The flag is missing from the files of older releases, so a stored address counts as well.
+    /// The addresses alone would not be enough, because they expire.
     fn has_had_peers(&self) -> bool {
         self.has_had_peers || !self.peers.is_empty()
     }
 }
 
-/// The contents of the peers file, with a flag for unsaved changes.
+/// The contents of the peers file, in memory. Its owner writes them to disk, by calling
+/// `take_changes`.
 #[derive(Debug)]
 pub(crate) struct PeerStore {
     path: PathBuf,
     address_book: AddressBook,
+    /// The peer IDs of the anchors.
     anchors: Vec<String>,
     bans: Bans,
+    /// Whether the node has ever known a peer, in this run or an earlier one.
     pub(crate) has_had_peers: bool,
+    /// Whether the contents may differ from those that `take_changes` last returned.
     has_changes: bool,
 }
 
@@ -62,14 +75,19 @@ impl PeerStore {
             Ok(Some(file)) => file,
             Ok(None) => File::default(),
             Err(error) => {
-                log::warn!(path = %path.display(), %error, "the peers file is corrupt; starting with an empty one");
+                log::warn!(
+                    path = %path.display(),
+                    %error,
+                    "the peers file is corrupt; starting with an empty one"
+                );
+                // The file is kept only for inspection. If this fails, the next save replaces it.
                 let _ = fs::rename(path, path.with_extension(CORRUPT_EXTENSION));
                 File::default()
             }
         };
         let has_had_peers = file.has_had_peers();
-        // A replica ignores stored addresses, which may lead to a node on the host. It finds the
-        // other containers with mDNS.
+        // A replica (one of the nodes that Docker Compose starts) ignores the stored addresses,
+        // because they may lead to a node on the host. It finds the other containers with mDNS.
         let peers = if is_replica() { FilePeers::default() } else { file.peers };
         Self {
             path: path.into(),
@@ -91,7 +109,7 @@ impl PeerStore {
         &mut self.address_book
     }
 
-    /// Records that the node has a peer.
+    /// Records that the node has had a peer.
     pub(crate) fn record_peer(&mut self) {
         if !self.has_had_peers {
             self.has_had_peers = true;
@@ -99,7 +117,8 @@ impl PeerStore {
         }
     }
 
-    /// All tried peers: anchors first, then by most recent successful dial.
+    /// The peers that we have dialed successfully: the anchors first, and then the others by their
+    /// most recent successful dial.
     pub(crate) fn tried(&self) -> Vec<PeerAddresses> {
         let mut peers = self.address_book.all_tried();
         // The sort is stable, so the other peers keep their order.
@@ -107,8 +126,8 @@ impl PeerStore {
         peers
     }
 
-    /// Marks all current outbound peers as tried at `unix_time`. Otherwise the entry of a
-    /// long-lived connection would age as if the peer were unreachable.
+    /// Records each current outbound connection as a successful dial at `unix_time`. Otherwise the
+    /// entry of a peer that stays connected for weeks would age as if the peer were unreachable.
     pub(crate) fn renew(&mut self, connected: &PeerTable, unix_time: u64) {
         for (id, peer) in connected.iter() {
             for connection in peer.connections.iter().filter(|connection| !connection.inbound) {
@@ -117,7 +136,8 @@ impl PeerStore {
         }
     }
 
-    /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors, unless there are none.
+    /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors. If `peers` is empty, the old anchors
+    /// are kept, so that an outage does not erase them.
     pub(crate) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
         let anchors: Vec<_> = peers.take(MAX_ANCHORS).map(|peer| peer.to_string()).collect();
         if !anchors.is_empty() && anchors != self.anchors {
@@ -149,7 +169,7 @@ impl PeerStore {
         self.bans.remove(target, unix_time)
     }
 
-    /// See [`Bans::expire`].
+    /// Ends the bans that have expired at `unix_time`.
     pub(crate) fn expire_bans(&mut self, unix_time: u64) {
         self.has_changes |= self.bans.expire(unix_time);
     }
@@ -160,7 +180,8 @@ impl PeerStore {
         self.bans.clear();
     }
 
-    /// Makes [`Self::take_changes`] return the content again, after a write that may be lost.
+    /// Makes the next [`Self::take_changes`] return the content even without a change. Call this if
+    /// the last write has failed or may not have finished.
     pub(crate) const fn mark_changed(&mut self) {
         self.has_changes = true;
     }
@@ -177,6 +198,7 @@ impl PeerStore {
             bans: self.bans.clone(),
             has_had_peers: self.has_had_peers,
         };
+        // Serialization cannot fail, because all map keys are strings.
         let content = serde_json::to_vec_pretty(&file).ok()?;
         Some((self.path.clone(), content))
     }
@@ -190,12 +212,14 @@ pub fn check_peers_file(path: &Path) -> io::Result<()> {
     read(path).map(drop)
 }
 
-/// Returns whether the node of a network directory has ever known a peer.
+/// Returns whether the node whose data is in `dir` has ever known a peer. A missing or unreadable
+/// file counts as no, just as the node would then start with an empty address book.
 pub fn has_had_peers(dir: &Path) -> bool {
     matches!(read(&dir.join(PEERS_FILE)), Ok(Some(file)) if file.has_had_peers())
 }
 
-/// Returns `None` if the file does not exist.
+/// Reads and parses the file, and truncates the bans and anchors to their limits. Returns `None` if
+/// the file does not exist.
 fn read(path: &Path) -> io::Result<Option<File>> {
     let length = match fs::metadata(path) {
         Ok(metadata) => metadata.len(),

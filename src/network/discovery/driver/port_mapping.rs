@@ -18,6 +18,7 @@ pub(crate) struct PortMapping {
 }
 
 impl PortMapping {
+    /// Records a new or expired mapping in `addresses`, or remembers why UPnP has failed.
     pub(crate) fn on_event(
         &mut self,
         ctx: &mut Context,
@@ -56,6 +57,7 @@ impl PortMapping {
         }
     }
 
+    /// Returns a warning for the user if UPnP has failed, or has mapped no port in time.
     pub(crate) fn condition(
         &self,
         ctx: &Context,
@@ -69,7 +71,8 @@ impl PortMapping {
             None if is_late => "the router does not forward the port",
             None => return None,
         };
-        let remedy = "to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable";
+        let remedy = "to be reached from the Internet, forward a port and pass \
+            --external-address, or join a node that is reachable";
         let cause = format!("--upnp has failed: {cause}");
         Some(Condition::new("upnp_failed", cause, remedy))
     }

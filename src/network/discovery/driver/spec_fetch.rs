@@ -1,4 +1,7 @@
-//! Downloads the chain spec of an invitation, before a node of that chain exists.
+//! Downloads the chain spec (the network's consensus parameters) for a node that is about to join.
+//!
+//! The user has an invitation, which holds the chain ID and the address of one node, the inviter.
+//! Our own node cannot start without the spec, so each request uses a temporary swarm.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -50,7 +53,8 @@ pub enum FetchError {
     #[error("it has sent an invalid chain spec: {0}")]
     Invalid(String),
     #[error(
-        "it is on the network '{name}' with the chain ID {found}, but the invitation has another ID; copy the invitation again from `quarry status` on that node"
+        "it is on the network '{name}' with the chain ID {found}, but the invitation has another \
+         ID; copy the invitation again from `quarry status` on that node"
     )]
     WrongId { name: String, found: ChainId },
 }
@@ -66,6 +70,7 @@ pub fn fetch_spec<'a>(
     Box::pin(from_inviter(invitation, network_key_file))
 }
 
+/// Tries the inviter's addresses in turn, until one can be reached.
 async fn from_inviter(
     invitation: &Invitation,
     network_key_file: Option<&Path>,
@@ -94,7 +99,9 @@ async fn from_inviter(
     Err(FetchError::Unreachable(reasons.join("; ")))
 }
 
-/// Returns the response of any node of the LAN that has the chain spec. The chain ID authenticates it.
+/// Finds nodes on the LAN with mDNS, and returns the first response whose chain spec has the ID
+/// `chain`. Any node will do, because the chain ID authenticates the spec. Returns `None` if there
+/// is no such response, or if the search cannot be started.
 pub fn fetch_spec_on_lan<'a>(
     chain: &'a ChainId,
     network_key_file: Option<&'a Path>,
@@ -129,8 +136,8 @@ fn discovered_addresses(
     })
 }
 
-/// Requests the chain spec from the node at `address`. The timeouts of the dial and the request end
-/// the loop.
+/// Dials `address` and requests the chain spec. This always returns, because both the dial and the
+/// request have a timeout.
 async fn request_info(
     address: Multiaddr,
     network_key: Option<&NetworkKey>,
@@ -185,6 +192,7 @@ fn temporary_swarm(
     ))
 }
 
+/// A random pause before a redial, or the longest one if the system has no randomness.
 fn random_pause() -> Duration {
     let millis = getrandom::u32().map_or(MAX_PAUSE_MS, |random| random % MAX_PAUSE_MS);
     Duration::from_millis(millis.into())

@@ -2,12 +2,16 @@
 //!
 //! Retries back off exponentially. The delay grows from 1 s to 10 s for manual peers, mDNS peers
 //! and peers lost in the last 10 minutes, so that LANs and outages recover within seconds. It grows
-//! from 5 s to 20 s for other peers, or to 5 min if they reject us. Allowed peers are redialed several
-//! times per second, so that a link returns as soon as both of its ends allow it.
+//! from 5 s to 20 s for other peers, or to 5 min if they reject us. Allowed peers are redialed
+//! several times per second, so that a link returns as soon as both of its ends allow it.
 //!
 //! When all outbound slots are full, one extra target is dialed periodically and a random surplus
 //! connection is closed (see `slots::select_surplus`). Otherwise the two sides of a long partition
 //! would fill their slots and never reconnect.
+//!
+//! A *target* is a peer, an address or a DNS name that we dial. A *probe* is a target that is
+//! dialed once, to see whether a known peer has moved there. A *service name* is a manual DNS name
+//! that may resolve to many nodes. A *slot* is the capacity for one outbound connection.
 
 mod target;
 
@@ -47,7 +51,8 @@ const EXTRA_DIAL_INTERVAL: Duration = Duration::from_secs(120);
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(600);
 /// Jitter adds up to a quarter to a retry delay, so that nodes do not dial in lockstep.
 const JITTER_DIVISOR: u64 = 4;
-/// Consecutive failures that a busy peer can explain.
+/// Up to this many consecutive failures may only mean that the peer has too many handshakes in
+/// progress.
 const MAX_BUSY_FAILURES: u32 = 2;
 
 /// Identifies a dial target.
@@ -106,7 +111,8 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
-    /// Adds a target to dial at `when`. Returns `None` if there are too many targets.
+    /// Adds a target to dial at `when`, or updates the target that already has this route. Returns
+    /// `None` if there are too many targets.
     pub(crate) fn add(&mut self, source: Source, route: Route, when: Duration) -> Option<TargetId> {
         let existing = self.targets.iter_mut().find(|(_, target)| {
             target.source != Source::Allowed
@@ -151,7 +157,8 @@ impl Dialer {
         }
     }
 
-    /// Stops dialing a peer that has left the address book, unless the operator or mDNS has given it.
+    /// Stops dialing a peer that has left the address book. Targets that come from the operator or
+    /// from mDNS are kept.
     pub(crate) fn give_up(&mut self, peer: &PeerId) {
         self.targets.retain(|_, target| !(target.is_discovered() && target.leads_to(peer)));
     }
@@ -279,7 +286,8 @@ impl Dialer {
             // New addresses go first. The original, possibly configured, address stays last and is
             // never evicted.
             if addresses.len() == MAX_ADDRESSES {
-                addresses.remove(MAX_ADDRESSES - 2);
+                let second_to_last = MAX_ADDRESSES - 2;
+                addresses.remove(second_to_last);
             }
             addresses.insert(0, address);
             is_new_address = true;
@@ -476,7 +484,8 @@ impl Dialer {
         target.failures = target.failures.saturating_add(1);
     }
 
-    /// Returns the address of a target that the operator gave, once its failures are worth a report.
+    /// Returns the target's address if the user should learn that it is unreachable. That is so if
+    /// the operator has configured the target, and no attempt to dial it is still in flight.
     pub(crate) fn failure_to_report(&self, id: TargetId) -> Option<String> {
         let target = self.targets.get(&id)?;
         let is_worth_reporting = match target.source {
@@ -489,7 +498,8 @@ impl Dialer {
     }
 
     /// Like [`Self::failure_to_report`], for the first failure and then one per
-    /// [`FAILURE_LOG_INTERVAL`]. A DNS name that is connected is not logged for its other addresses.
+    /// [`FAILURE_LOG_INTERVAL`]. A DNS name that is connected is not logged for its other
+    /// addresses.
     pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
         let name = self.failure_to_report(id)?;
         let target = self.targets.get_mut(&id).filter(|target| now >= target.quiet_until)?;
@@ -632,7 +642,8 @@ impl Dialer {
         }
     }
 
-    /// The latest rejection by a manual peer or bootnode that has not `accepted` us since.
+    /// Returns how a manual peer or bootnode has rejected our last connection, if one has. Peers
+    /// for which `accepted` is true have since accepted us, and are skipped.
     pub(crate) fn rejection(&self, accepted: impl Fn(&PeerId) -> bool) -> Option<&Rejection> {
         self.targets
             .values()

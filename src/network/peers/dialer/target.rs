@@ -1,4 +1,8 @@
-//! One dial target: its source and its retry state.
+//! One dial target, which is a peer, an address or a DNS name: how we learned of it, and when to
+//! dial it again.
+//!
+//! A target is *urgent* if it is retried with the fast backoff: it is a manual peer, a peer on the
+//! LAN, or a peer whose connection was recently lost. Times count from the network's start.
 
 use std::time::Duration;
 
@@ -190,8 +194,9 @@ impl Target {
         self.source == Source::Manual && matches!(self.route, Route::Name { peer: None, .. })
     }
 
-    /// Whether a dial of this target, which has no peer ID, is in flight and may reach the peer of
-    /// `other`. A name can lead anywhere until it has been tried.
+    /// Whether a dial of this target is in flight that may turn out to reach the peer of `other`.
+    /// This can happen only if this target has no peer ID. A DNS name that has never been tried may
+    /// lead to any peer.
     pub(super) fn may_be_reaching(&self, other: &Self) -> bool {
         let Some(peer) = other.route.peer() else {
             return false;
@@ -273,7 +278,8 @@ impl Target {
         }
     }
 
-    /// Whether the per-netgroup share of outbound slots applies to this target.
+    /// Whether we learned of this target from the network, by a connection or an advertisement.
+    /// Only such targets are limited to their netgroup's share of the outbound slots.
     pub(super) fn is_discovered(&self) -> bool {
         matches!(self.source, Source::Known | Source::Advertised)
     }
@@ -287,6 +293,7 @@ impl Target {
         group.filter(|group| *group != NetGroup::Local)
     }
 
+    /// Whether `peer` is expected at this target, or has been reached through it.
     pub(super) fn leads_to(&self, peer: &PeerId) -> bool {
         self.route.peer().as_ref() == Some(peer) || self.peers.contains(peer)
     }
@@ -322,6 +329,7 @@ impl Target {
                 UNWANTED_DELAY
             }
         };
+        // A service name need not wait for its next periodic lookup.
         self.next_dial =
             if self.is_service() { now + pause } else { self.next_dial.max(now + pause) };
     }

@@ -1,4 +1,7 @@
-//! The list of allowed peers, applied consistently to the gate and the dialer.
+//! The list of allowed peers, applied consistently to the connection gate and the dialer.
+//!
+//! While there is a list, only its peers may connect. A list that was set at run time can have a
+//! lease: unless the lease is renewed in time, the node returns to the list from its configuration.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -26,7 +29,8 @@ impl AllowList {
         Self { entries, lease_end: None, has_expired: false }
     }
 
-    /// Lets the list expire at `end`. Returns false if it has expired already.
+    /// Starts or renews the lease, so that it ends at `end`. Returns false if an earlier lease has
+    /// already expired since the list was set.
     pub(crate) const fn lease_until(&mut self, end: Duration) -> bool {
         self.lease_end = Some(end);
         !self.has_expired

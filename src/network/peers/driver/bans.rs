@@ -47,7 +47,12 @@ impl BanManager {
         let now = ctx.now();
         ctx.counters.penalties.fetch_add(1, Ordering::Relaxed);
         let action = self.scores.punish(millis(now), id, misbehavior);
-        log::debug!(peer = %id, fault = ?misbehavior, score = self.score(now, &id), "peer misbehaved");
+        log::debug!(
+            peer = %id,
+            fault = ?misbehavior,
+            score = self.score(now, &id),
+            "peer misbehaved"
+        );
         if action == BanAction::Tolerate {
             return;
         }
@@ -64,7 +69,12 @@ impl BanManager {
         let ban = store.punish(id, unix_time);
         let time = Duration::from_secs(ban.until.saturating_sub(unix_time));
         if ctx.may_log_misbehavior() {
-            log::warn!(peer = %id, fault = ?misbehavior, hours = time.as_secs() / SECONDS_PER_HOUR, "peer banned");
+            log::warn!(
+                peer = %id,
+                fault = ?misbehavior,
+                hours = time.as_secs() / SECONDS_PER_HOUR,
+                "peer banned"
+            );
         }
         let gate = &mut ctx.swarm.behaviour_mut().gate;
         gate.block_peer(id, time);
@@ -99,7 +109,12 @@ impl BanManager {
             }
         } else {
             if ctx.may_log(INCOMPATIBLE_LOG) {
-                log::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
+                log::info!(
+                    peer = %id,
+                    ?address,
+                    reason,
+                    "incompatible peer; ignoring it for an hour"
+                );
             }
             let gate = &mut ctx.swarm.behaviour_mut().gate;
             gate.block_peer(id, INCOMPATIBLE_PEER_TIMEOUT);
@@ -116,7 +131,11 @@ fn warn_about_exempt_peer(ctx: &mut Context, id: PeerId, misbehavior: Misbehavio
     };
     peer.is_misbehavior_logged = true;
     if ctx.may_log_misbehavior() {
-        log::warn!(peer = %id, fault = ?misbehavior, "local or manual peer is misbehaving; not banning it (logged once per connection)");
+        log::warn!(
+            peer = %id,
+            fault = ?misbehavior,
+            "local or manual peer is misbehaving; not banning it (logged once per connection)"
+        );
     }
 }
 

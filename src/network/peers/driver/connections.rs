@@ -39,7 +39,9 @@ const MAX_COMPARED_ADDRESSES: usize = 16;
 
 /// Adds new connections to the peer table.
 pub(crate) struct ConnectionManager {
+    /// Limits the log lines about failed inbound handshakes.
     handshake_log_timer: Timer,
+    /// Limits the log lines about inbound connections that we have denied.
     denial_log_timer: Timer,
     /// The peer and our own IP address of each connection.
     local_ips: HashMap<ConnectionId, (PeerId, IpAddr)>,
@@ -66,7 +68,11 @@ impl ConnectionManager {
             && self.denial_log_timer.fire(ctx.now())
         {
             let reason = short_reason(error);
-            log::info!(%address, reason, "rejected an inbound connection (logged at most every 10 min)");
+            log::info!(
+                %address,
+                reason,
+                "rejected an inbound connection (logged at most every 10 min)"
+            );
         }
         if !matches!(error, ListenError::Transport(_)) || !self.handshake_log_timer.fire(ctx.now())
         {
@@ -74,12 +80,14 @@ impl ConnectionManager {
         }
         if ctx.config.network_key_file.is_some() {
             log::warn!(
-                "an inbound connection failed the handshake; if it is one of your nodes, give it the same --network-key-file (logged at most every 10 min)"
+                "an inbound connection failed the handshake; if it is one of your nodes, give it \
+                 the same --network-key-file (logged at most every 10 min)"
             );
         } else {
             log::info!(
                 reason = short_reason(error),
-                "an inbound connection failed the handshake; a peer needs Noise, Yamux, an Ed25519 or secp256k1 identity, and no network key (logged at most every 10 min)"
+                "an inbound connection failed the handshake; a peer needs Noise, Yamux, an \
+                 Ed25519 or secp256k1 identity, and no network key (logged at most every 10 min)"
             );
         }
     }
@@ -180,6 +188,8 @@ pub(crate) fn on_disconnected(
     let peer = ctx.peers.disconnect(&id, connection)?;
     log::debug!(peer = %id, ?cause, "disconnected");
 
+    // The peer has rejected us if it ended our outbound connection before the status handshake.
+    // There is no `cause` if we closed the connection, which we also do when the peer is full.
     let is_rejected = peer.status.is_none()
         && !peer.is_on_other_network
         && !peer.is_inbound()
@@ -211,6 +221,8 @@ fn record_rejection(ctx: &mut Context, id: PeerId, peer: &Peer, rejection: Rejec
         ctx.lan_failure = Some((id, rejection.describe("node")));
     }
 
+    // A starting node keeps waiting only for peers that clearly belong to the network that it
+    // joins.
     let is_of_network_to_join = peer.is_manual
         || (peer.is_local && is_replica())
         || (peer.is_bootnode && (peer.is_local || peer.is_full));
@@ -266,7 +278,12 @@ pub(crate) fn on_identify(
         && now <= earlier.since + restart_age
         && are_conflicting(earlier_addresses, &addresses)
     {
-        log::debug!(peer = %id, listens = ?addresses, theirs = ?earlier_addresses, "the peer has moved, or two nodes use its ID");
+        log::debug!(
+            peer = %id,
+            listens = ?addresses,
+            theirs = ?earlier_addresses,
+            "the peer has moved, or two nodes use its ID"
+        );
         peer.suspected_duplicate = Some(*earlier_id);
     }
     peer.last_identify = Some((connection, addresses));
@@ -320,8 +337,8 @@ pub(crate) fn on_ping(ctx: &mut Context, event: ping::Event) {
     }
 }
 
-/// Whether data has recently arrived on a peer's only connection. Bytes are counted per peer, so they
-/// say nothing about one of several connections.
+/// Whether data has recently arrived on a peer's only connection. Bytes are counted per peer, so
+/// they say nothing about one of several connections.
 fn is_alive(ctx: &Context, id: &PeerId) -> bool {
     ctx.peers
         .get(id)

@@ -49,11 +49,14 @@ pub(crate) fn check_waiting(ctx: &mut Context, now: Duration) {
     }
 }
 
-/// Whether the response to a peer's `status` is that we are full.
+/// Decides whether to respond to a peer's `status` that we are full. A waiting peer that needs a
+/// slot is admitted here if possible, which may evict another peer.
 ///
-/// The last quarter of the slots is not for optional connections, or the peers of one hub would
-/// also fill the next. Such a peer leaves by itself. It may stay while it has another tip, because
-/// its connection may be the only one between two parts of the network.
+/// A peer marks its connection as optional if it has only discovered us, and also has a manual
+/// peer. Such connections do not get the last quarter of the slots. Otherwise the peers of one busy
+/// node would also fill every node that they discover through it. The rejected peer disconnects by
+/// itself. It may stay while its tip differs from ours, because its connection may be the only one
+/// between two parts of the network.
 pub(crate) fn rejects(ctx: &mut Context, id: PeerId, status: &Status) -> bool {
     if ctx.peers.get(&id).is_some_and(|peer| peer.lacks_slot) {
         return status.is_optional || !admit(ctx, id);

@@ -5,6 +5,9 @@
 //! status that it receives has our current tip. A node that lacks an announced block requests
 //! statuses itself. The periodic poll is a safeguard, and carries the digest that mempool sync
 //! compares.
+//!
+//! A status holds a node's tip and a digest of its mempool. Both the request and the response carry
+//! one. A *basic* peer is one whose status has no digest.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -66,8 +69,9 @@ pub(crate) struct StatusExchange {
 }
 
 impl StatusExchange {
-    /// Schedules a report of our mempool's digest. A peer that never had the disconnected block may
-    /// never have seen its transactions.
+    /// Schedules a status to all peers after a reorg, so that they compare mempools with us. The
+    /// transactions of the disconnected block return to our mempool, and a peer that never had that
+    /// block may never have seen them.
     pub(crate) fn on_block_disconnected(&mut self, now: Duration) {
         self.reorg_report = Some(now + REORG_DELAY);
     }
@@ -77,8 +81,9 @@ impl StatusExchange {
         self.reorg_report.is_some() || self.search.is_some()
     }
 
-    /// Requests statuses at doubling intervals while an announced block does not arrive. A peer that
-    /// has it may have sent us the same announcement, which gossipsub has dropped as a duplicate.
+    /// Requests statuses at doubling intervals while an announced block does not arrive. A peer
+    /// that has it may have sent us the same announcement, which gossipsub has dropped as a
+    /// duplicate.
     pub(crate) fn search_missing_block(&mut self, ctx: &mut Context, is_reconstructing: bool) {
         let now = ctx.now();
         let reader = ctx.chain.reader();
@@ -98,6 +103,7 @@ impl StatusExchange {
         self.search = Some(BlockSearch { tip: tip.hash, best_header: best_header.hash, since });
 
         for (_, peer) in ctx.peers.iter_mut() {
+            // Waiting for as long as the search had lasted at the last status doubles the interval.
             let pause = peer.status_at.saturating_sub(since).max(SEARCH_DELAY);
             if now >= peer.status_at.max(since) + pause
                 && peer.status_request.is_none()
@@ -108,6 +114,7 @@ impl StatusExchange {
         }
     }
 
+    /// Sends our status to each peer for which one is due, if that peer's quota allows it.
     pub(crate) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver) {
         let now = ctx.now();
         let our_work = ctx.chain.reader().tip().chainwork;
@@ -308,7 +315,8 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     if !is_optional {
         peer.next_poll = next_poll;
     }
-    // The status may have crossed our gossip.
+    // If we have gossiped a better block than this status shows, the peer may have sent it before
+    // the block arrived. Exchange statuses again to find out.
     if peer.relayed.take().is_some_and(|relayed| relayed.work > status.total_work) {
         peer.schedule_status(now + RETRY_DELAY);
     }
@@ -338,7 +346,12 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
 /// Publishes that a peer has completed the status handshake.
 fn publish_connected(chain: &ChainHandle, id: PeerId, peer: &Peer, status: &Status) {
     // The node's event logger logs the connection at a higher level.
-    log::debug!(peer = %id, agent = %status.agent, height = status.best_height, "status handshake completed");
+    log::debug!(
+        peer = %id,
+        agent = %status.agent,
+        height = status.best_height,
+        "status handshake completed"
+    );
     chain.events().publish(NodeEvent::Peer(PeerEvent::Connected {
         peer: id.to_string(),
         address: peer.address().map_or_else(String::new, ToString::to_string),
@@ -346,6 +359,7 @@ fn publish_connected(chain: &ChainHandle, id: PeerId, peer: &Peer, status: &Stat
     }));
 }
 
+/// Reports to sync the tip that a peer claims to have.
 fn pass_claim_to_sync(ctx: &mut Context, peer: PeerKey, claim: PeerStatus) {
     // A tip whose header we already have needs no further proof.
     if let Some(proven) = chain_up_to(ctx.chain.reader(), &claim.best_hash) {
@@ -354,14 +368,16 @@ fn pass_claim_to_sync(ctx: &mut Context, peer: PeerKey, claim: PeerStatus) {
     ctx.notify_sync(SyncEvent::PeerStatus { peer, status: claim });
 }
 
-/// The `<net>` of the status protocol in a peer's identify message: ours if it is listed, and
-/// `None` if the peer is not a Quarry node.
+/// The network of a peer, as the short chain ID `<net>` in the protocol `/quarry/<net>/status/1` of
+/// its identify message. If it lists several, `ours` is preferred. Returns `None` if the peer is
+/// not a Quarry node.
 pub(crate) fn network_of<'a>(ours: &str, info: &'a identify::Info) -> Option<&'a str> {
     info.protocols
         .iter()
         .map(AsRef::<str>::as_ref)
         .filter_map(|id| id.strip_prefix("/quarry/")?.strip_suffix("/status/1"))
         .filter(|net| net.len() == ours.len() && net.bytes().all(|c| c.is_ascii_hexdigit()))
+        // `false` sorts first, so this prefers our own network.
         .min_by_key(|net| *net != ours)
 }
 

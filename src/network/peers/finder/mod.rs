@@ -1,7 +1,8 @@
-//! Applies what a node learns about addresses to its address book and its dial schedule, without I/O.
+//! Applies what a node learns about addresses to its address book and its dial schedule, without
+//! I/O.
 //!
-//! Only a connection changes the addresses of a known peer. An advertisement can merely suggest
-//! where to look for a peer whose addresses fail.
+//! Only a connection changes the addresses of a known peer. If its addresses fail and another peer
+//! advertises a new one, we *probe* that address: we dial it once to see who is there.
 
 #[cfg(test)]
 mod tests;
@@ -33,11 +34,13 @@ pub(crate) fn wants_addresses(outbound: usize, is_inbound: bool, elapsed: Durati
     }
 }
 
-/// The address book and the dial schedule at one moment.
+/// Borrows the address book and the dial schedule, to apply one event to both.
 pub(crate) struct PeerFinder<'a> {
     pub(crate) book: &'a mut AddressBook,
     pub(crate) dialer: &'a mut Dialer,
+    /// The time since the network started, which the dialer uses.
     pub(crate) now: Duration,
+    /// The same moment in Unix seconds, which the address book uses.
     pub(crate) unix_time: u64,
 }
 
@@ -94,7 +97,8 @@ impl PeerFinder<'_> {
         }
     }
 
-    /// Gives the dialer as many entries of the address book as it wants.
+    /// Adds entries of the address book to the dialer, to fill the slots that our `outbound`
+    /// connections leave free. `salt` randomizes the choice, and `skip` excludes peers.
     pub(crate) fn top_up(self, outbound: usize, salt: u64, skip: impl Fn(&PeerId) -> bool) {
         let wanted = self.dialer.wanted_targets(self.now, outbound);
         if wanted == 0 {
