@@ -68,11 +68,18 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 FURTHER_SUITES := pages clients peer browser python oracle
 
 # Tests that are selected by name run whole.
-SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,QUARRY_TEST_SIZE=sample NEXTEST_PROFILE=sample PROPTEST_CASES=16)
+IS_SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,yes)
+SAMPLE_ENV = $(if $(IS_SAMPLE),QUARRY_TEST_SIZE=sample PROPTEST_CASES=16)
+SKIP_LONG_TESTS = $(addprefix --skip ::,$(shell grep '^[a-z]' tests/long-tests.txt))
+
+# Installing nextest means compiling it. Where it is missing or too old, `make test` uses Cargo's own runner.
+HAS_NEXTEST = $(shell PATH="$(PATH)" cargo nextest show-config version > /dev/null 2>&1 && echo yes)
+TEST_WITH_NEXTEST = $(NEXTEST) --workspace --tests $(if $(IS_SAMPLE),-- $(SKIP_LONG_TESTS),$(ARGS))
+TEST_WITH_CARGO = $(TEST_CARGO) test $(TEST_BUILD) --workspace --tests --no-fail-fast -- $(if $(IS_SAMPLE),$(SKIP_LONG_TESTS),$(ARGS))
 
 test: ## Run the tests that need only the build's tools and Python 3, with samples of the longest unless WHOLE=1; ARGS="reorg" selects tests by name (tests/README.md)
-	@deploy/setup runner
-	@$(SAMPLE) $(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(NEXTEST) --workspace --tests $(ARGS)
+	@deploy/setup python3
+	@$(SAMPLE_ENV) $(WITH_SUMMARY) --left-out '$(FURTHER_SUITES)' $(if $(HAS_NEXTEST),$(TEST_WITH_NEXTEST),$(TEST_WITH_CARGO))
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-chain.
 TASK_SUITES := unit fuzz sim $(FURTHER_SUITES)
