@@ -70,7 +70,7 @@ FURTHER_SUITES := pages clients peer browser python oracle
 # Tests that are selected by name run whole.
 IS_SAMPLE = $(if $(filter-out 0,$(WHOLE))$(ARGS),,yes)
 SAMPLE_ENV = $(if $(IS_SAMPLE),QUARRY_TEST_SIZE=sample PROPTEST_CASES=16)
-SKIP_LONG_TESTS = $(addprefix --skip ::,$(shell grep '^[a-z]' tests/long-tests.txt))
+SKIP_LONG_TESTS = $(addprefix --skip ,$(shell grep '^[a-z]' tests/long-tests.txt))
 
 # Installing nextest means compiling it. Where it is missing or too old, `make test` uses Cargo's own runner.
 HAS_NEXTEST = $(shell PATH="$(PATH)" cargo nextest show-config version > /dev/null 2>&1 && echo yes)

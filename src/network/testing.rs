@@ -20,9 +20,3 @@ pub(super) async fn listen<B: NetworkBehaviour>(swarm: &mut Swarm<B>) -> Multiad
 pub(super) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
-
-/// Returns `sample` under `make test`, and `whole` in every other run, as `test_support` does.
-pub(crate) fn sized<T>(sample: T, whole: T) -> T {
-    let is_sample = std::env::var("QUARRY_TEST_SIZE").is_ok_and(|size| size == "sample");
-    if is_sample { sample } else { whole }
-}

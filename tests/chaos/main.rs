@@ -69,7 +69,7 @@ fn setting((name, default): (&str, u64)) -> u64 {
 #[test]
 fn network_walk_converges_without_polls_or_penalties() {
     let seeds = setting(FIRST)..setting(FIRST) + harness::sized(1, setting(SEEDS));
-    run_seeds(Family::Small, seeds, setting(STEPS) as usize);
+    run_seeds(Family::Small, seeds, harness::sized(8, setting(STEPS) as usize));
 }
 
 #[test]

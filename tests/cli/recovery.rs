@@ -179,7 +179,7 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
         for (corruption, content) in corruptions(&original, name, &bytes) {
             made += 1;
             let is_left_out = name.ends_with(".sst") && !made.is_multiple_of(every);
-            if is_left_out || !made.is_multiple_of(harness::sized(4, 1)) {
+            if is_left_out {
                 continue;
             }
             tried += 1;
@@ -222,10 +222,7 @@ fn corruption_of_any_database_file_is_reported_and_repaired() {
     }
     let files = names.len();
     eprintln!("tested {tried} corruptions of {files} files; doctor reported {reported}");
-    assert!(
-        files > 10 && reported > harness::sized(2, 10),
-        "{reported} corruptions reported in {names:?}"
-    );
+    assert!(files > 10 && reported > 10, "{reported} corruptions reported in {names:?}");
 }
 
 /// Opens the database directly with RocksDB and lets `change` modify it.
@@ -260,7 +257,7 @@ fn first_entry(db: &rocksdb::DB, column: &str) -> (Vec<u8>, Vec<u8>) {
 fn edited_and_deleted_entries_are_detected_and_repaired() {
     let original = Original::new();
     for column in ["undo", "heights", "coins", "address_coins", "address_history", "transactions"] {
-        for edit in [true, false] {
+        for edit in [true, false].into_iter().take(harness::sized(1, 2)) {
             let what = format!("{column} edited: {edit}");
             let datadir = original.copy();
             with_database(&datadir, |db| {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use serde_json::{Value, json};
+use test_support::harness::sized;
 use test_support::rng::Rng;
 
 use super::student::{Student, class, nonce};
@@ -303,7 +304,7 @@ const KINDS: [(&str, usize); 12] = [
 
 #[test]
 fn class_loses_and_doubles_nothing_on_a_random_walk() {
-    let [seed, steps] = [("SEED", 1), ("STEPS", 24)].map(|(name, default)| {
+    let [seed, steps] = [("SEED", 1), ("STEPS", sized(8, 24))].map(|(name, default)| {
         env::var(format!("QUARRY_CLASS_{name}")).map_or(default, |text| text.parse().unwrap())
     });
     let mut walk = Walk {

@@ -2,6 +2,7 @@
 
 use quarry_core::consensus::required_bits;
 use quarry_core::primitives::sha256;
+use quarry_core::util::limits::sized;
 
 use super::*;
 use crate::storage::SCHEMA_VERSION;
@@ -87,7 +88,7 @@ fn lost_branch_leaves_memory_and_can_win_again() {
 
 #[test]
 fn random_forks_at_any_depth_equal_a_full_index() {
-    random_forks(0..2);
+    random_forks(0..sized(1, 2));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quarry_core::consensus::{ChainSpec, RuleError};
 use quarry_core::primitives::{OutPoint, Transaction, UncheckedAmount};
+use quarry_core::util::limits::sized;
 
 use super::activation::TipChange;
 use super::engine::{Engine, PendingWrite};
@@ -106,7 +107,7 @@ fn invalid_block_is_not_revalidated() {
 /// Covers scenario B21.
 #[test]
 fn reorg_of_any_depth_yields_state_of_winning_branch() {
-    for depth in [1, 6, 100, 1_088] {
+    for depth in [1, 6, 100, 1_088].into_iter().take(sized(3, 4)) {
         let mut chain = TestChain::new();
         let base = chain.extend(1);
         let onward = |to: u8| {
@@ -378,7 +379,7 @@ fn first_complete_branch_wins_tie() {
     ];
     for (order, winner) in &orders {
         for headers_first in [false, true] {
-            for restart_after in 0..=4 {
+            for restart_after in (0..=4).step_by(sized(3, 1)) {
                 let mut chain = TestChain::new();
                 if headers_first {
                     for branch in [&b, &a] {

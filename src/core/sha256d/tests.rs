@@ -3,6 +3,7 @@
 
 use crate::consensus::ChainSpec;
 use crate::primitives::{CompactTarget, Decode, HEADER_LEN};
+use crate::util::limits::sized;
 use proptest::prelude::*;
 
 use super::*;
@@ -81,8 +82,9 @@ fn candidates(kernel: Kernel, prepared: &Prepared, range: NonceRange) -> Vec<(u3
 // Uses random headers, targets and ranges. Between 1 in 2 and 1 in 4096 hashes are candidates.
 #[test]
 fn kernels_match_sha2_reference() {
-    let hashes = std::env::var("QUARRY_KERNEL_HASHES")
-        .map_or(HASHES, |text| text.parse().expect("QUARRY_KERNEL_HASHES is a number"));
+    let hashes = std::env::var("QUARRY_KERNEL_HASHES").map_or(sized(HASHES / 16, HASHES), |text| {
+        text.parse().expect("QUARRY_KERNEL_HASHES is a number")
+    });
     let seed = getrandom::u64().unwrap();
     let mut random = Random(seed);
     let kernels = Kernel::available();

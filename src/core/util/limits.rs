@@ -25,3 +25,10 @@ pub fn small_in_tests<T>(shipped: T, small: T) -> T {
 pub fn small_in_unit_tests<T>(shipped: T, small: T) -> T {
     if IS_UNIT_TEST.load(Ordering::Relaxed) { small } else { shipped }
 }
+
+/// Chooses the size of a unit test: `sample` under a plain `make test`, and `whole` in every other
+/// run, such as that of `.ci/run`.
+pub fn sized<T>(sample: T, whole: T) -> T {
+    let is_sample = std::env::var("QUARRY_TEST_SIZE").is_ok_and(|size| size == "sample");
+    if is_sample { sample } else { whole }
+}

@@ -1,6 +1,7 @@
 //! Block template quality, compared with an upper bound on the fees.
 
 use quarry_core::primitives::{Encode, OutPoint, Txid};
+use quarry_core::util::limits::sized;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
@@ -58,7 +59,7 @@ fn fee_bound(payments: &[Payment], rate: f64) -> f64 {
 
 #[test]
 fn templates_pay_within_two_percent_of_the_best_full_block() {
-    for (seed, chained) in (1..).zip([0, 20, 40, 60, 80]) {
+    for (seed, chained) in (1..).zip([0, 20, 40, 60, 80]).step_by(sized(4, 1)) {
         let (model, payments) = random_pool(seed, chained);
         assert!(model.pool.graph().total().size > 3 * BLOCK_BYTES / 2);
         let template = model.pool.template(BLOCK_BYTES, 20_000).transactions;

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use quarry_core::util::limits::sized;
 use quarry_sim::model::random::Random;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::scenario::Scenario;
@@ -125,7 +126,7 @@ fn random_scenario(seed: u64) -> Scenario {
 
 #[test]
 fn each_shortcut_gives_the_same_files_in_random_scenarios() {
-    compare_shortcuts(0..60);
+    compare_shortcuts(0..sized(10, 60));
 }
 
 #[test]
@@ -157,7 +158,7 @@ fn compare_shortcuts(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn record_level_changes_only_which_files_are_written() {
-    for seed in 0..20 {
+    for seed in 0..sized(4, 20) {
         let scenario = random_scenario(seed);
         let all = run(&scenario, RecordLevel::Events, Shortcuts::ALL);
         for (level, files) in

@@ -1,5 +1,6 @@
 //! The strategies in the simulator: their revenue, γ, rule tables and several attackers.
 
+use quarry_core::util::limits::sized;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::scenario::Scenario;
 use quarry_sim::simulator::Shortcuts;
@@ -37,8 +38,8 @@ fn each_strategy_earns_what_its_theory_says() {
 fn gamma_replaces_the_order_of_arrival() {
     // Over these slow links, the attacker's block reaches the other miners first. With `announce`,
     // they do not even pass its rival on.
-    for (gamma, relay) in [("0", "flood"), ("0.3", "flood"), ("0", "announce"), ("0.5", "compact")]
-    {
+    let cases = [("0", "flood"), ("0.3", "flood"), ("0", "announce"), ("0.5", "compact")];
+    for (gamma, relay) in cases.into_iter().take(sized(1, cases.len())) {
         let settings = [
             ("relay", relay),
             ("nodes", "8"),

@@ -1,5 +1,6 @@
 //! Tests of the response budget with fast, slow and non-reading peers.
 
+use quarry_core::util::limits::sized;
 use quarry_core::util::millis;
 
 use super::*;
@@ -295,7 +296,7 @@ fn limits_hold_and_nothing_leaks() {
     };
     let mut budget = ResponseBudget::default();
     let mut building = Vec::new();
-    for time in 0..20_000 {
+    for time in 0..sized(4_000, 20_000) {
         let now = 10 * time;
         match random(8) {
             0..=2 => {

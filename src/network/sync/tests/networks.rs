@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use crate::testing::sized;
 use itertools::Itertools;
+use quarry_core::util::limits::sized;
 
 use super::sim::{END, LAST_BLOCKS, Report, SECOND, World};
 
@@ -56,7 +56,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
 /// Covers scenario P17.
 #[test]
 fn networks_converge_for_every_seed() {
-    let (first, count) = (setting(FIRST), sized(4, setting(SEEDS)));
+    let (first, count) = (setting(FIRST), sized(1, setting(SEEDS)));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
     let started = Instant::now();
@@ -164,7 +164,7 @@ impl Results {
 /// Covers scenario P17.
 #[test]
 fn regression_seeds_converge() {
-    for seed in [72, 284, 762, 1239].into_iter().take(sized(1, 4)) {
+    for seed in [72, 284, 762, 1239] {
         run(seed, None);
     }
 }
