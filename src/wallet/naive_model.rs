@@ -1,5 +1,9 @@
-//! A naive wallet for property tests. It has no indexes: each answer comes from a search of the
-//! whole chain and mempool.
+//! A naive wallet, with which property tests compare the real transaction store. It has no indexes:
+//! each answer comes from a search of the whole chain and mempool.
+//!
+//! A transaction is *live* if it is in the active chain or the mempool, and *dead* otherwise. It is
+//! *foreign* if it neither pays the wallet nor spends its coins. A *reward* is a coinbase
+//! transaction.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,9 +39,11 @@ pub struct NaiveWallet {
     outputs: BTreeMap<OutPoint, u64>,
     /// The transactions of the chain and the mempool.
     live: Vec<LiveTx>,
+    /// The height of the tip at the last call of `observe`.
     height: u32,
 }
 
+/// Returns the outputs that a transaction spends, which for a coinbase are none.
 fn inputs(tx: &Transaction) -> Vec<OutPoint> {
     tx.inputs
         .iter()
@@ -52,19 +58,23 @@ impl NaiveWallet {
         self.live.clear();
     }
 
-    /// Allows the wallet to forget the transactions of others that no stored block has, as at a load.
+    /// Allows the store to forget the foreign transactions that were never in a stored block. Call
+    /// this when the wallet is loaded again: the store keeps foreign ancestors only in memory, and
+    /// can recover only those that the node's blocks contain.
     pub fn forget_unstored(&mut self) {
         let unstored = self.foreign.keys().filter(|txid| !self.stored.contains(*txid));
         self.forgotten.extend(unstored);
     }
 
-    /// Allows the wallet to forget all transactions of others, as on a node without the old blocks.
+    /// Allows the store to forget all foreign transactions. Call this when the wallet moves to a
+    /// node that lacks the old blocks.
     pub fn forget_stored(&mut self) {
         self.stored.clear();
         self.forget_unstored();
     }
 
-    /// Looks at the chain, from height 1, and at the mempool, which lists parents first.
+    /// Updates the model to the node's current state. `blocks` is the active chain from height 1,
+    /// `pool` is the mempool with parents first, and `owns` identifies the wallet's addresses.
     pub fn observe(
         &mut self,
         blocks: &[Block],
@@ -96,6 +106,7 @@ impl NaiveWallet {
         }
     }
 
+    /// Records a live transaction as the wallet's or as foreign.
     fn see(&mut self, tx: &Transaction, status: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = tx.txid();
         let mut concerns_wallet = inputs(tx).iter().any(|point| self.outputs.contains_key(point));
@@ -161,8 +172,11 @@ impl NaiveWallet {
             .collect()
     }
 
-    /// Returns the status that the store must have. The store may have saved a real conflict of an
-    /// ancestor before it forgot that ancestor.
+    /// Returns the status that the store must have for a transaction.
+    ///
+    /// This is normally `status`. However, the store may have saved the conflict of a foreign
+    /// ancestor before it forgot that ancestor, and then knows more than `status` requires. Its
+    /// answer is accepted if the conflict is real, and in a lower block than any required one.
     fn expected_status(&self, txid: &Txid, store: &TxStore) -> TxStatus {
         let status = self.status(txid);
         let Some(conflict) = store.status(txid).and_then(|stored| stored.conflicting_block())
@@ -176,18 +190,25 @@ impl NaiveWallet {
         if is_real && is_lowest { TxStatus::Conflicted { with: Some(conflict) } } else { status }
     }
 
+    /// Whether a transaction is not yet marked as abandoned, but descends from one that is.
     fn inherits_abandonment(&self, txid: &Txid) -> bool {
         let is_abandoned = |txid: &Txid| self.abandoned.contains(txid);
         !is_abandoned(txid) && self.dead_lineage(*txid).iter().any(is_abandoned)
     }
 
+    /// Returns the status of a wallet transaction. The first rule that applies decides:
+    ///
+    /// 1. A live transaction is confirmed or in the mempool.
+    /// 2. It is conflicted if a block double-spends it or an ancestor.
+    /// 3. It is abandoned if it is marked so, or if it is or descends from a dead reward.
+    /// 4. It is conflicted if the mempool double-spends it or an ancestor in the wallet.
+    /// 5. Otherwise it is inactive (`TxStatus::Sent`).
     pub fn status(&self, txid: &Txid) -> TxStatus {
         if let Some(status) = self.live_status(txid) {
             return status;
         }
-        let with = self.conflicting_blocks(*txid, &self.forgotten).first().copied();
-        if with.is_some() {
-            return TxStatus::Conflicted { with };
+        if let Some(lowest_block) = self.conflicting_blocks(*txid, &self.forgotten).first() {
+            return TxStatus::Conflicted { with: Some(*lowest_block) };
         }
 
         let lineage = self.dead_lineage(*txid);
@@ -203,13 +224,16 @@ impl NaiveWallet {
         if is_double_spent { TxStatus::Conflicted { with: None } } else { TxStatus::Sent }
     }
 
+    /// Whether no other party can double-spend a transaction: it is confirmed, or it spends only
+    /// the wallet's outputs of trusted transactions.
     fn is_trusted(&self, txid: &Txid) -> bool {
         let is_trusted_output =
             |point: &OutPoint| self.outputs.contains_key(point) && self.is_trusted(&point.txid);
         self.status(txid).is_confirmed() || inputs(&self.known[txid]).iter().all(is_trusted_output)
     }
 
-    /// Asserts that the store has the same transactions, conflicts, coins and balances.
+    /// Asserts that the store has the same transactions, conflicts, coins and balances. A reward
+    /// needs `maturity` confirmations to be spent. `context` is printed if an assertion fails.
     pub fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
         let statuses: BTreeMap<Txid, TxStatus> =
             self.known.keys().map(|txid| (*txid, self.expected_status(txid, store))).collect();
@@ -268,7 +292,8 @@ impl NaiveWallet {
             let is_coinbase = self.known[&point.txid].is_coinbase();
             let is_immature = match statuses[&point.txid] {
                 TxStatus::Block { height, .. } => {
-                    is_coinbase && self.height + 1 - height < maturity
+                    let confirmations = self.height + 1 - height;
+                    is_coinbase && confirmations < maturity
                 }
                 TxStatus::Mempool => false,
                 _ => continue,
@@ -296,6 +321,14 @@ impl NaiveWallet {
 /// Asserts that the stored totals equal sums over every transaction and coin.
 fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
     let history: Vec<_> = store.history().collect();
+    assert_reward_totals_match(store, &history, context);
+    assert_payments_match(store, &history, context);
+    assert_trusted_balances_match(store, &history, context);
+    assert_received_matches(store, &history, maturity, context);
+}
+
+/// Asserts the number and the value of the rewards that the chain has, and of those that it lacks.
+fn assert_reward_totals_match(store: &TxStore, history: &[Cow<'_, WalletTx>], context: &str) {
     let [in_chain, missing] = store.reward_totals();
     for (total, is_confirmed) in [(in_chain, true), (missing, false)] {
         let rewards =
@@ -307,22 +340,36 @@ fn assert_totals_match_history(store: &TxStore, maturity: u32, context: &str) {
             "{context}"
         );
     }
+}
 
+/// Asserts that the store lists exactly the transactions other than rewards as payments.
+fn assert_payments_match(store: &TxStore, history: &[Cow<'_, WalletTx>], context: &str) {
     let payments: BTreeSet<_> =
         history.iter().filter(|tx| !tx.is_coinbase).map(|tx| tx.txid).collect();
     assert_eq!(payments, store.newest_payments().map(|tx| tx.txid).collect(), "{context}");
+}
 
+/// Asserts that the trusted balance of each paid address is the sum of its trusted, mature coins.
+fn assert_trusted_balances_match(store: &TxStore, history: &[Cow<'_, WalletTx>], context: &str) {
     let mut trusted: BTreeMap<_, _> =
         history.iter().flat_map(|tx| &tx.credits).map(|credit| (credit.hash, 0)).collect();
     for listed in store.unspent().filter(|listed| listed.is_trusted && !listed.is_immature) {
         *trusted.entry(listed.coin.pubkey_hash).or_default() += listed.coin.value.units();
     }
     assert_eq!(store.trusted_by_address(), trusted, "{context}");
+}
 
-    let addresses = trusted.into_keys().collect();
+/// Asserts what each address has received, for several filters and at each level of detail.
+fn assert_received_matches(
+    store: &TxStore,
+    history: &[Cow<'_, WalletTx>],
+    maturity: u32,
+    context: &str,
+) {
+    let addresses = history.iter().flat_map(|tx| &tx.credits).map(|credit| credit.hash).collect();
     for (min_confirmations, include_immature) in [(0, false), (1, true), (4, false)] {
         let mut expected =
-            expected_received(store, &history, maturity, min_confirmations, include_immature);
+            expected_received(store, history, maturity, min_confirmations, include_immature);
         let actual =
             |detail| store.received(&addresses, min_confirmations, include_immature, detail);
         assert_eq!(actual(Detail::Txids), expected, "{context}");

@@ -1,5 +1,9 @@
-//! A payment that is abandoned under one name of a wallet is abandoned under all. Each name has its
-//! own files, so the name that abandons it writes to the journals of the others.
+//! Keeps a payment abandoned under all the names of a wallet, so that none of them rebroadcasts it.
+//!
+//! A wallet's *other names* are wallets in the same data directory that are copies of it, each with
+//! its own files. The *journal* is the wallet's file of outgoing transactions and idempotency keys.
+//! The wallet that abandons a payment writes to the journals of its other names, and they adopt
+//! that entry at their next sync.
 
 use quarry_core::primitives::{ChainId, Txid};
 

@@ -27,7 +27,7 @@ pub struct AddressDisplay {
 }
 
 impl AddressDisplay {
-    /// `source` is the parent descriptor and the address's derivation index.
+    /// Formats an address. `source` is its parent descriptor and its derivation index, if known.
     pub fn new(hash: &PubkeyHash, source: Option<(&Descriptor, u32)>, spec: &ChainSpec) -> Self {
         let solvable = source.filter(|(descriptor, _)| descriptor.is_solvable());
         Self {

@@ -9,15 +9,18 @@ use super::error::Error;
 use super::open::OpenWallet;
 use crate::{Branch, Wallet};
 
-/// Draws an address that nobody has paid on this network, and gives it `label` unless that is empty.
+/// Reveals the wallet's next address that nobody has paid on this network, and gives it `label`
+/// unless that is empty.
 pub fn draw(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     branch: Branch,
     label: &str,
 ) -> Result<PubkeyHash, Error> {
-    // Networks share some addresses, and another copy of the wallet may have drawn one of those. There
-    // are finitely many, so the loop ends. Any other address is new, because the wallet is synced.
+    // The wallet may return an address that it has already revealed on another network, which
+    // leaves its ranges unchanged. Another copy of the wallet may have used that address here, in
+    // which case it is skipped. There are finitely many such addresses, so the loop ends. A newly
+    // derived address needs no check, because the wallet is synced.
     loop {
         let old_ranges = open.wallet.address_ranges(open.coin_type);
         let hash = match label {

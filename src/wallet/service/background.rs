@@ -18,8 +18,10 @@ use super::sync::retry_delay;
 const MAX_SKIPPED_EVENTS: usize = 64;
 /// Minimum interval between sync passes, so that events are processed in batches.
 const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
-/// Blocks per interval from which idle wallets wait for a download to end: a quarter of the event
-/// log. With fewer, the log would retain large blocks for the waiting wallets.
+/// The number of new blocks per `FAST_DOWNLOAD_INTERVAL` from which a download counts as fast, and
+/// idle wallets stop syncing until it ends. It is a quarter of the event log's capacity. In a
+/// slower download the blocks can be large, and the log would keep them in memory for the waiting
+/// wallets.
 const FAST_DOWNLOAD_BLOCKS: u32 = 2_000;
 const FAST_DOWNLOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between rebroadcasts of inactive outgoing transactions.
@@ -63,7 +65,8 @@ impl WalletService {
         let mut height_before = height();
         let mut measured_at = Instant::now();
         loop {
-            // A pass is much shorter than `FAST_DOWNLOAD_INTERVAL`, so one measurement spans several.
+            // A pass is much shorter than `FAST_DOWNLOAD_INTERVAL`, so one measurement spans
+            // several.
             if measured_at.elapsed() >= FAST_DOWNLOAD_INTERVAL {
                 height_before = height();
                 measured_at = Instant::now();
@@ -105,11 +108,12 @@ impl WalletService {
     }
 }
 
-/// Waits as long as the chain grows by at least [`FAST_DOWNLOAD_BLOCKS`]: first since `last_height`,
-/// and then in each `interval`.
+/// Waits as long as the chain grows by at least [`FAST_DOWNLOAD_BLOCKS`]: first since
+/// `last_height`, and then in each `interval`.
 ///
-/// During such a download, wallets would miss events again and again, and each time look up thousands
-/// of addresses. One lookup afterwards costs nothing for a block that does not concern them.
+/// During such a download, wallets would miss events again and again, and each time look up
+/// thousands of addresses. One lookup afterwards costs nothing for a block that does not concern
+/// them.
 async fn wait_out_download(
     mut last_height: u32,
     interval: Duration,

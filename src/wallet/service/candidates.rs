@@ -19,20 +19,22 @@ const GROUP_SIZE: usize = 1_000;
 /// Bitcoin's coinbase maturity, which keeps rewards from being spent while a reorg is likely.
 const SAFE_MATURITY: u32 = 100;
 
-/// Returns a coin's [origin](TxStore::origin). On a chain like `regtest`, which forks only on demand
-/// and whose consensus rules protect rewards, it is `None`: all coins are then equal, as in Bitcoin
-/// Core.
+/// Returns a coin's *origin*: the height of the highest block whose loss in a reorg could erase it.
+///
+/// Returns `None` on a chain like `regtest`, which forks only on demand, and whose coinbase
+/// maturity is as long as Bitcoin's. All coins there are equally safe, as in Bitcoin Core.
 pub fn origin(
     context: &WalletContext,
     store: &TxStore,
     point: OutPoint,
     coin: Coin,
 ) -> Option<u32> {
-    let matters = context.retargets() || context.spec().coinbase_maturity < SAFE_MATURITY;
-    matters.then(|| store.origin(point, coin))
+    let has_reorg_risk = context.retargets() || context.spec().coinbase_maturity < SAFE_MATURITY;
+    has_reorg_risk.then(|| store.origin(point, coin))
 }
 
-/// The coins of one address or of all that `is_eligible` accepts.
+/// The coins that a payment may spend: those that `is_eligible` accepts, of `address` if that is
+/// set, and otherwise of the whole wallet.
 pub(super) struct Candidates<'a> {
     pub(super) store: &'a TxStore,
     pub(super) address: Option<PubkeyHash>,
@@ -40,11 +42,12 @@ pub(super) struct Candidates<'a> {
 }
 
 impl Candidates<'_> {
-    /// Returns the largest and the safest confirmed coins, the nearest ones on each side of `target`,
-    /// and all unconfirmed ones.
+    /// Returns the largest and the safest confirmed coins, the nearest ones on each side of
+    /// `target`, and all unconfirmed ones.
     pub(super) fn near(&self, target: Amount) -> Vec<ListedCoin> {
         let group = |start, order| self.confirmed(start, order).take(GROUP_SIZE);
         let mut coins: Vec<ListedCoin> = group(Amount::MAX, Order::Descending).collect();
+        // A group that is not full already has every confirmed coin.
         if coins.len() == GROUP_SIZE {
             coins.extend(group(target, Order::Descending).chain(group(target, Order::Ascending)));
             coins.extend(self.safest().take(GROUP_SIZE));
@@ -89,6 +92,7 @@ impl Candidates<'_> {
         PaymentError::NotEnoughFunds { available, needed }
     }
 
+    /// Returns the eligible confirmed coins, sorted by value in `order`, from the value `start` on.
     fn confirmed(&self, start: Amount, order: Order) -> impl Iterator<Item = ListedCoin> {
         self.store
             .unspent_by_value(self.address, start, order)

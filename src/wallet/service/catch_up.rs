@@ -1,5 +1,8 @@
-//! Whether the node is in sync with its network. Until it is, it may lack the payment of an ID, and
-//! may not know that some of the wallet's coins are spent.
+//! Checks whether the node is in sync with its network, and lets a payment wait until it is.
+//!
+//! A node that is behind may not yet have the transaction that an earlier request with the same
+//! idempotency key has sent, so a retry could pay twice. It may also select coins that are already
+//! spent in a block that it has not downloaded.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -7,12 +10,13 @@ use std::time::{Duration, Instant};
 use super::context::{Progress, WalletContext};
 use super::error::Error;
 
-/// The longest wait. It covers the search for peers after a start, and a download request that
-/// stalls. A longer one would outlast the timeouts of RPC clients.
+/// How long `wait` waits for the node to catch up. This is enough to find peers after a start, or
+/// to recover from a stalled block request. A longer wait would outlast the timeouts of RPC
+/// clients.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How far the node is from its network.
+/// How far the node is behind its network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lag {
     /// The node has all the blocks and transactions that it knows of.
@@ -24,17 +28,22 @@ pub enum Lag {
 }
 
 impl Lag {
-    /// Measures the lag. The result holds for the wallets that are synced afterwards.
+    /// Measures the node's current lag. Blocking.
+    ///
+    /// Call this before syncing the wallet. After `Lag::None`, the sync then includes everything
+    /// that the network had. In the other order, a block could arrive between the two steps, and
+    /// the wallet would lack it although the node reports no lag.
     pub fn of(context: &WalletContext) -> Result<Self, Error> {
         Self::with_progress(context, context.peers.progress())
     }
 
+    /// Derives the lag from the given download progress and the state of the mempool.
     fn with_progress(context: &WalletContext, progress: Progress) -> Result<Self, Error> {
         if progress.is_behind {
             return Ok(Self::Long);
         }
-        let is_loading = !context.mempool.info_blocking()?.is_loaded;
-        if progress.is_connecting || progress.height < progress.target || is_loading {
+        let is_mempool_loading = !context.mempool.info_blocking()?.is_loaded;
+        if progress.is_connecting || progress.height < progress.target || is_mempool_loading {
             Ok(Self::Brief)
         } else {
             Ok(Self::None)
@@ -51,10 +60,12 @@ pub fn wait(context: &WalletContext) -> Result<(), Error> {
 }
 
 fn wait_until(context: &WalletContext, deadline: Instant) -> Result<(), Error> {
+    // The height to reach. It has no limit until the node has heard from its peers.
     let mut sync_target = u32::MAX;
     loop {
         let mut progress = context.peers.progress();
-        // On a busy chain, a block is always on its way, so the target must not rise with the tip.
+        // Keep the lowest target that peers have reported during this wait. On a busy chain, a new
+        // block is always on its way, so a target that rose with it might never be reached.
         if !progress.is_connecting {
             sync_target = sync_target.min(progress.target);
             progress.target = sync_target;

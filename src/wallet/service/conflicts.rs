@@ -1,5 +1,5 @@
-//! Finds the blocks that double-spend the non-wallet inputs of wallet transactions, or the inputs of
-//! their ancestors. Such a block may involve no wallet address, so a rescan skips it.
+//! Finds the blocks that double-spend the non-wallet inputs of wallet transactions, or the inputs
+//! of their ancestors. Such a block may involve no wallet address, so a rescan skips it.
 
 use quarry_chain::ChainReader;
 use quarry_core::primitives::{OutPoint, Transaction, Txid};
@@ -39,8 +39,8 @@ pub(super) fn find_conflicts(
     Ok(())
 }
 
-/// Finds the spend of an output in the store's chain. The store sees a block above its tip when it
-/// connects that block.
+/// Finds the confirmed transaction that spends `point`, at or below the store's tip. A later spend
+/// is ignored, because the store detects it when it connects that block.
 fn find_spend(
     context: &WalletContext,
     view: &ChainReader,
@@ -55,9 +55,9 @@ fn find_spend(
     Ok(is_in_chain_of(context, tx_store.tip_hash(), &spend).then_some(spend))
 }
 
-/// Offers a new mempool transaction and its mempool ancestors to the store, which keeps those that a
-/// wallet transaction descends from. This cannot wait: once a block double-spends them, the mempool no
-/// longer has them.
+/// Offers a new mempool transaction and its mempool ancestors to the store, which keeps those that
+/// a wallet transaction descends from. This cannot wait: once a block double-spends them, the
+/// mempool no longer has them.
 pub(super) fn trace_in_mempool(
     context: &WalletContext,
     tx_store: &mut TxStore,
@@ -91,7 +91,7 @@ pub(super) fn trace_in_side_blocks(context: &WalletContext, tx_store: &mut TxSto
     if !tx_store.unknown_parents().any(|txid| is_missing(&txid)) {
         return;
     }
-    // Blocks that cannot be read are no evidence.
+    // If the blocks cannot be read, the ancestors stay unknown, which can only hide a conflict.
     for tx in side_blocks::transactions(&view).unwrap_or_default() {
         if !tx.is_reward && tx_store.lacks_ancestor(tx.txid) && is_missing(&tx.txid) {
             tx_store.add_ancestor(tx.txid, tx.inputs);

@@ -85,7 +85,8 @@ impl WalletContext {
         Ok(())
     }
 
-    /// Whether the difficulty retargets. Such a network has independent miners, and its height can fall.
+    /// Whether the difficulty adjusts, unlike on a test chain such as `regtest`. Such a network has
+    /// independent miners, and a reorg can move it to a shorter chain with more work.
     pub(super) fn retargets(&self) -> bool {
         self.spec().retarget != Retarget::Fixed
     }

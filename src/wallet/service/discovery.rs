@@ -1,5 +1,9 @@
 //! Address discovery: which addresses a wallet watches beyond those that it has revealed, and which
 //! of them have been paid.
+//!
+//! An address is *revealed* once the wallet has handed it out or seen it paid. The *lookahead* is
+//! the next `LOOKAHEAD` addresses after those, which another copy of the wallet may have revealed.
+//! The *phrase* is the wallet's recovery phrase.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
@@ -25,8 +29,8 @@ pub(super) struct Discovery {
     extent: AddressRanges,
     /// Addresses that are watched but not yet revealed.
     lookahead: HashSet<PubkeyHash>,
-    /// The unrevealed addresses that [`Self::owns`] has accepted. They are in a cell, because the store
-    /// takes that predicate as a `Fn`.
+    /// The unrevealed addresses that [`Self::owns`] has accepted. They are in a cell, because the
+    /// store takes that predicate as a `Fn`.
     paid: RefCell<BTreeSet<PubkeyHash>>,
 }
 
@@ -74,14 +78,16 @@ impl Discovery {
         }
     }
 
-    /// Reveals the addresses that [`Self::owns`] has noted. Returns whether the wallet has gained any.
+    /// Reveals the addresses that [`Self::owns`] has noted. Returns whether the wallet has gained
+    /// any.
     pub(super) fn reveal_paid(&self, wallet: &mut Wallet) -> Result<bool, Error> {
         let paid: Vec<PubkeyHash> = self.paid.take().into_iter().collect();
         Ok(!paid.is_empty() && wallet.mark_used(self.coin_type, &paid)?)
     }
 
-    /// Reveals the addresses that the chain pays, and [extends the lookahead](Self::extend). A rescan
-    /// would find only one gap limit of them at a time.
+    /// Reveals all the addresses that the chain pays, at once: a rescan would find only one
+    /// lookahead of them at a time. Then calls `extend` for a store at `height`, and returns its
+    /// result.
     pub(super) fn reveal_used(
         &mut self,
         context: &WalletContext,
@@ -122,7 +128,8 @@ impl Discovery {
         let newly_revealed = new_external.max(new_change);
         let old_extent = (!self.lookahead.is_empty()).then_some(&self.extent);
         match old_extent {
-            // The wallet had no account for this network. A restored phrase may have old history there.
+            // The wallet had no account for this network. A restored phrase may have old history
+            // there.
             None if newly_revealed > 0 => return Ok(false),
             Some(old_extent) if newly_revealed > LOOKAHEAD => {
                 added.extend(revealed_beyond_lookahead(wallet, coin_type, old_extent));
@@ -170,14 +177,17 @@ pub(super) fn search_if_restored(
     Ok(())
 }
 
-/// Searches far beyond the lookahead, which is too slow for every load. Such gaps come from labelled
-/// addresses of other networks, and from releases up to 0.7.0, in which no networks shared an address.
+/// Searches for paid addresses far beyond the lookahead, which is too slow to do at every load.
+///
+/// A long run of addresses can be unused on this network because they were labelled on other
+/// networks. Releases up to 0.7.0 also left such gaps, because they never used an address on more
+/// than one network.
 pub(super) fn search_widely(view: &ChainReader, wallet: &mut Wallet) -> Result<(), Error> {
     discover_derived(view, wallet, wide_gap()).map(drop)
 }
 
-/// Reveals the addresses of the phrase that the chain pays. If there is none, returns the unrevealed
-/// addresses that it has tried, because deriving them is much of the cost of a start.
+/// Reveals the addresses of the phrase that the chain pays. If there is none, returns the
+/// unrevealed addresses that it has tried, because deriving them is much of the cost of a start.
 fn discover_derived(
     view: &ChainReader,
     wallet: &mut Wallet,
@@ -207,8 +217,8 @@ fn discover_imported(
     last_error.map_or(Ok(()), Err)
 }
 
-/// Adapts a fallible lookup to the wallet's searches, whose predicates cannot fail. An error is stored
-/// in `last_error`.
+/// Adapts a fallible lookup to the wallet's searches, whose predicates cannot fail. An error is
+/// stored in `last_error`.
 fn false_on_error(result: Result<bool, Error>, last_error: &mut Option<Error>) -> bool {
     result.unwrap_or_else(|error| {
         *last_error = Some(error);

@@ -33,10 +33,15 @@ pub enum Error {
         "No wallet is loaded. Load a wallet using loadwallet or create a new one with createwallet."
     )]
     NoneLoaded,
-    #[error("Wallet file verification failed. Failed to load database path '{}'. Path does not exist.", .0.display())]
+    #[error(
+        "Wallet file verification failed. Failed to load database path '{}'. Path does not \
+         exist.",
+        .0.display()
+    )]
     FileNotFound(PathBuf),
     #[error(
-        "Multiple wallets are loaded. Please select which wallet to use by requesting the RPC through the /wallet/<walletname> URI path."
+        "Multiple wallets are loaded. Please select which wallet to use by requesting the RPC \
+         through the /wallet/<walletname> URI path."
     )]
     NotSpecified,
     #[error("Wallet \"{0}\" is already loaded.")]
@@ -50,17 +55,21 @@ pub enum Error {
     #[error("Invalid or non-wallet transaction id")]
     UnknownTransaction,
     #[error(
-        "the cursor is not from this wallet's history: it belongs to another wallet or network, or a reset or a restore has replaced that history; discard the states that you have kept, and start without a cursor"
+        "the cursor is not from this wallet's history: it belongs to another wallet or network, \
+         or a reset or a restore has replaced that history; discard the states that you have \
+         kept, and start without a cursor"
     )]
     ForeignCursor,
     #[error(
-        "cannot write the wallet's history, so its changes are held back; the node's log has the cause, such as a full disk"
+        "cannot write the wallet's history, so its changes are held back; the node's log has the \
+         cause, such as a full disk"
     )]
     Unsaved,
     #[error("Transaction not eligible for abandonment")]
     NotAbandonable,
     #[error(
-        "Unconfirmed UTXOs are available, but spending them creates a chain of transactions that will be rejected by the mempool (too-long-mempool-chain); wait for the next block"
+        "Unconfirmed UTXOs are available, but spending them creates a chain of transactions that \
+         will be rejected by the mempool (too-long-mempool-chain); wait for the next block"
     )]
     MempoolChainLimit,
     #[error("No changes were made: {0}")]
@@ -76,26 +85,41 @@ pub enum Error {
     #[error("the transaction was rejected: {} ({})", .0.reject_reason(), .0)]
     Rejected(RejectError),
     #[error(
-        "the transaction was rejected: {} ({}). Another one has just spent the same coins, so nothing was sent; a higher fee would replace that transaction", .0.reject_reason(), .0
+        "the transaction was rejected: {} ({}). Another one has just spent the same coins, so \
+         nothing was sent; a higher fee would replace that transaction",
+        .0.reject_reason(), .0
     )]
     Conflict(RejectError),
-    #[error("the ID {} belongs to the payment {txid}, which has another recipient or amount", quoted(.id))]
+    #[error(
+        "the ID {} belongs to the payment {txid}, which has another recipient or amount",
+        quoted(.id)
+    )]
     IdInUse { id: String, txid: Txid },
-    #[error("the payment {txid} with the ID {} is {state}; it may still arrive, so another payment could pay twice; a test that uses its IDs again can pass --forget-ids to `reset` or `snapshot restore`", quoted(.id))]
+    #[error(
+        "the payment {txid} with the ID {} is {state}; it may still arrive, so another payment \
+         could pay twice; a test that uses its IDs again can pass --forget-ids to `reset` or \
+         `snapshot restore`",
+        quoted(.id)
+    )]
     IdFailed { id: String, txid: Txid, state: String },
     #[error(
-        "the node is catching up with its network, which may have a payment with this ID; try again with the same ID"
+        "the node is catching up with its network, which may have a payment with this ID; try \
+         again with the same ID"
     )]
     CatchingUp,
     #[error(
-        "nothing was sent: the payment {txid} has the same recipient and amount, and is {state}. It can still arrive, so wait for it. If this is another order, give it a new ID (`send --id`). `abandontransaction {txid}` also allows a repeat, but both payments arrive if another node confirms the first"
+        "nothing was sent: the payment {txid} has the same recipient and amount, and is {state}. \
+         It can still arrive, so wait for it. If this is another order, give it a new ID (`send \
+         --id`). `abandontransaction {txid}` also allows a repeat, but both payments arrive if \
+         another node confirms the first"
     )]
     RepeatsWaiting { txid: Txid, state: String },
     #[error("{0} is not an address of this wallet")]
     ForeignAddress(Address),
     /// Insufficient funds (`source`) while the stuck transaction `txid` reserves wallet coins.
     #[error(
-        "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: call the RPC method `abandontransaction {txid}` to free them"
+        "a stuck transaction reserves wallet coins, because a reorg removed another of its \
+         inputs: call the RPC method `abandontransaction {txid}` to free them"
     )]
     StuckTransaction { source: Box<Error>, txid: Txid },
 }
@@ -119,13 +143,15 @@ pub enum BumpError {
     #[error("Transaction has descendants in the wallet")]
     WalletDescendants,
     #[error(
-        "Transaction has descendants in the wallet; bump the last of them, {0}, whose fee also pays for its ancestors"
+        "Transaction has descendants in the wallet; bump the last of them, {0}, whose fee also \
+         pays for its ancestors"
     )]
     BumpDescendant(Txid),
     #[error("Change position is out of range")]
     ChangeIndex,
     #[error(
-        "Insufficient total fee {fee}, must be at least {minimum} (oldFee {old} + incrementalFee {increment})"
+        "Insufficient total fee {fee}, must be at least {minimum} (oldFee {old} + incrementalFee \
+         {increment})"
     )]
     FeeTooLow { fee: Amount, minimum: Amount, old: Amount, increment: Amount },
     #[error(

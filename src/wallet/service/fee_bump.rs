@@ -87,12 +87,15 @@ struct Outputs {
 /// A wallet transaction whose inputs no block has spent.
 struct Original {
     tx: Transaction,
+    /// The coins that it spends, in input order.
     coins: Vec<WalletCoin>,
     outputs: Vec<(PubkeyHash, Amount)>,
     fee: Amount,
 }
 
 impl Original {
+    /// Looks up a wallet transaction and the coins that it spends. Also checks that `change_index`,
+    /// if given, is one of its outputs.
     fn find(
         context: &WalletContext,
         open: &OpenWallet<'_>,
@@ -139,6 +142,7 @@ impl Original {
             return Err(error.into());
         }
         let entry = context.mempool.entry_blocking(*txid)?;
+        // The count includes the transaction itself.
         if entry.is_some_and(|entry| entry.descendants.count > 1) {
             return Err(BumpError::MempoolDescendants.into());
         }
@@ -175,8 +179,8 @@ impl Original {
                 return Ok((rate.max(FeeRate::per_kilobyte(raised)), minimum));
             }
         };
-        let owed = ancestor_fee(context, &self.coins, rate)?;
-        let fee = rate.fee(bytes)?.checked_add(owed).unwrap_or(Amount::MAX);
+        let owed_for_ancestors = ancestor_fee(context, &self.coins, rate)?;
+        let fee = rate.fee(bytes)?.checked_add(owed_for_ancestors).unwrap_or(Amount::MAX);
         if fee < minimum {
             let error = BumpError::FeeTooLow { fee, minimum, old: self.fee, increment };
             return Err(error.into());
@@ -210,7 +214,8 @@ impl Original {
 
         let mut fee_payers = Vec::new();
         match (change_index, recipients.as_mut_slice()) {
-            // A sole output pays the fee. The original fee must not come back as a second output.
+            // The change is the only output, so it becomes a recipient that pays the fee. It starts
+            // at the inputs' whole value, or else the original fee would return as new change.
             (Some(_), [(_, amount)]) => {
                 if bump.outputs.is_none() {
                     *amount = sum(&self.coins)?;

@@ -1,4 +1,8 @@
 //! Saves the transaction store's records to the wallet's history, and restores them.
+//!
+//! The *history* is the append-only file with a record of each wallet transaction. It keeps what a
+//! rescan cannot recover, such as the time first seen. The *journal* is the wallet's file of
+//! outgoing transactions and idempotency keys. A *reward* is a coinbase transaction.
 
 use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash, Txid};
 use quarry_core::util::log;
@@ -12,14 +16,18 @@ use super::index::Index;
 use super::journal::record_outgoing;
 use crate::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
 
-/// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them again.
+/// The rewards that a rescan saves as it reads their blocks, so that [`save`] need not read them
+/// again.
 pub(super) struct NewRewards {
-    /// Unset if the unread part of the history may have them already, or if it cannot be written.
+    /// Whether rewards are saved here. It is `false` if the part of the history that has not been
+    /// restored yet may already contain them, or after a write has failed.
     is_enabled: bool,
     pending: Vec<(Txid, TxRecord)>,
 }
 
 impl NewRewards {
+    /// Starts an empty queue. If the history has nothing left to restore, this also notes that in
+    /// `index`.
     pub(super) fn start(
         context: &WalletContext,
         wallet: &Wallet,
@@ -110,7 +118,7 @@ pub(super) fn save(
 ) -> Result<(), Error> {
     let mut progress = ProgressLog::start();
     let total = tx_store.transaction_count() as u64;
-    let mut done = 0;
+    let mut saved_count = 0;
     // Each round shortens the list of unsaved transactions.
     loop {
         let batch = tx_store.unsaved();
@@ -118,19 +126,20 @@ pub(super) fn save(
         if batch.is_empty() {
             return index.checkpoint_if_due(wallet, tx_store);
         }
-        if done > 0 {
+        if saved_count > 0 {
             context.check_shutdown()?;
-            progress.log("writing the wallet's history", done, total);
+            progress.log("writing the wallet's history", saved_count, total);
         }
         save_batch(context, wallet, tx_store, &batch)?;
         for tx in &batch {
             tx_store.mark_saved(&tx.txid, &tx.status);
         }
         index.checkpoint_if_due(wallet, tx_store)?;
-        done += batch.len() as u64;
+        saved_count += batch.len() as u64;
     }
 }
 
+/// Appends the records of `batch` to the history, after updating the journal to match them.
 fn save_batch(
     context: &WalletContext,
     wallet: &mut Wallet,
@@ -152,8 +161,8 @@ fn save_batch(
     let chain = context.spec().chain_id();
     for tx in batch {
         if let Some(record) = tx_store.record(tx, &mut read)? {
-            // If the journal has the abandonment already, it has been shared with the wallet's other
-            // names, or has come from one of them.
+            // If the journal has the abandonment already, it has been shared with the wallet's
+            // other names, or has come from one of them.
             let sent = wallet.outgoing_payment(&chain, &tx.txid);
             if record.abandoned && sent.is_none_or(|sent| !sent.abandoned) {
                 newly_abandoned.push(tx.txid);
@@ -174,8 +183,9 @@ fn save_batch(
     Ok(wallet.append_history(chain, &records)?)
 }
 
-/// Returns the journal entry that a record calls for. Rebroadcasts read only the
-/// journal, so it also lists spends that were broadcast elsewhere.
+/// Returns the journal entry to write for a transaction, if any: either its abandonment has
+/// changed, or it is an outgoing mempool transaction that the journal lacks. The latter was
+/// broadcast elsewhere, and is added because rebroadcasts read only the journal.
 fn journal_update(
     chain: &ChainId,
     wallet: &Wallet,

@@ -1,4 +1,10 @@
 //! Idempotency keys: a request that repeats a key pays nothing, and gets the first receipt.
+//!
+//! Users know a key as the payment's *ID*. The *journal* is the wallet's file of outgoing
+//! transactions and idempotency keys. A *tag* is a hash of a payment's idempotency key, stored in
+//! the transaction's lock time and sequence number. It identifies a payment that the journal lacks.
+//! A wallet's *other names* are wallets in the same data directory that are copies of it, each with
+//! its own files.
 
 use std::borrow::Cow;
 use std::sync::{Mutex, MutexGuard};
@@ -20,12 +26,13 @@ use crate::{PaymentId, PaymentTag, SignedTransaction, WalletTx};
 /// The longest key in characters, as in Stripe's API.
 const MAX_CHARACTERS: usize = 255;
 
-/// The locks of the keys, by the first byte of a key's hash. A wallet's own lock is not enough, because
-/// it does not cover the wallet's other names.
+/// Locks that serialize the requests with one key. The first byte of the key's hash selects the
+/// lock. A wallet's own lock is not enough, because it does not cover the wallet's other names.
 static KEY_LOCKS: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 
-/// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around a
-/// key do not count, but they are stored, because old journals have keys that differ only in those.
+/// Returns `id` if it is a valid idempotency key, or else what is wrong with it. The blanks around
+/// a key do not count, but they are stored, because old journals have keys that differ only in
+/// those.
 pub fn check_payment_id(id: &str) -> Result<String, String> {
     let length = trim(id).chars().count();
     if length == 0 {
@@ -47,6 +54,7 @@ pub(crate) struct KeyedRequest {
 }
 
 impl KeyedRequest {
+    /// Takes the key's lock, and blocks while another request holds it.
     pub(super) fn new(id: String, request: &SpendRequest) -> Self {
         let [first_byte, ..] = sha256(trim(&id).as_bytes());
         let guard = lock(&KEY_LOCKS[usize::from(first_byte)]);
@@ -56,8 +64,8 @@ impl KeyedRequest {
     /// Returns the receipt of the payment that has used the key, if there is one.
     ///
     /// # Errors
-    /// That payment has other recipients or amounts, or has failed. Or the node lags, so that neither
-    /// the failure nor the absence of a payment is certain.
+    /// That payment has other recipients or amounts, or has failed. Or the node lags, so that
+    /// neither the failure nor the absence of a payment is certain.
     pub(super) fn first_receipt(
         &self,
         context: &WalletContext,
@@ -131,7 +139,8 @@ impl KeyedRequest {
         Ok(self.tag(open).expect("a wallet's accounts have valid xpubs"))
     }
 
-    /// Only the recipients and their amounts count, so that a retry may have a new fee estimate.
+    /// Returns the hash that shows whether a repeated key comes with the same request. It covers
+    /// only the recipients and their amounts, so that a retry may have a new fee estimate.
     fn request_hash(&self) -> String {
         let mut bytes = Vec::new();
         for (hash, amount) in self.request.recipients.iter().sorted() {
@@ -145,6 +154,7 @@ impl KeyedRequest {
         &self.id
     }
 
+    /// Returns the journal record that links the key to the transaction sent for it.
     pub(super) fn record(&self, context: &WalletContext, signed: &SignedTransaction) -> PaymentId {
         let change = signed.change.unwrap_or(Amount::ZERO);
         self.record_of(context.spec().chain_id(), signed.txid, signed.fee, change)
@@ -155,7 +165,7 @@ impl KeyedRequest {
     }
 }
 
-/// Returns the current version of the payment with the key `id`.
+/// Returns the transaction that was sent with the key `id`, or its replacement after a fee bump.
 pub fn find<'a>(
     context: &WalletContext,
     open: &'a OpenWallet<'_>,

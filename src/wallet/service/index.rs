@@ -1,6 +1,10 @@
 //! The wallet index: the database to which a large wallet moves its transactions, and
 //! from which it resumes at the next start (decision 31 in `docs/dev/decisions`).
 //!
+//! A *checkpoint* writes the rows that the transaction store has in memory to the index. A start
+//! resumes from the last checkpoint, and replays the later blocks and history records. The
+//! *history* is the append-only file with a record of each wallet transaction.
+//!
 //! It holds only what the chain and the wallet's history also hold. An index that does not match
 //! them or the wallet's keys, or that cannot be read, is deleted and built again.
 
@@ -29,16 +33,19 @@ fn checkpoint_rows() -> usize {
     small_in_tests(6_000, 24)
 }
 
-/// Rows replayed by a start at which a checkpoint is written. The limit is lower, because every later
-/// start would replay them again.
+/// Rows replayed by a start at which a checkpoint is written. The limit is lower, because every
+/// later start would replay them again.
 fn replayed_rows() -> usize {
     checkpoint_rows() / 20
 }
 
 /// The index of one wallet on one network. It exists on disk from its first checkpoint on.
 pub(super) struct Index {
+    /// The database's directory.
     dir: PathBuf,
+    /// The format version and the chain ID, which an existing database must match.
     identity: Vec<u8>,
+    /// `None` until a checkpoint has been loaded or written.
     db: Option<TableDb>,
     /// How many bytes of the history the store includes. `None` once that is all of them.
     pub(super) restored: Option<u64>,
@@ -90,14 +97,17 @@ impl Index {
                 Ok(_) | Err(Error::IndexUnreadable(_)) => *self = Self::new(context, wallet),
                 Err(error) => return Err(error),
             },
-            // The index may be intact.
+            // After a disk failure, or while it is in use, the index may be intact. Keep it.
             Err(error) if mentions_disk_failure(&error.to_string()) => {
                 return Err(self.error(error));
             }
             Err(error @ StorageError::InUse(_)) => return Err(self.error(error)),
             Err(error) => log::debug!(%error, "cannot open the wallet index"),
         }
-        log::info!(index = %self.dir.display(), "the wallet index is outdated or unreadable, and is built again");
+        log::info!(
+            index = %self.dir.display(),
+            "the wallet index is outdated or unreadable, and is built again"
+        );
         self.delete()?;
         Ok(None)
     }
@@ -135,8 +145,8 @@ impl Index {
         Ok(Some(store))
     }
 
-    /// Disconnects blocks from the store until its tip is on the view's chain, with checkpoints that
-    /// bound its memory. Returns `false` if the chain database lacks one of the blocks.
+    /// Disconnects blocks from the store until its tip is on the view's chain, with checkpoints
+    /// that bound its memory. Returns `false` if the chain database lacks one of the blocks.
     pub(super) fn rewind(
         &mut self,
         context: &WalletContext,
@@ -166,10 +176,12 @@ impl Index {
         self.is_stale |= self.is_open() && store.rows_in_memory() >= replayed_rows();
     }
 
+    /// Whether the store has many rows in memory, or has done work that a start should not repeat.
     pub(super) fn is_checkpoint_due(&self, store: &mut TxStore) -> bool {
         store.rows_in_memory() >= checkpoint_rows() || (self.is_stale && self.restored.is_none())
     }
 
+    /// Writes a checkpoint if one is due. The first one creates the database.
     pub(super) fn checkpoint_if_due(
         &mut self,
         wallet: &Wallet,

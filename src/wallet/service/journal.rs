@@ -1,10 +1,15 @@
 //! Records outgoing transactions in the wallet's journal, and decides which ones it may prune.
+//!
+//! The *journal* is the wallet's file of outgoing transactions and idempotency keys. A transaction
+//! is *settled* once it is abandoned, or once it or a conflicting transaction has `SETTLED_DEPTH`
+//! confirmations.
 
 use super::active_chain::SETTLED_DEPTH;
 use super::context::WalletContext;
 use crate::{Outgoing, PaymentId, TxStore, Wallet, WalletError};
 
-/// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
+/// Appends transactions to the wallet's journal, with the record of their idempotency key if they
+/// have one. The journal occasionally prunes settled transactions.
 ///
 /// # Errors
 /// The journal cannot be written.
@@ -19,10 +24,11 @@ pub(super) fn record_outgoing(
     wallet.record_outgoing(chain, sent, key, |sent| is_settled(tx_store, sent))
 }
 
-/// Whether a transaction may be pruned from the journal. It stays in the history. Only the journal has
-/// comments, so a transaction with one is never pruned.
+/// Whether a transaction may be pruned from the journal. The wallet's history file still keeps it,
+/// but not its comments, so a transaction with a comment is never pruned.
 pub(super) fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
     let status = tx_store.status(&sent.txid);
+    // A conflicted transaction has negative confirmations: minus those of the conflicting block.
     let is_buried =
         status.is_some_and(|status| tx_store.confirmations(status).abs() >= SETTLED_DEPTH.into());
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();

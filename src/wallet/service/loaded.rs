@@ -43,6 +43,7 @@ pub struct LoadedWallet {
     inner: Arc<Inner>,
 }
 
+/// The state that all clones of a `LoadedWallet` share.
 struct Inner {
     /// Whether `createwallet` was called with `blank`, which the wallet file does not record.
     is_created_blank: AtomicBool,
@@ -58,13 +59,18 @@ struct Inner {
     followers: watch::Sender<()>,
 }
 
+/// The part of a wallet that its mutex protects.
 #[derive(Default)]
 struct State {
+    /// The keys and files; `None` until the first use opens them.
     wallet: Option<Wallet>,
+    /// When the wallet relocks, if it is unlocked.
     locks_at: Option<Deadline>,
     /// The task that relocks the wallet even if it is idle.
     timer: Option<AbortHandle>,
+    /// The transaction store; `None` before the first sync, and after it has been discarded.
     sync_state: Option<SyncState>,
+    /// Coins excluded from automatic selection (`lockunspent`).
     locked_coins: BTreeSet<OutPoint>,
     /// Whether the persistent coin locks have been loaded into `locked_coins`.
     coin_locks_loaded: bool,
@@ -72,9 +78,12 @@ struct State {
     is_unloaded: bool,
     /// Whether the last background sync failed, so that a lasting failure is logged only once.
     has_sync_failed: bool,
+    /// A cache of the coinbase transactions that reorgs have removed from the chain.
     erased: RefCell<ErasedRewards>,
+    /// Turns changes of the store into payment events. The first report creates it.
     reporter: Option<Reporter>,
-    /// The stamp of the wallet's files after their last use here.
+    /// Identifies the version of the wallet's files after their last use here. A different stamp
+    /// later means that another program has changed them.
     stamp: Option<WalletStamp>,
     /// Whether another program has ever changed those files between two uses.
     is_outdated: bool,
@@ -83,6 +92,7 @@ struct State {
 /// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
 /// frozen mock time therefore cannot keep a wallet unlocked.
 struct Deadline {
+    /// The deadline in real time.
     real: Instant,
     /// Unix time by `clock`.
     until: u64,
@@ -171,14 +181,15 @@ impl LoadedWallet {
         result
     }
 
+    /// Wakes the clients that wait for changes, if the store has unreported ones or is gone.
     fn wake_followers(&self, state: &State) {
         if state.sync_state.as_ref().is_none_or(|sync_state| sync_state.tx_store.has_changed()) {
             self.inner.followers.send_replace(());
         }
     }
 
-    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. Also returns a channel
-    /// that reports the next change, unless that is a new tip. Blocking.
+    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. Also returns
+    /// a channel that reports the next change, unless that is a new tip. Blocking.
     ///
     /// # Errors
     /// The wallet cannot be opened or synced, or its changes cannot be saved.
@@ -194,8 +205,8 @@ impl LoadedWallet {
         Ok((result, self.inner.followers.subscribe()))
     }
 
-    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. The first call
-    /// reports only the confirmations above the block `start`.
+    /// Syncs the wallet, adds its events to `events`, and runs `read` on its changes. The first
+    /// call reports only the confirmations above the block `start`.
     fn report<T>(
         &self,
         state: &mut State,
@@ -207,7 +218,9 @@ impl LoadedWallet {
         let mut reporter = state.reporter.take();
         let result = state.with_synced(&self.inner.path, context, |open| {
             let reporter = reporter.get_or_insert_with(|| Reporter::new(context, open, start));
-            // After a restart, the wallet could not report the end of a payment that it has not saved.
+            // Report nothing until the changes are saved. Otherwise a client could learn of a
+            // payment that the wallet forgets in a restart, and would never be told what became of
+            // it.
             if open.tx_store.has_unsaved() {
                 return Err(Error::Unsaved);
             }
@@ -223,8 +236,8 @@ impl LoadedWallet {
     }
 
     /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Adds its events to
-    /// `events`. Does nothing if the wallet has no file or has been unloaded. Returns `false` after a
-    /// failure, which is logged. Blocking.
+    /// `events`. Does nothing if the wallet has no file or has been unloaded. Returns `false` after
+    /// a failure, which is logged. Blocking.
     pub(super) fn sync(
         &self,
         context: &WalletContext,
@@ -239,8 +252,9 @@ impl LoadedWallet {
         }
 
         let mut synced = self.report(&mut state, context, start, events, |_, _| ());
-        // Rebroadcast in a second sync. The first has processed the pending evictions, which would
-        // otherwise pause a transaction again.
+        // Rebroadcast in a second sync. An eviction from the mempool pauses a transaction's
+        // rebroadcasts, so the first sync must process the pending evictions before `retry_all`
+        // ends the pauses.
         if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
             sync_state.rebroadcaster.retry_all();
             synced = state.with_synced(path, context, |_| ()).and(synced);
@@ -254,7 +268,11 @@ impl LoadedWallet {
             Ok(()) | Err(Error::ShuttingDown | Error::Unsaved) => {}
             Err(error) if had_failed => log::debug!(wallet, %error, "wallet sync failed again"),
             Err(error) => {
-                log::warn!(wallet, %error, "cannot sync the wallet or rebroadcast its transactions; will retry");
+                log::warn!(
+                    wallet,
+                    %error,
+                    "cannot sync the wallet or rebroadcast its transactions; will retry"
+                );
             }
         }
         synced.is_ok()
@@ -351,6 +369,7 @@ impl LoadedWallet {
         let path = &self.inner.path;
         let is_complete = state.with_synced(path, context, |open| match heights {
             Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
+            // `false` makes the store count as incomplete, so that it is rebuilt.
             None => search_widely(&context.reader().view(), open.wallet).map(|()| false),
         })?;
         let result = match is_complete {
@@ -455,6 +474,9 @@ impl LoadedWallet {
 }
 
 impl State {
+    /// Syncs the wallet and runs `work`. If a read of the wallet's on-disk index fails meanwhile,
+    /// the result may be wrong. The call then fails and deletes the index, unless `work` has
+    /// already broadcast a transaction.
     fn with_synced<T>(
         &mut self,
         path: &Path,
@@ -476,6 +498,7 @@ impl State {
         result
     }
 
+    /// Whether another program has changed the wallet's files since this wallet first synced.
     fn has_foreign_change(&self, path: &Path) -> bool {
         self.is_outdated || self.stamp.is_some_and(|stamp| stamp != stamp_of(path))
     }
@@ -501,7 +524,8 @@ impl State {
         Ok(())
     }
 
-    /// This is separate from [`Self::with_synced`], which is compiled once for each wallet RPC.
+    /// Opens and syncs the wallet. This is separate from the generic `with_synced`, so that it is
+    /// not compiled once for each wallet RPC.
     fn open_synced(
         &mut self,
         path: &Path,
@@ -543,8 +567,8 @@ impl State {
         Ok(open_or_refresh(&mut self.wallet, path)?)
     }
 
-    /// A call that began before the unload must not reopen the file. If the wallet has been loaded
-    /// again, the two instances could spend the same coins.
+    /// Fails if the wallet has been unloaded. A call that began before the unload must not reopen
+    /// the file: if the wallet has been loaded again, the two instances could spend the same coins.
     fn check_loaded(&self) -> Result<(), Error> {
         if self.is_unloaded { Err(Error::NotLoaded) } else { Ok(()) }
     }

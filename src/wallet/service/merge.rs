@@ -1,4 +1,7 @@
-//! Chooses the small coins that one transaction merges.
+//! Chooses the small coins that a consolidation transaction merges into one.
+//!
+//! A coin's *origin* is the height of the highest block whose loss in a reorg could erase the coin.
+//! The safest coins are those with the lowest origins.
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash};
@@ -38,11 +41,11 @@ impl Depth {
     }
 }
 
-/// Returns the safest confirmed coins that are worth more than `input_fee` and at most `up_to`, or none
-/// if there are fewer than two.
+/// Returns the safest confirmed coins that are worth more than `input_fee` and at most `up_to`, or
+/// none if there are fewer than two.
 ///
-/// The merged coin is only as safe as the youngest of them. Coins are therefore merged only with those
-/// of a similar depth, so that the wallet keeps safe coins to pay with.
+/// The merged coin is only as safe as the youngest of them. Coins are therefore merged only with
+/// those of a similar depth, so that the wallet keeps safe coins to pay with.
 pub fn coins_to_merge(
     context: &WalletContext,
     open: &OpenWallet<'_>,

@@ -1,5 +1,8 @@
 //! The loaded wallets of a running node: sync, rescan, spending and rebroadcast.
 //!
+//! A wallet is *open* if the service keeps it in sync. An open wallet is either loaded, or
+//! *unlisted*: synced in the background, but not listed or selected by RPC clients.
+//!
 //! The default wallet is `wallet.json` in the data directory. Its name is empty, as in Bitcoin
 //! Core, and it counts as loaded whenever its file exists. Named wallets live in `wallets/` and
 //! must be loaded explicitly. Each wallet has its own lock, so call its methods only from blocking
@@ -21,10 +24,10 @@
 //! | `journal`, `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `abandoned` | abandoning transactions under a wallet's other names |
 //! | `addresses`, `address_cache` | labels and groupings; cached descriptors |
-//! | `fate` | whether a payment has arrived, still can, or is lost, and the events and cursors that report it |
-//! | `idempotency`, `tagged` | the keys with which a payment is safe to retry; payments that are found by their tags |
+//! | `fate` | whether a payment has arrived, still can, or is lost; the events that report it |
+//! | `idempotency`, `tagged` | the keys that make a payment safe to retry; finding them on chain |
 //! | `startup` | the list of wallets to load at startup |
-//! | `active_chain`, `side_blocks` | where a block or an address stands in the chain; the blocks outside it |
+//! | `active_chain`, `side_blocks` | lookups in the active chain; the blocks outside it |
 //! | `context`, `error` | the node services that wallets use; errors |
 
 mod abandoned;
@@ -96,7 +99,8 @@ const EVENT_CAPACITY: usize = 256;
 
 /// Waits for anything that can change a wallet's payments.
 pub struct NextChange {
-    /// Reports a new tip. The background sync pauses between its passes, so it would do that late.
+    /// Reports a new tip at once. The background sync would report it too, but only after the pause
+    /// between its passes.
     tips: watch::Receiver<()>,
     /// Reports all other changes.
     others: watch::Receiver<()>,
@@ -140,19 +144,21 @@ pub struct WalletService {
     max_tx_fee: Amount,
 }
 
+/// The state that all clones of a `WalletService` share.
 struct Inner {
     data_dir: PathBuf,
     /// Keyed by wallet name; the default wallet's name is empty.
     loaded: Mutex<BTreeMap<String, LoadedWallet>>,
-    /// The wallets that the node keeps in sync without loading them. Loading one would change which
-    /// wallet the calls of other clients reach. A wallet that was unloaded on request stays here,
-    /// closed.
+    /// The wallets that the node keeps in sync without loading them, by name. They are not loaded,
+    /// because a request that names no wallet goes to the only loaded one, and would then fail or
+    /// reach another wallet. A wallet that a client has unloaded stays here in its closed state, so
+    /// that the background sync does not open it again.
     unlisted: Mutex<BTreeMap<String, LoadedWallet>>,
-    /// The tip before the last sync.
+    /// The hash and height of the chain's tip when the last sync began.
     synced_at: Mutex<Option<(BlockHash, u32)>>,
     events: Mutex<EventChannel>,
-    /// Held while a call uses a wallet that is not loaded, and to load or unload one. Only one instance of
-    /// a wallet can open its index.
+    /// Held while a call uses a wallet that is not loaded, and to load or unload one. Only one
+    /// instance of a wallet can open its index.
     opening: Mutex<()>,
 }
 
@@ -195,8 +201,8 @@ impl WalletService {
         crate::resolve_wallet_name(&self.inner.data_dir, typed)
     }
 
-    /// Returns the first result that `query` gets from a wallet with `address`. Wallets that fail or are
-    /// busy with a rescan are skipped. Blocking.
+    /// Returns the first result that `query` gets from a wallet with `address`. Wallets that fail
+    /// or are busy with a rescan are skipped. Blocking.
     pub fn find_in_stores<T>(
         &self,
         context: &WalletContext,
@@ -234,7 +240,8 @@ impl WalletService {
         }
     }
 
-    /// Like [`select`](Self::select), but also opens a wallet that is not loaded. Blocking.
+    /// Runs `work` on the wallet that `select` returns. A named wallet that is not loaded is opened
+    /// as an unlisted one. Blocking.
     pub fn with_any<T>(
         &self,
         name: Option<&str>,
@@ -285,9 +292,10 @@ impl WalletService {
         }
     }
 
-    /// Opens the wallets that have sent a payment which the chain lacks, so that it is rebroadcast and
-    /// its state is reported. Blocking.
+    /// Opens, as unlisted, each wallet on disk that has sent a transaction which is not confirmed.
+    /// Syncing the wallet then rebroadcasts that transaction and reports its state. Blocking.
     fn open_senders(&self, context: &WalletContext) {
+        // This is best effort: if the directory cannot be listed, no further wallet is opened.
         for name in self.names_on_disk().unwrap_or_default() {
             let _opening = lock(&self.inner.opening);
             // A wallet that cannot be opened reports that when its user selects it.
@@ -443,14 +451,15 @@ impl WalletService {
     }
 
     /// Syncs every open wallet, publishes its events, and rebroadcasts its pending transactions if
-    /// requested. Returns `false` if the mempool has stopped, or if a wallet failed, which is logged.
-    /// Blocking.
+    /// requested. Returns `false` if the mempool has stopped, or if a wallet failed, which is
+    /// logged. Blocking.
     pub fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
         let reader = context.reader();
         let tip = reader.tip();
         let tip = (tip.hash, tip.height);
         let previous_tip = lock(&self.inner.synced_at).replace(tip);
-        // At the first sync and after a reorg, any wallet on disk may have a payment to rebroadcast.
+        // At the first sync and after a reorg, any wallet on disk may have a payment to
+        // rebroadcast.
         if previous_tip.is_none_or(|block| !is_active(reader, block)) {
             self.open_senders(context);
         }
@@ -469,7 +478,8 @@ impl WalletService {
         is_synced
     }
 
-    /// Syncs a wallet, which need not be loaded, and runs `read` on its changes. Blocking.
+    /// Syncs a wallet, which need not be loaded, publishes its events, and runs `read` on its log
+    /// of changed payments. Also returns a handle that waits for the next change. Blocking.
     ///
     /// # Errors
     /// The wallet cannot be selected, opened or synced.
@@ -488,6 +498,7 @@ impl WalletService {
         let followed =
             self.with_any(name, |wallet| wallet.follow(context, start, &mut events, read));
         self.publish(events);
+        // The outer error is from opening the wallet, and the inner one from syncing it.
         let (result, others) = followed??;
         Ok((result, NextChange { tips, others }))
     }

@@ -17,8 +17,10 @@ pub struct OpenWallet<'a> {
     pub wallet: &'a mut Wallet,
     /// The transactions and coins, at the chain's tip.
     pub tx_store: &'a mut TxStore,
+    /// The database to which a large wallet moves its transaction store.
     pub(super) index: &'a mut Index,
-    /// Whether a transaction has been broadcast. The call must then not fail, or it may be repeated.
+    /// Whether this call has broadcast a transaction. From then on, the call must not return an
+    /// error, because the client might retry it and pay twice.
     pub(super) has_sent: bool,
     /// Coins excluded from automatic selection (`lockunspent`).
     pub locked_coins: &'a mut BTreeSet<OutPoint>,
@@ -26,12 +28,15 @@ pub struct OpenWallet<'a> {
     pub unlocked_until: u64,
     /// The BIP44 coin type of the node's network.
     pub(super) coin_type: u32,
+    /// The ID of the node's network.
     pub(super) chain: ChainId,
+    /// A cache of the coinbase transactions that reorgs have removed from the chain.
     pub(super) erased: &'a RefCell<ErasedRewards>,
 }
 
 impl OpenWallet<'_> {
-    /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
+    /// Locks or unlocks coins, all or none (`lockunspent`). Unlocking with `points` of `None`
+    /// clears every lock. A `persistent` lock is saved to disk, and survives a restart.
     pub fn set_coin_locks(
         &mut self,
         points: Option<Vec<OutPoint>>,
@@ -108,8 +113,8 @@ impl OpenWallet<'_> {
         self.wallet.label(hash).or(is_listed.then_some(""))
     }
 
-    /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped
-    /// transaction may confirm, so the outputs of both are unsafe until one does.
+    /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of
+    /// a bumped transaction may confirm, so the outputs of both are unsafe until one does.
     pub fn is_safe(&self, coin: &ListedCoin) -> bool {
         let is_bumped = || {
             let sent = self.wallet.outgoing_payment(&self.chain, &coin.outpoint.txid);

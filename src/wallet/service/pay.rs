@@ -1,4 +1,8 @@
-//! Pays an order. `send`, the faucet, `sendtoaddress` and `sendmany` all come through here.
+//! Pays an *order*: a request to pay some recipients, with its comments and an optional *ID*, which
+//! is the client's idempotency key. The `send` command, the faucet, `sendtoaddress` and `sendmany`
+//! all come through here.
+//!
+//! A payment is *waiting* if it is neither confirmed nor in the mempool, but may still confirm.
 
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
 
@@ -36,11 +40,11 @@ impl Order {
 /// Whose rules apply to an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checks {
-    /// The rules of `send`. Without an ID, an order that repeats a waiting payment fails. The receipt
-    /// has its [`Risks`].
+    /// The rules of `send`. Without an ID, an order that repeats a waiting payment fails. The
+    /// receipt has its [`Risks`].
     Send,
-    /// The rules of Bitcoin Core's methods, whose clients expect each call to pay. Most of them cannot
-    /// pass an ID.
+    /// The rules of Bitcoin Core's methods, whose clients expect each call to pay. Most of them
+    /// cannot pass an ID.
     BitcoinCore,
 }
 
@@ -52,7 +56,7 @@ pub struct Receipt {
     pub fee: Amount,
     /// The amount that returns to the wallet.
     pub change: Amount,
-    /// Whether the order's ID had this payment already.
+    /// Whether an earlier order with the same ID made this payment, so that nothing new was sent.
     pub is_repeated: bool,
     /// Empty for a repeated order, and with [`Checks::BitcoinCore`].
     pub risks: Risks,
@@ -61,16 +65,18 @@ pub struct Receipt {
 /// What the sender of a new payment should know.
 #[derive(Default)]
 pub struct Risks {
-    /// The equal payments that may arrive as well.
+    /// Earlier payments of the same amount to the same recipient, which may confirm as well.
     pub earlier: Vec<Txid>,
     /// The height of a recent block whose loss would erase the payment.
     pub shallow_origin: Option<u32>,
 }
 
-/// Pays an order, unless its ID has a payment. `lag` must be measured before the wallet is synced.
+/// Pays an order. If an earlier order with the same ID was paid, returns that payment's receipt
+/// instead. `lag` must be measured before the wallet is synced.
 ///
 /// # Errors
-/// [`Error::CatchingUp`] if the node lags, and what it lacks could decide about the order's ID.
+/// [`Error::CatchingUp`] if the order has an ID, and the node is too far behind its network to
+/// know whether that ID has been paid.
 pub fn pay(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
@@ -117,6 +123,7 @@ pub fn pay(
     })
 }
 
+/// Fails if a waiting payment already pays the same amount to one of `recipients`.
 fn check_not_waiting(
     context: &WalletContext,
     open: &OpenWallet<'_>,
@@ -131,6 +138,7 @@ fn check_not_waiting(
     Ok(())
 }
 
+/// Finds the risks of a transaction that is about to be sent.
 fn risks(context: &WalletContext, open: &OpenWallet<'_>, prepared: &PreparedTransaction) -> Risks {
     let store = &*open.tx_store;
     let highest_origin = prepared

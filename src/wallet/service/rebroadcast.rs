@@ -1,4 +1,7 @@
 //! Rebroadcasts or abandons outgoing transactions.
+//!
+//! A transaction is *inactive* if it is neither confirmed nor in the mempool. The *journal* is the
+//! wallet's file of outgoing transactions and idempotency keys.
 
 use std::collections::HashSet;
 
@@ -102,12 +105,17 @@ impl Rebroadcaster {
                         accepted.insert(txid);
                     }
                 }
+                // A later block can end these two rejections, so they do not pause the transaction.
                 Err(RejectError::Rule(RuleError::ImmatureCoinbase { .. })) => {}
                 Err(error) if is_premature(&error) => {}
                 Err(error) => {
                     self.paused.insert(txid);
                     if self.reported.insert(txid) {
-                        log::info!(%txid, %error, "cannot rebroadcast a wallet transaction; will retry every minute");
+                        log::info!(
+                            %txid,
+                            %error,
+                            "cannot rebroadcast a wallet transaction; will retry every minute"
+                        );
                     }
                 }
             }
@@ -140,7 +148,8 @@ pub fn abandon(
 ) -> Result<(), Error> {
     let tx = open.tx_store.transaction(txid).ok_or(Error::UnknownTransaction)?;
     if tx.status == TxStatus::Abandoned {
-        // The status may be due only to a missing reward. Marking the transaction makes it permanent.
+        // The transaction may have this status only because it descends from a coinbase that the
+        // chain lacks. Marking it keeps it abandoned even if that coinbase returns.
         if !tx.is_coinbase {
             open.tx_store.mark_abandoned(txid);
         }

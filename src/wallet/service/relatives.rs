@@ -60,8 +60,8 @@ pub(super) fn ancestor_fee(
     Ok(ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)?)
 }
 
-/// Returns the mempool entries of `parents` and their ancestors, and of the descendants of all these.
-/// The search stops at [`MAX_RELATIVES`].
+/// Returns the mempool entries of `parents` and their ancestors, and of the descendants of all
+/// these. The search stops at [`MAX_RELATIVES`].
 fn related_entries(
     context: &WalletContext,
     parents: &BTreeSet<Txid>,

@@ -58,7 +58,8 @@ pub(super) fn find_relevant(
     Ok(RelevantBlocks { heights, used })
 }
 
-/// Connects the found blocks to the store, which then has the view's tip.
+/// Connects the found blocks to the store, which then has the view's tip. Along the way, it saves
+/// the wallet's coinbase transactions to its history file, and writes the checkpoints that are due.
 pub(super) fn connect_relevant(
     context: &WalletContext,
     view: &ChainReader,
@@ -71,7 +72,7 @@ pub(super) fn connect_relevant(
     let mut progress = ProgressLog::start();
     let total = relevant.heights.len() as u64;
     let mut rewards = NewRewards::start(context, wallet, index)?;
-    for (done, row) in (0..).zip(view.blocks_at(&relevant.heights)) {
+    for (blocks_scanned, row) in (0..).zip(view.blocks_at(&relevant.heights)) {
         context.check_shutdown()?;
         let (hash, height, block) = db_read(row)?;
         tx_store.connect(hash, height, &block, owns);
@@ -80,7 +81,7 @@ pub(super) fn connect_relevant(
             rewards.save(context, wallet, tx_store);
             index.checkpoint_if_due(wallet, tx_store)?;
         }
-        progress.log("scanning the chain for the wallet's transactions", done, total);
+        progress.log("scanning the chain for the wallet's transactions", blocks_scanned, total);
     }
     rewards.save(context, wallet, tx_store);
     tx_store.set_tip(view.tip().hash, view.tip().height);

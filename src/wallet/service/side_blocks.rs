@@ -1,17 +1,20 @@
-//! Reads the stored blocks outside the active chain, which hold the evidence of some losses.
+//! Reads the stored blocks outside the active chain. They can prove that a payment is lost, by
+//! showing that it descends from a coinbase or another transaction that a reorg has removed.
 
 use itertools::Itertools;
 use quarry_chain::ChainReader;
 use quarry_chain::storage::{BodyState, StorageError};
 use quarry_core::primitives::{Block, BlockHash, OutPoint, Txid};
 
-/// How many transactions outside the active chain are searched for the ancestors of a receipt. With
-/// more, the first query after a reorg or a load takes longer. With fewer, more losses stay unproven.
+/// How many transactions outside the active chain are searched for the ancestors of an incoming
+/// payment. With more, the first query after a reorg or after loading a wallet takes longer. With
+/// fewer, more lost payments go undetected.
 const MAX_TRANSACTIONS: usize = 100_000;
 
 /// A transaction in a block outside the active chain. The active chain may have it too.
 pub(super) struct SideTx {
     pub(super) txid: Txid,
+    /// Whether it is a coinbase transaction.
     pub(super) is_reward: bool,
     pub(super) inputs: Vec<OutPoint>,
 }

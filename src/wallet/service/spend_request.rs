@@ -36,7 +36,8 @@ pub struct SpendRequest {
     pub include_unsafe: bool,
     /// The transaction's `nLockTime`; `None` discourages fee sniping, where that is safe.
     pub lock_time: Option<u32>,
-    /// The tag of the payment's ID, which takes the place of the lock time.
+    /// A hash of the payment's idempotency key, by which other copies of the wallet recognize the
+    /// payment. It is stored in the transaction's lock time, so it overrides `lock_time`.
     pub tag: Option<PaymentTag>,
     /// Minimum absolute fee, regardless of the fee rate.
     pub min_fee: Amount,
@@ -71,8 +72,9 @@ impl SpendRequest {
         }
     }
 
-    /// Returns the smallest value with which one more coin would pay for the request without change.
-    /// Returns `None` if the preselected inputs exceed that need, or a size or sum is out of range.
+    /// Returns the smallest value with which one more coin would pay for the request without
+    /// change. Returns `None` if the preselected inputs exceed that need, or a size or sum is out
+    /// of range.
     pub(super) fn missing_value(&self) -> Option<Amount> {
         let bytes =
             tx_bytes(self.preselected.len() as u64 + 1, self.recipients.len() as u64).ok()?;

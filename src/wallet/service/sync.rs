@@ -3,8 +3,13 @@
 //!
 //! A wallet syncs whenever it is used, and the task in `background` syncs the idle ones.
 //!
-//! Addresses are discovered before the blocks that pay them are connected. A store that has passed
-//! over a payment must be built again.
+//! The store keeps only the transactions of addresses that are watched when it connects their
+//! block. New addresses are therefore discovered first. If one turns out to have been paid in a
+//! block that the store has already connected, the store is built again.
+//!
+//! The *index* is the database to which a large wallet moves its store. The *history* is the
+//! append-only file with a record of each wallet transaction. The *journal* is the wallet's file of
+//! outgoing transactions and idempotency keys.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -33,8 +38,8 @@ use crate::{TxStore, Wallet, coinbase_confirmations};
 /// Maximum passes of one sync. Another one follows if the wallet has gained addresses, or has
 /// submitted transactions to the mempool.
 const MAX_PASSES: u32 = 100;
-/// How long a sync waits for the events of a tip that it has seen. Without them it must rescan, and load
-/// the whole mempool again.
+/// How long a sync waits for the events of a tip that it has seen. Without them it must rescan, and
+/// load the whole mempool again.
 const TIP_EVENT_TIMEOUT: Duration = Duration::from_millis(100);
 const TIP_EVENT_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
@@ -77,6 +82,10 @@ enum EventOutcome {
 impl SyncState {
     /// Brings the sync state up to date, loading it if it is `None`.
     ///
+    /// Each pass applies the pending events, or rescans if some were missed, and then searches for
+    /// conflicts and saves. Another pass follows if the store had to be discarded, or if the pass
+    /// itself has left more to apply.
+    ///
     /// # Errors
     /// Disk I/O fails, the node is shutting down, or the wallet keeps gaining addresses.
     pub(crate) fn sync_to_tip<'a>(
@@ -84,7 +93,7 @@ impl SyncState {
         context: &WalletContext,
         wallet: &mut Wallet,
     ) -> Result<&'a mut Self, Error> {
-        let mut has_caught_up = false;
+        let mut has_retried_events = false;
         for _ in 0..MAX_PASSES {
             let mut current = match sync_state.take() {
                 Some(current) => current,
@@ -97,6 +106,7 @@ impl SyncState {
                 EventOutcome::Incomplete => false,
             };
             if !is_complete {
+                // Drop this store. The next pass loads a new one.
                 current.save(context, wallet);
                 continue;
             }
@@ -107,12 +117,13 @@ impl SyncState {
             current.save(context, wallet);
             current.index.check()?;
 
-            // A rescan ends at a tip that was current during this call. The events since then are
-            // tried only once, because a download can overflow the event log every time.
-            let has_events = outcome == EventOutcome::MissedEvents && !has_caught_up;
-            has_caught_up |= has_events;
+            // A rescan ends at a tip that was current during this call, and one more pass applies
+            // the events since then. There is only one such pass, because during a block download
+            // each pass may miss events again.
+            let should_retry_events = outcome == EventOutcome::MissedEvents && !has_retried_events;
+            has_retried_events |= should_retry_events;
             let needs_pass = current.discovery.reveal_paid(wallet)?
-                || has_events
+                || should_retry_events
                 || current.rebroadcaster.run(context, wallet, &current.tx_store);
             if !needs_pass {
                 return Ok(sync_state.insert(current));
@@ -263,7 +274,8 @@ impl SyncState {
         Ok(())
     }
 
-    /// Applies all pending chain and mempool events.
+    /// Applies all pending chain and mempool events. From the first event of a tip change until its
+    /// `TipChanged`, events are buffered, and then applied together.
     fn process_events(
         &mut self,
         context: &WalletContext,
@@ -274,7 +286,8 @@ impl SyncState {
         if !self.discovery.extend(context, &view, wallet, old_height)? {
             return Ok(EventOutcome::Incomplete);
         }
-        // A tip's events follow it after a delay, but the caller may have seen the tip already.
+        // The chain publishes the events of a new tip shortly after that tip becomes visible. The
+        // caller may already have seen the tip, so wait briefly for its events.
         let mut awaited_tip = Some(view.tip().hash).filter(|hash| *hash != old_hash);
         drop(view);
 
@@ -343,15 +356,16 @@ impl SyncState {
         has_disconnected
     }
 
-    /// Whether the store is at the given block, or ahead of it on the view's chain. A rescan that ran
-    /// before the block's events were published leaves the store ahead.
+    /// Whether the store is at the given block, or ahead of it on the view's chain. A rescan that
+    /// ran before the block's events were published leaves the store ahead.
     fn has_reached(&self, view: &ChainReader, hash: BlockHash, height: u32) -> bool {
         let tip = self.tx_store.tip();
         let is_ahead = self.tx_store.tip_height() >= height && is_active(view, tip);
         tip == (hash, height) || is_ahead
     }
 
-    /// Returns the next event. If none is pending, waits for one until `deadline`, if that is given.
+    /// Returns the next event. If none is pending, waits for one until `deadline`, if that is
+    /// given.
     fn next_event(&mut self, deadline: Option<Instant>) -> Option<Result<Published, Lagged>> {
         loop {
             let event = self.events.try_next();
@@ -419,7 +433,8 @@ impl SyncState {
     }
 }
 
-/// Subscribes before it takes the view, so that a change in between is seen twice rather than missed.
+/// Subscribes before it takes the view, so that a change in between is seen twice rather than
+/// missed.
 fn subscribe(context: &WalletContext) -> (EventReader, ChainReader) {
     (context.chain.subscribe(), context.reader().view())
 }

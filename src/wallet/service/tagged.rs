@@ -1,5 +1,9 @@
-//! Finds the payment of an ID that the journal lacks, by its tag. Another copy of the wallet has made
-//! such a payment, or this copy has, after the backup from which it was restored.
+//! Finds the transaction that was sent with an idempotency key (an *ID*) of which the wallet has no
+//! record. That happens if another copy of the wallet made the payment, or if this copy was
+//! restored from a backup that is older than the payment.
+//!
+//! The transaction is recognized by its *tag*: a hash of the ID, stored in its lock time and
+//! sequence number. The *order* is the request that now comes with the ID.
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, PubkeyHash, Txid};
@@ -19,7 +23,8 @@ pub(super) enum Tagged {
     Different(Txid),
 }
 
-/// Returns the wallet's payment with `tag`. Of several versions, it prefers the one that the node has.
+/// Returns the wallet's payment with `tag`. Of several versions, it prefers the one that the node
+/// has.
 pub(super) fn find(
     context: &WalletContext,
     open: &OpenWallet<'_>,
@@ -33,11 +38,14 @@ pub(super) fn find(
         .sorted_by_key(|candidate| rank(candidate.status));
     let mut first_different = None;
     for candidate in candidates {
-        // The transaction is absent only if its block has just been disconnected. The next sync has it.
+        // The transaction is absent only if its block has just been disconnected. The next sync has
+        // it.
         let tx = wallet_transaction(context, open, &candidate.txid)?.ok_or(Error::CatchingUp)?;
         let outputs = Outputs::assign(&candidate, &request.recipients);
         let has_id = match tag.compare(&tx) {
             TagMatch::Full => true,
+            // The lock time alone may match by chance. Also require the order's recipients, and
+            // that the transaction does not belong to another ID.
             TagMatch::LockTime => {
                 outputs.is_some() && payment_id_of(context, open, &candidate).is_none()
             }
@@ -48,6 +56,7 @@ pub(super) fn find(
         }
 
         let fee = candidate.fee.unwrap_or(Amount::ZERO);
+        // If the recipients pay the fee, they get that much less than the order's amounts.
         let subtracted_fee = if request.fee_payers.is_empty() { Amount::ZERO } else { fee };
         if let Some(Outputs { shortfall: Some(shortfall), change }) = outputs
             && shortfall <= subtracted_fee
@@ -71,13 +80,16 @@ const fn rank(status: TxStatus) -> u8 {
 
 /// The outputs of a transaction, compared with an order that has the same recipients.
 struct Outputs {
-    /// How much less than their amounts the recipients get in total. `None` if one of them gets more.
+    /// How much less than their amounts the recipients get in total. `None` if one of them gets
+    /// more.
     shortfall: Option<Amount>,
     change: Amount,
 }
 
 impl Outputs {
-    /// Gives each recipient its output. Returns `None` unless at most the change remains.
+    /// Matches each recipient with the output to its address whose value is nearest to its amount.
+    /// Returns `None` if a recipient has no output, or if anything but one change output is left
+    /// over.
     fn assign(tx: &WalletTx, recipients: &[(PubkeyHash, Amount)]) -> Option<Self> {
         let mut remaining: Vec<&Payee> = tx.payees.iter().chain(&tx.credits).collect();
         let mut shortfall = Some(Amount::ZERO);

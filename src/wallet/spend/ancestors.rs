@@ -15,6 +15,7 @@ use crate::error::PaymentError;
 pub(crate) struct Relative {
     /// The fee in satoshis, including any `prioritisetransaction` delta.
     pub(crate) fee: i128,
+    /// The size in bytes.
     pub(crate) size: u64,
     /// The parents in the mempool.
     pub(crate) parents: Vec<Txid>,
@@ -29,6 +30,7 @@ struct Package {
 }
 
 impl Package {
+    /// Collects the transactions in `stack` and their ancestors, as far as `relatives` has them.
     fn of(relatives: &BTreeMap<Txid, Relative>, mut stack: Vec<Txid>) -> Self {
         let mut package = Self::default();
         while let Some(txid) = stack.pop() {

@@ -289,6 +289,7 @@ fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
 
     let amount = Amount::checked_sum(payment.recipients.iter().map(|(_, amount)| *amount))
         .ok_or(PaymentError::SumOverflow)?;
+    // The fallback leaves room to add a change output without overflow.
     let outputs = u64::try_from(payment.recipients.len()).unwrap_or(u64::MAX - 1);
     Ok(Target {
         amount,
@@ -354,6 +355,7 @@ pub(crate) fn sweep_amounts(
     Ok(amounts)
 }
 
+/// Signs each input of `tx` with the key of its coin. `coins` must be in input order.
 fn sign(
     tx: &mut Transaction,
     coins: &[WalletCoin],

@@ -12,10 +12,12 @@ use super::records::BlockConflict;
 use super::transaction::inputs;
 use super::{TxStatus, TxStore};
 
-/// One graph for all wallet transactions, because thousands of them may share a chain of ancestors.
-/// An ancestor stays until a wallet transaction that descends from it confirms.
+/// The graph of those ancestors. All wallet transactions share it, because thousands of them may
+/// descend from the same chain. An ancestor stays until a wallet transaction that descends from it
+/// confirms.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ancestors {
+    /// The inputs of each ancestor.
     inputs: HashMap<Txid, Vec<OutPoint>>,
     /// Every input, with the ancestor that spends it.
     spends: BTreeSet<(OutPoint, Txid)>,
@@ -54,14 +56,14 @@ impl Ancestors {
 }
 
 impl TxStore {
-    /// Returns whether the store should learn the inputs of `txid`, a transaction outside the chain.
-    /// The caller must add children before it checks their parents.
+    /// Returns whether the store should learn the inputs of `txid`, a transaction outside the
+    /// chain. The caller must add children before it checks their parents.
     pub(crate) fn lacks_ancestor(&self, txid: Txid) -> bool {
         if self.ancestors.inputs.contains_key(&txid) {
             return false;
         }
-        // A wallet transaction inherits the conflicts of its parents in the wallet. Such an ancestor
-        // is needed here only if another party's transaction lies between the two.
+        // A wallet transaction inherits the conflicts of its parents in the wallet. Such an
+        // ancestor is needed here only if another party's transaction lies between the two.
         let is_foreign_parent = self.unconfirmed.children(txid).next().is_some()
             && self.unconfirmed.get(&txid).is_none();
         is_foreign_parent || self.ancestors.children(txid).next().is_some()
@@ -89,9 +91,9 @@ impl TxStore {
         }
     }
 
-    /// Returns the parents that the store [lacks](Self::lacks_ancestor): those of the ancestors, and
-    /// those of the transactions that are neither confirmed nor in the mempool. Most such parents
-    /// are confirmed.
+    /// Returns the parents that the store [lacks](Self::lacks_ancestor): those of the ancestors,
+    /// and those of the transactions that are neither confirmed nor in the mempool. Most such
+    /// parents are confirmed.
     pub(crate) fn unknown_parents(&self) -> impl Iterator<Item = Txid> {
         let absent = self.unconfirmed.iter().filter(|entry| {
             entry.view.status != TxStatus::Mempool && entry.view.has_foreign_inputs()

@@ -1,5 +1,8 @@
 //! Checkpoints: a store moves its tables to a database, and writes the rest of its state
 //! in the same batch. It can then resume from there without a rescan.
+//!
+//! The *history* is the wallet's append-only file of transaction records. A checkpoint notes how
+//! much of it the store includes, so that only the later records are read again.
 
 use std::collections::HashSet;
 
@@ -20,12 +23,15 @@ pub(crate) struct HistoryMark {
     pub(crate) digest: [u8; 32],
 }
 
+/// The state of a store that is not in its tables.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Checkpoint {
     tip: (BlockHash, u32),
     counters: Counters,
     history: HistoryMark,
+    /// The number and value of the wallet's coinbase transactions that the active chain lacks.
     missing_rewards: Total,
+    /// The last sequence number given to an unconfirmed transaction.
     last_sequence: u64,
     /// The unconfirmed transactions whose latest records the history lacks.
     unsaved: HashSet<Txid>,
@@ -46,6 +52,8 @@ impl TxStore {
         db: &TableDb,
         history: HistoryMark,
     ) -> Result<(), StorageError> {
+        // Move the confirmed ones among the unsaved transactions to their table. The rest stay
+        // here.
         self.unsaved.retain(|txid| !self.confirmed.add_unsaved(txid));
         let checkpoint = Checkpoint {
             tip: self.tip,
@@ -109,6 +117,7 @@ impl TxStore {
         self.confirmed.tables().into_iter().chain(self.unconfirmed.tables())
     }
 
+    /// Makes each table read from `db`, and drops the rows that it has in memory.
     fn attach(&mut self, db: &TableDb) {
         for table in self.tables() {
             table.attach(db);

@@ -1,4 +1,8 @@
-//! One unconfirmed transaction, with its facts and its position in the order first seen.
+//! One unconfirmed wallet transaction, with the facts from which its status is derived, and its
+//! position in the order first seen.
+//!
+//! A *reward* is a coinbase transaction, and a *receipt* is a payment that the wallet has received
+//! from someone else.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -17,9 +21,11 @@ pub(super) struct Entry {
     pub(super) view: WalletTx,
     /// Orders transactions that were first seen in the same second.
     pub(super) sequence: u64,
-    /// Cleared when the transaction enters the mempool or a block.
+    /// Whether the wallet has given up rebroadcasting the transaction. This is cleared when the
+    /// transaction enters the mempool or a block.
     pub(super) abandoned: bool,
-    /// The active chain's double spends of its non-wallet inputs, and of the inputs of its ancestors.
+    /// The active chain's double spends of its non-wallet inputs, and of the inputs of its
+    /// ancestors.
     pub(super) conflicts: Vec<BlockConflict>,
     /// The ancestor that the node lacks. Like the status, it is derived from the facts.
     pub(super) missing: Option<MissingAncestor>,
@@ -30,7 +36,8 @@ pub(super) struct Entry {
 /// A reward or a receipt that a transaction descends from, and that is neither confirmed nor in the
 /// mempool. A reorg may have removed it, or the node may not have downloaded its block yet.
 ///
-/// The order of the fields matters: rewards sort after receipts, and then later ones after earlier ones.
+/// The order of the fields matters: rewards sort after receipts, and then later ones after earlier
+/// ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MissingAncestor {
     pub(crate) is_reward: bool,
@@ -48,13 +55,16 @@ impl MissingAncestor {
 /// Sorts transactions in the order first seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct SeenOrder {
+    /// Unix time when the transaction was first seen.
     pub(super) seen: u64,
+    /// Orders transactions that were first seen in the same second.
     pub(super) sequence: u64,
 }
 
 impl SeenOrder {
     pub(super) const ALL_KEYS: RangeInclusive<[u8; 16]> = [0; 16]..=[0xff; 16];
 
+    /// Encodes the order as a database key that sorts in the same way.
     pub(super) fn key(self) -> [u8; 16] {
         ((u128::from(self.seen) << 64) | u128::from(self.sequence)).to_be_bytes()
     }

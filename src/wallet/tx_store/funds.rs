@@ -1,4 +1,7 @@
 //! The balance of a wallet or of one of its addresses, by what its owner can do with each part.
+//!
+//! A transaction is *inactive* if it is neither confirmed nor in the mempool, but may still
+//! confirm. It reserves its inputs, so that no other payment selects them.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +15,15 @@ use super::{TxStatus, TxStore};
 pub struct Funds {
     /// The sum of `spendable`, `immature`, `being_spent`, `reserved` and `locked`.
     pub confirmed: Amount,
+    /// Confirmed coins that are mature, and neither spent, reserved nor locked.
     pub spendable: Amount,
+    /// Coinbase outputs that have too few confirmations to be spent.
     pub immature: Amount,
     /// Spent by mempool transactions.
     pub being_spent: Amount,
     /// Spent by the inactive transactions `reserved_by`.
     pub reserved: Amount,
+    /// Mature confirmed coins that the user has locked (`lockunspent`).
     pub locked: Amount,
     /// The unspent outputs of mempool transactions.
     pub pending: Amount,
@@ -28,8 +34,8 @@ pub struct Funds {
 }
 
 impl TxStore {
-    /// Returns the funds of `address`, or of the whole wallet. The cost does not depend on the number
-    /// of spendable coins.
+    /// Returns the funds of `address`, or of the whole wallet. The cost does not depend on the
+    /// number of spendable coins.
     pub fn funds(&self, address: Option<PubkeyHash>, locks: &BTreeSet<OutPoint>) -> Funds {
         let is_included = |coin: &Coin| address.is_none_or(|hash| hash == coin.pubkey_hash);
 

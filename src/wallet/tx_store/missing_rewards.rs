@@ -1,6 +1,7 @@
-//! The wallet's rewards that the active chain lacks: those of lost branches, and those of blocks
-//! that the node has yet to download. There can be millions, so they are in tables that can move to
-//! disk. A reward has no inputs, so its status depends on no other transaction.
+//! The wallet's *rewards* (coinbase transactions) that the active chain lacks: those of stale
+//! branches, and those of blocks that the node has yet to download. There can be millions, so they
+//! are in tables that can move to disk. A reward has no inputs, so its status depends on no other
+//! transaction.
 
 use std::collections::HashMap;
 
@@ -17,9 +18,11 @@ const READ_AHEAD: usize = 64;
 /// The span of first-seen times that is read ahead. It bounds the search among deleted rows.
 const READ_AHEAD_SECONDS: u64 = 3_600;
 
+/// A reward as it is stored.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct RewardRow {
     txid: [u8; 32],
+    /// The serialized transaction.
     tx: Vec<u8>,
     /// The indexes of the outputs that pay the wallet, in ascending order.
     credits: Vec<u32>,
@@ -38,6 +41,7 @@ impl RewardRow {
     }
 }
 
+/// The missing rewards, by the order first seen and by txid.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MissingRewards {
     /// The rewards by [`SeenOrder`].
@@ -45,7 +49,8 @@ pub(super) struct MissingRewards {
     /// The key of each reward in `rows`, by txid.
     orders: Table<b'D', 32, SeenOrder>,
     pub(super) total: Total,
-    /// A copy of the rows after the last one that was removed. Rewards confirm in that order.
+    /// A cache of the rows that follow a removed one, by txid. During a download, rewards confirm
+    /// in the order of their rows, so one range read serves many removals.
     read_ahead: HashMap<[u8; 32], (SeenOrder, RewardRow)>,
 }
 
@@ -72,6 +77,7 @@ impl MissingRewards {
         self.total.apply(Change::Add, &entry.view.credits);
     }
 
+    /// Removes and returns a reward, if it is stored.
     pub(super) fn remove(&mut self, txid: &Txid) -> Option<Entry> {
         if !self.read_ahead.contains_key(txid.as_bytes()) {
             let first = self.order(txid)?;
@@ -97,7 +103,8 @@ impl MissingRewards {
     }
 
     pub(super) fn order(&self, txid: &Txid) -> Option<SeenOrder> {
-        // Most wallets have no missing reward, and must not read the disk for each input of a block.
+        // Most wallets have no missing reward, and must not read the disk for each input of a
+        // block.
         if self.total.count == 0 {
             return None;
         }

@@ -7,6 +7,10 @@
 //! memory, until a node moves its confirmed transactions and missing rewards to disk
 //! (`checkpoint`).
 //!
+//! A *reward* is a coinbase transaction. A *credit* is an output that pays the wallet, and a
+//! *debit* is an input that spends one. An unconfirmed transaction *reserves* its inputs, so that
+//! no other payment selects them, unless it is abandoned or conflicted.
+//!
 //! # Invariants
 //! - A transaction is never removed. It is either in `confirmed` or in `unconfirmed`.
 //! - The confirmed UTXOs are the wallet's outputs that are unspent at `tip`.
@@ -49,10 +53,13 @@ use unconfirmed::Unconfirmed;
 /// A view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
 pub struct TxStore {
+    /// The confirmations that a coinbase output needs before it can be spent.
     maturity: u32,
+    /// The hash and height of the last block processed.
     tip: (BlockHash, u32),
     confirmed: Confirmed,
     unconfirmed: Unconfirmed,
+    /// The transactions of others from which the unconfirmed ones descend.
     ancestors: Ancestors,
     /// The inputs of each mempool transaction that concerns the wallet or conflicts with it.
     mempool: HashMap<Txid, Vec<OutPoint>>,
@@ -127,6 +134,7 @@ impl TxStore {
         self.tip = (hash, height);
     }
 
+    /// Stores a wallet transaction as confirmed at `height`, and updates its unconfirmed children.
     fn confirm(
         &mut self,
         tx: &Transaction,
@@ -159,6 +167,8 @@ impl TxStore {
         self.ancestors.remove_ancestors_of(tx);
         self.remove_mempool_tx(&txid);
 
+        // A reward that returns to the chain cannot change the status of a child that still lacks a
+        // later reward, so such children are not derived again.
         let children = match previous {
             Some(previous) if view.is_coinbase && previous.view.credits == view.credits => {
                 let reward = Some(MissingAncestor::reward(view.seen, txid));
@@ -240,8 +250,8 @@ impl TxStore {
         self.add_ancestors_in(block, &txids);
         self.update(affected);
 
-        // Spends of the coinbase are abandoned now. The mempool may report their removal only after
-        // the block has returned.
+        // Transactions that spend the disconnected coinbase are abandoned here, without waiting for
+        // the mempool: it may report their removal only after the block has been connected again.
         for txid in reward_spenders {
             self.remove_mempool_tx(&txid);
             self.mark_abandoned(&txid);
@@ -463,6 +473,8 @@ impl TxStore {
         Some(entry)
     }
 
+    /// Returns the value of a confirmed UTXO of the wallet in satoshis, or 0 for any other
+    /// outpoint.
     fn confirmed_value(&self, point: &OutPoint) -> u64 {
         self.confirmed.coin(point).map_or(0, |coin| coin.value.units())
     }

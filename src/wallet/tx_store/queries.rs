@@ -1,4 +1,9 @@
 //! Read-only queries on the transaction store: balances, UTXOs and history.
+//!
+//! A *reward* is a coinbase transaction, and a *receipt* is a payment from someone else. A
+//! transaction is *inactive* if it is neither confirmed nor in the mempool, but may still confirm.
+//! An unconfirmed transaction *reserves* its inputs, so that no other payment selects them, unless
+//! it is abandoned or conflicted.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -91,6 +96,8 @@ impl TxStore {
 
     /// Returns the lowest height that has fewer than `confirmations` confirmations.
     const fn lowest_height_with_fewer(&self, confirmations: u32) -> u32 {
+        // The block at height `h` has `tip - h + 1` confirmations, which is below `confirmations`
+        // from `h = tip + 2 - confirmations` on.
         self.tip_height().saturating_add(2).saturating_sub(confirmations)
     }
 
@@ -150,14 +157,15 @@ impl TxStore {
         self.list_unreserved(self.confirmed.coins_by_value(address, start, order))
     }
 
-    /// Returns the confirmed unspent outputs with a nonzero value, lowest [origin](Self::origin) first.
+    /// Returns the confirmed unspent outputs with a nonzero value, lowest [origin](Self::origin)
+    /// first.
     pub(crate) fn unspent_by_origin(&self) -> impl Iterator<Item = ListedCoin> {
         self.list_unreserved(self.confirmed.coins_by_origin())
     }
 
-    /// Returns a coin's *origin*: the height of the highest block whose loss could erase it. A reward
-    /// or a receipt depends on its own block. The wallet's own transactions can confirm again after
-    /// a reorg, so their outputs have the highest origin of their inputs.
+    /// Returns a coin's *origin*: the height of the highest block whose loss could erase it. A
+    /// reward or a receipt depends on its own block. The wallet's own transactions can confirm
+    /// again after a reorg, so their outputs have the highest origin of their inputs.
     pub(crate) fn origin(&self, point: OutPoint, coin: Coin) -> u32 {
         let mut stack = vec![(point, coin)];
         let mut visited = HashSet::new();
@@ -175,7 +183,8 @@ impl TxStore {
     }
 
     /// Returns the number of confirmed transactions of an address and its confirmed coins, or
-    /// `None` if it has no transaction. The cost does not depend on their number.
+    /// `None` if it has no transaction. The coins are given as a total, so the cost does not depend
+    /// on their number. Only the immature coins and those among `involved` are listed individually.
     pub fn address_coins(
         &self,
         owner: PubkeyHash,
@@ -397,7 +406,8 @@ impl TxStore {
         self.unconfirmed.iter().map(|entry| entry.view.txid).collect()
     }
 
-    /// Like [`unconfirmed_txids`](Self::unconfirmed_txids), but returns the transactions themselves.
+    /// Like [`unconfirmed_txids`](Self::unconfirmed_txids), but returns the transactions
+    /// themselves.
     pub(crate) fn unconfirmed_views(&self) -> impl Iterator<Item = &WalletTx> {
         self.unconfirmed.iter().map(|entry| &entry.view)
     }
@@ -420,7 +430,8 @@ impl TxStore {
             .map(|entry| (&entry.view, entry.was_confirmed))
     }
 
-    /// Returns the transactions other than rewards that are confirmed at or above `height`, in chain order.
+    /// Returns the transactions other than rewards that are confirmed at or above `height`, in
+    /// chain order.
     pub(crate) fn payments_since(&self, height: u32) -> impl Iterator<Item = WalletTx> {
         // Without this test, each sync that has no new block would search the index.
         let is_in_chain = height <= self.tip_height();
@@ -433,7 +444,8 @@ impl TxStore {
         inactive.chain(self.unconfirmed.dead_outgoing()).map(|entry| &entry.view)
     }
 
-    /// Returns the outgoing transactions, in any status, that have the lock time of a payment's tag.
+    /// Returns the outgoing transactions, in any status, with this lock time. Only the lock times
+    /// that can encode an idempotency key (see `PaymentTag`) are indexed.
     pub(crate) fn outgoing_with_lock_time(
         &self,
         lock_time: u32,
@@ -484,6 +496,7 @@ impl TxStore {
         self.in_display_order(unconfirmed, self.confirmed.payments(0, Order::Descending))
     }
 
+    /// Merges two lists that are newest first into the order that `newest_first` describes.
     fn in_display_order<'a>(
         &'a self,
         unconfirmed: impl Iterator<Item = Cow<'a, WalletTx>>,
@@ -496,6 +509,7 @@ impl TxStore {
                 TxStatus::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });
+            // `None` compares lowest, so once either list has ended, the other one is taken.
             if inactive.peek().map(|tx| tx.seen) > confirmed_time {
                 inactive.next()
             } else {
@@ -505,7 +519,8 @@ impl TxStore {
         self.unconfirmed.in_mempool().rev().map(Cow::Borrowed).chain(merged)
     }
 
-    /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed ones.
+    /// Returns the transactions confirmed from `height` on, oldest first, and then the unconfirmed
+    /// ones.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let confirmed = self.confirmed.since(height, Order::Ascending).map(Cow::Owned);
         confirmed.chain(self.unconfirmed.views(Order::Ascending))

@@ -1,4 +1,7 @@
 //! The facts that a rescan cannot recover, in the form in which they are saved and restored.
+//!
+//! The records go to the wallet's *history*, an append-only file. A transaction is *unsaved* while
+//! the history lacks its latest record.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -18,7 +21,9 @@ pub(crate) struct TxRecord {
     pub(crate) tx: Arc<Transaction>,
     /// Unix time when the transaction was first seen.
     pub(crate) seen: u64,
+    /// Whether the wallet has given up rebroadcasting the transaction.
     pub(crate) abandoned: bool,
+    /// The confirmed double spends of its non-wallet inputs, and of the inputs of its ancestors.
     pub(crate) conflicts: Vec<BlockConflict>,
 }
 
@@ -49,6 +54,7 @@ impl TxStore {
     pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = record.tx.txid();
         match self.confirmed.update(&txid, |view| view.seen = record.seen) {
+            // The transaction has confirmed since it was abandoned, so its record is outdated.
             Some(_) if record.abandoned => {
                 self.unsaved.insert(txid);
             }
@@ -83,6 +89,7 @@ impl TxStore {
         // Iterating takes time linear in the set's capacity, which a rescan leaves large.
         self.unsaved.shrink_to_fit();
         let mut txids: Vec<Txid> = self.unsaved.iter().copied().collect();
+        // A confirmed transaction has no `seen_order`, and `None` sorts first.
         txids.sort_by_cached_key(|txid| {
             let position = match self.confirmed.status(txid) {
                 Some(TxStatus::Block { height, index, .. }) => Some((height, index)),

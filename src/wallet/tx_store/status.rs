@@ -1,4 +1,8 @@
 //! The rule that derives an unconfirmed transaction's status, and the queries about its conflicts.
+//!
+//! A transaction is *inactive* (`TxStatus::Sent`) if it is outside the chain and the mempool, but
+//! neither abandoned nor conflicted. Two transactions are *rivals* if they spend the same output. A
+//! *reward* is a coinbase transaction, and a *receipt* is a payment from someone else.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
@@ -30,19 +34,19 @@ impl TxStore {
     /// Returns the lowest block that double-spends an input of `entry` or of an ancestor. A reorg
     /// disconnects that block last, so its depth is that of the conflict.
     fn lowest_conflicting_block(&self, entry: &Entry) -> Option<(BlockHash, u32)> {
-        let of_foreign_inputs =
+        let foreign_input_conflicts =
             entry.conflicts.iter().map(|conflict| (conflict.block, conflict.height));
-        let of_wallet_inputs = inputs(&entry.tx).filter_map(|point| {
+        let wallet_input_conflicts = inputs(&entry.tx).filter_map(|point| {
             let spender = self.confirmed.spender(&point)?;
             self.confirmed.status(&spender)?.block()
         });
-        let of_parents = self
+        let parent_conflicts = self
             .unconfirmed
             .parents(entry)
             .filter_map(|parent| parent.view.status.conflicting_block());
-        of_foreign_inputs
-            .chain(of_wallet_inputs)
-            .chain(of_parents)
+        foreign_input_conflicts
+            .chain(wallet_input_conflicts)
+            .chain(parent_conflicts)
             .min_by_key(|(_, height)| *height)
     }
 
@@ -53,15 +57,15 @@ impl TxStore {
     }
 
     /// Returns whether a transaction descends from an abandoned transaction. It stays abandoned if
-    /// that ancestor returns, as in Bitcoin Core: the user may have paid again with other coins, so a
-    /// rebroadcast would pay twice.
+    /// that ancestor returns, as in Bitcoin Core: the user may have paid again with other coins, so
+    /// a rebroadcast would pay twice.
     fn inherits_abandonment(&self, entry: &Entry) -> bool {
         let mut parents = self.unconfirmed.parents(entry);
         !self.mempool.contains_key(&entry.view.txid) && parents.any(|parent| parent.abandoned)
     }
 
-    /// Returns the latest missing reward among a transaction's ancestors, or else the latest missing
-    /// receipt. Unlike abandonment, this ends when the ancestor confirms.
+    /// Returns the latest missing reward among a transaction's ancestors, or else the latest
+    /// missing receipt. Unlike abandonment, this ends when the ancestor confirms.
     fn derive_missing(&self, entry: &Entry) -> Option<MissingAncestor> {
         if self.mempool.contains_key(&entry.view.txid) {
             return None;
@@ -74,6 +78,7 @@ impl TxStore {
         rewards.chain(others).max()
     }
 
+    /// Returns the reward or receipt that a transaction descends from and that the node lacks.
     pub(crate) fn missing_ancestor(&self, txid: &Txid) -> Option<MissingAncestor> {
         self.unconfirmed.get(txid)?.missing
     }
@@ -86,7 +91,8 @@ impl TxStore {
     /// Derives the status and debits of each of `txids` again, and then those of the children of
     /// each transaction that changed.
     pub(super) fn update(&mut self, txids: Vec<Txid>) {
-        // A transaction is listed once for each affected input, and each visit reads all its inputs.
+        // A transaction is listed once for each affected input, and each visit reads all its
+        // inputs.
         let mut queued = HashSet::new();
         let mut queue: VecDeque<_> =
             txids.into_iter().filter(|txid| queued.insert(*txid)).collect();
@@ -178,7 +184,8 @@ impl TxStore {
         self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
     }
 
-    /// Returns the transactions, in any status, that spend a wallet output. A confirmed one is first.
+    /// Returns the transactions, in any status, that spend a wallet output. A confirmed one is
+    /// first.
     pub(crate) fn all_spenders(&self, point: OutPoint) -> impl Iterator<Item = Txid> {
         let confirmed = self.confirmed.spender(&point);
         confirmed.into_iter().chain(self.unconfirmed.spenders(point).copied())

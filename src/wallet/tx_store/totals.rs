@@ -1,4 +1,6 @@
 //! Sums over the wallet's whole history, whose cost does not depend on the number of its rewards.
+//!
+//! A *reward* is a coinbase transaction, and a *credit* is an output that pays the wallet.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

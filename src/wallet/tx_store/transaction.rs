@@ -110,6 +110,7 @@ pub struct WalletTx {
     pub payees: Box<[Payee]>,
     /// The fee, known only if all inputs are the wallet's.
     pub fee: Option<Amount>,
+    /// The transaction's `nLockTime`.
     pub(crate) lock_time: u32,
 }
 
@@ -120,6 +121,8 @@ impl WalletTx {
         OutPoint { txid: self.txid, vout: output.vout }
     }
 
+    /// Describes `tx`, given its outputs that pay the wallet (`credits`) and the wallet outputs
+    /// that it spends (`debits`). For an unconfirmed transaction, the caller must set `seen`.
     pub(super) fn new(
         tx: &Transaction,
         txid: Txid,

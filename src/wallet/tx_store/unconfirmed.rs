@@ -1,6 +1,10 @@
-//! The wallet's unconfirmed transactions. *Dead* ones, which are abandoned or conflicted, accumulate
-//! without limit, so each frequent query has an index. Rewards are in [`MissingRewards`], and the
-//! others are in memory.
+//! The wallet's unconfirmed transactions. *Dead* ones, which are abandoned or conflicted,
+//! accumulate without limit, so each frequent query has an index. Rewards are in
+//! [`MissingRewards`], and the others are in memory.
+//!
+//! A *reward* is a coinbase transaction. A transaction is *inactive* if it is neither in the
+//! mempool nor dead. A *tag* is a hash of a payment's idempotency key, stored in the transaction's
+//! lock time and sequence number.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -24,12 +28,15 @@ pub(super) struct EntryRow {
     pub(super) conflicts: Vec<BlockConflict>,
 }
 
+/// The unconfirmed transactions and their indexes, which `insert` and `remove` keep consistent.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unconfirmed {
     pub(super) rewards: MissingRewards,
+    /// All the transactions that are not in `rewards`.
     entries: HashMap<Txid, Entry>,
     /// A copy of `entries` by [`SeenOrder`], so that a checkpoint writes only those that changed.
     pub(super) rows: Table<b'E', 16, EntryRow>,
+    /// All of `entries`, in the order first seen. The next three maps are subsets of this one.
     all: BTreeMap<SeenOrder, Txid>,
     in_mempool: BTreeMap<SeenOrder, Txid>,
     inactive_outgoing: BTreeMap<SeenOrder, Txid>,
@@ -41,6 +48,7 @@ pub(super) struct Unconfirmed {
     double_spends: BTreeSet<(Txid, Txid)>,
     /// The transactions that may have a payment's tag, with their lock times.
     tagged: BTreeSet<(u32, Txid)>,
+    /// The last sequence number given to an entry. It orders those first seen in the same second.
     pub(super) last_sequence: u64,
     /// The entries that were inserted or removed since this set was last taken, or `None` if it has
     /// never been taken.
@@ -138,8 +146,8 @@ impl Unconfirmed {
     /// Gives the outputs of `reward` a new height in the debits of its children, and returns the
     /// children whose status must be derived again: all but those that `is_unaffected` accepts.
     ///
-    /// A transaction can merge hundreds of rewards. If its status were derived again for each, every
-    /// reward would cause a lookup of all the others.
+    /// A transaction can merge hundreds of rewards. If its status were derived again for each,
+    /// every reward would cause a lookup of all the others.
     pub(super) fn move_reward(
         &mut self,
         reward: Txid,
@@ -219,7 +227,8 @@ impl Unconfirmed {
         inputs(&entry.tx).filter_map(|point| self.get(&point.txid))
     }
 
-    /// Returns the transactions that have a [`BlockConflict`] with the confirmed transaction `txid`.
+    /// Returns the transactions that have a [`BlockConflict`] with the confirmed transaction
+    /// `txid`.
     pub(super) fn double_spent_by(&self, txid: Txid) -> impl Iterator<Item = &Txid> {
         let pairs = self.double_spends.range((txid, Txid::ZERO)..);
         pairs.map_while(move |(spender, loser)| (*spender == txid).then_some(loser))

@@ -1,7 +1,11 @@
 //! Finds the payments whose state may differ from the one at a client's cursor.
 //!
-//! Nothing is stored for this. The chain shows which payments have been confirmed since a cursor, and
-//! a [`ChangeLog`] in memory shows which of the others have changed.
+//! A *cursor* is a token that records what a client has been told. It comes with each list of
+//! changes, and the client passes it to its next request. The *history* is the append-only file
+//! with a record of each wallet transaction.
+//!
+//! Nothing is stored for this. The chain shows which payments have been confirmed since a cursor,
+//! and a [`ChangeLog`] in memory shows which of the others have changed.
 
 use std::borrow::Cow;
 
@@ -32,6 +36,7 @@ struct Fork {
 /// The changes of one transaction store that its chain does not show, numbered in order.
 #[derive(Debug)]
 pub struct ChangeLog {
+    /// The log's random ID, and the number of its latest change.
     position: LogPosition,
     /// The unconfirmed payments, by the number of their latest change.
     unconfirmed: LinkedHashMap<Txid, u64>,
@@ -44,6 +49,8 @@ pub struct ChangeLog {
 
 impl ChangeLog {
     pub(super) fn new() -> Self {
+        // The ID only has to differ from those of earlier logs, so the time is a sufficient
+        // fallback.
         let log = getrandom::u64().unwrap_or_else(|_| unix_now());
         Self {
             position: LogPosition { log, change: 0 },
@@ -57,15 +64,18 @@ impl ChangeLog {
         self.position
     }
 
+    /// Records that the state of an unconfirmed payment has changed.
     pub(super) fn record(&mut self, txid: Txid) {
         self.position.change += 1;
         self.unconfirmed.insert(txid, self.position.change);
     }
 
+    /// Removes a payment that has confirmed. From then on, the chain shows its changes.
     pub(super) fn forget(&mut self, confirmed: &Txid) {
         self.unconfirmed.remove(confirmed);
     }
 
+    /// Records a reorg whose last common block is at `height`.
     pub(super) fn record_fork(&mut self, height: u32) {
         self.position.change += 1;
         self.forks.truncate(self.forks.partition_point(|fork| fork.height < height));
@@ -75,7 +85,8 @@ impl ChangeLog {
     /// Returns the payments that have changed, and the next cursor. A new block changes a confirmed
     /// payment until it has `confirmations`.
     ///
-    /// A payment that has failed comes before the one that takes its place, and a parent before its child.
+    /// A payment that has failed comes before the one that takes its place, and a parent before its
+    /// child.
     ///
     /// # Errors
     /// The wallet's history does not continue the cursor's, or cannot be read.
@@ -129,8 +140,8 @@ impl ChangeLog {
         Ok((payments, next))
     }
 
-    /// Returns the unconfirmed payments that have changed after `last_change`, in the order of their
-    /// changes. Without `last_change`, returns all.
+    /// Returns the unconfirmed payments that have changed after `last_change`, in the order of
+    /// their changes. Without `last_change`, returns all.
     fn unconfirmed_since<'a>(
         &self,
         store: &'a TxStore,
@@ -162,12 +173,14 @@ impl ChangeLog {
         let has_reorg = fork != cursor.height() || latest_reorg > self.last_change_of(cursor);
         let is_same_chain = cursor.block == tip && !has_reorg;
         let depth = if is_same_chain { 1 } else { confirmations };
-        // This is the lowest block that had fewer than `depth` confirmations at the fork.
+        // At the fork, the block at height `h` had `fork - h + 1` confirmations. This is the lowest
+        // block that had fewer than `depth`.
         let lowest_changed = fork.saturating_add(2).saturating_sub(depth);
         match cursor.next_height {
             Some(height) if height <= lowest_changed => (height, tip),
-            // New blocks have changed the earlier pages. The next list has those changes, because a
-            // list that went back after each block might never end.
+            // The client is partway through the pages, and new blocks have changed the earlier
+            // ones. Finish the pages first, and keep the cursor's old tip so that the next list has
+            // those changes. A list that went back after each block might never end.
             Some(height) if !has_reorg && store.payments_since(height).next().is_some() => {
                 (height, cursor.block)
             }
@@ -175,13 +188,15 @@ impl ChangeLog {
         }
     }
 
-    /// Returns the number of the last change that a cursor includes, if the cursor is from this log.
+    /// Returns the number of the last change that a cursor includes, if the cursor is from this
+    /// log.
     fn last_change_of(&self, cursor: &Cursor) -> Option<u64> {
         (cursor.position.log == self.position.log).then_some(cursor.position.change)
     }
 
-    /// Returns the height up to which the chain has not changed since a cursor. A reorg counts even if
-    /// it was undone, because the client may have acted on it, and then failed to save its next cursor.
+    /// Returns the height up to which the chain has not changed since a cursor. A reorg counts even
+    /// if it was undone, because the client may have acted on it, and then failed to save its next
+    /// cursor.
     fn fork_height(&self, context: &WalletContext, cursor: &Cursor) -> u32 {
         let common_height =
             last_active(context.reader(), cursor.block).map_or(0, |(_, height)| height);
@@ -196,7 +211,8 @@ impl ChangeLog {
         common_height.min(deepest_reorg)
     }
 
-    /// Fsyncs the history if it has grown, so that the wallet forgets no payment that a client knows.
+    /// Fsyncs the history if it has grown, so that the wallet forgets no payment that a client
+    /// knows.
     fn synced_history(&mut self, open: &OpenWallet<'_>) -> Result<HistoryEnd, Error> {
         let file = open.wallet.history_file();
         if let Some(end) = self.history
@@ -210,8 +226,8 @@ impl ChangeLog {
     }
 }
 
-/// Adds one page of the payments that are confirmed from `first_height` on. A page ends with a whole
-/// block. Returns the height at which the next page begins, if there is one.
+/// Adds one page of the payments that are confirmed from `first_height` on. A page ends with a
+/// whole block. Returns the height at which the next page begins, if there is one.
 fn add_confirmed_page(
     store: &TxStore,
     first_height: u32,
@@ -237,7 +253,8 @@ fn history_end(open: &OpenWallet<'_>, length: u64) -> Result<HistoryEnd, Error> 
     Ok(HistoryEnd { length, digest })
 }
 
-/// Whether an address that was imported since a cursor can add to the payments that the cursor includes.
+/// Whether an address that was imported since a cursor can add to the payments that the cursor
+/// includes.
 fn has_used_import(
     context: &WalletContext,
     open: &OpenWallet<'_>,

@@ -1,5 +1,5 @@
-//! The cursor with which a client follows a wallet's payments. Clients store its text, so later releases
-//! must read it.
+//! The cursor with which a client follows a wallet's payments. Clients store its text, so later
+//! releases must read it.
 
 use std::fmt;
 
@@ -15,7 +15,9 @@ pub struct Cursor {
     pub(super) confirmations: u32,
     /// The number of imported descriptors.
     pub(super) imports: usize,
+    /// The end of the wallet's history file when the cursor was made.
     pub(super) history: HistoryEnd,
+    /// The last change of an unconfirmed payment, or the last reorg, that the client knows.
     pub(super) position: LogPosition,
     /// The height at which the next page begins, if the last list was cut short.
     pub(super) next_height: Option<u32>,
@@ -26,6 +28,8 @@ pub struct Cursor {
 pub(super) struct HistoryEnd {
     /// The length of that part in bytes.
     pub(super) length: u64,
+    /// A hash of the end of that part and of the chain ID. It exposes a cursor that belongs to
+    /// another wallet or network.
     pub(super) digest: u64,
 }
 

@@ -59,7 +59,8 @@ impl Effect {
     }
 }
 
-/// Returns what a transaction pays to each address of the wallet, apart from change, in output order.
+/// Returns what a transaction pays to each address of the wallet, apart from change, in output
+/// order.
 pub fn received_by_address(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<(PubkeyHash, Amount)> {
     let has_mixed_inputs = tx.has_foreign_inputs() && !tx.debits.is_empty();
     let mut outputs = if tx.is_outgoing() && !has_mixed_inputs {
@@ -78,9 +79,9 @@ pub fn received_by_address(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<(PubkeyH
         received.replace(output.hash, earlier + output.value.units());
     }
 
-    // Where others have added inputs, one output may hold both their payment and the wallet's change.
-    // A sole output may include change too: a merge of an address's coins pays that address nothing.
-    // In both cases, an address receives only what exceeds its inputs.
+    // Where others have added inputs, one output may hold both their payment and the wallet's
+    // change. A sole output may include change too: a merge of an address's coins pays that address
+    // nothing. In both cases, an address receives only what exceeds its inputs.
     let has_sole_output = tx.credits.len() + tx.payees.len() == 1;
     let is_net = has_mixed_inputs || (tx.is_outgoing() && has_sole_output);
     if is_net {
@@ -98,8 +99,8 @@ pub fn received_by_address(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<(PubkeyH
 }
 
 /// Returns the wallet's outputs of its own transaction, except the change. The change is the last
-/// output to a change address, or else the last one to an address that the transaction spends from. A
-/// sole output is never change.
+/// output to a change address, or else the last one to an address that the transaction spends from.
+/// A sole output is never change.
 fn without_change(open: &OpenWallet<'_>, tx: &WalletTx) -> Vec<Payee> {
     let mut outputs = tx.credits.to_vec();
     let is_returned =

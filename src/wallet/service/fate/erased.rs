@@ -1,5 +1,6 @@
-//! Finds the rewards that reorgs have erased, in the blocks that this node has disconnected. A reward
-//! that is merely missing proves nothing, because the node may never have met the chain that has it.
+//! Finds the *erased rewards*: coinbase transactions in blocks that this node has disconnected. A
+//! payment that descends from one is lost. It is not enough that the active chain lacks a reward,
+//! because the node may not have downloaded its block yet.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,8 @@ use crate::service::side_blocks;
 const OP_1: u8 = 0x51;
 const OP_16: u8 = 0x60;
 
-/// Whether the node has disconnected the block of a reward that the active chain lacks.
+/// Whether the node has disconnected the block of a reward that the active chain lacks. A block
+/// that cannot be read proves nothing, so read errors give `false`.
 pub(super) fn is_erased_reward(reader: &ChainReader, reward: &Transaction) -> bool {
     let Some(height) = height_of(reward) else {
         return false;
@@ -62,12 +64,15 @@ impl ErasedRewards {
         self.is_proven(reader, txid)
     }
 
+    /// Whether the last search traced `txid` to a reward that the active chain still lacks.
     fn is_proven(&self, reader: &ChainReader, txid: &Txid) -> bool {
         let reward = self.rewards.get(txid);
         reward.is_some_and(|reward| matches!(reader.transaction(reward), Ok(None)))
     }
 }
 
+/// Maps each reward outside the active chain, and its descendants there, to that reward. Parents
+/// are visited before their children.
 fn search(reader: &ChainReader) -> Result<HashMap<Txid, Txid>, StorageError> {
     let mut rewards = HashMap::new();
     for tx in side_blocks::transactions(reader)?.into_iter().rev() {

@@ -1,5 +1,8 @@
 //! The wallet's events: one for each change in the state of a payment. As in BDK, they are the
 //! difference between two syncs.
+//!
+//! A payment's *fate* is its state together with the cause. Two transactions are *rivals* if they
+//! spend the same coin. A *reward* is a coinbase transaction.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
@@ -52,8 +55,8 @@ impl fmt::Display for PaymentEvent {
 struct Facts {
     status: TxStatus,
     missing_ancestor: Option<MissingAncestor>,
-    /// Whether it lacks an ancestor and is abandoned for good. The status does not show that, because
-    /// a missing reward alone makes it [`TxStatus::Abandoned`].
+    /// Whether it lacks an ancestor and is abandoned for good. The status does not show that,
+    /// because a missing reward alone makes it [`TxStatus::Abandoned`].
     is_abandoned_orphan: bool,
 }
 
@@ -91,15 +94,19 @@ struct TipChange {
     has_reorg: bool,
 }
 
-/// What has been reported of one wallet.
+/// Produces the events of one wallet. It remembers the states that it has reported, and compares
+/// them with the transaction store after each sync.
 #[derive(Debug)]
 pub(crate) struct Reporter {
+    /// The hash and height of the store's tip at the last sync.
     tip: (BlockHash, u32),
-    /// The greatest height of any branch so far. Below it, a reorg may still be connecting its blocks.
+    /// The greatest height of any branch so far. Below it, a reorg may still be connecting its
+    /// blocks.
     highest: u32,
     /// The fates of the unconfirmed transactions at the last sync.
     fates: HashMap<Txid, KnownFate>,
     is_first_sync: bool,
+    /// The same changes, for clients that poll with a cursor.
     pub(crate) changes: ChangeLog,
     /// The chain's rollback count at the last sync. Only a reorg brings new evidence of a loss.
     rollbacks: u64,
@@ -185,8 +192,8 @@ impl Reporter {
         TipChange { fork_height, has_reorg }
     }
 
-    /// Compares the store with the last sync. `changed` lists the unconfirmed transactions that have
-    /// changed since then, and is `None` for a new store.
+    /// Compares the store with the last sync. `changed` lists the unconfirmed transactions that
+    /// have changed since then, and is `None` for a new store.
     fn new_events(
         &mut self,
         context: &WalletContext,
@@ -252,16 +259,19 @@ impl Reporter {
         match fate {
             Fate::Lost(_) => !was_lost,
             Fate::InMempool if self.is_first_sync => true,
-            // The evidence of a loss has become too old, or a new node lacks the chain.
+            // The payment stays reported as lost. This state only means that the node no longer has
+            // the evidence: its blocks are too old to be searched, or the wallet has moved to a new
+            // node.
             Fate::Missing(_) | Fate::Dropped if was_lost => false,
+            // The earlier state is unknown, so report only the end of a loss or of a confirmation.
             _ if self.is_first_sync => was_lost || was_confirmed,
             _ => old_fate.is_none_or(|old_fate| old_fate.state() != fate.state()),
         }
     }
 
-    /// Forgets the transactions among `outdated` that are no longer unconfirmed, and returns them. The
-    /// first sync also returns the saved losses that are no longer unconfirmed. Their confirmations
-    /// are reported at any depth.
+    /// Forgets the transactions among `outdated` that are no longer unconfirmed, and returns them.
+    /// The first sync also returns the saved losses that are no longer unconfirmed. Their
+    /// confirmations are reported at any depth.
     fn forget_confirmed(&mut self, store: &TxStore, outdated: HashSet<Txid>) -> BTreeSet<Txid> {
         let mut confirmed = BTreeSet::new();
         for txid in outdated {
@@ -292,7 +302,8 @@ impl Reporter {
     }
 }
 
-/// Returns the height of the highest stored block, which an `invalidateblock` can leave above the tip.
+/// Returns the height of the highest stored block, which an `invalidateblock` can leave above the
+/// tip.
 fn highest_stored(reader: &ChainReader, tip_height: u32) -> u32 {
     let Ok(higher) = reader.side_headers(tip_height.saturating_add(1)..u32::MAX) else {
         return tip_height;
@@ -318,8 +329,8 @@ fn outdated_fates(
         old_facts != new_facts
     });
 
-    // A fate names the rival that replaces the transaction, unless that rival is replaced in turn. A
-    // change therefore affects a transaction's rivals, and their rivals too.
+    // A fate names the rival that replaces the transaction, unless that rival is replaced in turn.
+    // A change therefore affects a transaction's rivals, and their rivals too.
     let mut outdated = changed.clone();
     let unconfirmed = changed.iter().filter_map(|txid| store.unconfirmed_view(txid));
     let mut rivals = Vec::new();

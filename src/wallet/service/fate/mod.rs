@@ -1,4 +1,7 @@
-//! What has become of a payment. Only this module decides that, and has the words for it.
+//! Decides a payment's *fate*: whether it has confirmed, still can, or is lost, and why. The texts
+//! that explain this to users are here too, so that all interfaces agree.
+//!
+//! A *reward* is a coinbase transaction. It is *erased* if a reorg has disconnected its block.
 
 mod changes;
 mod cursor;
@@ -67,7 +70,8 @@ impl PaymentState {
     }
 }
 
-/// The state of a payment with its cause. No state is final, because a reorg of any depth is possible.
+/// The state of a payment with its cause. No state is final, because a reorg of any depth is
+/// possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     /// The active chain has it.
@@ -80,7 +84,7 @@ pub enum Fate {
     Missing(MissingAncestor),
     /// An unconfirmed transaction spends the same coins.
     Contested,
-    /// It is a receipt that has left the mempool or the chain.
+    /// It is an incoming payment that has left the mempool or the chain.
     Dropped,
     /// The wallet no longer broadcasts it, although it may be valid.
     Abandoned,
@@ -107,7 +111,9 @@ pub enum Loss {
 }
 
 impl Fate {
-    /// Decides what has become of a transaction.
+    /// Decides what has become of a transaction. Several causes can apply at once, so they are
+    /// tested in order: a replacement, then evidence of a loss, and then the reasons for being
+    /// inactive.
     pub fn of(context: &WalletContext, open: &OpenWallet<'_>, tx: &WalletTx) -> Self {
         match tx.status {
             TxStatus::Block { .. } => return Self::Confirmed,

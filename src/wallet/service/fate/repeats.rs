@@ -1,4 +1,6 @@
-//! The earlier payments that a new one repeats.
+//! Guards against paying twice, by finding the earlier payments that a new one repeats: those that
+//! pay the same amount to the same recipient, and are *absent* from both the chain and the mempool.
+//! An absent payment may still confirm later.
 
 use std::collections::HashSet;
 
@@ -51,8 +53,9 @@ pub(crate) fn waiting_duplicate(
         .find(|(_, fate)| fate.state() == PaymentState::Waiting)
 }
 
-/// Returns the earlier payments that may arrive as well as `tx`: those that the wallet still sends, and
-/// the last equal payment if that has failed. An older failure has been repeated already.
+/// Returns the earlier equal payments that may confirm in addition to `tx`. These are the ones that
+/// the wallet still rebroadcasts, and the most recent one even if it has failed. An older failed
+/// payment is left out, because a later payment has already repeated it.
 pub(crate) fn repeated_by(
     context: &WalletContext,
     open: &OpenWallet<'_>,
@@ -88,8 +91,8 @@ pub(crate) fn repeated_by(
     duplicates.into_iter().filter(may_arrive).map(|earlier| earlier.txid).collect()
 }
 
-/// Abandons the lost payments that `tx` makes again, so that the wallet does not pay twice if a reorg
-/// makes them valid.
+/// Abandons the lost payments that `tx` makes again, so that the wallet does not pay twice if a
+/// reorg makes them valid.
 pub(crate) fn abandon_repeated(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,

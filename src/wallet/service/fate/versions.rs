@@ -1,5 +1,8 @@
 //! Decides whether two transactions are *versions* of one payment: they conflict, and pay the same
 //! amounts to the same recipients, apart from the fee. A fee bump makes a new version.
+//!
+//! A *rival* is any transaction that spends one of the same inputs. A *tag* is a hash of a
+//! payment's idempotency key, stored in the transaction's lock time and sequence number.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -27,8 +30,10 @@ pub(super) fn replacement(
     versions.min_by_key(|version| version.status == TxStatus::Sent).map(|version| version.txid)
 }
 
-/// Returns the replacement with which the owner has cancelled `txid`. The wallet then does not send
-/// `txid` again, even if that replacement fails. After a failed fee bump, the payment still stands.
+/// Returns the transaction with which the owner has cancelled `txid`: a replacement that does not
+/// pay the same recipients and amounts. The wallet then never sends `txid` again, even if the
+/// replacement fails. A fee bump is no cancellation, so the original may be sent again if the bump
+/// fails.
 pub(crate) fn cancelled_by(
     wallet: &Wallet,
     chain: ChainId,
@@ -45,7 +50,8 @@ pub(crate) fn cancelled_by(
     if is_fee_bump { None } else { Some(replaced_by) }
 }
 
-/// Finds a confirmed transaction that conflicts with `tx`, and pays one of its recipients any amount.
+/// Finds a confirmed transaction that conflicts with `tx`, and pays one of its recipients any
+/// amount.
 pub(super) fn confirmed_conflict_with_same_recipient(
     open: &OpenWallet<'_>,
     tx: &WalletTx,
@@ -115,6 +121,7 @@ fn makes_same_payment(
         // wallet, whose user expects both to arrive.
         (Some(original_fee), Some(rival_fee)) if original_fee == rival_fee => return false,
         (Some(original_fee), Some(rival_fee)) => original_fee.units().abs_diff(rival_fee.units()),
+        // If the difference cannot be determined, the amounts must match exactly.
         _ => fee_difference_from_outputs(context, open, original, rival).unwrap_or(0),
     };
     // The recipients may pay the fee, so their amounts may differ by as much as the fees do.
@@ -153,7 +160,8 @@ fn pays_outputs(tx: &WalletTx, expected: &[Payee], tolerance: Amount) -> bool {
     let outputs = tx.payees.iter().chain(&tx.credits);
     let mut unmatched = outputs.map(|output| (output.hash, output.value.units())).into_group_map();
 
-    // Match each expected output with the nearest value that its address gets, and use each value once.
+    // Match each expected output with the nearest value that its address gets, and use each value
+    // once.
     let mut total_difference = 0;
     for output in expected {
         let difference = |value: u64| value.abs_diff(output.value.units());

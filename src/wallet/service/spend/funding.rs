@@ -1,4 +1,8 @@
 //! Funds a transaction: selects the safest coins within the mempool's limits, and a change address.
+//!
+//! The safest coins are those that a reorg is least likely to erase. A coin's *origin* is the
+//! height of the highest block whose loss in a reorg could erase the coin. A block is *settled*
+//! once it has `SETTLED_DEPTH` confirmations.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -32,20 +36,23 @@ pub fn max_change_addresses() -> u32 {
     small_in_unit_tests(200_000, 200)
 }
 
-/// How likely a coin is to vanish. Coins are spent in this order, so each field outweighs those after it.
+/// How likely a coin is to vanish. Coins are spent in this order, so each field outweighs those
+/// after it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Risk {
-    /// Set for an untrusted coin, and for an output of a bumped transaction, either version of which
-    /// may confirm.
+    /// Set for an untrusted coin, and for an output of a bumped transaction, either version of
+    /// which may confirm.
     is_unsafe: bool,
     /// The origin, if a reorg may still replace that block.
     unsettled_origin: Option<u32>,
+    /// Whether the coin is an output of a mempool transaction.
     is_unconfirmed: bool,
+    /// The origin at any depth. It is `None` on a test chain that treats all coins as equal.
     origin: Option<u32>,
 }
 
 impl Risk {
-    /// `is_cut_off` is whether the node has lost its peers.
+    /// Rates a coin. `is_cut_off` is whether the node has lost its peers.
     fn of(
         context: &WalletContext,
         open: &OpenWallet<'_>,
@@ -53,9 +60,10 @@ impl Risk {
         is_cut_off: bool,
     ) -> Self {
         let origin = origin(context, open.tx_store, utxo.outpoint, utxo.coin);
-        // A chain of unconfirmed payments costs fees and blocks fee bumps, so among settled origins a
-        // confirmed coin beats a deeper one. But no block of a node that has lost its peers is
-        // settled (decision 33).
+        // Among coins with settled origins, a confirmed coin is preferred to an unconfirmed one
+        // with a lower origin, because a chain of unconfirmed payments costs fees and blocks fee
+        // bumps. A node that has lost its peers may be on a branch of its own, so it treats no
+        // block as settled (decision 33 in `docs/dev/decisions`).
         let is_unsettled =
             |height: &u32| is_cut_off || open.tx_store.confirmations_at(*height) < SETTLED_DEPTH;
         Self {
@@ -86,7 +94,8 @@ pub fn prepare(
     Ok(prepared)
 }
 
-/// Selects the coins and builds the transaction. Without `change`, a change output pays a placeholder.
+/// Selects the coins and builds the transaction. Without `change`, a change output pays a
+/// placeholder.
 fn fund(
     context: &WalletContext,
     open: &OpenWallet<'_>,
@@ -185,8 +194,8 @@ fn prepare_with_safest(
         }
     }
 
-    // Try the smallest set before searching: only its fee, its size or the mempool's limits can make
-    // it fail.
+    // Try the smallest set before searching: only its fee, its size or the mempool's limits can
+    // make it fail.
     if let Some(&end) = ends.first()
         && let Ok(prepared) = prepare(&coins[..end])
     {
@@ -197,9 +206,11 @@ fn prepare_with_safest(
     prepare(&coins[..end])
 }
 
-/// Returns the lock time that discourages fee sniping, or 0 where the difficulty retargets. There a
-/// chain with more work can be lower, and a lock time would hold a payment back until the old height
-/// returns.
+/// Returns the lock time of a transaction whose request sets none.
+///
+/// With a fixed difficulty, this is the tip's height, which discourages fee sniping. Where the
+/// difficulty retargets, it is 0: a reorg there can move to a shorter chain with more work, and the
+/// lock time would then delay the payment until that chain has reached the old height.
 fn automatic_lock_time(context: &WalletContext) -> u32 {
     if context.retargets() {
         return 0;
@@ -270,12 +281,12 @@ fn prepare_within_limits(
         exclude_unconfirmed(&mut payment.candidates, |coin| is_uneconomical(context, coin, rate))?;
     }
 
-    for excluded in 0..=MAX_EXCLUDED_PARENTS {
-        if excluded == MAX_EXCLUDED_PARENTS {
+    for round in 0..=MAX_EXCLUDED_PARENTS {
+        if round == MAX_EXCLUDED_PARENTS {
             payment.candidates.retain(|coin| coin.confirmations > 0);
         }
         let prepared = match prepare_package(context, &payment) {
-            Err(Error::Payment(PaymentError::NotEnoughFunds { .. })) if excluded > 0 => {
+            Err(Error::Payment(PaymentError::NotEnoughFunds { .. })) if round > 0 => {
                 return Err(Error::MempoolChainLimit);
             }
             other => other?,
@@ -295,6 +306,8 @@ fn prepare_within_limits(
             .filter(|coin| coin.confirmations == 0 && !is_preselected(coin))
             .map(|coin| coin.outpoint.txid);
         let fits_alone = |txid| mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
+        // Find the parent to exclude: preferably one that exceeds the limits by itself, and then
+        // the one with the most ancestors.
         let mut ranked = Vec::new();
         for txid in unconfirmed_parents {
             let ancestors = mempool.entry_blocking(txid)?.map_or(0, |entry| entry.ancestors.count);
@@ -305,10 +318,11 @@ fn prepare_within_limits(
             // Only preselected inputs exceed the limits, so let the mempool report the error.
             return Ok(prepared);
         };
-        // A busy wallet has any number of full chains, so the first round excludes them all.
+        // A busy wallet may have more chains at the mempool's limit than there are rounds, so the
+        // first round excludes all such chains at once.
         exclude_unconfirmed(&mut payment.candidates, |coin| {
             let txid = coin.outpoint.txid;
-            Ok(txid == deepest || (excluded == 0 && !fits_alone(txid)?))
+            Ok(txid == deepest || (round == 0 && !fits_alone(txid)?))
         })?;
     }
     Err(Error::MempoolChainLimit)
@@ -355,13 +369,14 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
     }
 }
 
-/// Whether an outgoing transaction still reserves a coin, although a reorg has removed another of its
-/// inputs, possibly for good.
+/// Whether an outgoing transaction still reserves a coin, although a reorg has removed another of
+/// its inputs, possibly for good.
 fn is_stuck(context: &WalletContext, open: &OpenWallet<'_>, txid: &Txid) -> bool {
     let Some(sent) = open.wallet.outgoing_payment(&open.chain, txid) else {
         return false;
     };
     let points: Vec<OutPoint> = sent.tx.inputs.iter().map(|input| input.previous_output).collect();
+    // The result only adds a hint to another error, so a failed lookup counts as not stuck.
     let coins = coins_at(context, &points).unwrap_or_default();
     // An input created by a transaction that the wallet sent is not lost: that parent may be
     // rebroadcast.

@@ -29,6 +29,7 @@ pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
     let mut chosen: Vec<usize> = Vec::new();
     let mut sum = 0_u64;
     let mut next = 0;
+    // The lowest sum within the range so far, and the indexes of its values.
     let mut best: Option<(u64, Vec<usize>)> = None;
     for _ in 0..MAX_NODES {
         let is_new_best =

@@ -128,9 +128,9 @@ impl Selection {
     }
 }
 
-/// Selects coins for `target`. Spends the `preselected` coins, in order, and adds others only if needed. Tries
-/// a changeless selection, then the smallest sufficient single coin, then largest-first. The order of
-/// `coins` does not affect the result.
+/// Selects coins for `target`. Spends the `preselected` coins, in order, and adds others only if
+/// needed. Tries a changeless selection, then the smallest sufficient single coin, then
+/// largest-first. The order of `coins` does not affect the result.
 ///
 /// # Errors
 /// [`PaymentError::NotEnoughFunds`], [`PaymentError::TooLarge`], [`PaymentError::FeeRateTooHigh`],

@@ -2,6 +2,14 @@
 //!
 //! A *credit* is an output that pays the wallet; a *debit* is an input that spends a credit.
 //!
+//! A *reward* is a coinbase transaction. A transaction's *position* is its height and its index in
+//! the block. A coin's *origin* is the height of the highest block whose loss in a reorg could
+//! erase the coin. A UTXO's *kind* is a byte of flags (`MINED`, `ZERO_VALUE`). A *tag* is a hash of
+//! a payment's idempotency key, stored in the transaction's lock time and sequence number.
+//!
+//! The parameters of a table's type are the bytes that identify it in the database, and the length
+//! of its keys.
+//!
 //! # Invariants
 //! - A credit is in the tables of UTXOs if and only if it has no spender.
 //! - [`Confirmed::pop`] exactly undoes [`Confirmed::push`] and returns its argument.
@@ -42,8 +50,8 @@ const POSITION_IN_AGE_KEY: usize = 1;
 /// The offset of the position in a key of `by_address`, where it follows the address and the value.
 const POSITION_IN_ADDRESS_KEY: usize = 20 + 8;
 
-/// The most transactions that an address can have for its coins to be sorted in memory. The coins of
-/// a busier address are filtered from all coins instead.
+/// The most transactions that an address can have for its coins to be sorted in memory. The coins
+/// of a busier address are filtered from all coins instead.
 fn max_sorted() -> usize {
     small_in_unit_tests(50_000, 8)
 }
@@ -52,7 +60,8 @@ fn max_sorted() -> usize {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Confirmed {
     transactions: Transactions,
-    /// Locations by txid. A reward whose first output pays the wallet is found in `outputs` instead.
+    /// Locations by txid. A reward whose first output pays the wallet is found in `outputs`
+    /// instead.
     locations: Table<b'L', 32, Location>,
     /// Credits by outpoint.
     outputs: Table<b'O', 36, OutputRow>,
@@ -64,6 +73,7 @@ pub(super) struct Confirmed {
     by_address: CoinIndex<b'A', b'Z', 40>,
     /// UTXOs by origin, position and output index. Rewards are in that order in `by_age` instead.
     by_origin: Table<b'G', 16, CoinRow>,
+    /// The totals of each address, by its public key hash.
     addresses: Table<b'S', 20, AddressRow>,
     /// By lock time and position, the transactions with debits that may have a payment's tag.
     tagged: Table<b'I', 12, ()>,
@@ -182,6 +192,7 @@ impl Confirmed {
         self.outputs.get(&output_key(point)).map_or(coin.height, |output| output.origin)
     }
 
+    /// Marks a credit as spent, or with `None` as unspent, and updates the tables of UTXOs.
     fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
         if let Some(output) = self.outputs.get(&output_key(&point)).map(Cow::into_owned) {
             self.outputs.insert(output_key(&point), OutputRow { spender, ..output });
@@ -351,6 +362,7 @@ impl Confirmed {
         let keys = key(&[&prefix])..=last_key(&[&prefix]);
         self.tagged
             .range(keys, Order::Ascending)
+            // The position follows the four bytes of the lock time.
             .filter_map(|([_, _, _, _, position @ ..], _)| self.transactions.get(&position))
             .map(|row| row.transaction())
     }
@@ -431,6 +443,7 @@ impl Confirmed {
         self.coins_since(&[MINED, MINED | ZERO_VALUE], heights.start)
     }
 
+    /// Returns the UTXOs of the given kinds that were created at or above `height`, oldest first.
     fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
         let of_kind = |kind: &u8| {
             let keys = key(&[&[*kind], &height.to_be_bytes()])..=last_key(&[&[*kind]]);
@@ -506,6 +519,7 @@ fn needs_location_row(tx: &WalletTx, location: Location) -> bool {
     location.index > 0 || tx.credits.first().is_none_or(|credit| credit.vout > 0)
 }
 
+/// Returns a transaction's key in `tagged`, if it belongs in that table.
 fn tagged_key(tx: &WalletTx, location: Location) -> Option<[u8; 12]> {
     let lock_time = tx.tagged_lock_time().filter(|_| !tx.debits.is_empty())?;
     Some(key(&[&lock_time.to_be_bytes(), &location.position()]))

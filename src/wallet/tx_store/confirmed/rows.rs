@@ -1,5 +1,8 @@
 //! The keys and rows of the tables of confirmed transactions. A change needs a new version of the
 //! wallet index (`service::index`).
+//!
+//! A *reward* is a coinbase transaction. A *credit* is an output that pays the wallet, and a
+//! *debit* is an input that spends one.
 
 use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
 use serde::{Deserialize, Serialize};
@@ -113,8 +116,9 @@ pub(super) struct OutputRow {
     pub coin: Coin,
     /// The index of its transaction in the block.
     pub index: u32,
-    /// See [`TxStore::origin`](crate::TxStore::origin).
+    /// The height of the highest block whose loss in a reorg could erase the output.
     pub origin: u32,
+    /// The confirmed transaction that spends the output, if any.
     pub spender: Option<RawTxid>,
 }
 
@@ -149,6 +153,8 @@ pub(super) struct TxRow {
 }
 
 impl TxRow {
+    /// Converts a confirmed transaction to its row.
+    ///
     /// # Panics
     /// If the transaction is unconfirmed.
     pub(super) fn new(tx: &WalletTx) -> Self {

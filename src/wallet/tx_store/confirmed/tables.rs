@@ -1,5 +1,7 @@
-//! The tables that make a reward cheap. A miner has millions, so they are kept apart from the
-//! payments, and each is one bit in an index of coins.
+//! The tables of confirmed transactions and of their UTXOs, laid out so that a *reward* (a coinbase
+//! transaction) takes little space. A miner's wallet has millions of rewards. They are therefore
+//! stored apart from other transactions, and an index of UTXOs stores each as one bit instead of a
+//! row.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -23,7 +25,7 @@ fn min_scanned() -> usize {
     usize::from(page_heights()) / 4
 }
 
-/// Whether the index in `position` is 0.
+/// Whether a position (a height, then an index in the block) has the index 0, as a reward does.
 const fn is_reward(position: &Position) -> bool {
     matches!(position, [.., 0, 0, 0, 0])
 }
@@ -33,6 +35,7 @@ const fn is_reward(position: &Position) -> bool {
 pub(super) struct Transactions {
     /// The first transactions of their blocks.
     pub rewards: Table<b'W', 8, TxRow>,
+    /// All other transactions.
     pub payments: Table<b'T', 8, TxRow>,
 }
 
@@ -85,9 +88,11 @@ impl Transactions {
     }
 }
 
-/// UTXOs by a key that ends with their height, their transaction's index and their output index.
+/// An index of UTXOs, by a key of `N` bytes that ends with their height, their transaction's index
+/// and their output index. `ROWS` and `BITS` identify its two tables in the database.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CoinIndex<const ROWS: u8, const BITS: u8, const N: usize> {
+    /// The UTXOs that are not in `bits`.
     pub rows: Table<ROWS, N, CoinRow>,
     /// The first outputs of rewards, for which both indexes are 0. Bit `n` of a page stands for the
     /// height in its key plus `n`.
@@ -98,6 +103,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
     /// The offset of the height in a key.
     const HEIGHT_START: usize = N - INDEXES_LEN - size_of::<u32>();
 
+    /// Adds a UTXO, as a bit if it is the first output of a reward, and otherwise as a row.
     pub(super) fn insert(&mut self, key: [u8; N], row: CoinRow) {
         let Some((page, mask)) = Self::bit_of(key) else {
             return self.rows.insert(key, row);
@@ -115,6 +121,7 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         }
     }
 
+    /// Returns the UTXOs within `keys`. Those that are stored as bits are read from `transactions`.
     pub(super) fn range(
         &self,
         keys: RangeInclusive<[u8; N]>,
@@ -154,6 +161,8 @@ impl<const ROWS: u8, const BITS: u8, const N: usize> CoinIndex<ROWS, BITS, N> {
         Some((Self::page_of(key), 1 << bit))
     }
 
+    /// Returns the key of the page that covers `key`, by rounding the height down to a multiple of
+    /// `page_heights`, which is a power of two.
     fn page_of(key: [u8; N]) -> [u8; N] {
         Self::with_height(key, Self::height_of(key) & !u32::from(page_heights() - 1))
     }
