@@ -1,4 +1,6 @@
 //! Counts the blocks and payments of each address in a node's chain and mempool.
+//!
+//! A *gift* is the payment with which the teacher gives a student the first coins.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,6 +28,7 @@ struct Transfer {
 }
 
 impl Transfer {
+    /// Returns `None` unless the transaction has an input, and its first output is P2PKH.
     fn of(tx: &Transaction) -> Option<Self> {
         let script = tx.inputs.first()?.script_sig.as_bytes();
         let output = tx.outputs.first()?;
@@ -39,6 +42,7 @@ impl Transfer {
     }
 }
 
+/// The numbers of blocks that one address has mined, and of payments that it has sent and received.
 #[derive(Clone, Default)]
 pub(super) struct Account {
     pub(super) blocks: u64,
@@ -55,6 +59,7 @@ enum Direction {
     Undo,
 }
 
+/// The account of each address that has mined, paid or been paid.
 #[derive(Clone, Default)]
 pub(super) struct Accounts {
     by_address: HashMap<PubkeyHash, Account>,
@@ -100,6 +105,8 @@ pub(super) struct ChainCounts {
     /// The blocks by their height.
     chain: Vec<CountedBlock>,
     confirmed: Accounts,
+    /// The mempool's transactions. One that is no transfer is kept as `None`, so that it is not
+    /// fetched again.
     mempool: HashMap<Txid, Option<Transfer>>,
 }
 
@@ -120,7 +127,8 @@ impl ChainCounts {
         if current_tip != tip {
             return Ok(None);
         }
-        // The mempool follows a new block a moment later.
+        // A node removes a new block's transactions from its mempool a moment later. Do not count
+        // them twice.
         for transfer in &self.chain[height as usize].transfers {
             txids.remove(&transfer.txid);
         }

@@ -1,5 +1,8 @@
 //! Gives a student a seat, a node that has synced, and the first coins.
 //!
+//! A *seat* is a student's entry in the class's stored roster, and its *ID* is its position there.
+//! A browser proves that a seat is its own with a secret *token*.
+//!
 //! Each step can be repeated, and does nothing for a student who has been through it. A join that
 //! was interrupted is therefore completed by the next one, or by the class's upkeep.
 
@@ -27,9 +30,11 @@ use crate::nodes::StudentNodes;
 /// The number of hex digits in a token that a client chooses.
 const TOKEN_LENGTH: RangeInclusive<usize> = 32..=64;
 
+/// The body of `POST /api/class/join`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct JoinRequest {
+    /// The class's code, which the teacher shows to the students.
     code: String,
     name: String,
     /// A token that the client has chosen, with which it can repeat the request.
@@ -39,6 +44,8 @@ pub(crate) struct JoinRequest {
     returning: bool,
 }
 
+/// The response to a join: the number of the student's node, if there is one, and the token for
+/// later requests.
 #[derive(Debug, Serialize)]
 pub(crate) struct Joined {
     node: Option<usize>,
@@ -52,7 +59,8 @@ impl JoinRequest {
         self.find_seat(class, &mut class.state(), address).map(drop)
     }
 
-    /// Returns the student's name, and the ID of the seat if it exists.
+    /// Checks that the student may join. Returns the student's name, and the ID of the seat if the
+    /// student has one already.
     fn find_seat(
         &self,
         class: &Class,
@@ -82,8 +90,9 @@ impl JoinRequest {
         Ok((name, id))
     }
 
-    /// Fails unless the student may take over an existing seat. The teacher sees a claim that has to
-    /// wait.
+    /// Fails unless the student may take over an existing seat: the teacher has released it, or is
+    /// readmitting the class. A claim that must wait for the teacher is recorded, so that the
+    /// teacher's page shows it.
     fn claim_seat(
         &self,
         class: &Class,

@@ -18,6 +18,7 @@ const ACTION_PERIOD: Duration = Duration::from_secs(10);
 /// Maximum requests in flight. A page has at most three, and a reload leaves one behind.
 const CONCURRENT: usize = 6;
 
+/// The rate limits of one student. An action, such as a payment, also counts as a request.
 pub(super) struct Allowance {
     requests: TokenBucket,
     actions: TokenBucket,
@@ -35,7 +36,8 @@ impl Default for Allowance {
 }
 
 impl Allowance {
-    /// Returns a permit that the request holds until it has ended.
+    /// Counts a request, or fails if the student has made too many. Returns a permit that the
+    /// request must hold until it has ended.
     pub(super) fn request(&mut self, now: Duration) -> Result<OwnedSemaphorePermit, Rejection> {
         if let Ok(permit) = Arc::clone(&self.in_flight).try_acquire_owned()
             && self.requests.try_acquire(now, 1)

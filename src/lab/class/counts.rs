@@ -1,4 +1,9 @@
-//! Copies each student's counts from the best chain of the class network to the roster.
+//! Copies the numbers of each student's blocks and payments from the best chain to the roster, the
+//! stored list of students. Only the class's own network counts, not that of a lesson.
+//!
+//! A *gift* is the payment that gave a student the first coins. It does not count as a received
+//! payment. Older rosters record only that a gift was made, so this module also finds its
+//! transaction.
 
 use std::collections::HashSet;
 

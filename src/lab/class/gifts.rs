@@ -1,5 +1,9 @@
 //! Gives each student the coins of the class network, or of a task, exactly once.
 //!
+//! Such a payment from one of the teacher's nodes is a *gift*. Students are identified by their IDs
+//! in the roster, the stored list of students. A *side* is a set of nodes that can reach each
+//! other.
+//!
 //! A gift is recorded before it is sent, and is sent again for as long as the student's side of the
 //! network lacks it. Another is signed only when no branch can confirm the first any more. Reorgs,
 //! crashes and failed sends therefore need no handling of their own.
@@ -51,6 +55,7 @@ pub(super) fn give_coins(
     students.retain(|(id, _)| step.is_some() || !state.roster.seat(*id).has_unknown_gift());
     drop(state);
 
+    // Unpaid students need a new gift. A lost gift was signed, but its inputs are not in the chain.
     let mut unpaid = Vec::new();
     let mut lost = Vec::new();
     let mut sent = Vec::new();
@@ -65,9 +70,11 @@ pub(super) fn give_coins(
         }
     }
 
-    // A gift may only seem lost, because it spends the change of another gift that was only now sent
-    // again, or that this call has not checked.
+    // A gift may only seem lost, because it spends the change of another gift that was only now
+    // sent again, or that this call has not checked. So lost gifts are replaced only by a call that
+    // has checked all students and has sent nothing.
     let is_complete = sent.is_empty() && ids.len() == class.state().roster.present().count();
+    // Only if all nodes have stayed at one tip is there no branch that could confirm a lost gift.
     if is_complete && tip.is_some() && tip == nodes.common_tip() {
         unpaid.append(&mut lost);
     }

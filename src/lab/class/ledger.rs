@@ -16,6 +16,7 @@ const OWN_PAYMENTS: usize = 20;
 /// The number of blocks, and of payments in the mempool, that a page lists.
 pub(super) const LISTED: usize = 12;
 
+/// A block as a student's page lists it.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct BlockEntry {
     pub(super) hash: BlockHash,
@@ -28,7 +29,8 @@ pub(super) struct BlockEntry {
     payments: Vec<Txid>,
 }
 
-/// What a `payment` record says.
+/// The parties, amount and fee of a payment, from its `payment` record. `from` and `to` are node
+/// numbers, and the amounts are decimal coins.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Terms {
     txid: Txid,
@@ -39,9 +41,11 @@ pub(super) struct Terms {
     label: Option<String>,
 }
 
+/// What the log has said about one transaction so far.
 #[derive(Default)]
 struct TransactionEntry {
     terms: Option<Terms>,
+    /// The outpoints that it spends, as `txid:vout`.
     inputs: Vec<String>,
     /// The blocks that contain the transaction, on any branch, with their heights.
     blocks: Vec<(BlockHash, u32)>,
@@ -87,6 +91,7 @@ impl Balance {
     }
 }
 
+/// What the log has said about one node so far.
 #[derive(Default)]
 struct NodeEntry {
     tip: Option<BlockHash>,
@@ -133,6 +138,7 @@ enum PaymentState {
     Elsewhere,
 }
 
+/// A payment that a node has made or received, with its state at that node.
 #[derive(Debug, Serialize)]
 pub(super) struct OwnPayment {
     #[serde(flatten)]
@@ -143,6 +149,8 @@ pub(super) struct OwnPayment {
     versions: Vec<Txid>,
 }
 
+/// A summary of the lab's event log, from which the students' pages are built without calling any
+/// node. `apply` must receive every event in order.
 pub(super) struct Ledger {
     blocks: LruCache<BlockHash, BlockEntry>,
     transactions: LruCache<Txid, TransactionEntry>,
@@ -160,6 +168,7 @@ impl Default for Ledger {
 }
 
 impl Ledger {
+    /// Returns the entry of a transaction, and creates it if necessary.
     fn transaction(&mut self, txid: Txid) -> &mut TransactionEntry {
         self.transactions.entry(txid).or_insert_with(TransactionEntry::default)
     }

@@ -1,4 +1,8 @@
 //! A lesson as the students follow it: its steps, their answers and their progress with a task.
+//!
+//! A lesson is a scenario with steps. Each step has a *caption*, the text that the class sees, and
+//! may have a question or a task. An *inspection* shows the parts of a payment, or of a forged
+//! copy. A student's *ID* is the position in the class's roster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,6 +23,7 @@ pub(crate) struct StepView {
     pub(crate) caption: Option<Record>,
     /// The latest original, and then the latest falsified copy of it.
     inspections: Vec<Record>,
+    /// The payments that have waited longest in the mempool of node 1.
     mempool: Vec<Terms>,
 }
 
@@ -37,8 +42,10 @@ pub(crate) struct LessonPage {
     own: Option<Inspection>,
 }
 
+/// The state of the running lesson, built from the log's records and the students' answers.
 #[derive(Default)]
 pub(super) struct Lesson {
+    /// The lesson's name, title and description.
     pub(super) entry: LessonEntry,
     caption: Option<Arc<Record>>,
     inspections: Vec<Record>,
@@ -52,7 +59,8 @@ pub(super) struct Lesson {
     pub(super) step: usize,
     /// The task of the present step.
     pub(super) task: Option<TaskTerms>,
-    /// The goals of that task that each node has met. A task of the whole class has no node.
+    /// How many goals of that task each node has met. The key is `None` for a task of the whole
+    /// class.
     met: HashMap<Option<usize>, usize>,
     /// Whether a task has given the students nodes, which they keep until the lesson ends.
     pub(super) has_students: bool,
@@ -98,6 +106,7 @@ impl Lesson {
         true
     }
 
+    /// Returns what all students see of the present step.
     fn present_view(&self, ledger: &Ledger) -> StepView {
         StepView {
             caption: self.caption.as_deref().cloned(),

@@ -1,4 +1,8 @@
-//! The work that one student's browser has been given, and the blocks that it has found.
+//! The mining of one student's browser. A *job* is a block template that the browser has been
+//! given, and a *find* is a nonce that solves a job.
+//!
+//! The lab tells each browser how fast it may hash, but cannot enforce that. It therefore limits
+//! the submitted blocks, and detects a browser that finds them implausibly fast.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,16 +17,17 @@ use crate::nodes::Template;
 /// two seconds.
 const LEASE: Duration = Duration::from_secs(5);
 /// The number of jobs whose nonces are accepted.
-const JOBS: usize = 8;
+const MAX_JOBS: usize = 8;
 /// The blocks that a student may submit within two block times. That is enough for a 51 % attack, and
 /// too little to overload the nodes.
-const BLOCKS: u64 = 6;
+const MAX_BLOCKS: u64 = 6;
 /// The number of finds from which a miner's speed is estimated.
 const FINDS: usize = 8;
 /// A miner counts as fast if its hash rate gives fewer than this many expected finds in the time that
 /// its last [`FINDS`] finds took. An honest miner meets that for one find in 23,000.
 const EXPLAINED_FINDS: f64 = 0.9;
 
+/// A block template that the browser may solve.
 struct Job {
     id: u64,
     template: Template,
@@ -30,10 +35,14 @@ struct Job {
     pace: f64,
 }
 
+/// The recent jobs and finds of one browser. All times are measured from the opening of the class.
 pub(super) struct Miner {
+    /// The jobs whose nonces are accepted, the newest first.
     jobs: VecDeque<Job>,
+    /// The browser counts as mining until this time.
     lease_ends: Duration,
-    blocks: TokenBucket,
+    /// Limits the rate of submitted blocks.
+    submissions: TokenBucket,
     /// The time and the job's pace of the latest finds, the newest first.
     finds: VecDeque<(Duration, f64)>,
 }
@@ -43,7 +52,7 @@ impl Miner {
         Self {
             jobs: VecDeque::new(),
             lease_ends: Duration::ZERO,
-            blocks: TokenBucket::new(BLOCKS, 2 * block_time),
+            submissions: TokenBucket::new(MAX_BLOCKS, 2 * block_time),
             finds: VecDeque::new(),
         }
     }
@@ -62,7 +71,7 @@ impl Miner {
     /// Adds a job, and renews the lease. `rate` is in hashes per second.
     pub(super) fn assign(&mut self, now: Duration, id: u64, template: Template, rate: f64) {
         let pace = rate / template.target.work().to_f64();
-        self.jobs.truncate(JOBS - 1);
+        self.jobs.truncate(MAX_JOBS - 1);
         self.jobs.push_front(Job { id, template, pace });
         self.lease_ends = now + LEASE;
     }
@@ -83,7 +92,7 @@ impl Miner {
         if !template.target.is_met_by(&template.block.hash()) {
             return Err(Reason::BadWork.because("The hash of that header is above the target."));
         }
-        if !self.blocks.try_acquire(now, 1) {
+        if !self.submissions.try_acquire(now, 1) {
             return Err(
                 Reason::TooFast.because("You have submitted too many blocks. Wait a moment.")
             );
@@ -101,6 +110,8 @@ impl Miner {
     }
 }
 
+/// Adds up the finds that the permitted hash rate would give between consecutive `finds`, and
+/// returns true if that is implausibly few. The higher of two paces counts, in the miner's favour.
 fn is_fast(finds: &VecDeque<(Duration, f64)>) -> bool {
     let explained = finds.iter().tuple_windows().map(|((end, pace), (begin, earlier_pace))| {
         end.saturating_sub(*begin).as_secs_f64() * pace.max(*earlier_pace)

@@ -1,5 +1,8 @@
 //! A class: students who join with a code, and each control one real node from a browser.
 //!
+//! A *seat* is a student's stored entry in the roster. A *gift* is the payment that gives a student
+//! coins to start with.
+//!
 //! The class outlasts the networks of a lab. Its own network is stored, and a lesson replaces that
 //! for a while. A student therefore has a seat, and in each network perhaps a node.
 //!

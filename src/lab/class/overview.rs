@@ -13,13 +13,14 @@ use super::settings::DEFAULT_SIZE;
 use super::state::{Class, State, is_online};
 use crate::directory::Lab;
 
-/// How long the teacher sees that an address was turned away.
+/// How long the status names an IP address after it has exceeded its limit of seats or requests.
 const LIMIT_NOTICE: Duration = Duration::from_secs(120);
 
 /// The columns with which the export of every release starts.
 pub const EXPORT_COLUMNS: &str =
     "name,node,blocks,payments_sent,payments_received,balance,tasks_completed,tasks";
 
+/// Returns the status of a running class, with its code and all of its students.
 pub(crate) fn status(class: &Class) -> ClassStatus {
     let join_page = format!("{}join", class.url());
     describe(&class.lab, &class.state(), class.now(), Some(join_page), class.settings.size)
@@ -45,6 +46,8 @@ pub fn stored_status(lab: &Lab) -> Result<ClassStatus, LabError> {
     Ok(describe(lab, &state, Duration::ZERO, join_page, DEFAULT_SIZE))
 }
 
+/// Builds the status. `join_page` is the URL at which students join, and `size` is the most
+/// students that the class admits.
 fn describe(
     lab: &Lab,
     state: &State,

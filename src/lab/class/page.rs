@@ -14,6 +14,7 @@ use super::ledger::{Balance, BlockEntry, LISTED, Ledger, OwnPayment, Terms};
 use super::lesson::LessonPage;
 use super::state::State;
 
+/// The number of transactions in a node's mempool, and some of the payments among them.
 #[derive(Serialize)]
 struct Mempool {
     count: usize,
@@ -30,6 +31,7 @@ impl Mempool {
     }
 }
 
+/// A node of the network, as seen from the student's own node.
 #[derive(Serialize)]
 struct OtherNode {
     node: usize,
@@ -37,7 +39,9 @@ struct OtherNode {
     color: &'static str,
     student: bool,
     up: bool,
+    /// Whether it is connected directly to the student's node.
     peer: bool,
+    /// Whether any path of connections leads to it from the student's node.
     reachable: bool,
 }
 
@@ -95,6 +99,8 @@ fn other_nodes(observed: &ObservedState, viewer: Option<usize>) -> Vec<OtherNode
 }
 
 impl Page {
+    /// Builds the page of the student with this roster ID. `version` counts the changes of that
+    /// page, so that the browser can wait for the next one.
     pub(super) fn new(state: &State, id: usize, version: u64) -> Result<Self, LabError> {
         let network = state.network()?;
         let ledger = &network.ledger;

@@ -15,7 +15,9 @@ pub(super) enum Permitted<'a> {
 
 /// Fails unless the student who has `student_node` may send `action`.
 ///
-/// `resolve` gives the number of a node that exists.
+/// A student may pay from the own node. Attacks also need `allows_attacks`: leaving or rejoining
+/// the network, handing a payment directly to its recipient, and a double spend that is not just a
+/// fee bump. `resolve` gives the number of a node that exists.
 pub(super) fn check<'a>(
     action: &'a Action,
     student_node: Option<usize>,

@@ -9,30 +9,39 @@ use serde::Serialize;
 pub(crate) enum Reason {
     NoClass,
     WrongCode,
+    /// The class admits no new students.
     Locked,
     Full,
     BadName,
     NameTaken,
+    /// A returning student must wait until the teacher lets them back in.
     Waiting,
     UnknownToken,
+    /// Another browser has taken over the student's seat.
     Replaced,
     Removed,
     Forbidden,
     Paused,
     NoNode,
     MiningStopped,
+    /// The submitted nonce misses the target, or its job is unknown.
     BadWork,
     TooFast,
+    /// The question no longer accepts answers.
     Closed,
 }
 
+/// The error of a student's request.
 #[derive(Debug)]
 pub(crate) enum Rejection {
+    /// A rule of the class forbids the request. The text is shown to the student.
     Class(Reason, String),
+    /// The lab or a node has failed, or has found the request invalid.
     Lab(LabError),
 }
 
 impl Reason {
+    /// Returns a rejection with this reason and a message for the student.
     pub(crate) fn because(self, message: impl Into<String>) -> Rejection {
         Rejection::Class(self, message.into())
     }

@@ -1,4 +1,7 @@
-//! The seats of a class, and `class.json`, in which they outlast the lab.
+//! The roster: the list of a class's students, which is stored in `class.json`.
+//!
+//! Each student has a *seat* in it. A student joins with the class's *code*, and the browser then
+//! identifies itself with a secret *token*.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -21,6 +24,7 @@ const ALPHABET: &[u8; 24] = b"34679BCDFGHJKMNPQRTVWXYZ";
 /// There are 190 million codes of this length.
 const CODE_LENGTH: usize = 6;
 
+/// Everything that is stored about one student.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Seat {
     pub(super) name: String,
@@ -37,8 +41,8 @@ pub(super) struct Seat {
     /// The transactions with the first coins. All but the last have become invalid.
     #[serde(default)]
     pub(super) gifts: Vec<SignedTransaction>,
-    /// The counts and the balance follow the chain. They are stored for the times when the class
-    /// network is not running.
+    /// The blocks that the student has mined. This count, the next two and the balance are copied
+    /// from the chain, and are stored for the times when the class network is not running.
     pub(super) blocks: u64,
     pub(super) payments_sent: u64,
     pub(super) payments_received: u64,
@@ -49,18 +53,22 @@ pub(super) struct Seat {
     pub(super) answers: Vec<Answer>,
 }
 
+/// The contents of `class.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Roster {
     /// The version of the format.
     quarry_class: u32,
+    /// The code with which students join.
     pub(super) code: String,
+    /// Whether the class is closed to new students.
     pub(super) locked: bool,
+    /// Whether students may double-spend and leave the network.
     pub(super) attacks: bool,
     /// Whether the teacher has lifted the limits for each IP address.
     #[serde(default)]
     pub(super) shares_addresses: bool,
-    /// A student's ID is the position here, counted from 1. It names the node's directory, so a seat
-    /// is never deleted.
+    /// All seats, including those of removed students. A student's ID is the position here, counted
+    /// from 1. The ID names the directory of the student's node, so a seat is never deleted.
     seats: Vec<Seat>,
 }
 
@@ -110,6 +118,7 @@ pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
 /// Returns the highest ID in any backup. A new seat gets a higher ID, so that a restored student never
 /// gets the wallet of another.
 pub(super) fn last_retired_id(lab: &Lab) -> usize {
+    // A backup that cannot be read cannot be restored either, so it is skipped.
     let entries = fs::read_dir(lab.home()).into_iter().flatten().flatten();
     entries
         .filter(|entry| entry.file_name().to_string_lossy().starts_with("class.backup-"))

@@ -11,14 +11,16 @@ pub const DEFAULT_SIZE: usize = 80;
 /// The greatest number of seats. With the teacher's nodes and some removed students, a class of this
 /// size reaches a lab's limit of nodes.
 pub const MAX_SIZE: usize = 200;
-/// The seats that one device may take by default. A few allow for a shared laptop.
+/// The default number of students who may join from one IP address. It allows for a shared laptop.
 const DEFAULT_PER_ADDRESS: usize = 4;
 
+/// The command-line options of a class.
 #[derive(Debug, Clone)]
 pub struct ClassSettings {
     pub name: ClassName,
     /// The greatest number of students.
     pub size: usize,
+    /// The URL at which students join, if it differs from the dashboard's own address.
     pub url: Option<PublicUrl>,
     /// The greatest number of students from one IP address, if the teacher has chosen it.
     pub per_address: Option<usize>,
@@ -57,12 +59,14 @@ impl FromStr for PublicUrl {
             return Err(invalid());
         };
         let authority = uri.authority().ok_or_else(invalid)?;
+        // `Uri` reports no port if the text after the colon is not a valid one.
         let has_bad_port = authority.port().is_none() && authority.as_str() != authority.host();
         if authority.host().is_empty() || has_bad_port || text.contains(['?', '#', '@']) {
             return Err(invalid());
         }
 
         let path = uri.path().trim_end_matches('/');
+        // A teacher may paste the URL of the join page.
         let path = path.strip_suffix("/join").unwrap_or(path);
         let default_port = if scheme == "https" { ":443" } else { ":80" };
         let origin_authority = authority.as_str().trim_end_matches(default_port);

@@ -1,4 +1,8 @@
 //! The state of a class. No node is called and no file is written while its lock is held.
+//!
+//! A student has a *seat* in the stored roster, whose position is the student's *ID*; a `Device`,
+//! the browser; and a `Member` in the present network, if the student has a node there. Times are
+//! measured from the opening of the class.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -28,6 +32,7 @@ const ONLINE: Duration = Duration::from_secs(10);
 /// How long seats stay open after the teacher has readmitted the class.
 const READMISSION: Duration = Duration::from_secs(600);
 
+/// Returns true if a browser's last request was at most `ONLINE` ago.
 pub(super) fn is_online(last_request: Option<Duration>, now: Duration) -> bool {
     last_request.is_some_and(|time| now < time + ONLINE)
 }
@@ -76,6 +81,8 @@ pub(super) struct Network {
 }
 
 impl Network {
+    /// Returns true if students get nodes in this network. In a lesson, they do once a task needs
+    /// them.
     pub(super) fn has_students(&self) -> bool {
         self.lesson.as_ref().is_none_or(|lesson| lesson.has_students)
     }
@@ -98,6 +105,7 @@ impl Network {
     }
 }
 
+/// The mutable state of a class, which `Class::state` locks.
 pub(super) struct State {
     pub(super) roster: Roster,
     /// The students' devices, by the students' IDs.
@@ -123,11 +131,14 @@ impl State {
         }
     }
 
+    /// Returns true while students who have lost their token may take their seats back by name.
     pub(super) fn is_readmitting(&self, now: Duration) -> bool {
         self.readmitted_at.is_some_and(|time| now < time + READMISSION)
     }
 
-    /// Whether a returning student may take this seat. A token that is in use keeps it closed.
+    /// Returns true if a browser without the token may take this seat. The class must be
+    /// readmitting, and the seat's own browser must be offline and have made no request since the
+    /// readmission began.
     pub(super) fn is_open(&self, id: usize, now: Duration) -> bool {
         let last_request = self.devices.get(&id).and_then(|device| device.last_request);
         self.is_readmitting(now)
@@ -135,6 +146,7 @@ impl State {
             && !is_online(last_request, now)
     }
 
+    /// Returns the present network.
     pub(super) fn network(&self) -> Result<&Network, LabError> {
         self.network.as_ref().ok_or(LabError::Stopping)
     }
@@ -169,6 +181,7 @@ impl State {
         self.network.as_ref().is_some_and(|network| network.is_paused)
     }
 
+    /// Returns true if the teacher or the lesson's present task allows attacks.
     pub(super) fn allows_attacks(&self) -> bool {
         let lesson = self.network.as_ref().and_then(|network| network.lesson.as_ref());
         let task = lesson.and_then(|lesson| lesson.task.as_ref());
@@ -215,11 +228,13 @@ impl State {
     }
 }
 
-/// A class. Any thread may use it.
+/// A class of students with its stored roster. It outlasts the lab's networks, and any thread may
+/// use it.
 pub(crate) struct Class {
     pub(crate) settings: ClassSettings,
     state: Mutex<State>,
-    /// Held while seats or nodes are added or changed, so that both have the same order and names.
+    /// Held while seats or nodes are added or changed, so that the nodes have the same order and
+    /// names as the seats.
     pub(super) seating: Mutex<()>,
     /// Held while students are paid their first coins, so that nobody gets them twice.
     pub(super) giving: Mutex<()>,

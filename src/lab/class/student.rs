@@ -1,4 +1,7 @@
-//! The requests of one student.
+//! The requests of one student: the page, payments and other actions, answers, and mining.
+//!
+//! A browser mines by requesting a *job*, which is a block header to hash, and by submitting a
+//! *find*, the nonce that solves it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +22,10 @@ use super::roster::random_bytes;
 use super::state::{Class, Member, State};
 use crate::nodes::StudentNodes;
 
-/// The longest wait for a change. A page then gets what has happened to the other students.
+/// How long a request for the page waits for a change. After that, the page is sent anyway, because
+/// it also shows the other students.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The greatest integer that JavaScript reads exactly.
+/// The mask for random job IDs: the greatest integer that JavaScript reads exactly.
 const MAX_JOB: u64 = (1 << 53) - 1;
 
 /// A header for a browser to hash.
@@ -55,6 +59,7 @@ pub(crate) struct Choice {
     choice: usize,
 }
 
+/// The response to a find whose block the node has accepted.
 #[derive(Serialize)]
 pub(crate) struct Accepted {
     hash: BlockHash,
@@ -82,6 +87,7 @@ fn no_node() -> Rejection {
 }
 
 impl Student {
+    /// Identifies the student by `token`, and counts the request against the student's rate limit.
     pub(crate) fn new(class: &Arc<Class>, token: &str) -> Result<Self, Rejection> {
         let mut state = class.state();
         let now = class.now();
@@ -125,6 +131,8 @@ impl Student {
         Ok(usable)
     }
 
+    /// Returns the student's entry in the network of `usable`. Fails if another network has
+    /// replaced it.
     fn member<'a>(
         &self,
         state: &'a mut State,

@@ -1,4 +1,7 @@
 //! The teacher's actions on a class and on one student.
+//!
+//! A *seat* is a student's entry in the stored roster. Releasing it lets another browser take it by
+//! name.
 
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
@@ -63,7 +66,9 @@ fn apply_settings(class: &Class, state: &mut State, change: ClassChange) {
     }
 }
 
-/// Pauses or resumes the students. Returns whether the teacher's nodes must mine, if that changes.
+/// Pauses or resumes the students. A pause also stops the teacher's miners, and its end restarts
+/// them if it has stopped them. Returns the state, on or off, to which the caller must switch those
+/// miners, or `None` to leave them alone.
 fn apply_pause(network: &mut Network, paused: Option<bool>) -> Option<bool> {
     let is_mining = network.nodes.controller().log().observed(|observed| observed.mining);
     let mining = match paused {
@@ -85,6 +90,7 @@ fn apply_pause(network: &mut Network, paused: Option<bool>) -> Option<bool> {
     mining
 }
 
+/// Returns the sentence that confirms a change to the teacher.
 fn describe_change(state: &State, change: ClassChange) -> String {
     match (change.readmit, change.limit_addresses) {
         (Some(true), _) => "returning students can take their seats for ten minutes".to_owned(),

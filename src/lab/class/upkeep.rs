@@ -1,7 +1,8 @@
-//! Follows one network for a class: its records, its miners, its counts, and the students who lack a
-//! node or coins.
+//! The background work of a class while one network runs. Four threads apply the log's records,
+//! divide the hash rate among the mining browsers, count each student's blocks and payments, and
+//! *admit* students: give them the node and the coins that they still lack.
 //!
-//! Each of the four has a thread, so that a node that is slow to start delays no payment on a page.
+//! The threads are separate, so that a node that is slow to start delays no payment on a page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -34,8 +35,9 @@ const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum records that are applied while the state is locked.
 const MAX_BATCH: usize = 256;
 
-/// Makes a network the class's present one, before its nodes start. `lesson` has the steps of its
-/// tasks, and is `None` for the class network.
+/// Makes a network the class's present one. Call this before its nodes start, and then `follow`.
+/// `lesson` describes the lesson and lists the steps that have a task. It is `None` for the class's
+/// own network.
 pub(crate) fn begin(
     class: &Class,
     controller: &Arc<Controller>,
@@ -103,6 +105,7 @@ fn follow_records(class: &Class, nodes: &StudentNodes) {
     }
 }
 
+/// Divides the hash rate again whenever a browser starts or stops mining.
 fn follow_miners(class: &Class, nodes: &StudentNodes) {
     let mut miners = BTreeSet::new();
     while is_running(nodes) {
@@ -124,17 +127,18 @@ fn keep_counts_current(class: &Class, nodes: &StudentNodes) {
 /// otherwise every [`SLOW_TICKS`].
 fn keep_students_admitted(class: &Class, nodes: &StudentNodes) {
     let log = nodes.controller().log();
-    let mut was_open = false;
+    let mut was_admitting = false;
     let mut last_warning = String::new();
     let mut url = class.url();
     for tick in (0..SLOW_TICKS).cycle().take_while(|_| is_running(nodes)) {
         sleep(TICK);
-        let is_open = log.observed(|observed| observed.started)
+        let is_admitting = log.observed(|observed| observed.started)
             && class.state().network().is_ok_and(Network::has_students);
-        if tick != 0 && is_open == was_open {
+        // Act only on every `SLOW_TICKS`th tick, or when admission begins or ends.
+        if tick != 0 && is_admitting == was_admitting {
             continue;
         }
-        was_open = is_open;
+        was_admitting = is_admitting;
 
         let current_url = class.url();
         if current_url != url {
@@ -143,7 +147,7 @@ fn keep_students_admitted(class: &Class, nodes: &StudentNodes) {
             log.note(Level::Warning, text);
         }
 
-        let admitted = if is_open { admit_all(class, nodes) } else { Ok(()) };
+        let admitted = if is_admitting { admit_all(class, nodes) } else { Ok(()) };
         let admitted = match admitted {
             // A node that the teacher has stopped is admitted when it runs again.
             Err(LabError::NodeDown(_) | LabError::Stopping) => Ok(()),
@@ -260,6 +264,7 @@ fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> bool {
         lesson: lesson.entry.name.clone(),
         title: title.clone(),
         done_at: unix_time() as u64,
+        // The position of this task among the lesson's tasks, counted from 1.
         number: Some(lesson.task_steps.partition_point(|earlier| earlier <= step)),
         lesson_title: Some(lesson.entry.title.clone()),
     };

@@ -19,11 +19,13 @@ const CONCURRENT: usize = 6;
 /// The addresses that are remembered. Beyond that, those without a request in flight are dropped.
 const MAX_ADDRESSES: usize = 4_096;
 
+/// The requests that one IP address may still make.
 struct Allowance {
     requests: TokenBucket,
     in_flight: Arc<Semaphore>,
 }
 
+/// Limits the rate of requests, and the requests in flight, for each IP address.
 pub(super) struct AddressLimits {
     /// The students who may share one address.
     students: usize,
@@ -35,6 +37,7 @@ pub(super) struct AddressLimits {
 
 impl AddressLimits {
     pub(super) fn new(students: usize) -> Self {
+        // If the interfaces cannot be listed, only loopback is exempt from the limits.
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         Self {
@@ -54,6 +57,7 @@ impl AddressLimits {
     pub(super) fn admit(&self, address: IpAddr) -> Option<OwnedSemaphorePermit> {
         let mut allowances = lock(&self.allowances);
         if allowances.len() >= MAX_ADDRESSES {
+            // Each request in flight holds a reference to the semaphore through its permit.
             allowances.retain(|_, allowance| Arc::strong_count(&allowance.in_flight) > 1);
         }
         let allowance = allowances.entry(address).or_insert_with(|| Allowance {

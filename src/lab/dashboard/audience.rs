@@ -56,6 +56,7 @@ impl Audience {
         Self::guest(request, directory)
     }
 
+    /// Returns the audience of a request that is not the owner's. `directory` is the lab's.
     pub(super) fn guest(request: &Request, directory: &Path) -> Self {
         Self::Guest { url: requested_url(request), directory: directory.display().to_string() }
     }
@@ -123,11 +124,13 @@ impl Audience {
         value
     }
 
-    /// Returns an error message or a note, for a guest without paths, addresses and process IDs.
+    /// Returns an error message or a note as this audience may see it. For a guest, paths,
+    /// addresses and process IDs are replaced by `[hidden]`.
     pub(super) fn text(&self, text: &str) -> String {
         let Self::Guest { directory, .. } = self else {
             return text.to_owned();
         };
+        // Replace the directory by a short absolute path, which the loop below hides as one word.
         let text = match directory.as_str() {
             "" => text.to_owned(),
             directory => text.replace(directory, "/lab"),

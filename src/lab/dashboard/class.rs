@@ -21,7 +21,8 @@ use super::response::{Handled, busy, error, read_json, run_blocking};
 use super::site::{Site, bearer_token};
 use crate::class::{self, Choice, Class, Find, JoinRequest, Reason, Rejection, Student};
 
-/// The address of a request's device, unless many students may share it.
+/// The client's IP address, which a middleware adds to each request. It is `None` if no limits per
+/// address apply to the request.
 #[derive(Clone, Copy)]
 pub(super) struct Device(pub(super) Option<IpAddr>);
 
@@ -46,6 +47,8 @@ const fn status_of(code: Reason) -> StatusCode {
     }
 }
 
+/// Returns the error response for a rejection. It is delayed if the client may be flooding the lab
+/// or guessing a secret.
 pub(super) async fn reject(site: &Site, audience: &Audience, rejection: Rejection) -> Response {
     match rejection {
         Rejection::Lab(failure) => Site::failure(audience, &failure),
@@ -97,6 +100,8 @@ async fn respond<T: Serialize + Send + 'static>(
     Ok(Json(checked(site, audience, result).await?).into_response())
 }
 
+/// `POST /api/class/join`: adds a student to the class, and responds once the student's node is
+/// ready.
 pub(super) async fn join(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -112,15 +117,18 @@ pub(super) async fn join(
     respond(&site, &audience, &site.joins, work).await
 }
 
+/// The query of `/api/class/me`. `after` is the version of the page that the browser has.
 #[derive(Deserialize)]
-pub(super) struct After {
+pub(super) struct PageQuery {
     after: Option<String>,
 }
 
+/// `GET /api/class/me`: responds with the student's page, after waiting briefly for a newer
+/// version.
 pub(super) async fn me(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
-    Query(After { after }): Query<After>,
+    Query(PageQuery { after }): Query<PageQuery>,
     headers: HeaderMap,
 ) -> Handled {
     let student = student(&site, &audience, &headers).await?;
@@ -135,6 +143,7 @@ pub(super) async fn me(
     Ok(Json(page).into_response())
 }
 
+/// `POST /api/class/work`: responds with a block header for the student's browser to hash.
 pub(super) async fn work(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -144,6 +153,7 @@ pub(super) async fn work(
     respond(&site, &audience, &site.mining, move || student.work()).await
 }
 
+/// `POST /api/class/block`: submits the nonce that the student's browser has found.
 pub(super) async fn block(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -154,6 +164,7 @@ pub(super) async fn block(
     respond(&site, &audience, &site.mining, move || student.submit(&find)).await
 }
 
+/// `POST /api/class/answer`: records the student's answer to the lesson's question.
 pub(super) async fn answer(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -182,7 +193,8 @@ async fn status_for_teacher(site: &Site, headers: &HeaderMap) -> Result<ClassSta
     Ok(class::status(class))
 }
 
-/// Responds with the QR code of the URL at which students join, as rows of `0` and `1`.
+/// `GET /api/class/qr`: responds with the QR code of the URL at which students join, as rows of `0`
+/// and `1`. For the teacher only.
 pub(super) async fn qr(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
     let status = status_for_teacher(&site, &headers).await?;
     let code = QrCode::new(status.join_url.unwrap_or_default())
@@ -193,6 +205,7 @@ pub(super) async fn qr(State(site): State<Arc<Site>>, headers: HeaderMap) -> Han
     Ok(Json(json!({ "modules": rows })).into_response())
 }
 
+/// `GET /api/class/export`: responds with the students' results as CSV. For the teacher only.
 pub(super) async fn export(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
     let status = status_for_teacher(&site, &headers).await?;
     let headers = [

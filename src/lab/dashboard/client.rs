@@ -35,6 +35,7 @@ fn agent() -> ureq::Agent {
         .into()
 }
 
+/// Requests `/api/NAME` with the lab's token.
 fn get(endpoint: &Endpoint, name: &str, timeout: Option<Duration>) -> HttpResult {
     agent()
         .get(format!("{}api/{name}", endpoint.url))
@@ -108,7 +109,7 @@ impl Client {
         self.read(response)
     }
 
-    /// Returns the saved run.
+    /// Returns the run so far as a self-contained HTML page that replays it.
     pub fn replay(&self) -> Result<String, LabError> {
         let timeout = None;
         self.read_text(get(&self.endpoint, "replay", timeout))
@@ -128,6 +129,7 @@ impl Client {
         })
     }
 
+    /// Returns the body of a successful response, or the error that the lab has sent.
     fn read_text(&self, response: HttpResult) -> Result<String, LabError> {
         let mut response = response.map_err(|error| self.transport_error(error))?;
         let body = response.body_mut().with_config().limit(MAX_RESPONSE);

@@ -49,6 +49,7 @@ pub(super) struct Start {
 }
 
 impl Start {
+    /// Returns a reader at the position that the query asks for. See the table above.
     fn reader(&self, log: &Log) -> Reader {
         // A client that has fallen further behind is live sooner if it starts again.
         let max_behind = if self.recent { 2 * RECENT_RECORDS } else { usize::MAX };
@@ -81,6 +82,8 @@ struct Viewer {
 }
 
 impl Viewer {
+    /// Waits for the next records, and returns them as one message. A live stream gets a message
+    /// after `HEARTBEAT` at the latest.
     async fn next(&mut self) -> Result<Message, serde_json::Error> {
         if self.is_live && self.reader.is_caught_up() {
             sleep(BATCH_DELAY).await;
@@ -106,6 +109,7 @@ impl Viewer {
     }
 }
 
+/// `GET /api/events`: streams the log until the lab stops.
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,

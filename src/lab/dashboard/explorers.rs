@@ -26,10 +26,13 @@ use super::site::Site;
 const TIMEOUT: Duration = Duration::from_secs(25);
 /// Maximum size of a response, other than an event stream.
 const MAX_BYTES: usize = 32 << 20;
+/// The only headers of the viewer that are passed on to the node.
 const REQUEST_HEADERS: [HeaderName; 2] = [IF_NONE_MATCH, HeaderName::from_static("last-event-id")];
+/// The node's headers that are passed on unchanged to the viewer.
 const RESPONSE_HEADERS: [HeaderName; 4] =
     [CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, RETRY_AFTER];
 
+/// `GET /explorer/N/PATH`: relays the request to the explorer of node N.
 pub(super) async fn explorer(
     State(site): State<Arc<Site>>,
     uri: Uri,
@@ -65,7 +68,7 @@ pub(super) async fn explorer(
     }
 }
 
-/// Responds to a form, such as the faucet's.
+/// `POST /explorer/…`: rejects a form, such as the faucet's, because the relay is read-only.
 pub(super) async fn reject() -> Response {
     let text = "This copy of the explorer is read-only. Open the node's own explorer, such as that \
                 of the network's entrance.\n";
@@ -138,7 +141,8 @@ pub(super) fn root_of(path: &str) -> String {
     }
 }
 
-/// Makes the links of a page start at `root`. Text cannot match, because its quotes are escaped.
+/// Makes the absolute links of a page start at `root`. The page's text is never changed by mistake,
+/// because the explorer escapes the quotes in it.
 fn relink(page: &str, root: &str) -> String {
     let mut page = page.to_owned();
     for attribute in ["href", "src", "action"] {

@@ -16,6 +16,7 @@ use quarry_sim::model::status::{NodeStatus, Status};
 use super::response::{Handled, busy, run_blocking};
 use super::site::Site;
 
+/// `GET /metrics`: responds with the lab's gauges in the Prometheus text format.
 pub(super) async fn metrics(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
     let _waiting = site.capacity(&headers).waiting.try_acquire().map_err(|_| busy())?;
     let network = Arc::clone(&site.network);

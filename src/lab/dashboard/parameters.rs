@@ -21,6 +21,7 @@ fn known_parameters(path: &str) -> Option<&'static [&'static str]> {
     }
 }
 
+/// Middleware that responds with 400 to a query parameter that the route does not know.
 pub(super) async fn check(request: Request, next: Next) -> Response {
     let uri = request.uri();
     match known_parameters(uri.path()).and_then(|known| unknown_parameter(uri, known)) {

@@ -16,6 +16,8 @@ use super::audience::Audience;
 use super::class::reject;
 use super::site::{Site, bearer_token};
 
+/// Middleware that admits a request if the lab has no class, or if the request has a valid cookie,
+/// code or token. A browser that is not admitted is redirected to the dashboard.
 pub(super) async fn check(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -38,7 +40,7 @@ pub(super) async fn check(
     {
         let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
         let is_navigation = accept.is_some_and(|accept| accept.starts_with("text/html"));
-        // A proxy may serve the lab below a path.
+        // The URL of the dashboard is relative, because a proxy may serve the lab below a path.
         let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
         let rejected = reject(&site, &audience, rejection).await;
         // A browser forgets the cookie when it closes. The dashboard asks for the code.

@@ -1,4 +1,5 @@
-//! The saved run of a lab, which reveals nothing about its machine.
+//! Renders a *saved run*: a self-contained HTML page that replays the lab's log. It reveals nothing
+//! about the lab's machine.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -21,6 +21,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The result of a handler. Its error is a response too, so that `?` can return a rejection.
 pub(super) type Handled = Result<Response, Response>;
 
+/// The JSON body of an error response.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ErrorBody {
     pub(super) error: String,
@@ -30,6 +31,7 @@ pub(super) fn error(status: StatusCode, message: impl ToString) -> Response {
     (status, Json(ErrorBody { error: message.to_string() })).into_response()
 }
 
+/// Returns the 503 for a request that exceeds a limit on concurrent requests.
 pub(super) fn busy() -> Response {
     error(StatusCode::SERVICE_UNAVAILABLE, "the lab is busy; try again")
 }
@@ -49,6 +51,7 @@ pub(super) fn body_with_permit(
     permit: OwnedSemaphorePermit,
 ) -> Body {
     Body::from_stream(chunks.inspect(move |_| {
+        // This makes the closure, and so the body, own the permit.
         let _held = &permit;
     }))
 }

@@ -41,6 +41,8 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
+/// Builds the dashboard's routes. A request passes `guard`, the check of its query parameters and,
+/// unless its route is public, the check that keeps a class private.
 pub(super) fn router(site: Arc<Site>) -> Router {
     let max_body = if site.network.log().is_simulated() { MAX_SIMULATION_BODY } else { MAX_BODY };
     Router::new()
@@ -166,6 +168,7 @@ fn limited_address<'a>(site: &'a Site, request: &Request) -> Option<(&'a Address
     is_limited.then_some((limits, address))
 }
 
+/// Responds with one of the built-in files of the pages.
 fn asset(headers: &HeaderMap, name: &str) -> Response {
     match assets::find(name) {
         Some((kind, body)) => quarry_http::asset(headers, kind, body),
@@ -173,6 +176,7 @@ fn asset(headers: &HeaderMap, name: &str) -> Response {
     }
 }
 
+/// `GET /api/status`: the state of the lab, without what the audience may not see.
 async fn status(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -181,10 +185,13 @@ async fn status(
     Json(audience.status(status)).into_response()
 }
 
+/// `GET /api/access`: responds with 204 if the request has the lab's token, and otherwise with 403.
 async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
     site.reject_without_token(&headers).unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
 }
 
+/// `POST /api/action`: applies an action. It needs the lab's token, or a student's for the few
+/// actions that students may send.
 async fn action(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -210,6 +217,7 @@ async fn action(
     }
 }
 
+/// `GET /api/lessons`: the lessons to which the lab can switch.
 async fn lessons(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
@@ -218,10 +226,12 @@ async fn lessons(
     site.query(&headers, &audience, |network| Ok(network.lessons())).await
 }
 
+/// `GET /api/languages`: the languages of the pages.
 async fn languages(State(site): State<Arc<Site>>) -> Response {
     Json(site.languages.list()).into_response()
 }
 
+/// `GET /api/languages/CODE`: the translations of one language.
 async fn language(State(site): State<Arc<Site>>, Path(code): Path<String>) -> Response {
     match site.languages.get(&code) {
         Some(language) => Json(language).into_response(),
@@ -229,6 +239,7 @@ async fn language(State(site): State<Arc<Site>>, Path(code): Path<String>) -> Re
     }
 }
 
+/// `GET /api/replay`: the run so far, as a self-contained HTML page that replays it.
 async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
     let (permits, _waiting) = if site.has_token(&headers) {
         (&site.actions, None)
@@ -246,6 +257,7 @@ async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled
     Ok((headers, page).into_response())
 }
 
+/// `GET /api/KIND/ID`: the details of one node, block or transaction.
 async fn query(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,

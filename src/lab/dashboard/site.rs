@@ -1,4 +1,6 @@
 //! The state that the dashboard's request handlers share, with the limits on concurrent requests.
+//!
+//! The *owner* is a client with the lab's token, and a *viewer* is any other client.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,8 +51,11 @@ const MAX_PENALTIES: usize = 96;
 
 /// The streams and the queries that one kind of client may have at once.
 pub(super) struct Capacity {
+    /// Limits the open event streams.
     pub(super) streams: Arc<Semaphore>,
+    /// Limits the queries in flight, including those that wait for a permit of `queries`.
     pub(super) waiting: Semaphore,
+    /// Limits the queries that run at the same time.
     pub(super) queries: PermitPool,
 }
 
@@ -75,7 +80,10 @@ pub struct Access {
     pub ticket: Ticket,
 }
 
+/// The state of the dashboard's server. Each kind of work has its own pool of permits, so that one
+/// kind cannot starve another.
 pub(super) struct Site {
+    /// The accepted values of the `Host` and `Origin` headers.
     pub(super) hosts: HostPolicy,
     pub(super) network: Arc<dyn LiveNetwork>,
     pub(super) endpoint: Endpoint,
@@ -95,9 +103,12 @@ pub(super) struct Site {
     pub(super) addresses: Option<AddressLimits>,
     /// Limits the joins in flight, including those that wait for a permit of `joins`.
     pub(super) joining: Semaphore,
+    /// Limits the students whose nodes start at the same time.
     pub(super) joins: PermitPool,
     pub(super) student_actions: PermitPool,
+    /// Limits the requests for work, and the submitted blocks, of the students' browsers.
     pub(super) mining: PermitPool,
+    /// Limits the responses that `slow_down` delays at the same time.
     penalties: Semaphore,
 }
 
@@ -143,6 +154,7 @@ impl Site {
         }
     }
 
+    /// Returns true if the request has the lab's token. The comparison takes constant time.
     pub(super) fn has_token(&self, headers: &HeaderMap) -> bool {
         let given = bearer_token(headers).as_bytes();
         !given.is_empty() && bool::from(given.ct_eq(self.endpoint.token.as_bytes()))
@@ -152,7 +164,7 @@ impl Site {
         if self.has_token(headers) { &self.owners } else { &self.viewers }
     }
 
-    /// Returns the response for a request without the right token.
+    /// Returns a 403 response if the request lacks the lab's token, and `None` if it has it.
     pub(super) fn reject_without_token(&self, headers: &HeaderMap) -> Option<Response> {
         let message = "controls need the token: open the URL that `quarry network status` prints";
         (!self.has_token(headers)).then(|| error(StatusCode::FORBIDDEN, message))
@@ -170,6 +182,7 @@ impl Site {
         }
     }
 
+    /// Returns the response for an error, without the details that `audience` may not see.
     pub(super) fn failure(audience: &Audience, failure: &LabError) -> Response {
         let status = match failure {
             LabError::Invalid(_) => StatusCode::BAD_REQUEST,

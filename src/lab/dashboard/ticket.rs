@@ -1,8 +1,9 @@
-//! The ticket for which the browser that `--open` has started gets the token.
+//! One-time tickets, by which the browser that `--open` starts gets the lab's control token.
 //!
-//! Every user of a machine can read a browser's arguments, so they must not hold the token. A private
-//! file would not reach a browser in a sandbox, or one on the Windows side of WSL. The arguments
-//! therefore hold a ticket, which works once, and only for the lab's user on the lab's machine.
+//! Every user of a machine can read a browser's arguments, so they must not hold the token. A
+//! private file would not reach a browser in a sandbox, or one on the Windows side of WSL. The
+//! arguments therefore hold a ticket, which works once, and only for the lab's user on the lab's
+//! machine.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -16,11 +16,13 @@ pub struct Endpoint {
     pub chain: String,
     /// The dashboard's URL, with a trailing slash.
     pub url: String,
+    /// The secret that a client needs to control the lab.
     pub token: String,
     /// The address on which the dashboard listens.
     #[serde(default)]
     pub listen: Option<SocketAddr>,
-    /// Whether the token outlasts this lab, and must therefore stay out of its output.
+    /// Whether the user has supplied the token. Such a token outlasts this lab, and must therefore
+    /// stay out of its output.
     #[serde(skip)]
     pub(crate) is_token_given: bool,
 }
@@ -74,6 +76,7 @@ impl Endpoint {
         })
     }
 
+    /// Returns the value of the `Authorization` header for a request to the lab.
     pub(crate) fn bearer(&self) -> String {
         format!("Bearer {}", self.token)
     }

@@ -22,6 +22,7 @@ use super::error_log::fatal_error;
 /// How long to wait for the lab's lock, which a lab that has just shut down may still hold.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The subdirectory that holds the named classes.
 const CLASSES: &str = "classes";
 
 /// A lab on disk: the `network` subdirectory of a data directory. It may or may not be running.
@@ -60,6 +61,7 @@ impl Lab {
 
     /// Returns the classes that have a roster, in the order of their names.
     pub fn stored_classes(&self) -> BTreeSet<ClassName> {
+        // The directory exists only once there is a named class.
         let entries = self.path().join(CLASSES).read_dir().into_iter().flatten().flatten();
         entries
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())

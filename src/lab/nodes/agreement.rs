@@ -19,6 +19,8 @@ use super::reconciler::{POLL_INTERVAL, Reconciler};
 /// Timeout of one call. A frozen node delays the end of a wait by this much.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Polls until the nodes of each side meet the condition of `wait`. A side is a set of nodes that
+/// can reach each other. At the timeout, the error says what still differs.
 pub(super) fn wait(reconciler: &Reconciler, wait: Wait) -> Result<Outcome, LabError> {
     let begin = Instant::now();
     loop {
@@ -79,6 +81,7 @@ fn sides(reconciler: &Reconciler) -> Result<Vec<Vec<NodeView<Txid>>>, String> {
     Ok(sides.iter().map(views_of).collect())
 }
 
+/// Reads a node's tip and mempool. Fails if the tip changes meanwhile.
 fn view(client: &NodeClient) -> Result<NodeView<Txid>, LabError> {
     let node = client.number;
     let chain: GetBlockchainInfo =

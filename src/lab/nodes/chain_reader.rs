@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::client::NodeClient;
 
+/// Decodes a block or a transaction from hex.
 fn decode<T: Decode>(text: &str) -> Result<T, LabError> {
     let decoded = hex::decode(text).ok().and_then(|bytes| T::from_bytes(&bytes).ok());
     decoded.ok_or_else(|| LabError::invalid("a node has sent a malformed block or transaction"))
@@ -34,6 +35,7 @@ impl SignedTransaction {
     }
 }
 
+/// Read-only access to the chain and the mempool of one node. Every method makes an RPC call.
 pub(crate) struct ChainReader {
     client: Arc<NodeClient>,
 }

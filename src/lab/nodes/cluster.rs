@@ -1,4 +1,6 @@
 //! The nodes of a lab, with its configuration and its log, and ways to wait for their observed state.
+//!
+//! The *observed state* is the state of the network according to the records of the log so far.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -27,9 +29,11 @@ pub(super) const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// Interval at which a wait checks whether the lab is stopping.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The nodes of one lab, running or not, and what all threads that work with them share.
 pub(super) struct Cluster {
     pub(super) config: LabConfig,
     pub(super) log: Log,
+    /// Turns the nodes' event streams into records of `log`.
     pub(super) observer: Arc<Observer>,
     /// Cancelled when the lab stops.
     pub(super) stop: CancellationToken,
@@ -39,7 +43,7 @@ pub(super) struct Cluster {
     pub(super) has_scenario: bool,
     /// Whether the nodes find their own peers: they are attached, and the user has chosen no topology.
     pub(super) nodes_choose_peers: bool,
-    /// Node 1 comes first.
+    /// The nodes in the order of their numbers, which start at 1.
     nodes: Mutex<Vec<Arc<Node>>>,
 }
 
@@ -173,6 +177,7 @@ impl Cluster {
         self.wait_until(duration, |_| false).map(drop)
     }
 
+    /// Waits until the lab has brought up and linked its first nodes.
     pub(super) fn wait_until_started(&self) -> Result<(), LabError> {
         if !self.wait_until(START_TIMEOUT, |observed| observed.started)? {
             return Err(LabError::Timeout("the network to start".to_owned()));
@@ -180,6 +185,8 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until a node has finished starting. Fails if it has exited instead, except that an
+    /// attached node may have stopped.
     pub(super) fn wait_until_up(&self, node: &Node) -> Result<(), LabError> {
         let number = node.number;
         let state = |observed: &ObservedState| observed.node(number).map(|node| node.state);

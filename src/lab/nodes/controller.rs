@@ -34,7 +34,8 @@ use super::network_actions::Presence;
 use super::node::Node;
 use super::parallel::for_each;
 use super::payments::inspection::{inspect, inspector, tamper};
-use super::payments::wallets::{Approval, Shortfall, Wallets};
+use super::payments::mining::Mining;
+use super::payments::paying::{Approval, Shortfall, pay};
 use super::process::child::Termination;
 use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
@@ -56,16 +57,20 @@ pub enum NodeSource {
     Attached(Attachment),
 }
 
+/// The part that provides the nodes: it either starts their processes, or finds running ones.
 enum Supervisor {
     Processes(Box<ProcessSupervisor>),
     Attached(Box<AttachSupervisor>),
 }
 
-/// A lab of real nodes.
+/// A lab of real nodes. Create it with `open` or `attach`, start it with `bring_up`, and end it
+/// with `shutdown`.
 pub(crate) struct Controller {
     pub(super) reconciler: Reconciler,
     supervisor: Supervisor,
+    /// The random background payments.
     traffic: Traffic,
+    /// The payments made on request, to which a double spend or an inspection can refer.
     pub(super) payments: Mutex<History>,
 }
 
@@ -190,7 +195,7 @@ impl Controller {
         }
         if let Some(amount) = reserve {
             let first_node = cluster.client(&1.into())?;
-            Wallets::new(reconciler).reserve(&first_node, amount)?;
+            Mining::new(reconciler).reserve(&first_node, amount)?;
             reconciler.wait_for_convergence(INITIAL_SYNC_TIMEOUT)?;
         }
         self.traffic.set_rate(reconciler, cluster.config.traffic)?;
@@ -205,11 +210,12 @@ impl Controller {
         })
     }
 
-    /// Gives every node, with or without links, a block of the present time. Directly after the old
-    /// genesis block, the emergency difficulty adjustment applies.
+    /// Mines one block with the current time, and submits it to every node, even one without links.
+    /// Otherwise the miners would start on the genesis block, whose age triggers the emergency
+    /// difficulty adjustment.
     fn mine_first_block(&self) -> Result<(), LabError> {
         let miner = self.cluster().client(&1.into())?;
-        for block in Wallets::new(&self.reconciler).mine(&miner, 1)?.blocks {
+        for block in Mining::new(&self.reconciler).mine(&miner, 1)?.blocks {
             let data = miner.raw_block(block)?;
             for client in self.cluster().clients() {
                 client.call("submitblock", json!([data]))?;
@@ -263,16 +269,18 @@ impl Controller {
             return Err(LabError::invalid("the lab is still waiting for its nodes"));
         }
         cluster.wait_until_started()?;
-        // The action must not rely on a node that received `stop` just before it.
+        // `is_running` waits until the log shows a node that is exiting as down. The action then
+        // does not rely on a node that received `stop` just before it.
         for_each(&cluster.nodes(), Node::is_running);
         Ok(())
     }
 
+    /// Checks an action against the lab's limits, and passes it to the part that applies it.
     fn dispatch(&self, action: &Action) -> Result<Outcome, LabError> {
         let reconciler = &self.reconciler;
         let cluster = self.cluster();
         check_action(action, cluster.config.backend)?;
-        let wallets = Wallets::new(reconciler);
+        let mining = Mining::new(reconciler);
         let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
         match action {
             Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
@@ -291,11 +299,11 @@ impl Controller {
                 self.traffic.set_rate(reconciler, rate.0)?;
                 Ok(Outcome::traffic(*rate))
             }
-            Action::Mine { node, count } => wallets.mine(&*cluster.client(node)?, count.get()),
-            Action::Fund { node } => wallets.fund(&*cluster.client(node)?),
+            Action::Mine { node, count } => mining.mine(&*cluster.client(node)?, count.get()),
+            Action::Fund { node } => mining.fund(&*cluster.client(node)?),
             Action::Pay(payment) => {
                 let always_approve: Approval<'_> = &|_| Ok(());
-                wallets.pay(payment, &self.payments, Shortfall::Mine, always_approve)
+                pay(reconciler, payment, &self.payments, Shortfall::Mine, always_approve)
             }
             Action::Inspect { payment } => {
                 inspect(cluster, &inspector(cluster, &self.payments, payment)?)

@@ -1,4 +1,7 @@
 //! Sends the nodes the peers, link shapes and hash rates of the desired state.
+//!
+//! Each such RPC call is a *control*. A network is *open* if the lab leaves the choice of peers to
+//! the nodes. Otherwise each node may connect only to its neighbours in the desired topology.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -35,8 +38,9 @@ struct Round<'a> {
     numbers: &'a HashMap<String, usize>,
 }
 
-/// Returns true if the nodes accept any peer, as they do without a lab. A larger network than
-/// [`MAX_OWN_MESH`] would bypass shaped links through connections of its own.
+/// Returns true if the nodes may accept any peer, as they do without a lab. That requires that no
+/// partition or broken link is in force. Beyond [`MAX_OWN_MESH`] nodes it also requires that no
+/// link has a delay or a bandwidth limit, which the nodes would bypass through other connections.
 pub(super) fn is_open(cluster: &Cluster, desired: &DesiredState) -> bool {
     let is_small = desired.names.len() <= MAX_OWN_MESH;
     cluster.nodes_choose_peers

@@ -27,7 +27,8 @@ pub(super) enum Convergence {
 /// The state of each node that has responded, by its number.
 pub(super) type Chains = BTreeMap<usize, GetBlockchainInfo>;
 
-/// Queries the nodes at the same time, because a mining network changes its tip often.
+/// Returns the chain state of each node that responds. The nodes are queried at the same time,
+/// because a mining network changes its tip often.
 pub(super) fn query(clients: &[Arc<NodeClient>]) -> Chains {
     let chains = for_each(clients, |client| {
         let chain = client.get("getblockchaininfo", json!([])).ok()?;
@@ -36,10 +37,12 @@ pub(super) fn query(clients: &[Arc<NodeClient>]) -> Chains {
     chains.into_iter().flatten().collect()
 }
 
-/// Compares the tips within each of `components`, and returns the worst result.
+/// Compares the tips within each of `components`, the sets of nodes that can reach each other, and
+/// returns the worst result.
 ///
-/// While the nodes mine, `targets` remembers the most work that each component had in the first
-/// call. Its keys are the components' first nodes.
+/// While the nodes mine, their tips may never be equal. The caller then passes the same `targets`
+/// to each call. It records the most work that each component had in the first call, under the
+/// number of the component's first node. A component whose nodes all have that work has caught up.
 pub(super) fn compare(
     chains: &Chains,
     components: &[Vec<usize>],
@@ -52,6 +55,7 @@ pub(super) fn compare(
         .unwrap_or(Convergence::Agreed)
 }
 
+/// Compares the tips of one component. The result is `Pending` if a node has not responded.
 fn compare_component(
     chains: &Chains,
     component: &[usize],

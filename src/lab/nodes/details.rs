@@ -22,6 +22,7 @@ const MAX_TRANSACTIONS: usize = 200;
 pub(super) fn node(cluster: &Cluster, node: &NodeRef) -> Result<Details, LabError> {
     let client = cluster.client(node)?;
     let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([]))?;
+    // The mempool is still worth showing if the wallet cannot be read.
     let balances = client.balances().unwrap_or(Balances::ZERO);
     Ok(Details::Node {
         balance: balances.confirmed.to_decimal_string8(),

@@ -1,5 +1,8 @@
 //! Logs each node's conditions.
 //!
+//! A *condition* is a problem that a node reports about itself in `getblockchaininfo`, with a cause
+//! and a remedy, such as having no peers.
+//!
 //! The node alone decides its conditions. The lab only leaves out those that it has caused on
 //! purpose, whose remedies would undo the user's action, and those that have ended already.
 
@@ -35,6 +38,7 @@ struct Situation {
 }
 
 impl Situation {
+    /// Returns true if the lab has caused `condition` on purpose, or knows that it has ended.
     fn accounts_for(self, condition: &Condition) -> bool {
         match &*condition.name {
             Condition::ALONE | Condition::REMEMBERED_SETTING => self.is_isolated || self.has_peers,
@@ -91,6 +95,7 @@ pub(super) fn update(reconciler: &Reconciler) {
     for_each(&reconciler.cluster.clients(), |client| update_node(reconciler, client));
 }
 
+/// Queries one node, and logs its lasting conditions if they differ from the logged ones.
 fn update_node(reconciler: &Reconciler, client: &NodeClient) {
     // The lock keeps two updates in the order of their responses.
     let mut onsets = lock(&client.onsets);

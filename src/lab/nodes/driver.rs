@@ -1,7 +1,8 @@
-//! Presents a lab of real nodes to a scenario's player as a [`Backend`].
+//! Presents a lab of real nodes as a [`Backend`] to the *player*, the code that runs a scenario.
 //!
-//! An operation blocks on RPC, so it runs on a second thread while the player reads records. A
-//! strategy therefore never waits for a step.
+//! The player begins one operation at a time, such as a step's action, and reads the log's records.
+//! An operation blocks on RPC, so it runs on a second thread. Meanwhile the player keeps reading,
+//! so that a mining strategy, such as selfish mining, can react to each block at once.
 
 use std::mem;
 use std::panic::resume_unwind;
@@ -32,11 +33,12 @@ const MAX_BATCH: usize = 1_000;
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the nodes may take to agree, and the log to show it, on a loaded machine.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// What a reader must know about a run on attached nodes.
-const ATTACHED: &str = "This run is on attached nodes and their existing chain. Times are \
+/// The note that is logged when a scenario runs on nodes that the lab has not started.
+const ATTACHED_NOTE: &str = "This run is on attached nodes and their existing chain. Times are \
     corrected for each node's clock offset, to within half an RPC round trip. Delays include the \
     real network.";
 
+/// Runs a scenario's operations on real nodes, and measures whether the machine keeps up with them.
 pub(crate) struct Driver {
     controller: Arc<Controller>,
     reader: Reader,
@@ -46,15 +48,18 @@ pub(crate) struct Driver {
     is_finishing: bool,
     /// Whether [`Event::Started`] has been returned.
     has_started: bool,
-    /// The time at which the last [`Backend::carry`] ended. Records had to wait until then.
+    /// The log time, in seconds, at which [`Backend::carry`] last finished copying a block between
+    /// two nodes. The player reads no records during that call, which must not count as lag.
     carried_at: f64,
     /// The number of consecutive updates that have been records.
     batch_len: usize,
+    /// When the last probe was due. A probe asks one miner whether it keeps its hash rate.
     last_probe: Instant,
     /// The thread of the latest probe. A busy miner responds late, and records must not wait for it.
     probe: Option<JoinHandle<Option<bool>>>,
     /// The number of probes so far, which selects the next miner.
     probe_count: usize,
+    /// The signs of overload so far: records that were read late, and miners that fell behind.
     load: Load,
 }
 
@@ -81,6 +86,7 @@ impl Driver {
         self.load
     }
 
+    /// Waits for the thread of an operation whose end the player has not awaited.
     fn join_abandoned(&mut self) {
         if let Some(worker) = self.worker.take() {
             // The player has left the operation because of another error, which it reports.
@@ -206,7 +212,7 @@ impl Backend for Driver {
         if !cluster.is_attached {
             return Ok(());
         }
-        cluster.log.note(Level::Info, ATTACHED);
+        cluster.log.note(Level::Info, ATTACHED_NOTE);
         // Without a miner the run would wait for its blocks for ever.
         let config = &cluster.config;
         for (number, node) in (1..).zip(&config.nodes) {

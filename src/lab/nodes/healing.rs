@@ -1,5 +1,9 @@
 //! The action `heal`: restores the links, waits until the nodes follow one chain, and names those
 //! that do not.
+//!
+//! A *side* is a set of nodes that the desired links connect, and a *part* is a set that is
+//! connected in fact. A *condition* is a problem that a node reports about itself. A *blocking* one
+//! keeps the node from following the best chain.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -34,7 +38,7 @@ struct Round {
 }
 
 impl Round {
-    /// [`convergence::compare`] describes `targets`.
+    /// Evaluates the nodes' responses. [`convergence::compare`] describes `targets`.
     fn new(
         chains: &Chains,
         sides: &[Vec<usize>],
@@ -53,12 +57,15 @@ impl Round {
 /// Decides when the wait ends. Its times count from the first round.
 #[derive(Default)]
 struct Watch {
-    /// A stuck node that mines can reach the work of the others before it reports its condition.
+    /// Whether a stuck node could seem to have caught up. A node that mines its own branch can
+    /// reach the work of the others before it reports its condition.
     may_hide_stuck_node: bool,
+    /// Since when a lagging node has been rejecting the best chain, without interruption.
     rejecting_since: Option<Duration>,
 }
 
 impl Watch {
+    /// Returns true if the wait should end after this round, whether the nodes agree or not.
     fn is_over(&mut self, now: Duration, round: Round) -> bool {
         if round.is_rejecting {
             let since = *self.rejecting_since.get_or_insert(now);
@@ -82,11 +89,11 @@ pub(super) fn heal(reconciler: &Reconciler, with_students: bool) -> Result<Outco
     reconciler.forget_controls();
     let was_cut = reconciler.change(|desired| Ok(desired.heal(with_students)))?;
     let outcome = if was_cut { "healed" } else { "not cut" };
-    let state = wait(reconciler);
+    let description = wait(reconciler);
     // The user's next `status` should have the conditions that this result quotes.
     diagnosis::update(reconciler);
     let down = reconciler.cluster.log.observed(describe_down);
-    Ok(Outcome::done(format!("{outcome}: {}{down}", state?)))
+    Ok(Outcome::done(format!("{outcome}: {}{down}", description?)))
 }
 
 /// Returns the state that the nodes have reached, or fails if some stay apart.
@@ -191,7 +198,9 @@ fn is_downloading(sync: SyncProgress) -> bool {
     sync.is_syncing() || (!sync.is_behind() && sync.height < sync.target)
 }
 
-/// Names the nodes that do not follow the others. That is no failure while they are syncing.
+/// Names the nodes that do not follow the others. Returns the text as `Ok` if they are only
+/// syncing, and as an error if they are cut off or stuck. `may_be_syncing` is false if no tip has
+/// changed for `STANDSTILL`.
 fn describe_laggards(
     reconciler: &Reconciler,
     chains: &Chains,
@@ -226,7 +235,7 @@ fn describe_laggards(
     Err(LabError::NotConverged(lines.join("\n")))
 }
 
-/// Names the nodes that "all nodes" leaves out.
+/// Returns a clause that names the nodes that are not running. It is empty if all run, or none.
 fn describe_down(observed: &ObservedState) -> String {
     let down: Vec<_> = (1..)
         .zip(&observed.nodes)

@@ -1,4 +1,6 @@
 //! The periodic check of the nodes' controls and miners.
+//!
+//! A *control* is an RPC call by which the lab sets a node's peers, link shapes or hash rate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::values::{NodeRef, Percent};
 
 use super::cluster::Cluster;
-use super::payments::wallets::Wallets;
+use super::payments::mining::Mining;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
 /// Whether a student's node takes part in the network.
@@ -37,7 +37,7 @@ pub(super) fn cut(
         Ok(desired.groups.clone())
     };
 
-    // A partition that is impossible must not mine anything.
+    // Try the partition on a copy first, so that an invalid one fails before any block is mined.
     let mut trial = reconciler.desired().clone();
     partition(&mut trial)?;
     // Students have their first coins already.
@@ -46,7 +46,7 @@ pub(super) fn cut(
         && !cluster.has_scenario
         && trial.students.nodes.is_empty();
     let funded = if fund.unwrap_or(needs_coins) {
-        Wallets::new(reconciler).fund_before_split()?
+        Mining::new(reconciler).fund_before_split()?
     } else {
         Vec::new()
     };
@@ -71,6 +71,7 @@ pub(super) fn cut(
     Ok(reconciler.desired().cut_outcome(&groups, &running))
 }
 
+/// The action `link`: changes one link, and waits until the nodes' connections match.
 pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outcome, LabError> {
     let (edge, link) = reconciler.change(|desired| desired.change_link(change))?;
     reconciler.wait_for_links(SETTLE_TIMEOUT)?;
@@ -98,6 +99,7 @@ pub(super) fn set_presence(
     Ok(Outcome::done(format!("node {number} has {verb} the network")))
 }
 
+/// The action `shares`: divides the total hash rate among the nodes.
 pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
     reconciler.change(|desired| {
@@ -106,6 +108,7 @@ pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<
     })
 }
 
+/// Changes the hash rate of one node or, without `node`, of the whole network by `factor`.
 pub(super) fn scale_hash_rate(
     reconciler: &Reconciler,
     factor: f64,
@@ -116,6 +119,7 @@ pub(super) fn scale_hash_rate(
     Ok(Outcome::hash_rate(total))
 }
 
+/// The action `mining`: pauses or resumes all miners.
 pub(super) fn set_mining(reconciler: &Reconciler, on: bool) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
     reconciler.change(|desired| {
@@ -124,6 +128,7 @@ pub(super) fn set_mining(reconciler: &Reconciler, on: bool) -> Result<Outcome, L
     })
 }
 
+/// Fails unless the lab has miners whose hash rate it sets.
 fn require_miners(cluster: &Cluster) -> Result<(), LabError> {
     if cluster.config.interval().is_none() {
         Err(LabError::no_miners())

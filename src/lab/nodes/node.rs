@@ -34,6 +34,8 @@ struct Connection {
     is_unresponsive: bool,
 }
 
+/// A node of the lab. It keeps its number across restarts, and each restart gives it a new
+/// connection. The `report` methods write its state to the log.
 pub(super) struct Node {
     pub(super) number: usize,
     name: Mutex<String>,
@@ -101,8 +103,8 @@ impl Node {
         }
     }
 
-    /// Returns true if the node responds, and logs it if the node has frozen or recovered. An attached
-    /// node is left to its heartbeat.
+    /// Calls `uptime`, and returns true if the node responds. Logs it if the node has frozen or
+    /// recovered, except for a node that the lab has not started: a heartbeat thread watches those.
     fn probe(&self, client: &Arc<NodeClient>) -> bool {
         let is_frozen = match client.rpc.call_within("uptime", json!([]), PROBE_TIMEOUT) {
             Ok(_) => false,
@@ -196,7 +198,8 @@ impl Node {
     }
 }
 
-/// Logs the version of a node that is coming up. The conditions of its earlier run end.
+/// Logs the version of a node that is coming up. The same record clears the problems that the node
+/// reported before its restart.
 fn log_version(log: &Log, client: &NodeClient) {
     let info = client.get::<GetNetworkInfo>("getnetworkinfo", json!([]));
     log.push(Event::Diagnosis {

@@ -1,4 +1,5 @@
-//! Leaves out a node's conditions until they have lasted.
+//! Filters out short-lived conditions. A *condition* is a problem that a node reports about itself,
+//! and its *onset* is the time at which the lab first saw it.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use quarry_sim::model::condition::NodeCondition;
 /// A shorter condition is not logged, so that an ordinary start or reconnection shows none.
 const MIN_AGE: Duration = Duration::from_millis(1500);
 
+/// The onsets of one node's present conditions.
 #[derive(Default)]
 pub(super) struct Onsets {
     /// When the lab first saw each of a node's present conditions, by name.

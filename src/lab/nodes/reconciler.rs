@@ -1,4 +1,8 @@
 //! Owns the desired state, and makes the running nodes follow it.
+//!
+//! The *desired state* is the topology, partition and hash shares that the user has asked for. The
+//! nodes receive it as *controls*: RPC calls that set their peers, link shapes and hash rate. An
+//! *attached* lab connects to running nodes instead of starting its own.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -31,6 +35,8 @@ const MAX_HASH_RATE: f64 = 50e6;
 /// The factor by which rounding up may have raised a configured hash rate.
 const ROUNDING_TOLERANCE: f64 = 1.01;
 
+/// Keeps the nodes of `cluster` in line with the desired state. Actions modify that state through
+/// `change`, and wait for the effect with the `wait_for` methods.
 pub(super) struct Reconciler {
     pub(super) cluster: Cluster,
     /// Set for an attached lab, whose nodes a scenario in another process can take over.
@@ -126,8 +132,10 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Returns the shares that the nodes mine with, and logs a change. To an attached lab, a failed
-    /// node looks like a removed one, so the others take over its share until it returns.
+    /// Returns each node's fraction of the hash rate, and logs the fractions if they have changed.
+    ///
+    /// An attached lab cannot tell a failed node from a removed one. Outside a scenario, it
+    /// therefore divides the share of a node that is down among the others until that node returns.
     fn shares_in_effect(&self, desired: &DesiredState) -> Vec<f64> {
         let cluster = &self.cluster;
         let mut shares = desired.shares.clone();

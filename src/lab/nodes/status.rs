@@ -5,7 +5,8 @@ use quarry_sim::model::status::{NodeStatus, Status, explorer_url};
 
 use super::cluster::Cluster;
 
-/// `dashboard` is the dashboard's URL, and `pid` maps a node's number to its process ID.
+/// Returns the status of the lab and of each node, according to the log. `dashboard` is the
+/// dashboard's URL, and `pid` maps a node's number to its process ID.
 pub(super) fn snapshot(
     cluster: &Cluster,
     dashboard: &str,

@@ -1,5 +1,8 @@
 //! Presents a lab of real nodes to a class: it adds the students' nodes, and pays and mines for them.
 //!
+//! A *gift* is the payment that gives a student coins to start with. Its *payer* is one of the
+//! teacher's nodes, the *hosts*. A *side* is a set of nodes that can reach each other.
+//!
 //! Unlike the teacher's actions, these calls wait only for the nodes that they concern, so that one
 //! frozen node does not stop a whole class.
 
@@ -25,8 +28,9 @@ use super::cluster::Cluster;
 use super::controller::Controller;
 use super::network_actions::{self, Presence};
 use super::payments::inspection::inspector;
+use super::payments::mining::Mining;
+use super::payments::paying::{self, Approval, Shortfall};
 use super::payments::wallet_rpc;
-use super::payments::wallets::{Approval, Shortfall, Wallets};
 use super::process::child::Termination;
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
@@ -89,8 +93,8 @@ impl StudentNodes {
         &self.controller.reconciler
     }
 
-    fn wallets(&self) -> Wallets<'_> {
-        Wallets::new(self.reconciler())
+    fn mining(&self) -> Mining<'_> {
+        Mining::new(self.reconciler())
     }
 
     fn processes(&self) -> Result<&ProcessSupervisor, LabError> {
@@ -122,7 +126,7 @@ impl StudentNodes {
         let cluster = self.cluster();
         cluster.wait_until_up(&*cluster.node(&node.into())?)?;
         self.reconciler().send_controls()?;
-        let address = self.wallets().address(&*cluster.client(&node.into())?)?;
+        let address = wallet_rpc::register_address(cluster, &*cluster.client(&node.into())?)?;
         self.wait_until_synced(node)?;
         wallet_rpc::pubkey_hash(&address, &cluster.config.chain)
     }
@@ -179,7 +183,7 @@ impl StudentNodes {
     pub(crate) fn reserve(&self, gift: Gift, students: usize) -> Result<(), LabError> {
         let payer = self.payer(gift)?;
         let cost = Self::cost_of_gifts(gift.amount, students);
-        self.wallets().reserve(&payer, cost)
+        self.mining().reserve(&payer, cost)
     }
 
     /// Returns the longest chain among the teacher's running nodes. All blocks have the same work, so
@@ -207,20 +211,22 @@ impl StudentNodes {
         })
     }
 
-    /// Sends one of the `earlier` gifts for a student again, if the student's side has none of them.
+    /// Checks that the student's side has one of the `signed_gifts`, and otherwise sends the newest
+    /// one whose inputs still exist.
     pub(crate) fn deliver(
         &self,
         node: usize,
         gift: Gift,
-        earlier: &[SignedTransaction],
+        signed_gifts: &[SignedTransaction],
     ) -> Result<Delivery, LabError> {
         let Some(payer) = self.payer_for(gift, node) else {
             return Ok(Delivery::Unchanged);
         };
-        if has_any(&payer, earlier)? {
+        if has_any(&payer, signed_gifts)? {
             return Ok(Delivery::Unchanged);
         }
-        for tx in earlier.iter().rev() {
+        // Newer gifts replace older ones, so try the newest first.
+        for tx in signed_gifts.iter().rev() {
             match payer.reject_reason(&tx.hex)?.as_deref() {
                 None => {
                     let txid = payer.get("sendrawtransaction", json!([tx.hex, 0]))?;
@@ -231,10 +237,11 @@ impl StudentNodes {
             }
         }
         // The inputs are also missing if a block has just confirmed the gift.
-        Ok(if has_any(&payer, earlier)? { Delivery::Unchanged } else { Delivery::Invalid })
+        Ok(if has_any(&payer, signed_gifts)? { Delivery::Unchanged } else { Delivery::Invalid })
     }
 
-    /// Pays a student from one of the teacher's nodes. Returns `None` if the student can reach none.
+    /// Pays a new gift to a student. `record` can store the signed transaction before it is sent.
+    /// Returns `None` if the student can reach no payer.
     pub(crate) fn give(
         &self,
         node: usize,
@@ -245,7 +252,7 @@ impl StudentNodes {
         let Some(payer) = self.payer_for(gift, node) else {
             return Ok(None);
         };
-        self.wallets().reserve(&payer, Self::cost_of_gifts(gift.amount, 1))?;
+        self.mining().reserve(&payer, Self::cost_of_gifts(gift.amount, 1))?;
         let payment = Payment {
             from: payer.number.into(),
             to: node.into(),
@@ -293,7 +300,7 @@ impl StudentNodes {
             let unconfirmed: Vec<_> =
                 chunk.iter().copied().filter(|txid| mempool.contains(txid)).collect();
             if !unconfirmed.is_empty() {
-                self.wallets().mine_funding(&payer, &unconfirmed)?;
+                self.mining().mine_with_only(&payer, &unconfirmed)?;
             }
         }
         Ok(())
@@ -315,7 +322,8 @@ impl StudentNodes {
                 .is_ok_and(|earlier| earlier.recipient == recipient && earlier.amount == amount)
     }
 
-    /// Pays from the coins that the sender has. A fee bump must reverse no other payment.
+    /// Pays from the coins that the sender has, without mining more. If `is_fee_bump`, fails if the
+    /// replacement would also reverse another payment.
     pub(crate) fn pay(&self, payment: &Payment, is_fee_bump: bool) -> Result<Outcome, LabError> {
         self.pay_if(payment, &|_| match &payment.double_spend {
             Some(earlier) if is_fee_bump => lock(&self.controller.payments).check_fee_bump(earlier),
@@ -332,9 +340,10 @@ impl StudentNodes {
         Address::new(key, self.cluster().config.chain.address_version)
     }
 
+    /// Sends a payment, unless `approve` rejects the signed transaction.
     fn pay_if(&self, payment: &Payment, approve: Approval<'_>) -> Result<Outcome, LabError> {
-        self.wallets()
-            .pay(payment, &self.controller.payments, Shortfall::Fail, approve)
+        let history = &self.controller.payments;
+        paying::pay(self.reconciler(), payment, history, Shortfall::Fail, approve)
             .map_err(|error| self.cluster().explain_rpc_error(error))
     }
 

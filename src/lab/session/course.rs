@@ -10,7 +10,7 @@ use quarry_sim::model::config::{BackendKind, LabConfig};
 use quarry_sim::model::status::{LessonEntry, Lessons};
 use quarry_sim::scenario::{LESSONS, Scenario};
 
-/// What one pass of a lab runs.
+/// A network to run: its configuration and, for a lesson, the scenario that is played on it.
 #[derive(Clone)]
 pub(super) struct Program {
     pub(super) config: LabConfig,
@@ -34,6 +34,7 @@ pub(super) fn entry(scenario: &Scenario) -> LessonEntry {
     }
 }
 
+/// The lessons that a lab offers, and its own network, to which it returns after a lesson.
 pub(super) struct Course {
     /// The lab's own network, unless the lab was started only for a scenario.
     home: Option<LabConfig>,
@@ -78,6 +79,7 @@ impl Course {
         })
     }
 
+    /// Lists the lessons for the dashboard. `current` is the one that is being played.
     pub(super) fn list(&self, current: Option<&Scenario>) -> Lessons {
         Lessons {
             lessons: self.lessons().iter().map(entry).collect(),

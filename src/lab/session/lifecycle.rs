@@ -1,4 +1,7 @@
 //! The order in which a live lab starts, changes or restarts its lesson, and stops.
+//!
+//! A *pass* is the life of one network, from the start of its nodes to their shutdown. Starting,
+//! restarting or leaving a lesson begins a new pass, with the same lock and dashboard port.
 
 use std::io;
 use std::sync::Arc;
@@ -136,7 +139,8 @@ impl Session {
         let lab = lab.with_class(class_name);
 
         let reset = source.reset();
-        // Opening the network deletes the nodes, which a start that then fails must not do.
+        // `source.open` deletes the students' nodes. Check the roster first, so that a start that
+        // would fail on it deletes nothing.
         if reset == Some(Reset::Class) {
             check_roster(&lab)?;
         }
@@ -219,6 +223,7 @@ impl Session {
         }
     }
 
+    /// Starts the dashboard for the present pass, on a copy of the session's listener.
     fn serve(&self) -> Result<Dashboard, LabError> {
         let listener = self
             .listener
@@ -260,6 +265,8 @@ async fn supervise<F: Frontend>(
 ) -> Result<(), F::Error> {
     let running = Arc::clone(playback);
     let mut work = spawn_blocking(move || running.run());
+    // The work of real nodes ends once they are up and the scenario is over, but the pass goes on.
+    // A finished task must not be polled again.
     let mut is_working = true;
     let mut reader = playback.log().subscribe();
     loop {

@@ -54,6 +54,7 @@ fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>,
 
 /// Returns true if a file has the section of a language.
 fn is_language_file(path: &Path) -> bool {
+    // This check only chooses an error message, so an unreadable file counts as no language.
     let text = input::read_text(path, MAX_LANGUAGE_BYTES).unwrap_or_default();
     text.lines().any(|line| line.trim() == "[strings]")
 }

@@ -1,5 +1,8 @@
 //! One pass of a live lab, from the start of its nodes to their shutdown. It adds the actions that
 //! concern a lesson or a class to those of the nodes.
+//!
+//! A *pass* runs one `Program`: a network's configuration, with the scenario of a lesson if there
+//! is one. Starting, restarting or leaving a lesson ends the pass and begins another.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -31,17 +34,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How long the pages get to receive the caption that announces a restart.
 const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
+/// What runs the nodes of a pass.
 pub(super) enum Network {
     Nodes(Arc<Controller>),
     /// A simulation, and the lock of the lab. The simulation leaves the lab's stored nodes alone.
     Simulated(Box<Simulation>, Arc<File>),
 }
 
+/// One pass. `run` starts it, and `end` shuts it down and returns the next pass, if any.
 pub(super) struct Playback {
     network: Network,
     program: Program,
     course: Arc<Course>,
     pub(super) class: Option<Arc<Class>>,
+    /// The button with which the user continues a lesson that waits.
     next: NextButton,
     /// What follows, if the lab stops because of [`Action::Restart`] or [`Action::Lesson`].
     successor: Mutex<Option<Program>>,
@@ -186,8 +192,10 @@ impl Playback {
         })
     }
 
-    /// Announces the network that replaces this one, and stops this one.
-    fn switch(&self, program: Program, title: &str, done: String) -> Outcome {
+    /// Makes `program` the next pass, announces it with a caption of this `title`, and stops this
+    /// pass. A second call only replaces the program. `result_text` is the action's response to the
+    /// user.
+    fn switch(&self, program: Program, title: &str, result_text: String) -> Outcome {
         let text = match program.scenario {
             Some(_) => "The lab is setting its nodes up for the first step.",
             None => "The lab is starting its own nodes again.",
@@ -210,28 +218,29 @@ impl Playback {
             sleep(RESTART_NOTICE);
             self.stop_token().cancel();
         }
-        Outcome::done(done)
+        Outcome::done(result_text)
     }
 
     fn restart(&self) -> Outcome {
-        let done = "the lesson starts again".to_owned();
-        self.switch(self.program.clone(), "The lesson starts again", done)
+        let result_text = "the lesson starts again".to_owned();
+        self.switch(self.program.clone(), "The lesson starts again", result_text)
     }
 
+    /// Switches to the lesson with this name or, without a name, back to the lab's own network.
     fn start_lesson(&self, name: Option<&str>) -> Result<Outcome, LabError> {
         let program = self.course.find(name)?;
-        let (title, done) = match (&program.scenario, &self.program.scenario) {
+        let (title, result_text) = match (&program.scenario, &self.program.scenario) {
             (None, None) => return Ok(Outcome::done("the lab runs its own network already")),
             (None, Some(_)) => {
-                let done = "the lab returns to its own network".to_owned();
-                ("The lesson ends".to_owned(), done)
+                let result_text = "the lab returns to its own network".to_owned();
+                ("The lesson ends".to_owned(), result_text)
             }
             (Some(scenario), _) => {
                 let lesson = entry(scenario);
                 (lesson.title, format!("the lesson {} starts", lesson.name))
             }
         };
-        Ok(self.switch(program, &title, done))
+        Ok(self.switch(program, &title, result_text))
     }
 }
 

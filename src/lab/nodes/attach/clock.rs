@@ -4,6 +4,7 @@
 /// follows a clock that drifts.
 const AGEING: f64 = 1.05;
 
+/// The true offset lies within `error_bound` of `offset`. Both are in seconds.
 #[derive(Debug, Clone, Copy)]
 struct Estimate {
     offset: f64,

@@ -1,4 +1,6 @@
-//! Searches the addresses of an attached lab's targets for running nodes.
+//! Finds the nodes of an attached lab: a lab that connects to running nodes instead of starting its
+//! own. A *target* is a host name or address that the user has given. Each address to which it
+//! resolves may be a node.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -24,6 +26,7 @@ const GATHER_TIMEOUT: Duration = Duration::from_secs(60);
 /// `node-2024`, the lab does not read N as a node number.
 const MAX_GAP: usize = 100;
 
+/// Searches the targets for nodes, and logs problems without repeating them.
 pub(super) struct Discovery {
     pub(super) attachment: Attachment,
     /// The messages of the last search, which the next one does not repeat.
@@ -60,8 +63,10 @@ fn name_order(name: &str) -> (String, Option<u64>) {
     (stem.to_owned(), name[stem.len()..].parse().ok())
 }
 
-/// Returns the names of the nodes that a lab with `count` nodes lacks before the node `name`. Compose
-/// and Helm name their nodes `node-N`, and such a node gets the number N whenever it appears.
+/// Returns the names `node-N` between a lab's `count` nodes and a new node called `name`.
+///
+/// Docker Compose and Helm name their nodes `node-N`. The lab adds placeholders for the missing
+/// names, so that such a node gets the number N in whatever order the nodes appear.
 pub(super) fn missing_before(name: Option<&str>, count: usize) -> Vec<String> {
     let digits = name.and_then(|name| name.strip_prefix("node-"));
     match digits.and_then(|digits| digits.parse::<usize>().ok()) {

@@ -1,4 +1,6 @@
-//! The threads that follow one attached node, and notice when it has gone.
+//! The threads that follow one attached node, which is a node that the lab has not started. One
+//! thread reads the node's events, and one checks that it still responds. A *run* lasts from a
+//! start of the node's process to its exit.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -61,6 +63,7 @@ impl Follower {
         Ok(())
     }
 
+    /// Starts the heartbeat, and the thread that reads the node's events.
     fn spawn_threads(
         self: &Arc<Self>,
         client: &Arc<NodeClient>,
@@ -114,6 +117,7 @@ impl Follower {
         lock(&self.state).rpc_port
     }
 
+    /// Closes the event stream, which ends both threads. The node keeps running.
     pub(super) fn stop(&self) {
         if let Some(client) = &lock(&self.state).client {
             client.events.close();
@@ -121,8 +125,8 @@ impl Follower {
     }
 }
 
-/// Renews the node's lease while the node responds, and then closes its event stream. A host that
-/// vanishes would leave the stream open.
+/// Renews the lease on the node's list of allowed peers for as long as the node responds. Then
+/// closes the event stream, which would otherwise stay open if the node's host has vanished.
 fn run_heartbeat(client: &NodeClient, running: &RunningNode) {
     while !client.events.is_closed() && running.is_alive() {
         client.renew_lease();

@@ -1,5 +1,8 @@
 //! One run of a node that the lab has not started: checks that the lab can use it, and restores its
 //! settings when the lab detaches.
+//!
+//! A *run* lasts from a start of the node's process to its exit. The lab sets a node's allowed
+//! peers under a *lease*, so that the restriction expires if the lab disappears.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
@@ -20,7 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a node keeps the lab's list of allowed peers after the last heartbeat. With less than
 /// [`TIMEOUT`], a slow machine would end a partition.
 const LEASE: Duration = Duration::from_secs(20);
-/// Timeout of each call that restores a node. A container has 30 s to stop.
+/// Timeout of each call that restores a node's settings. It is short, because the lab's own
+/// container is killed 30 s after it is told to stop.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of round trips from which the clock offset is first estimated.
 const CLOCK_SAMPLES: usize = 4;

@@ -19,7 +19,7 @@ use crate::directory::Lab;
 /// How long a scenario waits for the lab to finish sending controls.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The number of hex digits in the random ID that each scenario writes to the file.
+/// The number of hex digits in the random ID that each scenario writes to the lock file.
 const ID_DIGITS: usize = 16;
 
 fn path(lab: &Lab) -> PathBuf {
@@ -71,7 +71,8 @@ impl ScenarioLock {
     }
 }
 
-/// An attached lab's own lock, and its side of the scenario lock.
+/// The locks of a lab that is attached to running nodes: it holds the lock of its directory
+/// throughout, and takes the scenario lock only while it changes the nodes' settings.
 pub(crate) struct AttachedLabLocks {
     path: PathBuf,
     /// The content of the file after the last scenario that the lab knows of.
@@ -80,6 +81,7 @@ pub(crate) struct AttachedLabLocks {
 }
 
 impl AttachedLabLocks {
+    /// Locks the lab's directory, and creates `scenario.lock` if it is missing.
     pub(crate) fn new(lab: &Lab) -> Result<Self, LabError> {
         let lab_lock = lab.lock()?;
         let path = path(lab);
@@ -104,6 +106,7 @@ impl AttachedLabLocks {
 
     /// Returns true if a scenario has controlled the nodes since the last call.
     pub(crate) fn has_scenario_run(&self) -> bool {
+        // An unreadable file counts as empty. At worst, the lab sends all settings again.
         let id = fs::read(&self.path).unwrap_or_default();
         let mut last_id = lock(&self.last_id);
         let has_changed = *last_id != id;

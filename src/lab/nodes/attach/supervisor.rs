@@ -1,4 +1,8 @@
-//! Adds the nodes that an attached lab finds, and gives them their own settings back at the end.
+//! Manages the nodes of an attached lab, which connects to running nodes instead of starting its
+//! own. Adds the nodes that appear, and restores their original settings at the end.
+//!
+//! A *target* is a host name or address at which the lab looks for nodes. *Controls* are the RPC
+//! calls that set a node's peers, link shapes and hash rate.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,10 +32,11 @@ struct Slot<'a> {
     running: Option<&'a Arc<RunningNode>>,
 }
 
+/// Finds the running nodes, and keeps one `Follower` for each node of the lab.
 pub(crate) struct AttachSupervisor {
     discovery: Discovery,
-    /// Node 1 comes first. Held while a follower starts, so that a shutdown either sees its
-    /// connection or prevents it.
+    /// The followers, in the order of the node numbers. The lock is held while a follower starts,
+    /// so that a shutdown either sees its connection or prevents it.
     followers: Mutex<Vec<Arc<Follower>>>,
     /// The nodes for which a scenario has no role. Their miners are paused.
     spares: Mutex<Vec<Arc<RunningNode>>>,
@@ -49,8 +54,8 @@ impl AttachSupervisor {
         }
     }
 
-    /// Returns true if the targets lead only to running nodes, in which case a node that is down has
-    /// been removed.
+    /// Returns true if the last search found a running node at every address of the targets. A node
+    /// that is down is then no longer among the targets: it was removed, and has not just failed.
     pub(crate) fn has_all_targets(&self) -> bool {
         self.has_all_targets.load(Ordering::Relaxed)
     }
@@ -84,7 +89,8 @@ impl AttachSupervisor {
             self.follow_new(cluster, name, slot.running)?;
         }
 
-        // A strategy's node has no links, so it must get the others' chain before the start.
+        // A scenario can keep a node without links, such as a miner that withholds blocks. That
+        // node could never sync, so first link all nodes in a star until they have the same chain.
         if config.allow_disconnected {
             names.fill(None);
             *reconciler.desired() = DesiredState::for_found_nodes(config, &names, Topology::Star)?;
@@ -200,6 +206,8 @@ impl AttachSupervisor {
         }
     }
 
+    /// Attaches a node that a search has found: as a node that returns, as a spare without a role
+    /// in the scenario, or as a new node.
     fn attach(&self, reconciler: &Reconciler, running: &Arc<RunningNode>) -> Result<(), LabError> {
         let followers = self.followers();
         let by_id = followers.iter().find(|follower| follower.has_peer_id(&running.peer_id));

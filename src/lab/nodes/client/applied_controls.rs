@@ -14,6 +14,7 @@ use crate::nodes::attach::running_node::RunningNode;
 /// The method that restricts a node's peers. Its parameter is a list, or null for no restriction.
 const SET_ALLOWED_PEERS: &str = "setallowedpeers";
 
+/// The controls that the lab has sent to one node since that node started.
 #[derive(Default)]
 pub(crate) struct AppliedControls {
     /// The parameters of the last successful call of each method.
@@ -46,8 +47,9 @@ impl AppliedControls {
         lock(&self.params).clear();
     }
 
-    /// Renews the lease on an attached node's list of allowed peers, if the lab has set a list. The
-    /// next update sends an expired list again.
+    /// Keeps the lab's list of allowed peers from expiring at an attached node, which is one that
+    /// the lab has not started. If the list has expired already, forgets it, so that the next
+    /// update sends it again.
     pub(super) fn renew_lease(&self, attached: Option<&RunningNode>) {
         let mut applied = lock(&self.params);
         let has_list = applied.get(SET_ALLOWED_PEERS).is_some_and(|params| params[0].is_array());
@@ -61,6 +63,8 @@ impl AppliedControls {
     pub(super) fn earlier_peers(&self, attached: Option<&RunningNode>) -> Vec<String> {
         let last_params = lock(&self.params).get(SET_ALLOWED_PEERS).cloned();
         let mut earlier_peers = lock(&self.earlier_peers);
+        // Read the peers again while the node is unrestricted. If the last call has been forgotten,
+        // a restriction may still be in force, so keep any list that was read before.
         let needs_refresh = match last_params {
             Some(params) => params[0].is_null(),
             None => earlier_peers.is_empty(),

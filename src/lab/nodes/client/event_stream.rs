@@ -20,6 +20,7 @@ impl Read for SharedSocket {
     }
 }
 
+/// The socket once it is open, and whether `close` has been called.
 #[derive(Default)]
 struct Connection {
     socket: Option<Arc<TcpStream>>,

@@ -33,8 +33,9 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 /// The connection to one run of a node. A node that restarts gets a new client, so nothing that the
 /// lab remembers here outlasts the run.
 pub(super) struct NodeClient {
+    /// The node's number in the lab, counted from 1.
     pub(super) number: usize,
-    /// Wallet methods use the node's default wallet.
+    /// The RPC client. Wallet methods use the node's default wallet.
     pub(super) rpc: Client,
     /// The multiaddr at which other nodes dial the node, with its peer ID.
     pub(super) address: String,
@@ -47,7 +48,9 @@ pub(super) struct NodeClient {
     pub(super) attached: Option<Arc<RunningNode>>,
     pub(super) events: EventStream,
     pub(super) wallet: WalletState,
+    /// When the lab first saw each of the problems that the node reports.
     pub(super) onsets: Mutex<Onsets>,
+    /// The peers, link shapes and hash rate that the lab has sent to the node.
     controls: AppliedControls,
 }
 
@@ -150,6 +153,7 @@ impl NodeClient {
         self.get_within(method, params, RPC_TIMEOUT)
     }
 
+    /// Like `get`, with another timeout.
     pub(super) fn get_within<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -176,6 +180,8 @@ impl NodeClient {
     /// Whether the node's chain or its mempool has a transaction.
     pub(super) fn has_transaction(&self, txid: Txid) -> Result<bool, LabError> {
         match self.get::<GetRawTransaction>("getrawtransaction", json!([txid, 1])) {
+            // Without a block hash, it is in the mempool. Without confirmations, its block is
+            // stale.
             Ok(tx) => Ok(tx.blockhash.is_none() || tx.confirmations > Some(0)),
             Err(error) if has_code(&error, code::INVALID_ADDRESS_OR_KEY) => Ok(false),
             Err(error) => Err(error),

@@ -5,9 +5,12 @@ use std::sync::{Mutex, MutexGuard};
 use quarry_core::primitives::Amount;
 use quarry_core::util::sync::lock;
 
+/// The balance of a wallet, as `getbalances` reports it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Balances {
+    /// The `trusted` balance.
     pub(crate) confirmed: Amount,
+    /// The `untrusted_pending` balance: unconfirmed payments from others.
     pub(crate) pending: Amount,
 }
 
@@ -15,7 +18,10 @@ impl Balances {
     pub(crate) const ZERO: Self = Self { confirmed: Amount::ZERO, pending: Amount::ZERO };
 }
 
-/// The locks are separate, because two of them are held during calls to the node.
+/// The cached address and balances of one node's wallet, and the lock that orders its payments.
+///
+/// Each field has its own lock, because `logged_balances` and `payments` stay locked during RPC
+/// calls to the node.
 #[derive(Default)]
 pub(crate) struct WalletState {
     address: Mutex<Option<String>>,

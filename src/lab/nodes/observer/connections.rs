@@ -45,6 +45,9 @@ impl Connections {
         self.set_connected(client, peer, false);
     }
 
+    /// Records whether the node of `client` reports `peer`. Logs the change only if the peer
+    /// reports this node too, so a connection begins with the second report and ends with the first
+    /// loss.
     fn set_connected(&self, client: &NodeClient, peer: &str, connected: bool) {
         let mut peers = lock(&self.peers);
         let reported = peers.entry(client.peer_id.clone()).or_default();

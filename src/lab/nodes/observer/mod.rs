@@ -47,12 +47,15 @@ const LOST: &str = "lost";
 #[derive(Debug, Clone, Copy)]
 struct Owner {
     node: usize,
+    /// Whether the address is that of the node's background traffic, rather than its default
+    /// wallet.
     is_traffic: bool,
 }
 
-/// The state that the streams of all nodes share.
+/// Writes the events of all nodes to the lab's log. One thread per node calls `follow`.
 pub(super) struct Observer {
     log: Log,
+    /// The blocks that have been logged.
     blocks: Recent<BlockHash, ()>,
     /// Whether each transaction is in the log. Background traffic is not.
     transactions: Recent<Txid, bool>,
@@ -61,7 +64,9 @@ pub(super) struct Observer {
     /// The node that gets the credit for each block that was mined outside it, as in a browser. That
     /// node reports the block as received.
     miners: Recent<BlockHash, usize>,
+    /// Whether changes of the nodes' balances are logged.
     follows_balances: AtomicBool,
+    /// The owner of each address that the lab knows.
     owners: Mutex<HashMap<String, Owner>>,
     pub(super) connections: Connections,
     /// The logged transactions that each node has in its mempool, according to the log.
@@ -107,8 +112,8 @@ impl Observer {
         for_each(clients, |client| self.log_balance(client));
     }
 
-    /// Logs a node's balance if it has changed. The balance precedes the record of its cause, so
-    /// that a scenario that has seen the cause has the balance too.
+    /// Logs a node's balance if it has changed. Call this before logging the event that changed it,
+    /// so that a scenario that reacts to the event sees the new balance.
     pub(super) fn log_balance(&self, client: &NodeClient) {
         if !self.follows_balances.load(Ordering::SeqCst) {
             return;
@@ -126,6 +131,7 @@ impl Observer {
         }
     }
 
+    /// Logs the node's balance if the transaction pays that node.
     fn log_recipient_balance(&self, client: &NodeClient, txid: Txid) {
         if self.recipients.peek(txid).is_some_and(|nodes| nodes.contains(&client.number)) {
             self.log_balance(client);
@@ -164,6 +170,7 @@ impl Observer {
         Ok(())
     }
 
+    /// Logs one event of a node, with its time converted to the lab's clock.
     fn handle(&self, client: &NodeClient, record: StreamRecord) -> Result<(), LabError> {
         let node = client.number;
         let time = self.log.time_of(record.timestamp - client.clock_offset());
@@ -218,6 +225,7 @@ impl Observer {
         self.transactions.peek(txid) == Some(true)
     }
 
+    /// Logs that a transaction has entered a node's mempool (`ADDED`), or why it has left.
     fn log_mempool(&self, time: f64, node: usize, txid: Txid, state: &str) {
         let mut mempools = lock(&self.mempools);
         let mempool = mempools.entry(node).or_default();

@@ -15,6 +15,8 @@ const GENERATION_SIZE: usize = 50_000;
 /// A slot that holds a value once one thread has computed it.
 type Slot<V> = Arc<Mutex<Option<V>>>;
 
+/// The entries of the cache. When `current` is full it replaces `previous`, whose entries are
+/// dropped.
 struct Generations<K, V> {
     current: HashMap<K, Slot<V>>,
     previous: HashMap<K, Slot<V>>,
@@ -46,6 +48,8 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
         Arc::clone(current.entry(key).or_insert_with(|| previous.remove(&key).unwrap_or_default()))
     }
 
+    /// Returns the key's value, and waits if another thread is computing it. Marks the key as
+    /// recently used, even if it has no value.
     pub(super) fn get(&self, key: K) -> Option<V> {
         *lock(&self.slot(key))
     }

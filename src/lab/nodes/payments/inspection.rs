@@ -1,4 +1,7 @@
-//! The actions `inspect` and `tamper` on real nodes.
+//! The actions `inspect` and `tamper` on real nodes. `inspect` describes an earlier payment, and
+//! `tamper` submits a forged copy to show how a node responds.
+//!
+//! `Inspector`, which the simulator shares, has the logic. This file gives it access to the nodes.
 
 use std::iter;
 use std::sync::{Arc, Mutex};
@@ -32,6 +35,7 @@ pub(crate) fn inspector<'a>(
     Inspector::new(&cluster.config.chain, &cluster.stop, &lock(history), payment)
 }
 
+/// Describes the inspector's payment with the help of the running nodes, and logs the result.
 pub(crate) fn inspect(cluster: &Cluster, inspector: &Inspector<'_>) -> Result<Outcome, LabError> {
     let nodes = cluster.clients().into_iter().map(|client| RealNode { cluster, client });
     let (outcome, events) = inspector.inspect(nodes)?;
@@ -39,6 +43,7 @@ pub(crate) fn inspect(cluster: &Cluster, inspector: &Inspector<'_>) -> Result<Ou
     Ok(outcome)
 }
 
+/// Submits a forgery of the inspector's payment to the node `via`, and logs the result.
 pub(crate) fn tamper(
     cluster: &Cluster,
     inspector: &Inspector<'_>,
@@ -83,6 +88,7 @@ impl InspectedNode for RealNode<'_> {
 
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
         let data = hex::encode(tx.to_bytes());
+        // The second parameter, 0, lifts the limit on the fee rate.
         match self.client.get::<Txid>("sendrawtransaction", json!([data, 0])) {
             Ok(_) => Ok(None),
             Err(error) => match rejection(&error) {

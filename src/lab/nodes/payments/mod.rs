@@ -1,6 +1,8 @@
 //! Mining and payments on request, with the default wallets of the nodes.
 
 pub(super) mod inspection;
+pub(super) mod mining;
+pub(super) mod paying;
 mod rejection;
+mod selection;
 pub(super) mod wallet_rpc;
-pub(super) mod wallets;

@@ -17,9 +17,10 @@ pub(super) fn explain(
     let Some(rejection) = rejection(&error) else {
         return error;
     };
+    // If the reason cannot be queried, the last arm below gives a general explanation.
     let reject_reason = relay.reject_reason(hex).unwrap_or_default();
     let explanation = match reject_reason.as_deref().unwrap_or_default() {
-        "missing-inputs" | "txn-already-known" if has_funding(relay, funding) => {
+        "missing-inputs" | "txn-already-known" if has_parent_transactions(relay, funding) => {
             if is_double_spend {
                 "a block of its chain has spent these coins already. Split the network before \
                  you pay, and spend again through a node on the other side"
@@ -68,6 +69,6 @@ pub(super) fn explain(
 }
 
 /// Returns true if the node's chain or mempool has the transactions that created the coins.
-fn has_funding(node: &NodeClient, funding: &Funding) -> bool {
+fn has_parent_transactions(node: &NodeClient, funding: &Funding) -> bool {
     funding.inputs.iter().all(|coin| node.has_transaction(coin.outpoint.txid).unwrap_or(false))
 }

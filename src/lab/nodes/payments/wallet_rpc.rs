@@ -13,6 +13,7 @@ use quarry_sim::model::payments::{Funding, Utxo};
 use serde_json::json;
 
 use crate::nodes::client::{NodeClient, has_code};
+use crate::nodes::cluster::Cluster;
 
 /// Maximum number of blocks that one action mines.
 const MAX_BLOCKS: u32 = 10_000;
@@ -32,6 +33,15 @@ pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
         Some(first) => Ok(first),
         None => client.get("getnewaddress", json!([])),
     }
+}
+
+/// Like `wallet_address`, but also caches the address and records which node owns it, so that the
+/// log can name the recipient of a payment to it.
+pub(crate) fn register_address(cluster: &Cluster, client: &NodeClient) -> Result<String, LabError> {
+    let address = wallet_address(client)?;
+    cluster.observer.add_wallet_address(address.clone(), client.number);
+    client.wallet.cache_address(address.clone());
+    Ok(address)
 }
 
 /// Mines `count` blocks that pay `address`.

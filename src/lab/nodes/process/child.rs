@@ -92,7 +92,8 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Spawns the process and its thread. Returns the result of [`Launcher::spawn`].
+    /// Spawns the process and its thread. Also returns the keys in the node's `quarry.toml` that
+    /// have no effect.
     fn spawn(
         self: &Arc<Self>,
         launcher: &Launcher,
@@ -135,6 +136,7 @@ impl NodeProcess {
 
     /// Returns the exit status once the process has exited.
     fn exit_status(&self) -> Option<ExitStatus> {
+        // If the status cannot be read, the process counts as running, and the caller polls again.
         lock(&self.state).child.as_mut()?.try_wait().ok().flatten()
     }
 

@@ -11,8 +11,9 @@ use quarry_sim::error::LabError;
 use crate::directory::Lab;
 
 /// An empty file beside the database of a node that `add` has created.
-const ADDED: &str = "added";
+const ADDED_MARKER: &str = "added";
 
+/// Returns true if anything is at `path`, even a broken symbolic link.
 fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
@@ -39,7 +40,7 @@ pub(super) fn erase_nodes(
 }
 
 fn erase_node(node: &DataDir, is_selected: impl Fn(&NetworkDir) -> bool) -> io::Result<()> {
-    let has_no_chain = node.erase_chains(&[ADDED], is_selected)?;
+    let has_no_chain = node.erase_chains(&[ADDED_MARKER], is_selected)?;
     if !has_no_chain {
         return Ok(());
     }
@@ -72,6 +73,7 @@ pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
 
 /// Returns the `node-N` and `student-N` directories in `root`, with their numbers.
 pub(super) fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
+    // A missing or unreadable directory has no nodes that the lab could use or delete.
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     let dirs = entries.filter_map(|entry| {
         let name = entry.file_name();
@@ -84,14 +86,14 @@ pub(super) fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
     dirs.collect()
 }
 
-/// Returns true if `add` has created the node with this chain.
+/// Returns true if the action `add` created the node that owns this chain directory.
 pub(super) fn is_added(chain: &NetworkDir) -> bool {
-    chain.path().join(ADDED).is_file()
+    chain.path().join(ADDED_MARKER).is_file()
 }
 
-/// Records that `add` has created the node with this chain, so that it returns with the lab.
+/// Records that the action `add` has created this node, so that the next lab starts it again.
 pub(super) fn mark_added(chain: &NetworkDir) -> Result<(), LabError> {
-    let path = chain.path().join(ADDED);
+    let path = chain.path().join(ADDED_MARKER);
     File::options()
         .create(true)
         .append(true)

@@ -33,8 +33,9 @@ const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Settings that the lab must control, and that a node's own `quarry.toml` therefore cannot set.
 const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootnode"];
-/// In a lab with more nodes, all threads of a node get the priority of its chain thread. Otherwise
-/// each block would wait for the network threads of all nodes, and so would the lab itself.
+/// In a lab with more nodes, each node process runs at the background priority that its chain
+/// thread has anyway. Otherwise the network threads of all nodes would delay block validation, and
+/// the lab itself.
 const MAX_FOREGROUND_NODES: usize = 64;
 /// Environment variables that reduce the memory of a small node.
 const ALLOCATOR_OPTIONS: [(&str, &str); 3] = [
@@ -85,7 +86,9 @@ pub(crate) struct Launcher {
     /// The directory that contains the nodes' data directories.
     root: PathBuf,
     spec: ChainSpec,
+    /// Whether the lab's own nodes mine continuously.
     has_miners: bool,
+    /// Whether the lab has more than `MAX_FOREGROUND_NODES` nodes.
     is_large: bool,
     options: ProcessOptions,
     lock: Arc<File>,
@@ -107,6 +110,8 @@ impl Launcher {
         Self::with_lock(&self.lab, Arc::clone(&self.lock), config, &options)
     }
 
+    /// Creates a launcher for a lab that is locked already. Deletes old data as `prepare`
+    /// describes, and fails if a node would overwrite a file that Quarry did not write.
     fn with_lock(
         lab: &Lab,
         lock: Arc<File>,
@@ -161,6 +166,8 @@ impl Launcher {
         })
     }
 
+    /// Returns the data directory of a node. In a scenario, the students' nodes are in the
+    /// scenario's directory too.
     pub(super) fn datadir(&self, owner: Owner) -> DataDir {
         DataDir::new(match owner {
             Owner::Lab(number) => self.root.join(format!("node-{number}")),
@@ -174,6 +181,8 @@ impl Launcher {
         self.datadir(owner).network(&self.spec)
     }
 
+    /// Waits until no process holds the database of node `number`. Fails `UNLOCK_TIMEOUT` after
+    /// `begin`.
     fn wait_until_unlocked(
         &self,
         number: usize,

@@ -31,10 +31,11 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// In a large lab, the interval is this long per node.
 const PROBE_INTERVAL_PER_NODE: Duration = Duration::from_millis(30);
 
+/// Owns the node processes of one lab.
 pub(crate) struct ProcessSupervisor {
     pub(crate) launcher: Launcher,
-    /// Node 1 comes first. Held while a process starts, so that a shutdown either sees that process
-    /// or prevents it.
+    /// The processes, in the order of the node numbers. The lock is held while a process starts, so
+    /// that a shutdown either sees that process or prevents it.
     processes: Mutex<Vec<Arc<NodeProcess>>>,
 }
 
@@ -43,6 +44,7 @@ impl ProcessSupervisor {
         Self { launcher, processes: Mutex::default() }
     }
 
+    /// Returns true if an earlier lab created this node with the action `add`.
     fn is_added(&self, number: usize) -> bool {
         datadirs::is_added(&self.launcher.network_dir(Owner::Lab(number)))
     }
@@ -234,7 +236,7 @@ impl ProcessSupervisor {
         Err(LabError::Killed { seconds: STOP_TIMEOUT.as_secs() })
     }
 
-    /// Returns true if all nodes have exited within the timeout.
+    /// Stops or kills every process. Returns true if all nodes have exited within the timeout.
     fn terminate_all(&self, cluster: &Cluster, termination: Termination) -> bool {
         for process in lock(&self.processes).iter() {
             // An error means that the node has exited already.

@@ -23,8 +23,10 @@ const MAX_MISSED: u32 = WINDOW / 5;
 /// A payment that is this late is skipped, so that a stall is not followed by a burst.
 const MAX_LATENESS: Duration = Duration::from_secs(1);
 
+/// The background traffic of a lab: random payments between the nodes, which fill the blocks.
 pub(crate) struct Traffic {
     wallets: Mutex<TrafficWallets>,
+    /// The number of payments that nodes have accepted.
     sent: AtomicU64,
 }
 
@@ -109,6 +111,7 @@ impl Traffic {
 
     /// Sends one payment. Returns false if it counts as missed.
     fn send(&self, reconciler: &Reconciler, choices: &Choices) -> bool {
+        // A scenario in another process has the nodes. The payment is skipped on purpose.
         if reconciler.is_scenario_running() {
             return true;
         }

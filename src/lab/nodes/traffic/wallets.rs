@@ -37,6 +37,7 @@ const MIN_PAID_FRACTION: f64 = 0.1;
 /// The width of the range from which that fraction is drawn.
 const PAID_FRACTION_SPREAD: f64 = 0.8;
 
+/// One node's traffic wallet. The lab holds its single key, and tracks its coins.
 struct Wallet {
     key: SecretKey,
     address: Address,
@@ -84,6 +85,7 @@ impl Wallet {
         inputs
     }
 
+    /// Signs a transaction and submits it to the node. The amounts of `outputs` are in satoshis.
     fn send(
         &self,
         client: &NodeClient,
@@ -130,6 +132,7 @@ pub(super) struct Choices {
     recipient: PubkeyHash,
     /// The fraction of the inputs that the recipient gets.
     paid_fraction: f64,
+    /// In satoshis per byte.
     fee_rate: u64,
 }
 
@@ -187,6 +190,7 @@ impl TrafficWallets {
     pub(super) fn draw(&mut self, rate: f64) -> Choices {
         let count = self.wallets.len();
         let random = &mut self.random;
+        // The intervals of a Poisson process are exponentially distributed.
         let seconds = -(1.0 - random.fraction()).ln() / rate;
         let sender = random.below(count) + 1;
         // The recipient is any wallet but the sender's, whose index is `sender - 1`.
@@ -210,6 +214,7 @@ impl TrafficWallets {
     ) -> Result<bool, LabError> {
         let Choices { recipient, paid_fraction, fee_rate, .. } = *choices;
         let wallet = &mut self.wallets[client.number - 1];
+        // Read the coins again whenever the tip has changed.
         if wallet.read_at.replace(tip) != Some(tip) {
             wallet.read_coins(client, self.spec.coinbase_maturity)?;
         }
