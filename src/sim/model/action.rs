@@ -1,4 +1,5 @@
-//! The actions that the CLI, the dashboard and scenarios send to a back end.
+//! The actions that the CLI, the dashboard and scenarios send to a back end, which is either real
+//! nodes or the simulator. The doc comments of `Action` and its parts also become the JSON Schema.
 
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;

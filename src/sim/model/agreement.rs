@@ -41,7 +41,8 @@ impl Wait {
         self.timeout.map_or(DEFAULT_TIMEOUT, |delay| delay.0)
     }
 
-    /// Says why the wait cannot end yet, if so. The nodes of one side can reach each other.
+    /// Returns the reason why the wait cannot end yet, or `None` if it can. Each of `sides` holds
+    /// running nodes that can reach each other, and only those have to agree.
     pub fn obstacle<Tx: Ord + Hash>(self, sides: &[Vec<NodeView<Tx>>]) -> Option<String> {
         let running: usize = sides.iter().map(Vec::len).sum();
         let expected = self.nodes.unwrap_or(1);
@@ -52,13 +53,16 @@ impl Wait {
         sides.iter().find_map(|side| difference(side))
     }
 
+    /// The error for a wait that has run out of time, with the last result of `obstacle`.
     pub fn timed_out(self, obstacle: &str) -> LabError {
         let time = Delay(self.timeout());
         LabError::Timeout(format!("the nodes to agree within {time}: {obstacle}"))
     }
 }
 
-/// Describes the first node that differs from the most common view among those with the highest tip.
+/// Describes the first node whose tip or mempool differs from the reference node's, if any does.
+/// The reference is the first node with the greatest height and, at that height, the most common
+/// view.
 fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
     let counts = side.iter().map(|view| (view.tip, &view.mempool)).counts();
     let usual = side
@@ -72,7 +76,8 @@ fn difference<Tx: Ord + Hash>(side: &[NodeView<Tx>]) -> Option<String> {
             format::count(usual.mempool.difference(&other.mempool).count(), "transaction");
         let extra = other.mempool.difference(&usual.mempool).count();
         return Some(format!(
-            "the mempool of node {node} lacks {lacking} of node {reference}, and has {extra} that node {reference} lacks"
+            "the mempool of node {node} lacks {lacking} of node {reference}, and has {extra} that \
+             node {reference} lacks"
         ));
     }
     let describe = |view: &NodeView<Tx>| {

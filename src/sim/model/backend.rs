@@ -1,4 +1,5 @@
-//! The boundary between a back end, which runs a network, and the code that uses that network.
+//! The boundary between a back end, which runs a network of real or simulated nodes, and the code
+//! that uses that network. The "player" is the code that executes the steps of a scenario.
 //!
 //! A scenario's player drives a [`Backend`] from one thread. It takes all times from the back end
 //! and blocks only in [`Backend::next`], so a back end can run in virtual time, without threads. The
@@ -75,14 +76,15 @@ pub trait Backend {
     /// Appends an event to the log, from where [`Self::next`] returns it.
     fn emit(&mut self, event: Event);
 
-    /// Says whether the player now waits for something that one block's arrival at one node can
-    /// bring about. A simulator then reports every such arrival at its exact time.
+    /// Tells the back end whether the player is waiting for a condition that a block's arrival at a
+    /// single node could fulfil. If so, a simulator reports every such arrival at its exact time.
     fn follow_arrivals(&mut self, _is_wanted: bool) {}
 
     /// Starts to log the balance of each node, now and whenever it changes.
     fn follow_balances(&mut self) {}
 
-    /// Returns a time before which messages are known to be in flight.
+    /// Returns the time, in seconds, until which messages are known to be in flight. It is 0 if the
+    /// back end cannot know that.
     fn busy_until(&self) -> f64 {
         0.0
     }

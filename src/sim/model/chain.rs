@@ -53,15 +53,17 @@ pub enum Retargeting {
     Bitcoin,
 }
 
-/// The nonces of the latest genesis blocks, by their hashes before the search. Of the parameters, only
-/// the subsidy and the retargeting change that block.
+/// Caches the nonces of recently mined genesis blocks, by the header's hash before mining. Many
+/// chains share a genesis block, because only the subsidy and the retargeting rule affect it.
 static NONCES: Memo<BlockHash, u32> = Memo::new(1_000);
 
 /// The consensus parameters that a scenario can choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChainParameters {
     pub subsidy: Amount,
+    /// The number of blocks between two halvings of the subsidy.
     pub halving_interval: u32,
+    /// The coinbase maturity, in blocks.
     pub maturity: u32,
     pub max_block_size: u32,
     pub retargeting: Retargeting,
@@ -133,6 +135,7 @@ pub fn lab_chain(
 
     let target = spec.genesis.bits.to_target().expect("the constants are valid targets");
     let header = spec.genesis_block().header;
+    // At these easy targets a nonce is all but certain to exist, so the default is never used.
     spec.genesis.nonce =
         NONCES.get(header.hash(), || find_nonce(&header, target, 0..u32::MAX).unwrap_or_default());
     // Reading the spec back applies the checks that every node will apply.

@@ -8,8 +8,9 @@ use quarry_core::primitives::{BlockHash, Txid};
 use super::random::keyed;
 use super::window::BlockId;
 
-/// Where a simulated hash has its block's number. The bytes after it are zero, and so look like
-/// proof of work. The bytes before it are what people compare.
+/// The offset in a simulated hash at which the block's number is stored, in little-endian order.
+/// Its high bytes are zero, and so look like proof of work. The bytes before the offset are random,
+/// so that people can tell hashes apart.
 const NUMBER_OFFSET: usize = 24;
 
 /// The kinds of simulated hashes, each of which has its own random numbers.
@@ -48,8 +49,10 @@ pub enum ChainEvent {
     Final { block: BlockId },
 }
 
+/// Returns 32 pseudorandom bytes that depend only on the arguments.
 fn simulated_bytes(seed: u64, kind: u64, number: u64) -> [u8; 32] {
     let mut bytes = [0; 32];
+    // Each 8-byte chunk uses its own random stream. The shift keeps those of the kinds apart.
     let first_stream = kind << 8;
     for (stream, chunk) in (first_stream..).zip(bytes.chunks_mut(size_of::<u64>())) {
         chunk.copy_from_slice(&keyed(seed, stream, number).to_le_bytes());
@@ -65,6 +68,7 @@ pub fn simulated_hash(seed: u64, block: BlockId) -> BlockHash {
     BlockHash::from_bytes(bytes)
 }
 
+/// Reads the block's number from a hash that `simulated_hash` has made.
 pub fn simulated_block(hash: &BlockHash) -> BlockId {
     let number = hash.as_bytes()[NUMBER_OFFSET..].try_into();
     u64::from_le_bytes(number.expect("eight bytes follow the number's start")) as BlockId
@@ -75,12 +79,13 @@ pub(crate) fn simulated_txid(seed: u64, payment: usize) -> Txid {
     Txid::from_bytes(simulated_bytes(seed, TXIDS, payment as u64))
 }
 
-/// The txid of a simulated block's coinbase. No payment has so high a number.
+/// The txid of a simulated block's coinbase. Coinbases count down from `u64::MAX`, so that they
+/// cannot collide with payments, which count up from 0.
 pub(crate) fn simulated_coinbase(seed: u64, block: BlockId) -> Txid {
     Txid::from_bytes(simulated_bytes(seed, TXIDS, u64::MAX - block as u64))
 }
 
-/// The outpoint, as `txid:vout`, that a simulated payment and its rivals spend.
+/// The made-up outpoint, as `txid:vout`, that a simulated payment and its double spends consume.
 pub(crate) fn simulated_outpoint(seed: u64, coin: usize) -> String {
     format!("{}:0", Txid::from_bytes(simulated_bytes(seed, FUNDING_TXIDS, coin as u64)))
 }

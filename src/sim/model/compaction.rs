@@ -42,6 +42,7 @@ fn state_key(event: &Event) -> Option<StateKey> {
         | Event::Student { node, .. } => (*node, 0),
         Event::Task { step, node, .. } => (*step, node.unwrap_or(0)),
         Event::Tally { step, .. } => (*step, 0),
+        // Keep the latest original payment and the latest falsified copy.
         Event::Inspection(inspection) => (inspection.kind.is_some().into(), 0),
         Event::Link { a, b, .. } | Event::Connection { a, b, .. } => (*a, *b),
         Event::Lab { .. }
@@ -61,15 +62,17 @@ fn state_key(event: &Event) -> Option<StateKey> {
     Some(StateKey { kind: discriminant(event), subject })
 }
 
-/// Returns the blocks among the first `older` records that connect the nodes' tips, at the end of
-/// those records and later, to their last common ancestor.
+/// Returns the blocks among the first `older` records that a reader needs in order to draw the
+/// forks. These are the blocks from each relevant tip down to the tips' last common ancestor. A tip
+/// is relevant if a node has it at the end of those records, or at any later time.
 pub(super) fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash> {
     let events = records.iter().map(|(_, record)| &record.event).enumerate().rev();
-    let mut nodes = HashSet::new();
+    let mut nodes_with_older_tip = HashSet::new();
     let mut wanted = HashSet::new();
+    // Going backwards, take every recent tip, and only the latest older tip of each node.
     for (index, event) in events.clone() {
         if let Event::Tip { node, hash, .. } = event
-            && (index >= older || nodes.insert(*node))
+            && (index >= older || nodes_with_older_tip.insert(*node))
         {
             wanted.insert(*hash);
         }
@@ -102,7 +105,8 @@ pub(super) fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash
     ancestors
 }
 
-/// Reduces the first `older` records to the state at their end, and to the given `blocks`.
+/// Compacts the first `older` records. What remains of them is the latest event for each piece of
+/// state, the `block` records of the nodes' tips and of `blocks`, and one `Truncated` marker.
 pub(super) fn compact(records: &mut Vec<Numbered>, older: usize, mut blocks: HashSet<BlockHash>) {
     let newer = records.split_off(older);
     let mut keys = HashSet::new();

@@ -1,4 +1,5 @@
-//! A node's conditions, as a lab passes them on.
+//! A node's conditions, which are problems that it diagnoses itself, such as a wrong clock. This
+//! module defines them for the lab, and summarizes them for the user.
 //!
 //! The doc comments of [`NodeCondition`] are the text of `docs/reference/lab.md`.
 

@@ -16,10 +16,12 @@ use crate::error::LabError;
 
 /// The allowed counts of real nodes, which are also the possible node numbers.
 pub const NODES: RangeInclusive<u64> = 1..=512;
-/// In a larger network, reports and messages name groups instead of each node, and a simulation
-/// shows a sample.
+/// The most nodes that are listed individually. In a larger network, reports and messages name
+/// groups instead, and a simulation shows only a sample of the nodes.
 pub(crate) const MAX_LISTED_NODES: usize = 256;
-/// The usual size of the sample for the delay statistics. Every sampled block is propagated.
+/// The default number of arrivals, each of one block at one node, from which the simulator computes
+/// its delay statistics. A larger sample is slower, because a sampled block is simulated hop by
+/// hop.
 pub const SAMPLED_ARRIVALS: u64 = 1_000_000;
 /// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.
 pub(crate) const SHARES_TOLERANCE: f64 = 0.005;
@@ -88,7 +90,8 @@ pub struct Model {
 }
 
 impl Model {
-    /// The γ that the settings fix, unless it follows from the delays.
+    /// Returns γ, the fraction of the honest hash rate that mines on an attacker's block in a tie,
+    /// if the settings determine it. Returns `None` if it depends on the network's delays.
     pub(crate) fn known_gamma(&self) -> Option<f64> {
         self.gamma.or((self.ties == TieRule::Uniform).then_some(0.5))
     }
@@ -175,8 +178,11 @@ impl LabConfig {
     }
 }
 
-/// Returns the group of the equal nodes that follow the `described` ones, if the network is too large
-/// for a report or a page to list each node. Its name differs from those of `nodes` and `groups`.
+/// Forms a group from the nodes at the end of `nodes` that all have the same share, so that a
+/// report can show them as one. The first `described` nodes are never part of it. The group gets a
+/// name that no node or other group has.
+///
+/// Returns `None` if the network is small enough to list each node, or if no node remains.
 pub fn remaining_group(
     nodes: &[LabNodeConfig],
     groups: &[NodeGroup],

@@ -1,5 +1,8 @@
-//! The desired state of a lab: its links, partition and hash shares. A back end makes the nodes follow
-//! it. A method that fails changes nothing.
+//! The desired state of a lab: its links, partition and hash shares. A back end, which is real
+//! nodes or the simulator, makes the network follow it. A method that fails changes nothing.
+//!
+//! Nodes are numbered from 1. To "cut" is to partition the network, and to "heal" is to restore it.
+//! In a class, each student has a node, and all other nodes are the teacher's.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,9 +26,11 @@ use super::topology::{Edge, Topology, components, edge};
 use super::values::{LinkSettings, LinkShape, NodeRef, Percent};
 use crate::error::LabError;
 
+/// The desired state of the link between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
     pub shape: LinkShape,
+    /// Whether the link is switched on. A partition blocks a link without changing this.
     pub up: bool,
     /// Whether a heal brings the link up.
     in_topology: bool,
@@ -39,13 +44,16 @@ impl Link {
     }
 }
 
+/// The network as the configuration and all actions so far have specified it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DesiredState {
-    /// Shared, because each change copies the state and few change the names.
+    /// The names of the nodes and groups. They are behind an `Arc` because each action clones the
+    /// state, and few actions change a name.
     pub names: Arc<NodeNames>,
     pub links: BTreeMap<Edge, Link>,
     /// The groups of the partition, which together hold every node; empty without a partition.
     pub groups: Vec<Vec<usize>>,
+    /// Each node's fraction of the hash rate, beginning with node 1.
     pub shares: Vec<f64>,
     /// The total hash rate, as a multiple of that at the start.
     pub hash_rate: f64,
@@ -55,7 +63,9 @@ pub struct DesiredState {
     pub topology: Topology,
     /// The shape of a new link, without the latency between its regions.
     shape: LinkShape,
+    /// The geographic region of each node, if the scenario uses regions.
     placement: Option<Placement>,
+    /// The seed of a random topology.
     seed: u64,
     backend: BackendKind,
 }
@@ -180,6 +190,7 @@ impl DesiredState {
             ));
         }
 
+        // The factor by which the total grows, if only `share` of it is multiplied.
         let growth = (1.0 - share) + share * factor;
         check_hash_rate(self.hash_rate * growth, self.backend)?;
         self.hash_rate *= growth;
@@ -225,11 +236,11 @@ impl DesiredState {
         let students = self.students.nodes.len();
         let mut fractions = if students > 0 && shares.len() == nodes - students {
             let teacher_nodes = (1..=nodes).filter(|node| !self.students.contains(*node));
-            let mut of_all_nodes = vec![0.0; nodes];
+            let mut all_shares = vec![0.0; nodes];
             for (node, share) in teacher_nodes.zip(fractions(shares, shares.len())?) {
-                of_all_nodes[node - 1] = share;
+                all_shares[node - 1] = share;
             }
-            of_all_nodes
+            all_shares
         } else {
             self.fractions(shares)?
         };
@@ -412,7 +423,9 @@ impl DesiredState {
         LabError::invalid(format!("cannot partition a network with {count} running node{detail}"))
     }
 
-    /// Restores the topology. Returns false if it was intact.
+    /// Ends the partition, and brings up the topology's links. If `with_students` is true, the
+    /// students who have left the network return too. Returns false if there was nothing to
+    /// restore.
     pub fn heal(&mut self, with_students: bool) -> bool {
         let mut was_broken = !self.groups.is_empty();
         self.groups.clear();
@@ -464,8 +477,8 @@ impl DesiredState {
         Ok(number)
     }
 
-    /// The teacher's nodes to which students are linked. A node with a strategy has no link, and so is
-    /// not among them.
+    /// The teacher's nodes to which students can be linked: those that have a link that is up, or
+    /// else node 1. This leaves out an attacker's private node, which has no links.
     pub fn hosts(&self) -> Vec<usize> {
         let hosts: BTreeSet<usize> = self
             .edges_that_are_up()
@@ -497,6 +510,7 @@ impl DesiredState {
             self.links.insert(edge, self.new_link(edge));
         }
 
+        // A node without any link is an attacker's private node.
         let linked: BTreeSet<_> = self.links.keys().flat_map(|(a, b)| [*a, *b]).collect();
         self.students.attackers = (1..number).filter(|node| !linked.contains(node)).collect();
         self.students.release_sole_attackers(&self.shares);

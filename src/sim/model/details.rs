@@ -15,7 +15,8 @@ pub enum Query {
 }
 
 impl Query {
-    /// Reads the last two parts of a route. Returns `None` if there is no such kind.
+    /// Parses the last two segments of a URL path, such as `block` and a hash. Returns `None` if
+    /// `kind` is not `node`, `block` or `tx`, and an error message if `id` is malformed.
     pub fn parse(kind: &str, id: &str) -> Option<Result<Self, String>> {
         let not_hex = |what| move |_| format!("{what} has 64 hex digits");
         Some(match kind {
@@ -56,6 +57,7 @@ pub enum Details {
     },
 }
 
+/// One transaction in the details of a block.
 #[derive(Debug, Serialize)]
 pub struct BlockTransaction {
     pub txid: Txid,
@@ -68,6 +70,7 @@ pub struct BlockTransaction {
 pub struct TransactionAtNode {
     pub node: usize,
     pub state: TransactionState,
+    /// The block of the node's best chain that contains the transaction, if it is confirmed.
     pub block: Option<BlockHash>,
     pub confirmations: u64,
 }

@@ -1,5 +1,5 @@
-//! What each back end can honour. Values are parsed without these limits, because a flag or a request
-//! does not say which back end will get it.
+//! The limits of the lab's two back ends, real nodes and the simulator. They are checked after
+//! parsing, because a flag or a request does not say which back end will get its value.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -28,6 +28,7 @@ pub(crate) const NO_TRANSACTIONS: &str = "the payments of this simulation have n
 pub(crate) const NOT_WITH_TRANSACTIONS: &str = "a simulation with `fee`, `inspect` or `tamper` cannot \
     have `traffic`, `block_size` or `retarget`";
 
+/// The largest and smallest values that one back end supports.
 struct Limits {
     nodes: usize,
     links: usize,
@@ -69,7 +70,8 @@ const SIMULATED: Limits = Limits {
     hash_rates: 0.01..=1_000.0,
 };
 
-/// Rejects a value that `fits` does not accept, with the message of `explain`.
+/// Fails with the message of `explain` unless `fits` accepts the limits of `backend`. If the
+/// simulator would accept the value, the message also suggests `--simulate`.
 fn check(
     backend: BackendKind,
     fits: impl Fn(&Limits) -> bool,
@@ -132,6 +134,7 @@ pub(crate) fn check_bandwidth(bits: Option<u64>, backend: BackendKind) -> Result
     })
 }
 
+/// Checks a link's latency, jitter and bandwidth.
 pub(crate) fn check_shape(shape: LinkShape, backend: BackendKind) -> Result<(), LabError> {
     check_delay(shape.latency.max(shape.jitter), backend)?;
     check_bandwidth(shape.bandwidth, backend)?;

@@ -7,15 +7,17 @@ use serde::Serialize;
 
 use crate::statistics::Histogram;
 
-/// The fraction of probes at which a miner may be behind its hash rate.
+/// The tolerated fraction of slow probes. A probe checks whether a miner achieves the hash rate
+/// that it was given, and is slow if the miner does not.
 const MAX_SLOW_PROBES: f64 = 0.05;
-/// The fraction of the block time by which one event in twenty may reach the lab late. Nodes that
-/// wait this long for a CPU add about as much to the stale rate.
+/// The tolerated 95th percentile of the events' lag, as a fraction of the block time. Nodes that
+/// wait this long for a CPU raise the stale rate by about the same fraction.
 const MAX_LAG: f64 = 0.1;
 
+/// Measurements of how well the machine has kept up with a run of real nodes.
 #[derive(Debug, Clone, Default)]
 pub struct Load {
-    /// From a node's receipt of a block until the lab had read that event.
+    /// The seconds from a node's receipt of a block until the lab had read that event.
     lags: Histogram,
     probes: u32,
     slow_probes: u32,

@@ -23,6 +23,7 @@ const MAX_RECORDS: usize = 200_000;
 /// Maximum number of records that a reader takes at once.
 const BATCH: usize = 4_096;
 
+/// The part of the log that its mutex guards.
 struct Inner {
     /// The records, sorted by their sequence numbers. Compaction leaves gaps.
     records: Vec<Numbered>,
@@ -30,6 +31,7 @@ struct Inner {
     next: u64,
     /// The number of records at which the log is full. The state of a very large network raises it.
     limit: usize,
+    /// The state that results from all events so far.
     observed: ObservedState,
 }
 
@@ -41,6 +43,7 @@ impl Inner {
     }
 }
 
+/// What the clones of a `Log` share.
 struct Shared {
     inner: Mutex<Inner>,
     /// Wakes threads after a new record.
@@ -49,8 +52,10 @@ struct Shared {
     notify: watch::Sender<()>,
     /// Unix time in seconds.
     started_at: f64,
-    /// The bits of a simulation's present time in seconds, which replaces the real clock.
+    /// A simulation's current time in seconds, stored as the bits of an `f64`. It is `None` if the
+    /// log uses the real clock.
     simulated_time: Option<AtomicU64>,
+    /// The usual number of records at which the log is compacted.
     capacity: usize,
 }
 
@@ -60,6 +65,7 @@ pub struct Log {
     shared: Arc<Shared>,
 }
 
+/// Returns the Unix time in seconds, or 0 if the clock is set to before 1970.
 pub fn unix_time() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
@@ -145,6 +151,8 @@ impl Log {
         inner.next += 1;
         inner.records.push((number, Arc::new(Record { t, event })));
         if inner.records.len() > inner.limit {
+            // Keep the latest half of the capacity in full. If the compacted state is itself large,
+            // raise the limit, so that a quarter of the capacity is free until the next compaction.
             let capacity = self.shared.capacity;
             let older = inner.records.len() - capacity / 2;
             compact(&mut inner.records, older, HashSet::new());
@@ -266,8 +274,8 @@ impl Reader {
             return;
         }
         let shared = &self.log.shared;
-        let is_read = |inner: &mut Inner| inner.next == self.next;
-        let waited = shared.changed.wait_timeout_while(lock(&shared.inner), timeout, is_read);
+        let has_read_all = |inner: &mut Inner| inner.next == self.next;
+        let waited = shared.changed.wait_timeout_while(lock(&shared.inner), timeout, has_read_all);
         let (inner, _) = waited.unwrap_or_else(PoisonError::into_inner);
         for (number, record) in inner.records_from(self.next).iter().take(BATCH) {
             self.buffer.push_back((*number, Arc::clone(record)));

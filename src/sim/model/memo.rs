@@ -1,4 +1,5 @@
-//! Keeps the latest results of a slow function, because a sweep asks for the same one many times.
+//! Caches the latest results of a slow function. A parameter sweep runs many similar simulations,
+//! which need the same result many times.
 
 use std::hash::Hash;
 use std::sync::{Mutex, OnceLock};
@@ -6,6 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use hashlink::LruCache;
 use quarry_core::util::sync::lock;
 
+/// A thread-safe cache that can be a `static`. When it is full, the oldest entry is dropped.
 pub(crate) struct Memo<K, V> {
     capacity: usize,
     results: OnceLock<Mutex<LruCache<K, V>>>,
@@ -18,7 +20,8 @@ impl<K: Eq + Hash, V: Clone> Memo<K, V> {
 
     /// Returns the stored result for `key`, or else computes and stores it.
     ///
-    /// The result of `compute` must depend only on `key`. Other threads do not wait for it.
+    /// The result of `compute` must depend only on `key`. It runs without the lock, so two threads
+    /// may both compute the same result.
     pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
         let results = self.results.get_or_init(|| Mutex::new(LruCache::new(self.capacity)));
         if let Some(value) = lock(results).peek(&key) {

@@ -1,4 +1,5 @@
-//! The data that all parts of the lab share. Nothing here calls a node or reads a file.
+//! The data that all parts of the lab share. The lab runs a test network on a back end, which is
+//! either real node processes or the simulator. Nothing here calls a node or reads a file.
 //!
 //! Three types describe the network. A [`config::LabConfig`] is what the user asked for at the
 //! start. The [`desired::DesiredState`] begins with that, and actions change it. The

@@ -48,6 +48,7 @@ pub(crate) fn is_numeric(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_digit() || c == '-')
 }
 
+/// Rejects a name for a node or a group that could not be displayed, or parsed back from a list.
 pub fn check_name(name: &str) -> Result<(), LabError> {
     let problem = if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) {
         format!("must have 1 to {MAX_NAME_LENGTH} characters")
@@ -60,6 +61,7 @@ pub fn check_name(name: &str) -> Result<(), LabError> {
     } else {
         return Ok(());
     };
+    // Keep the message short, even if the name is very long.
     let name = truncate(name, 2 * MAX_STUDENT_NAME_LENGTH);
     Err(LabError::invalid(format!("node name {} {problem}", quoted(name))))
 }
@@ -83,6 +85,7 @@ impl Deref for NodeNames {
 }
 
 impl NodeNames {
+    /// Collects the names in a configuration. Fails if one is invalid or used twice.
     pub fn of(config: &LabConfig) -> Result<Self, LabError> {
         let mut names = Self::default();
         names.index.reserve(config.nodes.len());
@@ -143,7 +146,8 @@ impl NodeNames {
             .expect("there are more candidates than names in use")
     }
 
-    /// Gives a node a name that is valid, or a variant of it that is free.
+    /// Renames a node to `wanted`, or to a variant such as `Ada (2)` if that name is in use. Fails
+    /// if the name is invalid.
     pub fn rename(&mut self, node: usize, wanted: &str) -> Result<(), LabError> {
         let name = self.free_variant(wanted, Some(node));
         check_name(&name)?;
@@ -188,7 +192,8 @@ impl NodeNames {
         (nodes.start() == nodes.end()).then_some(*nodes.start())
     }
 
-    /// Returns the number of the one node that is meant.
+    /// Resolves a reference to a node's number. Fails if it is unknown, or stands for several
+    /// nodes.
     pub fn node(&self, node: &NodeRef) -> Result<usize, LabError> {
         match self.nodes(node)?.into_inner() {
             (first, last) if first == last => Ok(first),

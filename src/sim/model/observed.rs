@@ -26,7 +26,7 @@ pub struct ObservedNode {
     pub peers: BTreeSet<usize>,
     /// Blocks that it has mined since the lab started, stale ones included.
     pub blocks_found: u64,
-    /// The `confirmed` of its latest `balance` record.
+    /// The confirmed balance in its latest `balance` record, if it has one.
     pub balance: Option<Amount>,
 }
 
@@ -57,15 +57,19 @@ pub struct ObservedState {
     pub nodes: Vec<ObservedNode>,
     /// The groups of the partition, if there is one.
     pub groups: Vec<Vec<usize>>,
+    /// Each node's fraction of the hash rate, beginning with node 1.
     pub shares: Vec<f64>,
     pub mining: bool,
+    /// Background payments per second.
     pub traffic: f64,
+    /// Whether the lab has finished its setup.
     pub started: bool,
-    /// Whether the nodes run without the lab.
+    /// Whether the lab is attached to nodes that it did not start.
     pub attached: bool,
-    /// Only a live simulation has a pace.
+    /// The speed of simulated time. It is `None` unless the lab is a live simulation.
     pub pace: Option<Pace>,
-    /// Present if only a sample of the nodes has records. The others stay `Starting`.
+    /// The counts of all nodes, in a simulation so large that only a sample of the nodes has
+    /// records. The nodes outside the sample stay in the state `Starting`.
     pub census: Option<Census>,
     /// The nodes of the students of a class.
     pub students: BTreeSet<usize>,
@@ -104,6 +108,7 @@ impl ObservedState {
         }
     }
 
+    /// Changes the node with this number. Does nothing if no `node` event has introduced it yet.
     fn update(&mut self, number: usize, change: impl FnOnce(&mut ObservedNode)) {
         if let Some(node) = number.checked_sub(1).and_then(|index| self.nodes.get_mut(index)) {
             change(node);

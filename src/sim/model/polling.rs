@@ -1,5 +1,8 @@
-//! Runs code in slices, without an executor. A browser's worker cannot block, so there the player returns
-//! to its caller whenever it would wait.
+//! Runs futures without an executor.
+//!
+//! The code that plays a scenario is async only for the browser. A web worker must not block, so
+//! there that code yields whenever it would wait, and is polled again later. Elsewhere it blocks,
+//! and finishes in a single poll.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -23,7 +26,7 @@ pub fn poll<F: Future + ?Sized>(future: Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
 }
 
-/// Runs a future whose back end blocks.
+/// Runs a future to its end in one poll. Panics if the future yields.
 pub(crate) fn complete<F: Future>(future: F) -> F::Output {
     match poll(pin!(future)) {
         Poll::Ready(output) => output,

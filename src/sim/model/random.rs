@@ -2,17 +2,19 @@
 
 use siphasher::sip::SipHasher13;
 
-/// Returns random bits that depend only on the arguments. Each round is the
-/// output function of SplitMix64 (Steele, Lea and Flood, 2014).
+/// Returns random bits that depend only on the arguments, so the order of calls does not matter. By
+/// convention, `stream` names the purpose and `index` selects one number for that purpose.
+///
+/// Each round is the output function of SplitMix64 (Steele, Lea and Flood, 2014).
 #[inline]
-pub(crate) const fn keyed(seed: u64, first: u64, second: u64) -> u64 {
+pub(crate) const fn keyed(seed: u64, stream: u64, index: u64) -> u64 {
     const fn round(state: u64, input: u64) -> u64 {
         let bits = state.wrapping_add(input.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         bits ^ (bits >> 31)
     }
-    round(round(round(0, seed), first), second)
+    round(round(round(0, seed), stream), index)
 }
 
 /// Converts random bits to a number that is uniform in `[0, 1)`.

@@ -1,4 +1,6 @@
-//! Regions of the world: the latencies between them, and the region of each node.
+//! Geographic regions for simulated nodes: the latencies between them, and the region of each node.
+//! A "table" is a list of regions with their latencies and bandwidths. The built-in tables come
+//! from the SimBlock simulator.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,13 +9,14 @@ use super::random::Random;
 use super::topology::Edge;
 use super::values::NodeBandwidth;
 
-/// The table of a scenario that gives a node a region, and names no table.
+/// The table that is used if a scenario puts nodes into regions without choosing a table.
 pub(crate) const DEFAULT_TABLE: &str = "internet-2019";
 
 const NAMES: [&str; 6] =
     ["north-america", "europe", "south-america", "asia-pacific", "japan", "australia"];
 
-/// The names of the built-in tables. The `simblock` tables apply round-trip times one way, as SimBlock does.
+/// The names of the built-in tables, formatted for a message. The `internet` tables take half of a
+/// round-trip time as the one-way latency. The `simblock` tables take all of it, as SimBlock does.
 pub(crate) const TABLES: &str =
     r#""internet-2019", "internet-2015", "simblock-2019", "simblock-2015""#;
 
@@ -60,6 +63,7 @@ const INTERNETS: [Internet; 2] = [
     },
 ];
 
+/// One region of a table.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Region {
     pub name: String,
@@ -80,7 +84,7 @@ pub(crate) fn is_built_in(region: &str) -> bool {
     NAMES.iter().any(|name| is_same_name(name, region))
 }
 
-/// Returns the regions of a built-in table.
+/// Returns the regions of the built-in table with this name, if there is one.
 pub(crate) fn built_in(name: &str) -> Option<Vec<Region>> {
     let name = name.trim().to_ascii_lowercase();
     let (year, divisor) = match name.split_once('-')? {
@@ -117,7 +121,7 @@ fn apportion(regions: &[Region], nodes: usize, seed: u64) -> Vec<usize> {
     order.sort_by_cached_key(|_| ties.fraction().to_bits());
 
     let mut counts = vec![0_u32; regions.len()];
-    let mut seats = Vec::with_capacity(nodes);
+    let mut assignments = Vec::with_capacity(nodes);
     for _ in 0..nodes {
         let quotient = |region: usize| regions[region].weight / f64::from(2 * counts[region] + 1);
         let region = order
@@ -126,9 +130,9 @@ fn apportion(regions: &[Region], nodes: usize, seed: u64) -> Vec<usize> {
             .max_by(|a, b| quotient(*a).total_cmp(&quotient(*b)))
             .expect("a table has a region");
         counts[region] += 1;
-        seats.push(region);
+        assignments.push(region);
     }
-    seats
+    assignments
 }
 
 /// The region of each node.
@@ -145,20 +149,23 @@ impl Placement {
     /// Assigns a region to each node for which none is `given`. The seed decides which node gets which.
     pub(crate) fn new(regions: Vec<Region>, given: &[Option<usize>], seed: u64) -> Self {
         let unplaced = given.iter().filter(|region| region.is_none()).count();
-        let mut seats = apportion(&regions, unplaced, seed);
+        let mut assignments = apportion(&regions, unplaced, seed);
+        // If several regions weigh at least as much as the lightest one in use, the seed matters:
+        // it either distributes the nodes among them, or breaks a tie between them.
         let lightest_used =
-            seats.iter().map(|region| regions[*region].weight).fold(f64::INFINITY, f64::min);
+            assignments.iter().map(|region| regions[*region].weight).fold(f64::INFINITY, f64::min);
         let is_random = regions.iter().filter(|region| region.weight >= lightest_used).count() > 1;
 
         let mut random = Random::new(seed, "regions");
         let of_node = given
             .iter()
-            .map(|region| region.unwrap_or_else(|| seats.swap_remove(random.below(seats.len()))))
+            .map(|region| region.unwrap_or_else(|| assignments.swap_remove(random.below(assignments.len()))))
             .collect();
         Self { regions: regions.into(), of_node, is_random }
     }
 
-    /// The index of a node's region. Added nodes repeat the regions of the first nodes.
+    /// The index of the region of a node, whose number counts from 1. Nodes that were added after
+    /// the start repeat the regions of the first nodes.
     pub fn index(&self, node: usize) -> usize {
         self.of_node[(node - 1) % self.of_node.len()]
     }

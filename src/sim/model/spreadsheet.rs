@@ -6,13 +6,15 @@ use std::io::Read;
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
 use quarry_core::util::input::{clean, excerpt, quoted, truncate};
 
-/// The number of rows, such as a title, among which the header must be.
+/// The number of rows that are searched for the header. Other rows, such as a title, may precede
+/// it.
 pub(crate) const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
 pub(crate) const MAX_ROW_BYTES: u64 = 8_000_000;
 /// Maximum number of characters of a header that an error shows.
 const MAX_SHOWN_HEADER: usize = 400;
-/// The most characters of a number with a thousands separator. An IP address could pass for a longer one.
+/// The most characters of a whole number with a thousands separator, as in `100,000`. With a higher
+/// limit, an IP address could be mistaken for a number.
 const MAX_GROUPED: usize = 7;
 
 /// The delimiters to try, beginning with one that a first line such as `sep=;` states.
@@ -41,6 +43,7 @@ pub fn shown(cell: &str) -> String {
     format!("{:?}", excerpt(cell))
 }
 
+/// Joins, shortens and quotes a header for an error message.
 pub(crate) fn shown_header(headings: &[String], delimiter: u8) -> String {
     let header = headings.join(&char::from(delimiter).to_string());
     quoted(truncate(&header, MAX_SHOWN_HEADER))
@@ -81,13 +84,16 @@ fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
     ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(text)
 }
 
-/// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
+/// Returns the line number of the first row with more than about `MAX_ROW_BYTES`, if there is one.
+/// Call this before `rows`, which would load such a row into memory.
 pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
     // Without quotation marks, each row is one line.
     if !text.contains('"') {
         let index = text.split('\n').position(|row| row.len() as u64 > MAX_ROW_BYTES)?;
         return Some(index as u64 + 1);
     }
+    // A quoted cell can span lines. Give the parser a budget of bytes that is renewed after each
+    // row, and see whether a row exhausts it.
     let mut reader = reader(text.as_bytes().take(MAX_ROW_BYTES), delimiter);
     let mut row = ByteRecord::new();
     while reader.read_byte_record(&mut row).ok()? && reader.get_ref().limit() > 0 {
@@ -96,7 +102,7 @@ pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
     (reader.get_ref().limit() == 0).then_some(row.position()?.line())
 }
 
-/// The rows that are not blank, each with its line.
+/// The rows that are not blank, each with its line number, counted from 1.
 pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
     // Records of any length are allowed and the text is UTF-8, so reading cannot fail.
     reader(text.as_bytes(), delimiter)
@@ -104,7 +110,7 @@ pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecor
         .flatten()
         .filter(|row| row.iter().any(|cell| !clean(cell).is_empty()))
         .filter_map(|row| {
-            // The position is that of any empty lines before the row.
+            // The parser reports where the empty lines before the row begin, so skip over those.
             let position = row.position()?;
             let rest = text.bytes().skip(position.byte() as usize);
             let empty_lines = rest.take_while(|byte| *byte == b'\n').count() as u64;
@@ -112,7 +118,7 @@ pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecor
         })
 }
 
-/// Parses a number whose decimal mark is `mark`. It may have groups of three digits.
+/// Parses a finite number whose decimal mark is `mark`. It may have thousands separators.
 pub fn number(text: &str, mark: char) -> Option<f64> {
     // A shortcut for the plain cells of a large file.
     if mark == '.'
@@ -156,9 +162,12 @@ pub fn whole(cell: &str) -> Option<usize> {
     number(digits, no_decimal_mark).map(|value| value as usize)
 }
 
-/// Returns the decimal mark of some cells, each of which comes with its position. A number such as
-/// `1,234` can be read in two ways, so the mark comes from the first cell that cannot, or else from the
-/// delimiter. The error is about a cell for which that is not enough.
+/// Detects whether the `cells` use `.` or `,` as their decimal mark.
+///
+/// A number such as `1,234` can be read in two ways, so the first cell with only one reading
+/// decides. If there is none, the mark is `,` for the delimiter `;`, and `.` otherwise. In that
+/// case an ambiguous cell that has the other mark is an error, which is returned as the cell's
+/// position `P` and a message.
 pub fn decimal_mark<P>(
     cells: impl Iterator<Item = (P, String)>,
     delimiter: u8,

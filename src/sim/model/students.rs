@@ -1,4 +1,7 @@
 //! Which nodes belong to students, and how their browsers share the hash rate with the other nodes.
+//!
+//! In a class, each student has a node and mines in a browser. A "share" is a node's fraction of
+//! the total hash rate, and a slice of shares begins with that of node 1.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +11,12 @@ use crate::error::LabError;
 /// A factor this close to 1 counts as 1.
 const SCALE_TOLERANCE: f64 = 1e-9;
 
+/// The state of one student's node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StudentNode {
     /// Whether the node has left the network.
     pub is_away: bool,
+    /// Whether the teacher has removed the student from the class.
     pub is_removed: bool,
     /// Whether the student's browser mines.
     pub is_mining: bool,
@@ -21,9 +26,10 @@ pub struct StudentNode {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Students {
     pub nodes: BTreeMap<usize, StudentNode>,
-    /// The hash rate of the teacher's honest nodes together, in browsers. By default, each counts as one.
+    /// The combined hash rate of the teacher's honest nodes, as a multiple of one browser's. With
+    /// `None`, each such node that mines counts as one browser.
     weight: Option<f64>,
-    /// The nodes with a strategy. They keep their shares, however many browsers mine.
+    /// The nodes that follow a mining strategy. They keep their shares, however many browsers mine.
     pub(super) attackers: Vec<usize>,
 }
 
@@ -102,14 +108,17 @@ impl Students {
         }
     }
 
-    /// Lets the browsers share the attackers' hash rate if there is no other.
+    /// If none of the teacher's honest nodes has a share, treats the attackers as honest nodes.
+    /// They would otherwise keep the whole hash rate, and leave nothing for the browsers.
     pub(super) fn release_sole_attackers(&mut self, shares: &[f64]) {
         if self.honest_shares(shares).next().is_none() {
             self.attackers.clear();
         }
     }
 
-    /// Accepts shares that the teacher has chosen. The browsers divide their part equally.
+    /// Takes over shares that the teacher has chosen. The total that they give to the mining
+    /// browsers is kept, but `shares` is changed to divide it equally. Fails if no node of the
+    /// teacher has a share.
     pub(super) fn adopt(&mut self, shares: &mut [f64]) -> Result<(), LabError> {
         self.release_sole_attackers(shares);
         let honest_total: f64 = self.honest_shares(shares).sum();

@@ -13,6 +13,7 @@ use super::spreadsheet::{
 /// A line of the file, counted from 1, and what is wrong with it.
 pub type LineError = (u64, String);
 
+/// The text of a CSV file, with the delimiter and the header that were detected in it.
 pub struct Table<'a> {
     pub(crate) text: Cow<'a, str>,
     pub delimiter: u8,
@@ -26,8 +27,10 @@ impl<'a> Table<'a> {
         Self { text: Cow::Borrowed(""), delimiter, line, headings }
     }
 
-    /// Finds the header, which is the first row that has the required columns, and returns their indexes.
-    /// Such a column can have several names, of which the first that the header has counts.
+    /// Finds the header, which is the first row that has all required columns. Returns the table,
+    /// and the index of each required column.
+    ///
+    /// Each entry of `required` lists the alternative names of one column, in order of preference.
     pub fn find<const N: usize>(
         text: &'a str,
         required: [&[&str]; N],
@@ -41,7 +44,7 @@ impl<'a> Table<'a> {
         Ok((Self { text: text.into(), ..table }, columns))
     }
 
-    /// Like [`Self::find`], but the table has no rows.
+    /// Like `find`, but reads only the header. The returned table has no rows.
     pub fn header<const N: usize>(
         text: &str,
         required: [&[&str]; N],

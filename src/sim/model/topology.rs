@@ -1,4 +1,5 @@
-//! Topologies: which nodes are linked.
+//! Topologies, which say which nodes are linked, and the graph algorithms behind them. Nodes are
+//! numbered from 1.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -12,8 +13,9 @@ use super::memo::Memo;
 use super::random::Random;
 use super::values::{TEXT_NEWTYPE, from_text};
 
-/// The largest network that is a mesh by default, and the default degree of a larger one.
+/// The most nodes for which the default topology is a mesh.
 const MAX_DEFAULT_MESH: usize = 16;
+/// The links of each node in the default topology of a larger network.
 const DEFAULT_DEGREE: usize = 8;
 /// Rounds of edge swaps that shuffle a random topology.
 const SHUFFLE_ROUNDS: usize = 40;
@@ -150,6 +152,7 @@ struct EdgeSet {
 
 impl EdgeSet {
     fn new(nodes: usize, degree: usize) -> Self {
+        // Nodes count from 1, so row 0 is unused. Each row has one extra entry for its length.
         Self { rows: vec![0; (nodes + 1) * (degree + 1)], row_length: degree + 1 }
     }
 
@@ -259,8 +262,9 @@ fn circulant(nodes: usize, degree: usize) -> EdgeSet {
     graph
 }
 
-/// Starts from a circulant graph and shuffles it by swaps. A round of swaps that disconnects the graph
-/// is undone.
+/// Returns the sorted edges of a random graph in which the nodes have `degree` links. It starts
+/// from a circulant graph and shuffles it by edge swaps. A round of swaps that disconnects the
+/// graph is undone.
 fn random_regular(nodes: usize, degree: usize, seed: u64) -> Vec<Edge> {
     let mut graph = circulant(nodes, degree);
     let mut random = Random::new(seed, "topology");
@@ -306,7 +310,7 @@ impl Sets {
         node
     }
 
-    /// Returns false if both nodes were in one set already.
+    /// Merges the sets of an edge's two nodes. Returns false if they were in one set already.
     fn join(&mut self, (a, b): Edge) -> bool {
         let (lower, higher) = edge(self.lowest(a), self.lowest(b));
         self.parents[higher] = lower as u32;

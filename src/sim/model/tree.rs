@@ -7,6 +7,7 @@ use super::window::{BlockId, Window};
 /// Stands for a parent that is not known. No run has this many blocks.
 const UNKNOWN: u32 = u32::MAX;
 
+/// One block of the tree. Block numbers are stored in 32 bits, to keep it small.
 #[derive(Debug, Clone, Copy)]
 struct Entry {
     parent: u32,
@@ -19,11 +20,14 @@ struct Entry {
     work: u64,
 }
 
+/// The blocks of a run on all branches, numbered in the order in which they were added. Old blocks
+/// can be dropped, so a block's parent may be unknown.
 #[derive(Debug, Default)]
 pub struct Tree {
     blocks: Window<Entry>,
-    /// The least and the most work that a single block has added to its parent's.
-    steps: Option<(u64, u64)>,
+    /// The least and the most work that a single block has added to its parent's. They are equal at
+    /// a fixed difficulty.
+    block_work_range: Option<(u64, u64)>,
 }
 
 impl Tree {
@@ -32,8 +36,8 @@ impl Tree {
         let (skip, skip_height) = parent.map_or((UNKNOWN, 0), |parent| self.skip_above(parent));
         if let Some(parent) = parent {
             let step = work.saturating_sub(self.work(parent));
-            let (least, most) = self.steps.unwrap_or((step, step));
-            self.steps = Some((least.min(step), most.max(step)));
+            let (least, most) = self.block_work_range.unwrap_or((step, step));
+            self.block_work_range = Some((least.min(step), most.max(step)));
         }
         self.blocks.push(Entry {
             parent: parent.map_or(UNKNOWN, |parent| parent as u32),
@@ -50,7 +54,9 @@ impl Tree {
         self.add(Some(parent), entry.height + 1, entry.work + work)
     }
 
-    /// The skip pointer of a child of `parent`, with its height.
+    /// Returns the skip pointer for a child of `parent`, with its height. If the next two skips
+    /// from `parent` cover equal distances, the child skips over both. Otherwise it points to
+    /// `parent`.
     fn skip_above(&self, parent: BlockId) -> (u32, u32) {
         let near = self.blocks[parent];
         match self.blocks.get(near.skip as BlockId) {
@@ -104,7 +110,7 @@ impl Tree {
     /// The chain work of the ancestor of `tip` at `height`. At a fixed difficulty, it needs no search.
     #[inline]
     pub(crate) fn work_at(&self, tip: BlockId, height: u32) -> Option<u64> {
-        match self.steps {
+        match self.block_work_range {
             Some((step, most)) if step == most => {
                 Some(self.work(tip) - u64::from(self.height(tip) - height) * step)
             }

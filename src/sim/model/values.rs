@@ -225,6 +225,7 @@ pub struct LinkSettings {
 }
 
 impl LinkSettings {
+    /// Returns `shape` with the values that these settings give.
     pub(crate) fn applied_to(self, shape: LinkShape) -> LinkShape {
         LinkShape {
             latency: self.latency.map_or(shape.latency, |delay| delay.0),

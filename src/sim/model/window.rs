@@ -9,6 +9,7 @@ pub type BlockId = usize;
 /// One value for each block from some block on. Indexing a dropped block panics.
 #[derive(Debug, Clone)]
 pub struct Window<T> {
+    /// The number of the block whose value is `items[0]`.
     first: BlockId,
     items: Vec<T>,
 }
@@ -35,8 +36,11 @@ impl<T> Window<T> {
         self.end() - 1
     }
 
+    /// Returns a block's value, or `None` if the block has been dropped or has not been added yet.
     #[inline]
     pub fn get(&self, block: BlockId) -> Option<&T> {
+        // For a dropped block the subtraction wraps to a huge index, so one bounds check covers
+        // both ends. Indexing relies on this too.
         self.items.get(block.wrapping_sub(self.first))
     }
 

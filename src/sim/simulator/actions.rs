@@ -1,4 +1,7 @@
 //! The lab's actions on a simulated network. Each takes effect at once.
+//!
+//! The helpers here take node indices, counted from 0. Messages and events have node numbers,
+//! counted from 1. A payment's "rival" is a double spend of the same coin.
 
 use std::iter;
 
@@ -115,6 +118,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
     }
 }
 
+/// Returns the real blocks and transactions, or fails if this simulation does not sign payments.
 fn ledger(world: &World) -> Result<&Ledger, LabError> {
     world.ledger.as_deref().ok_or_else(|| LabError::invalid(NO_TRANSACTIONS))
 }
@@ -136,6 +140,7 @@ fn change<T>(
     Ok(result)
 }
 
+/// Like `change`, for an edit of the hash rates. Fails if the nodes have no miners.
 fn change_miners(
     world: &mut World,
     edit: impl FnOnce(&mut DesiredState) -> Result<Outcome, LabError>,
@@ -195,6 +200,7 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
     Ok(Outcome { node: Some(number), ..Outcome::done(format!("added node {number} ({name})")) })
 }
 
+/// Lets a node find `count` blocks without any time passing.
 fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError> {
     if count > MAX_MINED {
         return Err(LabError::invalid(format!(
@@ -242,7 +248,8 @@ pub(super) fn format_coins(satoshis: u64) -> String {
     saturating_amount(satoshis).to_decimal_string8()
 }
 
-/// Makes sure that a node can pay `amount`. If one block reward would help, the node mines it first.
+/// Makes sure that a node can pay `amount`. If its balance is too low by at most one block reward,
+/// the node mines until a new reward is spendable. If more is missing, this fails.
 fn fund_payment(world: &mut World, node: usize, amount: Amount) -> Result<(), LabError> {
     let number = node + 1;
     let available = balance(world, node);
@@ -260,7 +267,8 @@ fn fund_payment(world: &mut World, node: usize, amount: Amount) -> Result<(), La
     Ok(())
 }
 
-/// Returns the coin and the fee for a rival of the latest payment with this txid or label.
+/// Prepares an unsigned double spend of the latest payment whose txid or label is `name`. Returns
+/// that payment's coin, and a fee that is just high enough to replace it in a mempool.
 fn rival_of(
     world: &World,
     name: &str,
@@ -268,6 +276,7 @@ fn rival_of(
     amount: Amount,
 ) -> Result<(usize, u64), LabError> {
     let Network { payments, output, .. } = &world.network;
+    // If `name` does not parse as a txid, it can still match a label.
     let txid = name.trim().parse().ok();
     let earlier = payments.all.iter().enumerate().rfind(|(number, payment)| {
         Some(output.txid(*number)) == txid || payment.terms.label.as_deref() == Some(name)
@@ -323,6 +332,7 @@ fn choose_inputs(
     payment: &Payment,
     terms: &mut Terms,
 ) -> Result<Option<Funding>, LabError> {
+    // Only signed payments can have a chosen fee. Without a ledger, `select_coins` rejects it.
     let is_signed = world.ledger.is_some() || payment.fee.is_some();
     if is_signed {
         let funding = select_coins(world, terms.from, payment)?;
@@ -367,6 +377,7 @@ fn rejection_error(rejection: Rejection, node: usize) -> LabError {
     LabError::Rejected(format!("node {} rejects the payment: {why}", node + 1))
 }
 
+/// Creates a payment, submits it to the mempool of the sender or of `payment.via`, and relays it.
 fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
     let from = running_node(world, &payment.from)?;
     let to = running_node(world, &payment.to)?;
@@ -381,6 +392,7 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
         to,
         amount: amount.units(),
         label: payment.label.clone(),
+        // The payment's own number stands for a new coin. `choose_inputs` changes it for a rival.
         coin: world.network.payments.all.len(),
         fee: 0,
         parents: Vec::new(),

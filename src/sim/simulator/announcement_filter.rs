@@ -21,7 +21,9 @@ pub(super) struct Announcement {
     pub(super) carries_block: bool,
 }
 
+/// Decides for each peer whether an announcement needs to be scheduled.
 pub(super) struct AnnouncementFilter {
+    /// If false, every announcement is scheduled.
     is_enabled: bool,
     /// A copy of each node's best block. Unlike the nodes, this list fits into the processor's cache.
     best_blocks: Vec<u32>,
@@ -59,7 +61,8 @@ impl AnnouncementFilter {
         tree: &Tree,
     ) {
         let Announcement { block, parent, fanout, sent_at, carries_block } = announcement;
-        // A request can be lost with its link, and a later announcement then causes another request.
+        // If only the hash is announced, the peer requests the block, and loses that request if the
+        // link closes. It can therefore lack the block even after the first announcement.
         let may_still_lack = !carries_block;
 
         let outgoing = &links.all()[fanout.links.clone()];

@@ -1,4 +1,6 @@
-//! The block tree that all simulated nodes share, and the rewards of its final blocks.
+//! The block tree that all simulated nodes share, and the rewards of its final blocks. A block is
+//! final when no reorg can undo it. Such blocks are dropped from memory, and only the sums of their
+//! rewards remain.
 
 use quarry_core::consensus::ChainSpec;
 
@@ -11,6 +13,7 @@ pub(super) const GENESIS: BlockId = 0;
 /// What a block contains.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Body {
+    /// The index of the node that found the block.
     pub(super) miner: u32,
     /// The expected hashes for this block.
     pub(super) work: u32,
@@ -20,6 +23,7 @@ pub(super) struct Body {
     pub(super) size: u32,
     /// Whether the block belongs to the sample from which delays are measured.
     pub(super) is_sampled: bool,
+    /// Whether the block contains a payment that a `pay` action has made.
     pub(super) has_payments: bool,
     /// The bytes of this block and its ancestors.
     pub(super) chain_size: u64,
@@ -27,6 +31,7 @@ pub(super) struct Body {
     pub(super) chain_traffic: u64,
 }
 
+/// All blocks that are still in memory, on every branch.
 pub(super) struct Blocks {
     pub(super) tree: Tree,
     bodies: Window<Body>,
@@ -80,7 +85,8 @@ impl Blocks {
             .fold(final_rewards, |sum, (_, reward)| sum.saturating_add(reward))
     }
 
-    /// Makes `root` the oldest block, in a network of `nodes` nodes.
+    /// Drops the blocks before `root`, and adds the rewards up to `root` to the miners' totals.
+    /// `nodes` is the number of nodes in the network.
     pub(super) fn drop_before(&mut self, root: BlockId, nodes: usize, spec: &ChainSpec) {
         let mut rewards = std::mem::take(&mut self.final_rewards);
         rewards.resize(nodes, 0);

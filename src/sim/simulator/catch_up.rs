@@ -1,4 +1,5 @@
-//! Tracks whether the nodes have synced, for a step that lasts until they have.
+//! Tracks whether the nodes have synced. Some scenario steps, such as healing a partition, end only
+//! when they have.
 
 use super::links::Links;
 use super::node::Node;
@@ -13,6 +14,9 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
+    /// Starts the count. Each node's target is the most chain work in its connected component. An
+    /// attacker with links may withhold blocks, so it neither connects other nodes nor has a
+    /// target.
     pub(super) fn begin(nodes: &[Node], links: &Links) -> Self {
         let components = links.components(|node| !nodes[node].is_linked_attacker());
         let mut best_work = vec![0; nodes.len()];

@@ -1,9 +1,9 @@
 //! The work that the next block needs on each branch, if the difficulty follows the hash rate.
 //!
 //! Miners on different branches can have different difficulties, and an emergency adjustment lowers
-//! them as time passes. Finds are therefore drawn at the lowest difficulty that any miner can have,
-//! and each is kept with the ratio of that to its miner's difficulty. This is the thinning of a Poisson
-//! process, and is exact.
+//! them as time passes. Finds, the events in which a miner finds a block, are therefore drawn at
+//! the lowest difficulty that any miner can have. Each find is then kept with the probability
+//! `lowest difficulty / its miner's difficulty`. This thinning of a Poisson process is exact.
 
 use std::time::Duration;
 
@@ -65,20 +65,24 @@ struct Emergency {
     doubling: u64,
 }
 
+/// The difficulty adjustment: Quarry's after every block, or Bitcoin's after each period of blocks.
 enum Rule {
     Quarry(Box<ChainSpec>),
     Bitcoin { intended_period_micros: f64 },
 }
 
-/// No miner's next block needs less than `work` before the time `until`.
+/// A lower bound on the difficulty: until the time `until`, every miner's next block needs at least
+/// `work` expected hashes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bound {
     pub(super) work: u32,
     pub(super) until: Micros,
 }
 
+/// Tracks the difficulty on every branch, and a lower bound over the branches that can be mined on.
 pub(super) struct Difficulty {
     rule: Rule,
+    /// For each block in memory, the difficulty of its children.
     children: Window<ChildDifficulty>,
     possible_tips: Vec<PossibleTip>,
     /// The length of `possible_tips` at which it is cleaned, unless it is short.
@@ -87,19 +91,24 @@ pub(super) struct Difficulty {
     easiest: Easiest,
 }
 
+/// The expected hashes for a target, limited to the range that the simulator supports.
 fn work_of(bits: CompactTarget) -> u32 {
     let work = bits.to_target().map_or(f64::MAX, |target| target.work().to_f64());
     (work as u32).clamp(MIN_WORK, MAX_WORK)
 }
 
-/// Applies the node's own rule. `solve` is the parent's solve time and `wait` the time since the
-/// parent, in whole seconds like timestamps. Only these differences matter, so no run is too long.
+/// Computes a target with the real node's `required_bits`. `solve` is the parent's solve time and
+/// `wait` the time since the parent, in whole seconds like timestamps.
+///
+/// The rule depends only on these differences, so the timestamps are made up to start at 0. They
+/// therefore fit into 32 bits however long the run is.
 fn quarry_bits(
     spec: &ChainSpec,
     base: CompactTarget,
     solve: Option<u64>,
     wait: u64,
 ) -> CompactTarget {
+    // Cap both durations, so that their sum cannot overflow.
     let seconds = |time: u64| time.min((u32::MAX / 2).into()) as u32;
     let latest_time = solve.map_or(0, seconds);
     let parent = ParentContext {
@@ -209,17 +218,19 @@ impl Difficulty {
         }
     }
 
-    /// Returns the bound from `now` on. `lowest_tip` is the least chain work on which a node mines; a
-    /// node never moves to a tip with less.
-    pub(super) fn bound(&mut self, now: Micros, lowest_tip: u64) -> Bound {
+    /// Returns a lower bound on the difficulty from `now` on. `lowest_tip_work` is the least chain
+    /// work on which a node mines. A node never moves to a tip with less.
+    pub(super) fn bound(&mut self, now: Micros, lowest_tip_work: u64) -> Bound {
         let tip_count = self.possible_tips.len();
         if tip_count < SHORT_LIST || tip_count >= self.clean_at {
-            self.clean_possible_tips(now, lowest_tip);
+            self.clean_possible_tips(now, lowest_tip_work);
         }
         let Some(Emergency { stall_after, doubling }) = self.emergency() else {
             return Bound { work: self.easiest.work, until: NEVER };
         };
 
+        // The emergency adjustment halves the work in each doubling period after the stall begins.
+        // Assume the end of the current period, which gives a bound that holds until then.
         let since = self.easiest.time.min(now) / SECOND;
         let doublings = (now / SECOND - since).saturating_sub(stall_after) / doubling;
         let shift = doublings.min(u64::from(u32::BITS - 1));
@@ -232,8 +243,8 @@ impl Difficulty {
     }
 
     /// Removes the tips that no node can move to any more.
-    fn clean_possible_tips(&mut self, now: Micros, lowest_tip: u64) {
-        self.possible_tips.retain(|tip| tip.chain_work >= lowest_tip);
+    fn clean_possible_tips(&mut self, now: Micros, lowest_tip_work: u64) {
+        self.possible_tips.retain(|tip| tip.chain_work >= lowest_tip_work);
         self.clean_at = 2 * self.possible_tips.len();
         let hardest = Easiest { work: MAX_WORK, time: now };
         self.easiest =

@@ -1,7 +1,9 @@
-//! Runs a simulated network for a player: it orders finds and messages, and ends operations.
+//! The simulator's event loop. It orders finds (a miner finds a block) and message arrivals in
+//! time, and reports them to the player, which is the code that plays a scenario.
 //!
 //! The player sees one instant at a time: all arrivals of one microsecond, or one find. A find is
-//! announced only when the player has seen it and lets time pass, so a step can still come first.
+//! announced only after the player has seen it and lets time pass. The scenario can therefore react
+//! to a new block, for example with a partition, before that block spreads.
 
 use std::time::Duration;
 
@@ -51,8 +53,11 @@ pub struct Simulator {
     pub(super) world: World,
     /// Set while an operation runs.
     goal: Option<Goal>,
+    /// Whether the player needs the exact time of each block's arrival at each node. Propagation
+    /// cannot be skipped then.
     follows_arrivals: bool,
-    /// The balances that were reported last, if the player wants them.
+    /// The last reported balance of each node, which is `None` before its first report. The whole
+    /// field is `None` until the player calls `follow_balances`.
     balances: Option<Vec<Option<Balance>>>,
     stop: CancellationToken,
     /// Counts the instants, and wraps around.
@@ -173,11 +178,12 @@ impl Simulator {
     /// Runs the instants before `limit` until there is something to report.
     fn advance(&mut self, limit: Micros) -> Result<(), LabError> {
         let may_skip = !self.follows_arrivals && self.goal.is_none();
+        // No propagation ends before time 0, so that limit prevents skipping.
         let skip_until = if may_skip { limit } else { 0 };
         self.world.release_find(skip_until);
 
-        // No condition waits for a block that has spread in one step, so the loop runs on, and that
-        // block is reported together with the next update.
+        // `release_find` may have queued an update about a skipped propagation. The player is not
+        // waiting for that one, so run on until there is a further update.
         let earlier_updates = self.world.network.output.len();
         while self.world.network.output.len() == earlier_updates {
             self.instants = self.instants.wrapping_add(1);

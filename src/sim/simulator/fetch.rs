@@ -1,5 +1,6 @@
-//! The relay in which a node announces a block, and its peers request it: the open requests, and what
-//! each request gets.
+//! Block relay by request, in which a node announces a hash and its peers request the block. This
+//! module tracks the open requests, and computes the size of each response, which is a whole block
+//! or a BIP152 compact block.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use crate::model::window::BlockId;
 
 /// The bytes of a short transaction ID in BIP152.
 const SHORT_ID_SIZE: u32 = 6;
-/// The stream of random numbers that decides whether a receiver lacks transactions.
+/// Combined with a block's number, the random stream that decides whether a receiver lacks some of
+/// its transactions. The value only has to differ from the simulator's other streams.
 const MISSES: u64 = 1 << 62;
 
 #[derive(Debug, Clone, Copy)]
@@ -27,7 +29,7 @@ pub(super) struct Requests {
     /// One request for each node. Most nodes have no more, and this list fits into the processor's cache.
     first: Vec<Option<Request>>,
     /// The peer of each further request, by node and block.
-    more: BTreeMap<(usize, BlockId), u32>,
+    overflow: BTreeMap<(usize, BlockId), u32>,
 }
 
 impl Requests {
@@ -37,11 +39,11 @@ impl Requests {
     }
 
     pub(super) fn has(&self, node: usize, block: BlockId) -> bool {
-        self.first(node) == Some(block) || self.more.contains_key(&(node, block))
+        self.first(node) == Some(block) || self.overflow.contains_key(&(node, block))
     }
 
     pub(super) fn has_any(&self, node: usize) -> bool {
-        self.first(node).is_some() || self.more.range((node, 0)..(node + 1, 0)).next().is_some()
+        self.first(node).is_some() || self.overflow.range((node, 0)..(node + 1, 0)).next().is_some()
     }
 
     pub(super) fn add(&mut self, node: usize, block: BlockId, peer: u32) {
@@ -51,7 +53,7 @@ impl Requests {
         if self.first[node].is_none() {
             self.first[node] = Some(Request { block: block as u32, peer });
         } else {
-            self.more.insert((node, block), peer);
+            self.overflow.insert((node, block), peer);
         }
     }
 
@@ -59,7 +61,7 @@ impl Requests {
         if self.first(node) == Some(block) {
             self.first[node] = None;
         } else {
-            self.more.remove(&(node, block));
+            self.overflow.remove(&(node, block));
         }
     }
 
@@ -68,15 +70,18 @@ impl Requests {
         for (node, slot) in self.first.iter_mut().enumerate() {
             slot.take_if(|request| !is_linked(node, request.peer as usize));
         }
-        self.more.retain(|(node, _), peer| is_linked(*node, *peer as usize));
+        self.overflow.retain(|(node, _), peer| is_linked(*node, *peer as usize));
     }
 }
 
 /// Decides what a node sends in response to a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Responder {
+    /// Whether blocks are sent as compact blocks.
     is_compact: bool,
+    /// The probability that the receiver of a compact block lacks some of its transactions.
     miss_rate: f64,
+    /// The fraction of the block's bytes that such a receiver requests.
     miss_size: f64,
     seed: u64,
 }

@@ -1,4 +1,8 @@
-//! When the next block is found, and by which node.
+//! Decides when the next block is found, and by which node. Such an event is called a find.
+//!
+//! If the difficulty varies, finds are drawn at a lower bound of all miners' difficulties.
+//! `Finds::is_enough_for` then discards some of them, so that each miner finds blocks at its own
+//! rate. This is the thinning of a Poisson process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +12,9 @@ use super::time::{LATEST, Micros, NEVER};
 use crate::model::chain::BLOCK_WORK;
 use crate::model::random::{keyed, to_fraction};
 
-/// The streams of random numbers. Jitter uses the numbers of blocks, which are lower.
+/// The random streams for the time until a find, for its miner, and for thinning. A stream is the
+/// second argument of `keyed`. These count down from the maximum, because link jitter uses low
+/// values.
 const INTERVALS: u64 = u64::MAX - 1;
 const MINERS: u64 = u64::MAX - 2;
 const THINNING: u64 = u64::MAX - 3;
@@ -32,17 +38,18 @@ struct Miner {
     cumulative_share: f64,
 }
 
-/// A Poisson process, or a list of given finds.
+/// The source of finds: a Poisson process, or a list that the caller has given.
 pub(super) struct Finds {
     given: Option<Arc<[GivenFind]>>,
     seed: u64,
-    /// The number of finds that have been taken from the list, or drawn.
+    /// The position in the given list, or else the index of the next random draw.
     count: u64,
     /// The mean interval at the start, in microseconds.
     block_time: f64,
-    /// The difficulty at which finds are drawn.
+    /// The difficulty at which finds are drawn, and the time until which it is a valid lower bound.
     bound: Bound,
     miners: Vec<Miner>,
+    /// The time of the next find, or the end of `bound` if that comes first.
     next_time: Micros,
 }
 
@@ -90,7 +97,8 @@ impl Finds {
         }
     }
 
-    /// Whether the find that was just taken also holds for a block that needs `work`.
+    /// Whether the find that was just taken yields a block, if that block needs `work`. This is
+    /// true with the probability `bound.work / work`, and always for a given find.
     pub(super) fn is_enough_for(&self, work: u32) -> bool {
         let draw = to_fraction(keyed(self.seed, THINNING, self.count));
         self.given.is_some() || draw * f64::from(work) < f64::from(self.bound.work)
@@ -141,6 +149,7 @@ impl Finds {
             return NEVER;
         };
         let hash_rate = last.cumulative_share;
+        // This is in (0, 1], so its logarithm is finite.
         let draw = 1.0 - to_fraction(keyed(self.seed, INTERVALS, self.count));
         let difficulty = f64::from(self.bound.work) / BLOCK_WORK as f64;
         let interval = -libm::log(draw) * self.block_time / hash_rate * difficulty;

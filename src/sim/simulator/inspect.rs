@@ -1,4 +1,5 @@
-//! What a live lab looks up in a simulation: counts of all nodes, and the details of one thing.
+//! The queries of a live lab about its simulation: a census that counts all nodes, and the details
+//! of one node, block or transaction.
 //!
 //! The arguments and results of this file have node numbers, not indices.
 
@@ -69,7 +70,8 @@ impl Simulator {
         self.world.network.begin_catch_up();
     }
 
-    /// Whether each node has reached the height that the best node within its reach had.
+    /// Whether each node has reached the chain work that the best node connected to it had when
+    /// `begin_catch_up` was called.
     pub(crate) const fn has_caught_up(&self) -> bool {
         self.world.network.has_caught_up()
     }
@@ -239,6 +241,8 @@ impl Simulator {
         }
     }
 
+    /// Describes a payment, and its state at the nodes in `shown`. An unknown txid is not an error:
+    /// it has no inputs or outputs, and no node has it.
     fn payment_details(&self, txid: Txid, shown: impl Iterator<Item = usize>) -> Details {
         let network = &self.world.network;
         let payments = &network.payments.all;

@@ -8,8 +8,8 @@ use super::time::{Micros, NEVER, micros};
 use crate::model::topology::Edge;
 use crate::model::values::{LinkShape, NodeBandwidth};
 
-/// The position of one direction of a link. Links are sorted by their two nodes, so the order of
-/// positions depends on nothing else.
+/// The index of one direction of a link in `Links::all`. That list is sorted by sender and
+/// receiver, so the indices do not depend on the order in which the links were created.
 pub(super) type LinkId = usize;
 
 /// Multiplies bytes so that a division by bits per second gives microseconds.
@@ -30,6 +30,7 @@ impl Fanout {
     }
 }
 
+/// The delay and the bandwidth of a link. Links with equal values share one `Shape`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Shape {
     /// The latency plus the delay of a hop.
@@ -48,6 +49,7 @@ impl Shape {
     /// The delay with a jitter that is uniform in both directions. The latency cannot fall below zero.
     #[inline(always)]
     fn jittered_delay(&self, random_bits: u64) -> Micros {
+        // Scale the random bits to a uniform number in `0..=2 * jitter`.
         let offset = (u128::from(random_bits) * u128::from(2 * self.jitter + 1)) >> 64;
         let latency = (self.latency + offset as Micros).saturating_sub(self.jitter);
         self.delay - self.latency + latency
@@ -79,10 +81,13 @@ struct Interface {
 /// One direction of a link.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
+    /// The index of the sending node.
     pub(super) node: u32,
+    /// The index of the receiving node.
     pub(super) peer: u32,
-    /// The other direction.
+    /// The `LinkId` of the other direction.
     pub(super) back: u32,
+    /// An index into `Links::shapes`.
     shape: u32,
     /// When the link has sent all its queued data.
     free_at: Micros,
@@ -118,13 +123,16 @@ struct Distance {
     hops: u64,
 }
 
-/// Upper bounds on the time that a single block needs to cross an idle network.
+/// Upper bounds on the time that a single block needs to cross an idle network. They come from the
+/// paths through one arbitrary node, the root, since no shortest path is longer than such a detour.
 #[derive(Debug)]
 pub(super) struct Reach {
     /// The distance from each node to a common root.
     to_root: Vec<Distance>,
-    /// The greatest distance from the root to any node and one hop beyond, to a peer that has the block.
+    /// The greatest distance from the root to any node, plus one hop. The extra hop covers the last
+    /// node's announcements to peers that already have the block.
     from_root: Distance,
+    /// The longest delay of any link, including its jitter.
     longest_link: Micros,
     /// The lowest bandwidth of a link or a node.
     slowest: Option<u64>,
@@ -162,6 +170,7 @@ impl Reach {
     }
 }
 
+/// All open links, as an adjacency list that has each link once in each direction.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     all: Vec<Link>,
@@ -236,6 +245,7 @@ impl Links {
         &self.all[link]
     }
 
+    /// The links from `node` to its peers. A node that was added after the last rebuild has none.
     pub(super) fn of(&self, node: usize) -> Range<LinkId> {
         match self.starts.get(node..node + 2) {
             Some(&[start, end]) => start as usize..end as usize,
@@ -325,6 +335,7 @@ impl Links {
             for link in &self.all[self.of(node)] {
                 let step = self.shapes[link.shape as usize].longest_delay();
                 if to_root[link.peer as usize].delay == NEVER {
+                    // Stay below `NEVER`, which marks a node that has not been reached.
                     let delay = delay.saturating_add(step).min(NEVER - 1);
                     pending.push(Reverse((delay, hops + 1, link.peer as usize)));
                 }
@@ -351,12 +362,12 @@ impl Links {
 
     /// The lowest bandwidth of a link or a node, unless all are unlimited.
     fn lowest_bandwidth(&self) -> Option<u64> {
-        let of_links = self.shapes.iter().map(|shape| shape.bandwidth);
-        let of_nodes = self
+        let link_bandwidths = self.shapes.iter().map(|shape| shape.bandwidth);
+        let node_bandwidths = self
             .interfaces
             .iter()
             .flat_map(|interface| [interface.bandwidth.upload, interface.bandwidth.download]);
-        of_links.chain(of_nodes).flatten().min()
+        link_bandwidths.chain(node_bandwidths).flatten().min()
     }
 
     /// A tighter bound than [`Reach::longest`], if all links are alike. It takes a breadth-first search,

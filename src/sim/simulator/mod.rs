@@ -7,7 +7,9 @@
 //! - A message that cannot arrive first is not scheduled (`queue`).
 //! - A block that nothing can compete with reaches all nodes in one step (`world`).
 //!
-//! Inside this module, nodes are indexed from 0. `output` converts an index to the node's number.
+//! Inside this module, nodes are indexed from 0. `output` converts an index to the node's number,
+//! which counts from 1. A "find" is the event that a miner finds a block. The "player" is the code
+//! that drives the simulator, and plays a scenario on it.
 //!
 //! | module | purpose |
 //! |---|---|

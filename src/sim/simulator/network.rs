@@ -3,7 +3,9 @@
 //! A node announces every block that becomes its best, and reports that block to a peer that is
 //! behind when the links change. Connected nodes therefore always reach the same work.
 //!
-//! An attacker with links receives blocks like any node, and its `chain` has all that is public. Only its
+//! An attacker is a node that follows a mining strategy, which runs outside the simulator. Usually
+//! it has no links, and the strategy "carries" blocks directly to and from other nodes. An attacker
+//! with links receives blocks like any node, so its `chain` holds the public blocks. Only its
 //! strategy moves its tip, and decides what it announces.
 
 use std::collections::VecDeque;
@@ -49,6 +51,8 @@ struct Validation {
     block: Ranked,
 }
 
+/// All nodes with their links, and the messages and validations that are in progress. Nodes are
+/// identified by their indices, counted from 0.
 pub(super) struct Network {
     pub(super) blocks: Blocks,
     pub(super) nodes: Vec<Node>,
@@ -59,11 +63,16 @@ pub(super) struct Network {
     filter: AnnouncementFilter,
     /// All validations take equally long, so these are sorted by their ends.
     validations: VecDeque<Validation>,
+    /// The processing time that each hop adds to the delay of its link.
     hop_delay: Micros,
+    /// The time from a block's arrival until the node mines on it.
     pub(super) validation_delay: Micros,
+    /// The time that a strategy takes to carry a block to a node.
     reaction_delay: Micros,
+    /// The tie rule of nodes that are added later.
     ties: TieRule,
-    /// `None` if blocks are flooded.
+    /// Computes the responses to block requests. It is `None` if blocks are flooded, which means
+    /// that nodes send whole blocks without a request.
     pub(super) responder: Option<Responder>,
     requests: Requests,
     bandwidths: Vec<NodeBandwidth>,
@@ -154,6 +163,8 @@ impl Network {
         }
     }
 
+    /// Delivers a message to its receiver. Below, `link` leads from the receiver back to the
+    /// sender.
     fn receive(&mut self, message: Message) {
         let kind = message.kind();
         let item = message.item();
@@ -283,6 +294,7 @@ impl Network {
         }
     }
 
+    /// Sends the response to a `GetBlock` or `GetMissing` request over `link`.
     fn respond(&mut self, request: Kind, block: BlockId, link: LinkId) {
         let responder = self.responder.expect("only such a network has requests");
         let size = self.blocks.body(block).size;
@@ -291,6 +303,8 @@ impl Network {
         self.send(link, kind, block, bytes);
     }
 
+    /// Handles a whole block from a peer: accepts it if the node has its parent, and otherwise
+    /// syncs from that peer.
     fn on_block(&mut self, node: usize, block: BlockId, link: LinkId) {
         let tree = &self.blocks.tree;
         let chain = &self.nodes[node].chain;
@@ -319,7 +333,8 @@ impl Network {
         }
     }
 
-    /// Downloads a better block with its ancestors over `link`, after the downloads in progress.
+    /// Remembers a better block as an orphan, and requests it with its ancestors over `link`. If
+    /// the node is already waiting for blocks, `process_orphans` makes the request later.
     fn download(&mut self, node: usize, block: Ranked, link: LinkId) {
         let state = &mut self.nodes[node];
         let peer = self.links.get(link).peer;
@@ -472,6 +487,8 @@ impl Network {
         self.send(link, kind, block, 0);
     }
 
+    /// Sends a message of `bytes` over one link, and schedules its arrival. `item` is the number of
+    /// a block or a payment.
     fn send(&mut self, link: LinkId, kind: Kind, item: usize, bytes: u64) {
         let time = self.transmit(Fanout::single(link), kind, item, bytes);
         let route = self.links.get(link).back as usize;
@@ -518,9 +535,11 @@ impl Network {
         self.validations.push_back(Validation { ends_at, node, block });
     }
 
-    /// Stores a block that the node has mined, and returns whether the node announces it. Like a real
-    /// node, it does not if it has a rival already, which it is still validating. An attacker with links
-    /// never does.
+    /// Stores a block that the node has mined, and returns whether the node should announce it.
+    ///
+    /// Like a real node, it does not announce the block if it already has a better or equal one
+    /// that it is still validating. An attacker with links leaves all announcements to its
+    /// strategy.
     pub(super) fn store_mined(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
         if self.nodes[node].is_linked_attacker() {
             self.set_tip(node, block);
@@ -560,6 +579,7 @@ impl Network {
         }
     }
 
+    /// Lets a node mine on `block`, reports the change, and updates the node's mempool.
     fn set_tip(&mut self, node: usize, block: Ranked) {
         let old = mem::replace(&mut self.nodes[node].tip, block);
         self.output.tip(&self.blocks, node, old.block, block.block);
@@ -605,6 +625,7 @@ impl Network {
     fn reroute_messages(&mut self, old: &Links) {
         self.queue.rebuild(self.output.now(), self.nodes.len(), |message| {
             let route = message.route();
+            // The route of a carried block is its receiver, and not a link.
             if message.kind() == Kind::Carried {
                 return self.nodes[route].is_up.then_some(route);
             }

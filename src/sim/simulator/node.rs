@@ -15,14 +15,17 @@ pub(super) struct Orphan {
     pub(super) peer: usize,
 }
 
+/// A node's blocks, the tip on which it mines, and its downloads.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
     pub(super) chain: NodeChain,
     /// The block on which the node mines. It follows the best block after the validation delay.
     pub(super) tip: Ranked,
     pub(super) is_up: bool,
+    /// How the node chooses between tips with the same chain work.
     pub(super) ties: TieRule,
-    /// Set for an attacker with links: the best block that it has announced.
+    /// For an attacker with links, the best block that it has announced. `None` for all other
+    /// nodes.
     pub(super) disclosed: Option<u32>,
     /// The peer from which the node is downloading blocks.
     pub(super) sync_peer: Option<u32>,
@@ -43,6 +46,8 @@ impl Node {
         }
     }
 
+    /// Whether the node follows a mining strategy and exchanges blocks over ordinary links. Other
+    /// attackers have no links, and their strategies hand blocks over directly.
     #[inline]
     pub(super) const fn is_linked_attacker(&self) -> bool {
         self.disclosed.is_some()

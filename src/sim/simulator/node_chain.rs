@@ -20,15 +20,17 @@ impl Ranked {
     }
 }
 
-/// A node has a block only with all its ancestors, so the ends of its branches say what it has.
+/// The blocks that one node has stored. A node stores a block only with all its ancestors, so the
+/// last block of each branch is enough to describe them.
 #[derive(Debug, Clone)]
 pub struct NodeChain {
     /// Of the blocks with the most work, the one that the node received first.
     pub best: Ranked,
     /// The ends of the node's other branches. It forgets the branches that it would no longer relay.
     sides: Vec<Ranked>,
-    /// The result of [`Self::min_relay_work`] before the last reorg. A reorg to harder blocks could lower
-    /// that limit, and a message that was left out as useless would then have had an effect.
+    /// The result of `min_relay_work` before the last reorg, which keeps that limit from ever
+    /// falling. A reorg to a shorter chain of harder blocks could otherwise lower it. The simulator
+    /// relies on this when it omits a message about a block that is below the limit.
     earlier_relay_work: u64,
 }
 
@@ -38,6 +40,7 @@ impl NodeChain {
         Self { best, sides: Vec::new(), earlier_relay_work: 0 }
     }
 
+    /// Whether the node has stored `wanted`, on any of its branches.
     #[inline]
     pub fn has(&self, tree: &Tree, wanted: Ranked) -> bool {
         let contains = |end: &Ranked| {

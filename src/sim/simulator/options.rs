@@ -22,22 +22,25 @@ impl Shortcuts {
         Self { drop_messages: true, skip_propagation: true, drop_final_blocks: true };
 }
 
+/// The settings of one run of the simulator.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The blocks that the run will probably find. The more there are, the fewer are sampled for the
-    /// delay statistics.
+    /// An estimate of the number of blocks in the run. The delay statistics come from a sample of
+    /// the blocks, and this estimate decides how far apart the sampled blocks are.
     pub expected_blocks: u64,
-    /// The approximate size of that sample.
+    /// The approximate size of that sample, counted in arrivals of one block at one node.
     pub sampled_arrivals: u64,
     /// The run fails when it has found more blocks than this.
     pub max_blocks: u64,
-    /// The numbers of the nodes with a strategy, which reacts to each arrival.
+    /// The sorted numbers of the nodes that follow a mining strategy, such as selfish mining.
     pub attackers: Vec<usize>,
-    /// Whether blocks, arrivals, tips and reorgs also appear as records. Every block is then
-    /// propagated.
+    /// Whether blocks, arrivals, tips and reorgs are also reported as log records. This disables
+    /// `Shortcuts::skip_propagation`.
     pub writes_records: bool,
     pub shortcuts: Shortcuts,
-    /// The finds in the order of their times, unless they are drawn at random.
+    /// Dictates when each block is found and by which node, in the order of time. With `None`, both
+    /// are drawn at random.
     pub finds: Option<Arc<[GivenFind]>>,
+    /// Cancelled to abort the run.
     pub stop: CancellationToken,
 }

@@ -1,4 +1,8 @@
-//! The updates that wait for the player, and the records among them.
+//! The simulation's clock, and the queue of updates for the player, which is the code that drives
+//! the simulator.
+//!
+//! Frequent updates about blocks are small `ChainEvent`s. All others are log records. Arguments are
+//! node indices, counted from 0, and updates have node numbers, counted from 1.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,13 +22,15 @@ pub(super) struct Output {
     now: Micros,
     /// `now` in seconds.
     seconds: f64,
-    /// The queued updates in order. `None` stands for the next of `records`, which are slower to move.
+    /// The queued updates in order. `None` is a placeholder for the next entry of `records`.
+    /// Keeping the records apart makes this queue, which is on the hot path, cheap to push and pop.
     updates: VecDeque<Option<ChainEvent>>,
     records: VecDeque<Update>,
     pub(super) seed: u64,
     writes_records: bool,
-    /// The hash of each block, if payments are signed. The player cannot derive those from numbers, so it
-    /// then reads records, as it does from real nodes.
+    /// The real hash of each block, by its number. It is empty unless payments are signed. The
+    /// player cannot derive real hashes from block numbers, so it then gets records in place of
+    /// `ChainEvent`s, as it does from real nodes.
     pub(super) hashes: Vec<BlockHash>,
     /// The txid of each signed payment.
     pub(super) txids: Vec<Txid>,
@@ -53,6 +59,7 @@ impl Output {
         self.updates.len()
     }
 
+    /// Removes and returns the oldest queued update.
     #[inline(always)]
     pub(super) fn take(&mut self) -> Option<Update> {
         match self.updates.pop_front()? {
@@ -66,6 +73,7 @@ impl Output {
         self.records.push_back(update);
     }
 
+    /// A block's real hash if it has one, and otherwise the hash that is derived from its number.
     pub(super) fn hash(&self, block: BlockId) -> BlockHash {
         self.hashes.get(block).copied().unwrap_or_else(|| simulated_hash(self.seed, block))
     }
@@ -79,6 +87,7 @@ impl Output {
         self.txids.get(payment).copied().unwrap_or_else(|| simulated_txid(self.seed, payment))
     }
 
+    /// Queues a log record with the current time.
     pub(super) fn record(&mut self, event: Event) {
         let record = Arc::new(Record { t: self.seconds, event });
         self.push_record(Update::Record(record));
@@ -103,6 +112,8 @@ impl Output {
         }
     }
 
+    /// Queues a chain event, unless the player reads blocks from records. `Learned` is always
+    /// queued, because no record corresponds to it.
     #[inline(always)]
     pub(super) fn chain(&mut self, event: ChainEvent) {
         if !self.has_real_hashes() || matches!(event, ChainEvent::Learned { .. }) {
@@ -140,6 +151,7 @@ impl Output {
         });
     }
 
+    /// Reports that a node has received a block from another node.
     pub(super) fn received(&mut self, blocks: &Blocks, block: BlockId, node: usize) {
         let node = node + 1;
         let body = blocks.body(block);

@@ -1,7 +1,8 @@
-//! The payments that actions have made: where each is in a mempool, and in which blocks.
+//! Tracks the payments that `pay` actions have made: which mempools and which blocks contain each.
 //!
-//! Mempools look up no coins. A payment conflicts only with its rivals, which are the payments that name it,
-//! or one of its rivals, as their `double_spend`.
+//! Simulated mempools have no UTXO set. Instead, each payment has an identifier for the coin that
+//! it spends, and a double spend copies the identifier of the earlier payment. Payments with the
+//! same identifier conflict, and are called rivals.
 
 use super::output::Output;
 use crate::model::event::Event;
@@ -23,6 +24,7 @@ pub(super) enum Holding {
 /// Why a node does not accept a payment into its mempool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rejection {
+    /// The node already has this payment.
     Known,
     RivalInChain,
     RivalInMempool,
@@ -31,7 +33,9 @@ pub(super) enum Rejection {
 /// What a payment pays, and what it spends.
 #[derive(Debug, Clone)]
 pub(super) struct Terms {
+    /// The index of the sender's node.
     pub(super) from: usize,
+    /// The index of the recipient's node.
     pub(super) to: usize,
     /// In satoshis.
     pub(super) amount: u64,
@@ -46,6 +50,7 @@ pub(super) struct Terms {
     pub(super) rewards: Vec<BlockId>,
 }
 
+/// One payment, and its state at each node.
 #[derive(Debug)]
 pub(super) struct Payment {
     pub(super) terms: Terms,
@@ -77,6 +82,7 @@ impl Payment {
     }
 }
 
+/// All payments of a run.
 #[derive(Debug, Default)]
 pub(super) struct Payments {
     /// A payment's index is its number.
@@ -120,7 +126,8 @@ impl Payments {
         })
     }
 
-    /// Returns the payment that one with these terms would replace in a node's mempool.
+    /// Checks whether a node's mempool would accept a payment with these terms. On success, returns
+    /// the rival that the payment would replace, if there is one.
     pub(super) fn check(&self, terms: &Terms, node: usize) -> Result<Option<usize>, Rejection> {
         if self.spender(terms.coin, node, Holding::Chain).is_some() {
             return Err(Rejection::RivalInChain);
@@ -148,8 +155,8 @@ impl Payments {
         Ok(())
     }
 
-    /// Removes a payment from a mempool, with its descendants.
-    fn evict(&mut self, payment: usize, node: usize, state: &str, output: &mut Output) {
+    /// Removes a payment from a mempool, with its descendants. `reason` appears in the log.
+    fn evict(&mut self, payment: usize, node: usize, reason: &str, output: &mut Output) {
         let mut evicted = vec![payment];
         // A parent has a lower number than its children.
         for other in self.in_mempool(node) {
@@ -158,12 +165,13 @@ impl Payments {
             }
         }
         for payment in evicted {
-            self.set(payment, node, Holding::Nowhere, state, output);
+            self.set(payment, node, Holding::Nowhere, reason, output);
         }
     }
 
-    /// Moves a payment, and reports `state` if it has entered or left the mempool.
-    fn set(&mut self, payment: usize, node: usize, new: Holding, state: &str, output: &mut Output) {
+    /// Changes where a node has a payment. If the payment enters or leaves the mempool, this is
+    /// logged with `reason`.
+    fn set(&mut self, payment: usize, node: usize, new: Holding, reason: &str, output: &mut Output) {
         let old = self.all[payment].set_holding(node, new);
         let was_in_mempool = old == Holding::Mempool;
         let is_in_mempool = new == Holding::Mempool;
@@ -173,7 +181,7 @@ impl Payments {
             output.record(Event::Mempool {
                 txid: output.txid(payment),
                 node: node + 1,
-                state: state.to_owned(),
+                state: reason.to_owned(),
             });
         }
     }
@@ -215,6 +223,7 @@ impl Payments {
         disconnected
     }
 
+    /// Evicts the payments that spend the reward of a block which has lost against `tip`'s chain.
     fn evict_spenders_of_stale_rewards(
         &mut self,
         tree: &Tree,
@@ -252,7 +261,8 @@ impl Payments {
         }
     }
 
-    /// The satoshis that `node` has received in its chain, and those that it has paid or tried to.
+    /// Returns the satoshis that `node` has received in confirmed payments, and the satoshis that
+    /// it has sent in any payments, confirmed or not.
     pub(super) fn received_and_paid(&self, node: usize) -> (u64, u64) {
         let mut received = 0_u64;
         let mut paid = 0_u64;

@@ -1,4 +1,5 @@
-//! The messages in flight, in the order of their arrival.
+//! The messages in flight, in the order of their arrival. A message's "item" is the number of its
+//! block or payment, and its "route" identifies the receiver's link to the sender.
 //!
 //! In a flood, most messages bring a block that another message brings earlier. Such a message is
 //! only noted in a list, which is much cheaper than the heap. It is scheduled after all if the links
@@ -26,6 +27,7 @@ const INVERSE_MULTIPLIER: u32 = 0x0e8b_2f51;
 /// 2^64 divided by the golden ratio, the usual factor of multiplicative hashing.
 const GOLDEN_RATIO: u128 = 0x9e37_79b9_7f4a_7c15;
 
+/// What a message says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::FromRepr)]
 #[repr(u8)]
 pub(super) enum Kind {
@@ -39,6 +41,7 @@ pub(super) enum Kind {
     Blocks,
     /// A block that a strategy hands over. It uses no link.
     Carried,
+    /// A transaction for the receiver's mempool.
     Payment,
     /// The sender requests one announced block.
     GetBlock,
@@ -50,7 +53,8 @@ pub(super) enum Kind {
     Block,
 }
 
-/// A permutation of the routes that differs for each time and item. The times follow from the seed.
+/// A reversible permutation of the routes, which differs for each time and item. It gives
+/// simultaneous messages a pseudorandom order.
 #[derive(Clone, Copy)]
 struct Shuffle {
     offset: u32,
@@ -60,6 +64,8 @@ struct Shuffle {
 impl Shuffle {
     #[inline]
     const fn new(time: Micros, item: usize) -> Self {
+        // A multiplicative hash. The item is shifted away from the low bits, in which times differ,
+        // and both keys are taken from the well-mixed middle bits of the product.
         let hash = (time ^ ((item as u64) << 40)) as u128 * GOLDEN_RATIO;
         Self { offset: (hash >> 36) as u32, xor_key: ((hash >> 8) ^ (hash >> 64)) as u32 }
     }
@@ -90,6 +96,7 @@ impl Shuffle {
 pub(super) struct Message(u128);
 
 impl Message {
+    /// The placeholder for "no message". Its item matches no block.
     const NONE: Self = Self(u128::MAX);
 
     /// `item` is a block or a payment. `route` is the receiver's link to the sender, or the receiver
@@ -172,10 +179,12 @@ impl Schedule {
     }
 }
 
+/// The scheduled messages, and the redundant announcements that are kept out of the schedule.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     schedule: Schedule,
-    /// For some recent blocks, each node's first scheduled announcement.
+    /// Each node's earliest scheduled announcement of a recent block, indexed by `block % SLOTS`
+    /// and then by node.
     first: [Vec<Message>; SLOTS],
     /// The announcements that arrive after their receiver's first one. Some of them have arrived already.
     late: Vec<Message>,

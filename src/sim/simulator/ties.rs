@@ -1,22 +1,33 @@
-//! Divides the honest hash rate in a tie: by a given γ if an attacker has forced it, or uniformly.
+//! Decides on which tip an honest miner mines when several tips have the same chain work.
+//!
+//! There are two independent rules. Under the uniform rule (`wins_draw`), each node picks one of
+//! the tied tips at random. The γ rule (`Ties`) applies when an attacker forces a tie by publishing
+//! a withheld block. As in Eyal and Sirer's model of selfish mining, the fraction γ of the honest
+//! hash rate then mines on the attacker's block.
 
 use super::node_chain::Ranked;
 use crate::model::random::{keyed, to_fraction};
 
-/// The streams of random numbers.
-const SIDES: u64 = u64::MAX - 4;
-const PRIORITIES: u64 = 1 << 60;
-/// Maximum number of ties that are remembered. Only a split network has more than the latest.
-const MAX_TIES: usize = 64;
+/// The random stream from which a miner's side is drawn. A stream is the second argument of
+/// `keyed`. Its value is arbitrary, but must differ from those of the simulator's other streams.
+const SIDE_STREAM: u64 = u64::MAX - 4;
+/// Combined with a block's number, the random stream of that block's priority at each node.
+const PRIORITY_STREAM: u64 = 1 << 60;
+/// The number of ties that are kept when old ones are dropped, which happens at twice this number.
+/// Ties before the latest matter only while the network is partitioned.
+const RETAINED_TIES: usize = 64;
 
-/// Whether a node with the uniform rule prefers `block` to `rival`. A random priority for each block
-/// makes every tip equally likely, however many arrive and in whatever order.
+/// Whether a node with the uniform rule prefers `block` to `rival`, which has the same chain work.
+///
+/// The node gives each block a fixed random priority, and prefers the higher one. Every tied tip is
+/// therefore equally likely to win, however many arrive and in whatever order.
 pub(super) fn wins_draw(seed: u64, node: usize, block: Ranked, rival: Ranked) -> bool {
-    let priority = |tip: Ranked| keyed(seed, PRIORITIES | tip.block as u64, node as u64);
+    let priority = |tip: Ranked| keyed(seed, PRIORITY_STREAM | tip.block as u64, node as u64);
     priority(block) > priority(rival)
 }
 
-/// Blocks with the same work.
+/// A public block, and the blocks with the same chain work that attackers have published against
+/// it.
 #[derive(Debug)]
 struct Tie {
     /// The public block.
@@ -25,8 +36,10 @@ struct Tie {
     attacker_blocks: Vec<Ranked>,
 }
 
+/// The recent ties that attackers have forced, with the parameters of the γ rule.
 #[derive(Debug)]
 pub(super) struct Ties {
+    /// The probability that an honest miner in a tie mines on an attacker's block.
     gamma: f64,
     seed: u64,
     /// The latest comes last.
@@ -38,26 +51,33 @@ impl Ties {
         Self { gamma, seed, recent: Vec::new() }
     }
 
+    /// Records that an attacker has published `block` to tie with the public block `rival`.
     pub(super) fn add(&mut self, block: Ranked, rival: Ranked) {
         if let Some(tie) = self.recent.last_mut().filter(|tie| tie.rival == rival) {
             tie.attacker_blocks.push(block);
             return;
         }
-        if self.recent.len() == 2 * MAX_TIES {
-            self.recent.drain(..MAX_TIES);
+        if self.recent.len() == 2 * RETAINED_TIES {
+            self.recent.drain(..RETAINED_TIES);
         }
         self.recent.push(Tie { rival, attacker_blocks: vec![block] });
     }
 
-    /// Returns the parent of the block with number `find`, if its honest miner has `tip` in a tie and
-    /// takes another side. The attackers share γ equally.
-    pub(super) fn other_side(&self, tip: Ranked, find: usize) -> Option<Ranked> {
+    /// Draws the block on which an honest miner with `tip` finds its next block. Returns `None` if
+    /// the miner stays on `tip`, either by the draw or because no tie has the chain work of `tip`.
+    ///
+    /// With probability γ the miner takes an attacker's block, each being equally likely. Otherwise
+    /// it takes a public block. `next_block` is the number that the new block will get, so that
+    /// each block has a draw of its own.
+    pub(super) fn other_side(&self, tip: Ranked, next_block: usize) -> Option<Ranked> {
+        // Skip the recent ties that are ahead of the miner. Only the next one can involve its tip.
         let tie = self.recent.iter().rev().find(|tie| tie.rival.work <= tip.work)?;
         if tie.rival.work != tip.work {
             return None;
         }
-        let draw = to_fraction(keyed(self.seed, SIDES, find as u64));
+        let draw = to_fraction(keyed(self.seed, SIDE_STREAM, next_block as u64));
         let side = if draw < self.gamma {
+            // Here `draw / gamma` is uniform in [0, 1), so the same draw can select the attacker.
             let index = (draw / self.gamma * tie.attacker_blocks.len() as f64) as usize;
             *tie.attacker_blocks.get(index)?
         } else if tie.attacker_blocks.contains(&tip) {

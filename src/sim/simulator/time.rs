@@ -17,18 +17,22 @@ pub(super) fn micros(duration: Duration) -> Micros {
     duration.as_micros().min(u128::from(MAX_DELAY)) as Micros
 }
 
+/// Converts a time to seconds. The cast through `i64` is faster than a direct one, and changes no
+/// time up to `LATEST`.
 #[inline]
 pub(super) fn seconds(time: Micros) -> f64 {
     time as i64 as f64 / 1e6
 }
 
-/// The first time that [`seconds`] does not convert to less than `deadline`.
+/// Converts a deadline in seconds to a time, rounding up so that `seconds` of the result is at
+/// least `deadline`. Returns `NEVER` for a deadline after `LATEST`.
 pub(super) fn not_before(deadline: f64) -> Micros {
     if deadline > seconds(LATEST) {
         return NEVER;
     }
     let mut time = (deadline * 1e6) as Micros;
-    // Rounding is off by at most a few units in the last place.
+    // The product may have been rounded down. Advance by one microsecond, or by more if the time is
+    // so large that an `f64` cannot resolve single microseconds.
     while seconds(time) < deadline {
         time += 1 + (time >> f64::MANTISSA_DIGITS);
     }

@@ -10,6 +10,7 @@ pub(super) const TRAFFIC_SIZE: u32 = 360;
 pub(super) struct Traffic {
     /// In payments per second.
     rate: f64,
+    /// When the rate was last set.
     since: Micros,
     /// The payments before `since`.
     earlier: u64,

@@ -1,5 +1,9 @@
-//! A simulated network with its miners and its settings. It creates the blocks, and takes the two
-//! shortcuts that concern the whole network: it skips a propagation, and it drops final blocks.
+//! A simulated network together with its miners and its settings. This module creates a block for
+//! each find, which is the event that a miner succeeds.
+//!
+//! It also takes two shortcuts. If nothing can compete with a new block, its propagation is
+//! skipped, and all nodes get it in one step. Final blocks, which no reorg can undo, are dropped
+//! from memory.
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::Encode;
@@ -52,9 +56,12 @@ enum CachedReach {
     Connected(Reach),
 }
 
+/// The whole state of a simulation. Nodes are identified by their indices, counted from 0, except
+/// where a comment says "number".
 pub(super) struct World {
     pub(super) network: Network,
     pub(super) finds: Finds,
+    /// The links, partition and hash shares that the user has asked for.
     pub(super) desired: DesiredState,
     pub(super) spec: ChainSpec,
     /// Whether the nodes have miners, which may be paused.
@@ -66,7 +73,8 @@ pub(super) struct World {
     block_size: Option<u32>,
     /// `None` if the difficulty is fixed.
     difficulty: Option<Difficulty>,
-    /// `None` unless γ is given.
+    /// `None` unless the scenario fixes γ, the fraction of the honest hash rate that mines on an
+    /// attacker's block in a tie.
     ties: Option<Ties>,
     /// The numbers of the nodes with a strategy, in order.
     attackers: Vec<usize>,
@@ -78,9 +86,9 @@ pub(super) struct World {
     /// The number of blocks in memory at which the final ones are dropped.
     drop_at: usize,
     reach: CachedReach,
-    /// The tip of all running nodes while blocks are skipped. The nodes themselves are then outdated,
-    /// until [`Self::resume_nodes`].
-    common: Option<Ranked>,
+    /// The tip of all running nodes while propagation is being skipped. The tips in `network` are
+    /// then outdated, until `resume_nodes` updates them.
+    common_tip: Option<Ranked>,
     unannounced: Option<Unannounced>,
 }
 
@@ -117,7 +125,7 @@ impl World {
                 && !options.writes_records,
             drop_at: if shortcuts.drop_final_blocks { MIN_IN_MEMORY } else { MAX_IN_MEMORY },
             reach: CachedReach::Unknown,
-            common: None,
+            common_tip: None,
             unannounced: None,
         }
     }
@@ -160,35 +168,35 @@ impl World {
         self.finds.set_miners(self.network.output.now(), miners);
 
         if self.difficulty.is_some() {
-            let lowest_tip = self.lowest_tip();
-            self.reset_possible_tips(lowest_tip);
-            self.bound_finds(lowest_tip);
+            let lowest_tip_work = self.lowest_tip_work();
+            self.reset_possible_tips(lowest_tip_work);
+            self.bound_finds(lowest_tip_work);
         }
     }
 
-    /// Treats every block with at least the chain work `lowest_tip` as a block that a node may mine on.
-    fn reset_possible_tips(&mut self, lowest_tip: u64) {
+    /// Treats every block with at least the chain work `lowest_tip_work` as a block that a node may mine on.
+    fn reset_possible_tips(&mut self, lowest_tip_work: u64) {
         if let Some(difficulty) = &mut self.difficulty {
             let blocks = &self.network.blocks;
             let in_memory = blocks.end() - blocks.len()..blocks.end();
             let ranked = in_memory.map(|block| Ranked::new(&blocks.tree, block));
-            difficulty.reset_tips(ranked.filter(|block| block.work >= lowest_tip));
+            difficulty.reset_tips(ranked.filter(|block| block.work >= lowest_tip_work));
         }
     }
 
     /// The least chain work on which a running node mines.
-    fn lowest_tip(&self) -> u64 {
-        match self.common {
+    fn lowest_tip_work(&self) -> u64 {
+        match self.common_tip {
             Some(common) => common.work,
             None => self.running().map(|node| self.tip(node).work).min().unwrap_or(u64::MAX),
         }
     }
 
     /// Draws the next find at the lowest difficulty that a miner can have.
-    fn bound_finds(&mut self, lowest_tip: u64) {
+    fn bound_finds(&mut self, lowest_tip_work: u64) {
         if let Some(difficulty) = &mut self.difficulty {
             let now = self.network.output.now();
-            self.finds.set_bound(now, difficulty.bound(now, lowest_tip));
+            self.finds.set_bound(now, difficulty.bound(now, lowest_tip_work));
         }
     }
 
@@ -199,12 +207,15 @@ impl World {
         }
     }
 
-    /// Handles the find that is due. It gives no block if its miner's difficulty is too high.
+    /// Handles the find that is due. Finds are drawn at the lowest difficulty of any miner, so a
+    /// miner with a higher difficulty gets a block from only some of them.
     pub(super) fn take_find(&mut self) -> Result<(), LabError> {
         let Some(miner) = self.finds.take() else {
-            self.bound_finds(self.lowest_tip());
+            // No find is due. The lower bound on the difficulty has expired, and needs renewing.
+            self.bound_finds(self.lowest_tip_work());
             return Ok(());
         };
+        // A given find can name a node that does not exist yet. `find` reports that error.
         if miner < self.network.nodes.len() {
             self.choose_side_of_tie(miner);
             if let Some(difficulty) = &self.difficulty {
@@ -252,16 +263,17 @@ impl World {
         };
         if !node.is_up {
             self.resume_nodes();
-        } else if self.may_skip && self.common.is_none() {
-            self.common = self.only_tip();
+        } else if self.may_skip && self.common_tip.is_none() {
+            self.common_tip = self.only_tip();
         }
-        let parent = self.common.unwrap_or(self.network.nodes[miner].tip);
-        let lowest_tip = if self.difficulty.is_some() { self.lowest_tip() } else { 0 };
+        let parent = self.common_tip.unwrap_or(self.network.nodes[miner].tip);
+        // At a fixed difficulty the value is unused, so do not scan the nodes for it.
+        let lowest_tip_work = if self.difficulty.is_some() { self.lowest_tip_work() } else { 0 };
         let block = self.create_block(miner, parent)?;
-        self.bound_finds(lowest_tip);
+        self.bound_finds(lowest_tip_work);
 
         let network = &mut self.network;
-        let will_announce = if self.common.is_some() {
+        let will_announce = if self.common_tip.is_some() {
             network.output.tip(&network.blocks, miner, parent.block, block.block);
             true
         } else {
@@ -273,6 +285,7 @@ impl World {
         Ok(block.block)
     }
 
+    /// Adds a child of `parent` to the block tree and reports it. No node has the block yet.
     fn create_block(&mut self, miner: usize, parent: Ranked) -> Result<Ranked, LabError> {
         let (included, base_size) = self.select_payments(miner, parent.block)?;
         let body = self.new_body(miner, parent.block, included.len() as u32, base_size);
@@ -343,7 +356,8 @@ impl World {
         }
     }
 
-    /// The tip of all running nodes, if they have the same, can reach each other and have nothing to do.
+    /// Returns the tip that all running nodes share. Returns `None` if their tips differ, the
+    /// network is disconnected, a message is in flight or a mempool is not empty.
     fn only_tip(&mut self) -> Option<Ranked> {
         let network = &self.network;
         if network.output.now() < network.quiet_at || !network.payments.are_mempools_empty() {
@@ -374,7 +388,7 @@ impl World {
             self.resume_nodes();
             return;
         };
-        self.common = Some(block);
+        self.common_tip = Some(block);
         self.unannounced = None;
         self.network.output.advance_to(end);
         self.network.output.chain(ChainEvent::Spread { block: block.block });
@@ -385,7 +399,7 @@ impl World {
     fn end_of_propagation(&self, miner: usize, block: BlockId, limit: Micros) -> Option<Micros> {
         let Network { blocks, output, links, validation_delay, responder, .. } = &self.network;
         let body = blocks.body(block);
-        if self.common.is_none() || body.is_sampled {
+        if self.common_tip.is_none() || body.is_sampled {
             return None;
         }
         let CachedReach::Connected(reach) = &self.reach else {
@@ -412,7 +426,7 @@ impl World {
     /// Brings the nodes up to date after skipped blocks, and announces a block that was just found.
     pub(super) fn resume_nodes(&mut self) {
         let unannounced = self.unannounced.take();
-        if let Some(common) = self.common.take() {
+        if let Some(common) = self.common_tip.take() {
             for node in 0..self.network.nodes.len() {
                 let Node { is_up, tip, .. } = self.network.nodes[node];
                 if is_up && tip != common {
@@ -431,7 +445,7 @@ impl World {
     /// The block on which a node mines.
     pub(super) fn tip(&self, node: usize) -> Ranked {
         let state = &self.network.nodes[node];
-        match (self.unannounced, self.common) {
+        match (self.unannounced, self.common_tip) {
             (Some(unannounced), _) if unannounced.miner == node => unannounced.block,
             (_, Some(common)) if state.is_up => common,
             _ => state.tip,

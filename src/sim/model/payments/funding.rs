@@ -19,8 +19,11 @@ pub struct Funding {
 }
 
 impl Funding {
-    /// Selects the largest of `utxos`. If they do not suffice, returns their total instead.
-    /// Without `fee`, the fee follows from the size.
+    /// Selects coins from `utxos`, largest first, until they cover `amount` and the given `fee`.
+    /// Without `fee`, the fee follows from the size, but is limited to what the selected coins have
+    /// left.
+    ///
+    /// If the coins do not suffice, the error is their total value.
     pub fn select(
         mut utxos: Vec<Utxo>,
         amount: Amount,

@@ -16,11 +16,13 @@ const REMEMBERED: usize = 1_000;
 pub struct SentPayment {
     pub txid: Txid,
     pub label: Option<String>,
+    /// The number of the node that paid.
     pub sender: usize,
+    /// The number of the node that was paid.
     pub recipient: usize,
     pub amount: Amount,
     pub funding: Funding,
-    /// The signed transaction.
+    /// The signed transaction, in hex.
     pub hex: String,
 }
 
@@ -38,6 +40,7 @@ pub struct History {
 }
 
 impl History {
+    /// Remembers a payment. If the history is full, the oldest payment is forgotten.
     pub fn add(&mut self, payment: SentPayment) {
         self.payments.truncate(REMEMBERED - 1);
         self.payments.push_front(payment);
@@ -49,14 +52,16 @@ impl History {
 
     /// Returns the latest payment with this txid or label.
     pub fn find(&self, name: &str) -> Result<&SentPayment, LabError> {
+        // If `name` does not parse as a txid, it can still match a label.
         let txid = name.trim().parse().ok();
         self.iter()
             .find(|payment| Some(payment.txid) == txid || payment.label.as_deref() == Some(name))
             .ok_or_else(|| LabError::unknown_payment(name))
     }
 
-    /// Fails if a higher fee for this payment would reverse another one: a later payment that spends
-    /// its outputs, or its coins. Bitcoin Core's `bumpfee` has the first rule too.
+    /// Fails if replacing `payment` with a higher-fee version would cancel a later payment. That is
+    /// the case if the later one spends its outputs, or is a different payment from the same coins.
+    /// Bitcoin Core's `bumpfee` has the first rule too.
     pub fn check_fee_bump(&self, payment: &str) -> Result<(), LabError> {
         let original = self.find(payment)?;
         let spent: Vec<OutPoint> = original.outpoints().collect();
@@ -80,7 +85,9 @@ impl History {
         Ok(())
     }
 
-    /// Returns the coins of the latest payment with this txid or label, for a rival of `amount`.
+    /// Returns the coins and the fee for a double spend that pays `amount`. It reuses the coins of
+    /// the latest payment whose txid or label is `payment`. The default fee is twice that
+    /// payment's, as far as the coins cover it.
     pub fn funding_of_rival(
         &self,
         payment: &str,
@@ -104,7 +111,7 @@ impl History {
     }
 }
 
-/// Returns what a payment costs, if the user has chosen its fee.
+/// Returns `amount` plus the fee that the user has chosen, if any. The sum saturates.
 pub fn with_fee(amount: Amount, fee: Option<Amount>) -> Amount {
     amount.checked_add(fee.unwrap_or(Amount::ZERO)).unwrap_or(Amount::MAX)
 }

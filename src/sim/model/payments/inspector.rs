@@ -37,16 +37,17 @@ pub(crate) const SIDE_BRANCH: &str = "inconclusive";
 
 /// A real or a simulated node.
 pub trait InspectedNode {
+    /// The node's number, counted from 1.
     fn number(&self) -> usize;
 
-    /// Returns the height of the block of its chain that contains a transaction, and at most `count`
-    /// blocks from that one on.
+    /// Finds the block of the node's best chain that contains `txid`. Returns its height, and at
+    /// most `count` consecutive blocks that begin with it.
     fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)>;
 
-    /// Returns the reject reason, if there is one.
+    /// Submits a transaction. Returns the node's reject reason, or `None` if the node accepts it.
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError>;
 
-    /// Returns the response of `submitblock`.
+    /// Submits a block. Returns the BIP22 result of `submitblock`, which is `None` on acceptance.
     fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError>;
 }
 
@@ -95,6 +96,7 @@ fn not_p2pkh() -> LabError {
 }
 
 impl<'a> Inspector<'a> {
+    /// Prepares to inspect the latest payment in `history` whose txid or label is `name`.
     pub fn new(
         spec: &'a ChainSpec,
         stop: &'a CancellationToken,
@@ -103,6 +105,7 @@ impl<'a> Inspector<'a> {
     ) -> Result<Self, LabError> {
         let payment = history.find(name)?.clone();
         let tx = decode(&payment.hex)?;
+        // Invalid hex gives an empty script, which the next line rejects.
         let script = hex::decode(&payment.funding.inputs[0].script).unwrap_or_default();
         let owner = Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?;
         let transfers = history
@@ -165,7 +168,7 @@ impl<'a> Inspector<'a> {
             accepted: matches!(reason.as_deref(), None | Some(SIDE_BRANCH | "duplicate")),
             reason,
         };
-        let done = match (response.accepted, &response.reason) {
+        let summary = match (response.accepted, &response.reason) {
             (false, Some(reason)) => format!("node {} rejects the copy: {reason}", node.number()),
             (_, Some(_)) => format!("node {} stores the copy on a side branch", node.number()),
             (_, None) => format!("node {} accepts the copy", node.number()),
@@ -177,7 +180,7 @@ impl<'a> Inspector<'a> {
             response: Some(response),
             ..self.describe_version(&tx)?
         }));
-        Ok((Outcome::done(done), vec![original, copy]))
+        Ok((Outcome::done(summary), vec![original, copy]))
     }
 
     /// Returns the block of a node's chain that contains the payment.
@@ -210,6 +213,9 @@ impl<'a> Inspector<'a> {
         block.transactions.iter().map(Transaction::txid).filter_map(list).collect()
     }
 
+    /// Builds a copy of the payment that pays `amount`. For `Forgery::Key` it is signed with a key
+    /// that does not own the coins. Otherwise it keeps the original signatures, which no longer
+    /// match.
     fn falsified_transaction(
         &self,
         forgery: Forgery,
@@ -236,7 +242,8 @@ impl<'a> Inspector<'a> {
         Ok(tx)
     }
 
-    /// Signs what the owner would sign, so that nothing is wrong but the key.
+    /// Returns an input script that signs the correct digest with `key`, so that only the key is
+    /// wrong.
     fn forged_script(&self, tx: &Transaction, input: usize, key: &SecretKey) -> Script {
         let digest = signature_hash(tx, input, &Script::p2pkh(&self.owner));
         let signature = [key.sign(&digest).to_der(), vec![SIGHASH_ALL]].concat();
@@ -244,6 +251,8 @@ impl<'a> Inspector<'a> {
         Script::from([push(&signature), push(&key.public_key().to_bytes())].concat())
     }
 
+    /// Builds a copy of the block in which the payment pays `amount`, with a matching Merkle root.
+    /// Only for `Forgery::MinedBlock` is the proof of work redone.
     fn falsified_block(
         &self,
         original: &ContainingBlock,
@@ -291,6 +300,8 @@ impl<'a> Inspector<'a> {
         self.describe_version(&self.tx)
     }
 
+    /// Describes `tx`, which is the original payment or a falsified copy, without a block or a
+    /// response.
     fn describe_version(&self, tx: &Transaction) -> Result<Inspection, LabError> {
         let bytes = tx.to_bytes();
         let coins = &self.payment.funding.inputs;

@@ -15,7 +15,8 @@ const OUTPUT_SIZE: usize = 34;
 pub struct Utxo {
     pub outpoint: OutPoint,
     pub amount: Amount,
-    /// In hex. It is empty if the lab has the key itself.
+    /// The output's script in hex. It is empty if the lab signs with its own key, and so needs no
+    /// wallet to sign for it.
     pub script: String,
 }
 

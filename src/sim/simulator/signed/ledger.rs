@@ -1,4 +1,5 @@
-//! Signs the payments and mines the blocks of a simulation.
+//! Signs real transactions and mines real blocks for a simulation, so that lessons can show their
+//! bytes. Blocks and payments have the same numbers here as in the rest of the simulator.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +44,7 @@ impl UtxoView for Coins {
 }
 
 impl Coins {
+    /// Adds a transaction's outputs, without removing the coins that it spends.
     pub(super) fn add_unconfirmed(&mut self, tx: &Transaction) {
         self.unspent.extend(coins_of(tx, tx.txid(), self.height, tx.is_coinbase()));
     }
@@ -116,7 +118,9 @@ impl Ledger {
         coins_of(tx, tx.txid(), 0, tx.is_coinbase()).map(output).collect()
     }
 
-    /// Gives `terms` the fee, the parents and the rivals that follow from their coins.
+    /// Fills in the parts of `terms` that depend on the selected coins: the fee, the payments and
+    /// block rewards that created those coins, and the conflict with any earlier payment that
+    /// spends one.
     pub(in crate::simulator) fn complete_terms(
         &self,
         terms: &mut Terms,
@@ -169,6 +173,7 @@ impl Ledger {
         number
     }
 
+    /// Computes the UTXO set at `tip` by replaying its chain from the genesis block.
     pub(super) fn coins_after(&self, tree: &Tree, tip: BlockId) -> Coins {
         let mut coins = Coins { unspent: BTreeMap::new(), height: 0 };
         let chain: Vec<BlockId> = tree.chain(tip).collect();
@@ -216,6 +221,7 @@ impl Ledger {
             let fee_rate = (fees << FEE_RATE_FRACTION_BITS) / size as u128;
             Some((fee_rate, (position, size)))
         });
+        // `max_by_key` would return the last of several equal candidates.
         candidates.min_by_key(|(fee_rate, _)| Reverse(*fee_rate)).map(|(_, best)| best)
     }
 
@@ -233,7 +239,8 @@ impl Ledger {
         chosen
     }
 
-    /// Mines the next block. `payments` are the miner's mempool, and afterwards those in the block.
+    /// Mines a child of `parent`. On entry, `payments` holds the numbers of the payments in the
+    /// miner's mempool. On return, it holds those that the block includes.
     #[cold]
     pub(in crate::simulator) fn mine(
         &mut self,

@@ -13,13 +13,18 @@ use super::ledger::Ledger;
 use crate::error::LabError;
 use crate::model::payments::{InspectedNode, SIDE_BRANCH};
 
+/// A view of one simulated node, to which the `inspect` and `tamper` actions send their queries.
 pub(in crate::simulator) struct SimulatedNode<'a> {
     pub ledger: &'a Ledger,
     pub network: &'a Network,
+    /// The node's index, counted from 0.
     pub node: usize,
 }
 
 impl SimulatedNode<'_> {
+    /// Validates a transaction against the node's chain and the outputs in its mempool. Coins that
+    /// the mempool spends still count as unspent, because a falsified copy would replace the
+    /// original.
     fn check_transaction(&self, tx: &Transaction) -> Result<(), RuleError> {
         let Self { ledger, network, node } = *self;
         check_transaction_context_free(&ledger.spec, tx)?;
@@ -54,7 +59,8 @@ impl InspectedNode for SimulatedNode<'_> {
         Ok(error.map(|error| format!("{}, {error}", error.reject_reason())))
     }
 
-    /// The copy has no more work than the original, so a node does not connect it.
+    /// Runs the context-free checks on a falsified block. Such a block has no more work than the
+    /// original, so a real node would store it on a side branch without connecting it.
     fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError> {
         let spec = &self.ledger.spec;
         let checked = check_header_context_free(spec, &block.header, &block.hash())

@@ -25,9 +25,11 @@ pub(super) struct OwnedCoin {
     pub(super) spenders: Vec<usize>,
 }
 
+/// The wallets of all nodes, by node index. Each has a single key, which is derived from the seed.
 #[derive(Default)]
 pub(super) struct Wallets {
     seed: u64,
+    /// The node to which each address belongs.
     owners: BTreeMap<PubkeyHash, usize>,
     /// The coins of each node.
     coins: BTreeMap<usize, BTreeMap<OutPoint, OwnedCoin>>,
@@ -68,6 +70,8 @@ impl Wallets {
         }
     }
 
+    /// Records that `tx`, the payment with the number `payment`, spends coins of `node`. The coins
+    /// stay in the wallet, because they may be unspent on another branch.
     pub(super) fn spend(&mut self, node: usize, tx: &Transaction, payment: usize) {
         let coins = self.coins.entry(node).or_default();
         for input in &tx.inputs {
