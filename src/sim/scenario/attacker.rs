@@ -1,4 +1,8 @@
 //! Runs a mining strategy, by having the back end carry blocks to and from the attacker's node.
+//!
+//! An attacker is a node with a strategy. It normally has no network links, so that its blocks stay
+//! private, and this module copies ("carries") blocks directly between it and its honest peers. A
+//! linked attacker, which only the simulator supports, sends and receives blocks over links.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -14,6 +18,7 @@ use crate::model::window::BlockId;
 /// A node that follows a strategy.
 #[derive(Debug, Clone)]
 pub struct Role {
+    /// The node's number, from 1.
     pub node: usize,
     pub kind: Kind,
     /// The nodes whose blocks it sees, and to which it hands its own blocks, without a link's delay.
@@ -25,10 +30,12 @@ pub struct Role {
 /// What an attacker can react to.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Sighting {
+    /// Some node has mined a block.
     Found {
         block: BlockId,
         miner: usize,
     },
+    /// A node has made a block its tip.
     Tip {
         block: BlockId,
         node: usize,
@@ -49,6 +56,7 @@ struct Contact {
     carried: Option<BlockId>,
 }
 
+/// Drives the strategy of one node during a run.
 pub(super) struct Attacker<'a> {
     role: &'a Role,
     /// `None` until the run has started.
@@ -71,7 +79,8 @@ impl<'a> Attacker<'a> {
         Self { role, strategy: None, contacts, published: None, missing: Vec::new() }
     }
 
-    /// Reacts to something that `seen` already includes. Returns the trial that it ended, if any.
+    /// Passes a sighting to the strategy, and carries out its move. `seen` must already include the
+    /// sighting. Returns the outcome of a double-spend attempt (a trial) if one has ended.
     pub(super) fn react(
         &mut self,
         backend: &mut dyn Backend,
@@ -90,8 +99,9 @@ impl<'a> Attacker<'a> {
             Sighting::Learned { block, node } if node == self.role.node => {
                 (Cause::Public, block, None)
             }
-            // No peer sends a block back, so an attacker with links takes a peer's tip only as the
-            // sign that its published block was accepted.
+            // A linked attacker hears of public blocks through `Learned`. No peer sends it its own
+            // block back, so it uses a peer's tip only to see that its published block was
+            // accepted.
             Sighting::Tip { block, .. } if self.role.is_linked && self.published != Some(block) => {
                 return Ok(None);
             }
@@ -151,6 +161,7 @@ impl<'a> Attacker<'a> {
         }
     }
 
+    /// The peers that no partition separates from the attacker.
     fn peers(&self) -> impl Iterator<Item = usize> {
         self.role.peers.iter().copied().filter(|peer| self.contacts[*peer].is_peer)
     }
@@ -161,7 +172,8 @@ impl<'a> Attacker<'a> {
         tips.max_by_key(|(tip, _)| (seen.tree.work(*tip), Reverse(*tip)))
     }
 
-    /// Hands the funding blocks to the attacker, which has no link over which to get them.
+    /// Starts the strategy at the best public tip. Also hands the attacker the blocks that were
+    /// mined before the run to fund the wallets, since it has no link over which to get them.
     pub(super) fn start(
         &mut self,
         config: &LabConfig,
@@ -202,6 +214,7 @@ impl<'a> Attacker<'a> {
         }
     }
 
+    /// Hands `block` and its missing ancestors to every peer that the attacker can reach.
     fn publish(
         &mut self,
         backend: &mut dyn Backend,
@@ -211,6 +224,7 @@ impl<'a> Attacker<'a> {
         let role = self.role;
         self.published = Some(block);
         if role.is_linked {
+            // A transfer from a linked attacker to itself tells the simulator to release the block.
             return backend.carry(seen.hash(block), role.node, role.node);
         }
         for peer in role.peers.iter() {
@@ -265,7 +279,8 @@ impl<'a> Attacker<'a> {
     }
 }
 
-/// A peer may be stopped during a run. The next transfer includes the blocks that this one missed.
+/// Ignores the error of a transfer that failed because `peer` is down, since a peer may be stopped
+/// during a run. The next transfer includes the blocks that it has missed.
 fn tolerate_outage(result: Result<(), LabError>, peer: usize) -> Result<(), LabError> {
     match result {
         Err(LabError::NodeDown(node) | LabError::Rpc { node, .. }) if node == peer => Ok(()),

@@ -1,4 +1,6 @@
-//! Conditions on what has happened in a run, for which steps wait and which assertions check.
+//! Conditions on what has happened in a run. A step can wait for a condition, and an assertion
+//! checks one. A condition consists of a `Metric`, such as a node's height, and bounds on its
+//! value.
 
 use std::fmt::{self, Display};
 
@@ -268,7 +270,8 @@ impl Condition {
         copy
     }
 
-    /// Whether a payment that is in neither a mempool nor a chain for a moment can make it true.
+    /// Whether a reorg can make the condition true for a moment by mistake. A node reports its new
+    /// tip before the payments that return to its mempool, so those payments briefly seem lost.
     pub(super) const fn is_transient(&self) -> bool {
         match self.metric {
             Metric::Reversed => true,
@@ -277,7 +280,8 @@ impl Condition {
         }
     }
 
-    /// Whether it can change when a block that extends the only tip reaches one more node.
+    /// Whether the condition can change merely because a new block reaches one more node. The back
+    /// end must then report each arrival.
     pub(super) const fn follows_arrivals(&self) -> bool {
         match self.metric {
             Metric::Height => self.node.is_some(),
@@ -298,14 +302,17 @@ impl Condition {
         }
     }
 
+    /// Whether `value` is within the bounds.
     fn admits(&self, value: f64) -> bool {
         self.min.is_none_or(|min| value >= min) && self.max.is_none_or(|max| value <= max)
     }
 
+    /// Whether the condition is true now. It is false while the metric has no data.
     pub(super) fn holds(&self, seen: &Observations) -> bool {
         self.measure(seen).is_some_and(|value| self.admits(value))
     }
 
+    /// Evaluates the condition as an assertion.
     pub(super) fn check(&self, seen: &Observations) -> Check {
         let value = self.measure(seen);
         Check {
@@ -345,6 +352,7 @@ pub(super) struct PendingConditions<'a> {
     conditions: &'a [Condition],
     /// Whether they can change only together with [`Observations::revision`].
     follows_revision: bool,
+    /// The revision at which the conditions were last measured, if `follows_revision` is set.
     checked_at: Option<Revision>,
     /// The first condition that did not hold at the last update.
     pub(super) unmet: Option<&'a Condition>,

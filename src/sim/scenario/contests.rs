@@ -1,4 +1,7 @@
 //! Counts how a selfish miner's blocks competed with honest blocks.
+//!
+//! The blocks arrive in cycles. A cycle consists of the blocks between two moments at which all
+//! miners agree on the tip, so no contest spans two cycles.
 
 use super::cycles::Mined;
 use super::roster::Roster;
@@ -29,14 +32,18 @@ pub(crate) struct Contests {
 }
 
 impl Contests {
+    /// The measured γ: the fraction of the ties in which the honest miner built on the selfish
+    /// block.
     pub(crate) const fn gamma(&self) -> Sample {
         Sample::proportion(self.ties_won, self.ties)
     }
 
+    /// Counts the contests of one cycle, whose blocks are in the order of their times.
     pub(super) fn add(&mut self, cycle: &[Mined], roster: &Roster) {
         let lowest = cycle.iter().map(|block| block.height).min().unwrap_or(0);
         self.heights.clear();
         for block in cycle {
+            // Entry 0 stays empty, so that the lowest height also has an entry below it.
             let index = (block.height - lowest) as usize + 1;
             if index >= self.heights.len() {
                 self.heights.resize(index + 1, AtHeight::default());
@@ -49,6 +56,7 @@ impl Contests {
                 continue;
             }
             self.late_honest += usize::from(here.has_honest);
+            // The first block at this height decides a tie at the height below.
             let is_first = !here.has_honest && here.selfish.is_none();
             if is_first && below.has_honest && below.selfish.is_some() {
                 self.ties += 1;

@@ -2,6 +2,9 @@
 //!
 //! The blocks of one fork share their fate, so they are not independent samples. What follows a
 //! moment of agreement does not depend on what came before it, so the cycles are independent.
+//!
+//! A find is the event that a miner finds a block. An attacker is a node with a mining strategy,
+//! which may withhold its blocks.
 
 use std::cmp::Ordering;
 
@@ -29,6 +32,7 @@ pub struct Mined {
     pub(crate) work: u64,
     /// The block's position on its stale branch, from 1. It is 0 in the main chain.
     pub(crate) stale_depth: u32,
+    /// Whether all miners agree on the tip after this find, which makes it the last of its cycle.
     pub(crate) ends_cycle: bool,
 }
 
@@ -38,7 +42,8 @@ impl Mined {
     }
 }
 
-/// Returns the finds as they stand if `best` is the best tip.
+/// Determines which of the found blocks are stale, and where the cycles end, if `best` is the tip
+/// of the main chain. `finds` must be in the order of their times.
 pub(crate) fn classify(
     tree: &Tree,
     finds: &[Find],
@@ -72,17 +77,20 @@ pub(crate) fn classify(
     mined
 }
 
-/// A cycle ends after a find if one block of the main chain is then higher than all others, and every
-/// later block descends from it.
+/// Sets `ends_cycle`. A cycle ends after a find if one block of the main chain is then higher than
+/// all others, and every later block descends from it.
 fn mark_cycle_ends(mined: &mut [Mined], roster: &Roster) {
     // For each find, the lowest height at which the ancestors of a later one join the main chain.
     let mut lowest_later = vec![u32::MAX; mined.len()];
     for (index, block) in mined.iter().enumerate().skip(1).rev() {
+        // The height of the nearest ancestor in the main chain: the parent of a main-chain block,
+        // or the fork point of a stale one.
         let join = block.height.saturating_sub(block.stale_depth.max(1));
         lowest_later[index - 1] = lowest_later[index].min(join);
     }
 
-    // From the last public find on, nothing shows whether an attacker's blocks were private.
+    // No cycle ends at or after the last honest find. Only a later honest block could show whether
+    // an attacker's blocks were still private at that time.
     let last_public = mined.iter().rposition(|block| !roster.is_attacker(block.miner));
     let decided = &mut mined[..last_public.unwrap_or(0)];
 

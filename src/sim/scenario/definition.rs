@@ -19,7 +19,7 @@ use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, LabConfig};
 use crate::model::topology::Topology;
 
-/// A validated scenario.
+/// A validated scenario: a network of nodes, a timeline of steps, and assertions about the result.
 #[derive(Debug, Clone)]
 pub struct Scenario {
     pub source: Source,
@@ -28,17 +28,18 @@ pub struct Scenario {
     /// The file's parameters and the other keys that `--set` has changed, with their values.
     pub parameters: serde_json::Map<String, serde_json::Value>,
     pub config: LabConfig,
-    /// In the order of their nodes.
+    /// The nodes that have a mining strategy, in the order of their numbers.
     pub attackers: Vec<Role>,
     pub steps: Vec<Step>,
     pub(super) end: End,
     pub(super) assertions: Vec<Condition>,
-    /// The number of finds that take the place of random ones, if they are given.
+    /// If the times and miners of the blocks come from a list instead of being random, its length.
     pub given_finds: Option<u32>,
     /// Whether another seed gives other links or regions.
     pub has_random_network: bool,
     /// The topology, if it follows from the number of nodes because the file names none.
     pub default_topology: Option<Topology>,
+    /// The CSV files that the scenario names, and the warnings from loading it.
     pub inputs: Inputs,
 }
 
@@ -54,6 +55,7 @@ impl Scenario {
         Self::from_source(&Source::find(name_or_path)?, overrides, programs, backend)
     }
 
+    /// Like `load`, for a text that has been read already.
     pub fn from_source(
         source: &Source,
         overrides: &[(String, String)],
@@ -82,7 +84,8 @@ impl Scenario {
         Roster::new(&self.attacker_nodes(), &self.config.groups)
     }
 
-    /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
+    /// Prepares the scenario for attached nodes, which are already running outside the lab on
+    /// `chain`. Fails with the reason if it cannot run on them.
     pub fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
         if let Some(reason) = self.obstacle_to_attaching(chain) {
             return Err(LabError::invalid(format!(
@@ -195,14 +198,16 @@ impl Scenario {
         self.actions().all(|action| matches!(action, Action::Traffic { .. }))
     }
 
-    /// Whether `gamma` decides ties. Only the next finder then changes sides, so the reorgs of the nodes
-    /// are not those of a network with that γ.
+    /// Whether the scenario's `gamma` (γ), rather than the network's delays, decides the ties that
+    /// an attacker forces. The simulator then moves only the miner of the next block to the
+    /// attacker's side, so the nodes' reorgs differ from those of a network that really has that γ.
     pub(crate) fn has_given_ties(&self) -> bool {
         self.config.model.gamma.is_some() && self.attackers.iter().any(|role| !role.kind.is_race())
     }
 
-    /// The least depth of the reorg events that a given `gamma` does not distort. A single selfish miner
-    /// goes on to win every tie of several blocks, so only its ties of one block add events.
+    /// The least depth at which the count of reorg events is valid despite `has_given_ties`. It is
+    /// 0 if all counts are valid, and `u32::MAX` if none is. A single selfish miner goes on to win
+    /// every tie of several blocks, so it distorts only the events of depth 1.
     pub(crate) fn least_reorg_depth(&self) -> u32 {
         if !self.has_given_ties() {
             return 0;
@@ -213,7 +218,7 @@ impl Scenario {
         }
     }
 
-    /// Whether `[end]` stops a run at this number of trials.
+    /// Whether `[end]` stops a run after this number of double-spend attempts (trials).
     pub(crate) fn ends_at_trial(&self, trials: usize) -> bool {
         self.end.counts.contains(&(Metric::Trials, trials as u32))
     }

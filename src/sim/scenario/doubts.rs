@@ -1,4 +1,7 @@
-//! Finds what is ambiguous or ineffective in a valid scenario. An experiment rejects such a scenario.
+//! Finds what is ambiguous or has no effect in a scenario that is otherwise valid.
+//!
+//! Such a finding is called a doubt. An experiment rejects a scenario with a doubt, because its
+//! results would mislead. A live lab still plays it.
 
 use super::condition::Metric;
 use super::definition::Scenario;
@@ -6,7 +9,8 @@ use super::strategy::Kind;
 use crate::model::chain::Retargeting;
 
 impl Scenario {
-    /// Says why the results would not be those that the scenario asks for, with the remedy.
+    /// Returns the first doubt: why the results would not be those that the scenario asks for, and
+    /// the remedy.
     pub fn validity_warning(&self) -> Option<String> {
         self.inputs
             .doubts
@@ -17,6 +21,7 @@ impl Scenario {
             .or_else(|| self.earlier_limit())
     }
 
+    /// Finds a condition that counts reorgs although `gamma` decides the ties, which distorts them.
     fn distorted_reorgs(&self) -> Option<String> {
         (self.has_given_ties() && self.uses_metric(Metric::Reorgs)).then(|| {
             "a condition counts reorgs, but a given `gamma` causes other reorgs than a network \
@@ -70,13 +75,16 @@ impl Scenario {
         ))
     }
 
-    /// Whether `other` has another block time, which would have no effect if the finds were given.
+    /// Whether `other` differs in its block time, and that difference would have no effect if the
+    /// times and miners of the blocks (the finds) came from a file.
     pub fn finds_hide_block_time(&self, other: &Self) -> bool {
         self.config.block_time != other.config.block_time
             && self.config.retargeting == Retargeting::None
     }
 
-    /// Whether `other` has other shares, which would have no effect if the finds were given.
+    /// Whether `other` differs in the nodes' shares of the hash rate, and that difference would
+    /// have no effect if the finds came from a file. A strategy that reads its share is still
+    /// affected.
     pub fn finds_hide_shares(&self, other: &Self) -> bool {
         let nodes = &self.config.nodes;
         let others = &other.config.nodes;

@@ -1,4 +1,8 @@
-//! What each miner has earned and lost, with the cycles as independent samples.
+//! What each miner has earned and lost: its main-chain blocks and its stale blocks.
+//!
+//! The blocks are counted per cycle. A cycle consists of the blocks between two moments at which
+//! all miners agree on the tip. Cycles are independent, so they serve as the samples for confidence
+//! intervals. To bound the memory, cycles with the same numbers of blocks share one counter.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -8,7 +12,8 @@ use super::roster::Roster;
 use crate::model::chain::BITCOIN_PERIOD;
 use crate::statistics::{Flow, Moments, Sample};
 
-/// The part of a run before Bitcoin's first retarget, and the rest. A cycle belongs where it begins.
+/// The part of a run before Bitcoin's first retarget, or the rest. A cycle belongs to the phase of
+/// its first block.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Phase {
     BeforeRetarget,
@@ -49,6 +54,7 @@ struct Account {
     pending_main: usize,
 }
 
+/// The accounts of all miners, and the totals of all cycles.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Earnings {
     /// Indexed by [`Roster::miner`].
@@ -62,6 +68,7 @@ pub(crate) struct Earnings {
 }
 
 impl Earnings {
+    /// Returns the miner's account, which is created on first use.
     fn account(&mut self, miner: usize) -> &mut Account {
         if miner >= self.accounts.len() {
             self.accounts.resize_with(miner + 1, Account::default);
@@ -108,7 +115,7 @@ impl Earnings {
         }
     }
 
-    /// Adds a time without a find to the last phase.
+    /// Adds the seconds between the last block and the end of mining to the run's last phase.
     pub(super) fn add_unfinished(&mut self, seconds: f64) {
         let has_retargeted = self.durations[Phase::AfterRetarget as usize].mean().is_some();
         let phase = if has_retargeted { Phase::AfterRetarget } else { Phase::BeforeRetarget };
@@ -140,8 +147,9 @@ impl Earnings {
         )
     }
 
-    /// Returns the hits per main-chain block. `cycles` has the hits and the main-chain blocks of each
-    /// kind of cycle, and how often it has occurred. All cycles that it omits have no hits.
+    /// Returns the rate of some event (a hit) per main-chain block. Each item of `cycles` is
+    /// `([hits, main-chain blocks], number of such cycles)`. The run's other cycles are added with
+    /// no hits.
     pub(super) fn per_main_block(&self, cycles: impl Iterator<Item = ([usize; 2], u64)>) -> Sample {
         let mut omitted = self.other_cycles.clone();
         *omitted.entry(1).or_default() += self.single_cycles;

@@ -9,7 +9,7 @@ use crate::model::action::Action;
 use crate::model::chain::Retargeting;
 use crate::model::values::Factor;
 
-/// The blocks that are assumed for a wait whose length does not follow from its condition.
+/// The number of blocks assumed for a step whose condition does not say how long it will wait.
 const UNKNOWN_WAIT: f64 = 20.0;
 /// Maximum number of blocks in a simulated run. A block's number has 32 bits.
 const MAX_SIMULATED_BLOCKS: u64 = 4_000_000_000;
@@ -92,6 +92,7 @@ impl Scenario {
     fn blocks_for(&self, metric: Metric, value: f64) -> Option<f64> {
         let per_block = match metric {
             Metric::Blocks => 1.0,
+            // At worst, none of the attackers' blocks adds to the height.
             Metric::Height => 1.0 - self.attackers.iter().map(|role| self.share(role)).sum::<f64>(),
             Metric::Trials => self.attackers.iter().map(|role| self.trials_per_block(role)).sum(),
             _ => return None,
@@ -99,11 +100,13 @@ impl Scenario {
         Some(1.0 / per_block * value)
     }
 
+    /// The attacker's fraction of the hash rate.
     fn share(&self, role: &Role) -> f64 {
         self.config.nodes[role.node - 1].share
     }
 
-    /// The trials that an attacker finishes for each block of the network. Only a race has trials.
+    /// The double-spend attempts (trials) that an attacker finishes for each block of the network.
+    /// Only the `race` strategy has trials.
     fn trials_per_block(&self, role: &Role) -> f64 {
         let Kind::Race { confirmations, give_up } = role.kind else {
             return 0.0;
@@ -115,6 +118,8 @@ impl Scenario {
         // the attacker wins or gives up.
         let premining = 1.0 / share;
         let confirming = f64::from(confirmations) / (1.0 - share);
+        // The walk lasts about its distance divided by its drift. With little drift, the square of
+        // the distance is the better estimate.
         let walk = (depth / (1.0 - 2.0 * share).abs()).min(depth * depth);
         1.0 / (premining + confirming + walk)
     }

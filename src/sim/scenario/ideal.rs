@@ -1,21 +1,27 @@
-//! What an attacker would have achieved with a run's sequence of finds, if every block arrived at once.
-//! This has the run's luck and none of its delays, so the difference measures the effect of the delays.
+//! Computes what an attacker would have achieved if every block had arrived at once.
+//!
+//! The models here are given only the order in which the attacker and the honest miners found their
+//! blocks in a real run. They thus have the same luck as that run and none of its delays, so the
+//! difference between the results measures the effect of the delays.
 
 /// Eyal and Sirer's state machine of a selfish miner.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IdealSelfish {
     /// The attacker's private blocks. It is 0 during a tie.
     lead: u32,
+    /// Whether a published block of the attacker is competing with an honest block.
     is_tie: bool,
     /// The blocks of the main chain, without the attacker's lead.
     main_blocks: u64,
     /// The main-chain blocks that are the attacker's for certain.
     attacker_blocks: u64,
-    /// The main-chain blocks that are the attacker's with probability γ.
+    /// The ties that an honest block has decided. The attacker's block has won each with
+    /// probability γ, the fraction of the honest hash rate that mines on it.
     tied_blocks: u64,
 }
 
 impl IdealSelfish {
+    /// Advances by one block, which the attacker or an honest miner has found.
     pub(super) const fn add(&mut self, is_attacker: bool) {
         match (is_attacker, self.is_tie) {
             (true, false) => self.lead += 1,
@@ -66,14 +72,17 @@ impl IdealSelfish {
     }
 }
 
-/// The trials of the race attack.
+/// Repeated double-spend attempts (trials) without delays.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IdealRace {
+    /// The honest blocks that the merchant waits for. No trial ends before they are found.
     confirmations: u32,
+    /// The attacker loses a trial when it is this many blocks behind.
     give_up: u32,
     /// Each side's blocks in the current trial, which begins with the attacker's first block.
     attacker_blocks: u32,
     honest_blocks: u32,
+    /// The number of finished trials.
     trials: usize,
     won: usize,
 }
@@ -83,6 +92,7 @@ impl IdealRace {
         Self { confirmations, give_up, ..Self::default() }
     }
 
+    /// Advances by one block, which the attacker or an honest miner has found.
     pub(super) fn add(&mut self, is_attacker: bool) {
         self.attacker_blocks += u32::from(is_attacker);
         self.honest_blocks += u32::from(!is_attacker && self.attacker_blocks > 0);

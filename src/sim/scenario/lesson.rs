@@ -1,5 +1,9 @@
-//! What the audience of a scenario sees. A caption appears only while its assertions hold;
-//! otherwise the lesson says what differs, what it waits for, or why it has stopped.
+//! What the audience of a scenario sees. A lesson is a scenario with captions, which explain its
+//! steps and wait for the Next button.
+//!
+//! A caption has claims: conditions that must be true for its text to be correct. It appears only
+//! while they hold. Otherwise the lesson says what differs, what it waits for, or why it has
+//! stopped.
 
 use super::condition::{Condition, Metric};
 use super::observations::Observations;
@@ -11,16 +15,18 @@ use crate::model::backend::Backend;
 use crate::model::caption::{LessonStatus, Resolution};
 use crate::model::event::Event;
 
-/// The seconds that a wait or a false assertion lasts before the audience is informed, and between
-/// two such messages. A block on its way makes many assertions false for a moment.
+/// The seconds for which a wait or a false claim must last before the audience is told, and the
+/// least time between two such messages. A block in flight makes many claims false for a moment.
 const GRACE_PERIOD: f64 = 1.0;
 
-/// What the player is doing between two captions.
+/// What the scenario is doing between two captions.
 #[derive(Clone, Copy)]
 pub(super) enum Activity<'a> {
     /// The player lets this many seconds pass.
     Pause(u64),
+    /// The next step waits for this condition.
     Until(&'a Condition),
+    /// This action is in progress.
     Action(&'a Action),
     /// An action needs the node with this number, which is not running.
     Node(usize),
@@ -47,19 +53,21 @@ struct Report {
 pub(super) struct Lesson<'a> {
     /// The number of the current caption, from 1.
     step: usize,
+    /// The number of captions in the lesson.
     steps: usize,
     shown: Option<Shown<'a>>,
     /// The previous caption's question with its answer, which the current caption reveals.
     resolution: Option<Box<Resolution>>,
     /// The latest caption event.
     logged: Option<Event>,
-    /// When the audience last saw what the scenario says, or received a message instead.
-    since: f64,
+    /// The back end's time, in seconds, at which the audience's view was last up to date.
+    /// `GRACE_PERIOD` counts from here.
+    last_update: f64,
 }
 
 impl<'a> Lesson<'a> {
     pub(super) fn new(steps: usize, now: f64) -> Self {
-        Self { steps, since: now, ..Self::default() }
+        Self { steps, last_update: now, ..Self::default() }
     }
 
     /// Moves on to the next caption, which [`Self::present`] logs.
@@ -80,7 +88,7 @@ impl<'a> Lesson<'a> {
         });
         self.step += 1;
         self.shown = Some(Shown { caption, claims });
-        self.since = backend.now();
+        self.last_update = backend.now();
     }
 
     /// Logs the current caption if its claims hold. Otherwise, after a moment, it reports the first
@@ -109,10 +117,10 @@ impl<'a> Lesson<'a> {
                 resolution: self.resolution.clone(),
             };
             self.publish(backend, event);
-            self.since = backend.now();
+            self.last_update = backend.now();
             return true;
         };
-        if backend.now() - self.since >= GRACE_PERIOD {
+        if backend.now() - self.last_update >= GRACE_PERIOD {
             let text = format!(
                 "This step assumes that {}. {} You can change the network by hand, or restart \
                  the lesson.",
@@ -138,7 +146,7 @@ impl<'a> Lesson<'a> {
             }
             self.publish(backend, event);
         }
-        self.since = backend.now();
+        self.last_update = backend.now();
     }
 
     /// Says what the player is waiting for, if it has waited for a while.
@@ -148,7 +156,7 @@ impl<'a> Lesson<'a> {
         activity: Activity<'_>,
         seen: &Observations,
     ) {
-        if backend.now() - self.since < GRACE_PERIOD || self.step == self.steps {
+        if backend.now() - self.last_update < GRACE_PERIOD || self.step == self.steps {
             return;
         }
         let text = match activity {
@@ -186,6 +194,7 @@ impl<'a> Lesson<'a> {
         true
     }
 
+    /// Shows a message in place of the current caption.
     fn report(&mut self, backend: &mut dyn Backend, report: Report) {
         let event = Event::Caption {
             title: report.title.to_owned(),
@@ -208,7 +217,7 @@ impl<'a> Lesson<'a> {
         if self.logged.as_ref() != Some(&event) {
             backend.emit(event.clone());
             self.logged = Some(event);
-            self.since = backend.now();
+            self.last_update = backend.now();
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The Next button, which the player enables at a caption and any thread may press.
+/// The Next button of a lesson. The thread that plays the scenario enables it when it shows a
+/// caption, and continues once any thread has pressed it.
 #[derive(Debug, Default)]
 pub struct NextButton {
     is_enabled: AtomicBool,
@@ -25,7 +26,7 @@ impl NextButton {
         self.has_been_enabled.load(Ordering::SeqCst)
     }
 
-    /// Returns false if the button was not enabled.
+    /// Presses the button, which disables it. Returns false if it was not enabled.
     pub fn press(&self) -> bool {
         self.is_enabled.swap(false, Ordering::SeqCst)
     }

@@ -3,6 +3,11 @@
 //! Only the blocks are kept one by one, and only until a back end says that they are final. They
 //! then go into a `Tally`. Arrivals, of which there is one per block and node, are reduced to
 //! their distribution.
+//!
+//! A back end is either real nodes, which deliver `Record`s, or the simulator, which also delivers
+//! the more compact `ChainEvent`s. A find is the event that a miner finds a block. A cycle consists
+//! of the finds between two moments at which all miners agree on the tip; it is settled when it
+//! moves into the tally. A public node is one without a mining strategy.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -46,6 +51,7 @@ pub(crate) struct BlockSize {
     pub(crate) transactions: usize,
 }
 
+/// What is known about a block, besides its place in the tree.
 #[derive(Debug)]
 pub struct Block {
     pub transactions: usize,
@@ -55,6 +61,7 @@ pub struct Block {
     is_setup: bool,
     /// Whether its delays are measured.
     is_sampled: bool,
+    /// Who mined it and when. It is `None` for a setup block, and until the miner has reported it.
     find: Option<Find>,
 }
 
@@ -90,6 +97,7 @@ impl Reorgs {
     }
 }
 
+/// The totals of one node.
 #[derive(Debug, Default)]
 pub struct Node {
     pub name: String,
@@ -106,6 +114,7 @@ pub(super) struct Revision {
     best_tip: Option<BlockId>,
 }
 
+/// The state of a run so far, from which conditions and results are computed.
 #[derive(Debug, Default)]
 pub struct Observations {
     pub(crate) tree: Tree,
@@ -116,6 +125,7 @@ pub struct Observations {
     records: usize,
     /// The finds that are not in `settled`, in the order of their times.
     finds: Vec<Find>,
+    /// The statistics of the cycles that are final.
     settled: Tally,
     /// The number of blocks found during the run.
     pub found: usize,
@@ -149,6 +159,7 @@ pub struct Observations {
     pub(crate) arrival_delays: Histogram,
     /// From a block's find until each other node had validated it and mined on it.
     pub(crate) switch_delays: Moments,
+    /// The number of double-spend attempts that the `race` strategy has finished.
     pub trials: usize,
     pub(crate) trials_won: usize,
 }
@@ -168,6 +179,7 @@ impl Observations {
         self.settled.ideal_race = Some(IdealRace::new(confirmations, give_up));
     }
 
+    /// Updates the observations with the next record of the run.
     pub fn apply(&mut self, record: &Record) {
         self.records += 1;
         self.network.apply(&record.event);
@@ -264,6 +276,8 @@ impl Observations {
         &mut self.nodes[number - 1]
     }
 
+    /// Adds a block from a record to the tree, and links it to its parent and to any children that
+    /// were reported before it.
     fn add_reported(&mut self, hashes: Hashes, height: u32, work: u64) -> BlockId {
         let parent = self.id(&hashes.parent);
         let block = self.tree.add(parent, height, work);
@@ -357,7 +371,7 @@ impl Observations {
         }
     }
 
-    /// The finds that have not been settled, as they stand now.
+    /// The finds that have not been settled, classified as stale or not by the current best tip.
     pub fn unsettled(&self) -> Vec<Mined> {
         classify(&self.tree, &self.finds, self.best_tip(), &self.roster)
     }
@@ -412,6 +426,7 @@ impl Observations {
         block.is_some_and(|block| block.is_setup)
     }
 
+    /// The hash of a block: the reported one, or for a simulated block one derived from the seed.
     pub fn hash(&self, block: BlockId) -> BlockHash {
         match self.reported.hashes.get(block) {
             Some(hashes) => hashes.block,
@@ -434,6 +449,7 @@ impl Observations {
         self.node(number).map_or("", |node| &node.name)
     }
 
+    /// All nodes with their numbers, from 1.
     pub fn numbered(&self) -> impl Iterator<Item = (usize, &Node)> {
         (1..).zip(&self.nodes)
     }
@@ -460,6 +476,7 @@ impl Observations {
         }
     }
 
+    /// Whether the difficulty can change. Only a run on such a chain reports its initial work.
     pub(crate) const fn retargets(&self) -> bool {
         self.first_work.is_some()
     }
@@ -478,6 +495,7 @@ impl Observations {
         };
         let work = match self.tree.parent(tip) {
             Some(parent) => self.tree.work(tip) - self.tree.work(parent),
+            // The parent has been settled and dropped, so the tally supplies the work.
             None => self.settled.growth.points().last().map_or(0, |last| last.work),
         };
         self.difficulty(work)

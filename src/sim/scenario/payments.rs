@@ -1,4 +1,7 @@
 //! The payments of a run: which blocks contain them, and which nodes have them.
+//!
+//! A block is final, or settled, once no reorg can affect it any more. It is then forgotten, and
+//! its payments keep only its height.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -10,6 +13,7 @@ use crate::model::event::Event;
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
 
+/// What is known about one transaction.
 #[derive(Debug, Default)]
 pub(super) struct Payment {
     /// The blocks that contain it, on any branch.
@@ -18,12 +22,12 @@ pub(super) struct Payment {
     final_height: Option<u32>,
     /// The nodes that have had it in their mempool or in a block.
     pub(super) seen_by: BTreeSet<usize>,
-    /// A payment that replaces this one has the same first input.
+    /// The first coin that it spends. A payment that replaces this one has the same first input.
     first_input: Option<String>,
     /// The nodes that have it in their mempool.
     mempools: BTreeSet<usize>,
-    /// The nodes that have removed it from their mempool for a block. Their `tip` record may follow
-    /// later.
+    /// The nodes that have removed it from their mempool because a block confirmed it. Such a node
+    /// may report that block as its tip only later, and the payment must not seem lost until then.
     confirming: BTreeSet<usize>,
 }
 
@@ -44,23 +48,28 @@ struct Transfer {
     satoshis: u64,
 }
 
-/// Where the recipient of a payment has it.
+/// The state of a payment at its recipient's node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Receipt {
+    /// The recipient has never had it.
     Unseen,
     Mempool,
     Chain,
+    /// The recipient has had it, but now it is in neither its mempool nor its chain.
     Lost,
-    /// It is lost, but the recipient has a payment from the same coins that pays as much.
+    /// It is lost only because of a fee bump: the recipient has a replacement that pays as much.
     Bumped,
 }
 
+/// All transactions of a run, as the events of the nodes describe them.
 #[derive(Debug, Default)]
 pub(super) struct Payments {
     by_txid: HashMap<Txid, Payment>,
+    /// The payments of `pay` actions, by the number of the sending node.
     by_sender: HashMap<usize, Vec<Transfer>>,
     /// The payments of each unsettled block that has any.
     by_block: HashMap<BlockId, Vec<Txid>>,
+    /// The payments to which the scenario has given a label.
     labels: HashMap<String, Txid>,
 }
 
@@ -100,12 +109,15 @@ impl Payments {
         self.by_block.entry(block).or_default().push(txid);
     }
 
+    /// Records that `node` has seen the payments in `block`.
     pub(super) fn on_block_seen(&mut self, block: BlockId, node: usize) {
         for txid in self.by_block.get(&block).into_iter().flatten() {
             self.by_txid.entry(*txid).or_default().seen_by.insert(node);
         }
     }
 
+    /// Forgets that `node` was confirming payments, since the reorg may have disconnected their
+    /// blocks.
     pub(super) fn on_reorg(&mut self, node: usize) {
         for payment in self.by_txid.values_mut() {
             payment.confirming.remove(&node);

@@ -2,11 +2,15 @@
 //!
 //! All reorgs of public nodes that fork at one height are one event, and the deepest of them gives its
 //! depth. Each block of the main chain thus stands for at most one event.
+//!
+//! Public nodes are those without a mining strategy. For the confidence intervals, the events are
+//! counted per cycle: the blocks between two moments at which all miners agree on the tip.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The rate of events is measured for each of these minimum depths. Every run uses all of them, or
-/// pooling would leave out the repeats without a deep event.
+/// The rate of events is measured for each of these minimum depths. Every run reports all of them,
+/// even with a count of 0. Otherwise the combined rate of repeated runs would leave out the runs
+/// without a deep event, and be too high.
 const DEPTHS: [u32; 10] = [1, 2, 3, 4, 5, 6, 10, 20, 50, 100];
 
 #[derive(Debug, Clone, Copy)]
@@ -15,18 +19,20 @@ struct ReorgEvent {
     depth: u32,
 }
 
+/// The reorg events of a run. An event is open, and can still deepen, until its cycle ends.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReorgEvents {
     /// The events whose cycle has not been added yet, the lowest first.
     open: VecDeque<ReorgEvent>,
     /// The number of closed events, by their depth.
     pub(crate) by_depth: BTreeMap<u32, usize>,
-    /// For each of [`DEPTHS`]: the number of cycles, by their events and their main-chain blocks.
+    /// For each of `DEPTHS`, a histogram of the cycles that have an event of at least that depth.
+    /// The key is `[such events, main-chain blocks]` of a cycle, and the value counts those cycles.
     cycles: [BTreeMap<[usize; 2], u64>; DEPTHS.len()],
 }
 
 impl ReorgEvents {
-    /// Adds the reorg of one node.
+    /// Adds the reorg of one node, which has disconnected `depth` blocks above `fork_height`.
     pub(super) fn add(&mut self, fork_height: u32, depth: u32) {
         let previous = self.open.iter().rposition(|event| event.fork_height <= fork_height);
         match previous.map(|index| &mut self.open[index]) {
@@ -54,7 +60,7 @@ impl ReorgEvents {
         }
     }
 
-    /// Each of [`DEPTHS`] with the cycles that have such an event.
+    /// Each of `DEPTHS` with its histogram of cycles, as the field `cycles` describes it.
     pub(super) fn cycles(&self) -> impl Iterator<Item = (u32, &BTreeMap<[usize; 2], u64>)> {
         DEPTHS.into_iter().zip(&self.cycles)
     }

@@ -1,4 +1,5 @@
-//! Scenarios whose blocks come from a list of finds, and are not found at random.
+//! Scenarios whose blocks are not found at random, but come from a list of finds. A find gives the
+//! time and the miner of one block.
 
 use std::time::Duration;
 

@@ -1,9 +1,12 @@
-//! Which nodes have a strategy, and which nodes the results count as one miner.
+//! Says which nodes are attackers, that is, have a mining strategy, and which nodes the results
+//! count as one miner. All nodes of a group are one miner, and every other node is a miner of its
+//! own.
 
 use std::sync::Arc;
 
 use crate::model::config::NodeGroup;
 
+/// Lookup tables by node number, which are cheap to clone. Nodes are numbered from 1.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Roster {
     /// Indexed by node number, up to the last attacker.
@@ -13,6 +16,8 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
+    /// `attackers` holds node numbers. `groups` must be in the order of their nodes, and not
+    /// overlap.
     pub(crate) fn new(attackers: &[usize], groups: &[NodeGroup]) -> Self {
         let mut is_attacker = vec![false; attackers.iter().max().map_or(0, |last| last + 1)];
         for node in attackers {
@@ -41,11 +46,12 @@ impl Roster {
         self.is_attacker.get(node) == Some(&true)
     }
 
-    /// A small number that the nodes of a group share, and that no other node has.
+    /// Returns the index of the node's miner. The nodes of a group share one index.
     #[inline]
     pub(super) fn miner(&self, node: usize) -> usize {
         match (self.miners.get(node), self.miners.last()) {
             (Some(miner), _) => *miner as usize,
+            // Each node after the last group is a miner of its own.
             (None, Some(last)) => *last as usize + 1 + node - self.miners.len(),
             (None, None) => node,
         }

@@ -26,7 +26,8 @@ impl Source {
         Some(Self { name: (*name).to_owned(), text: (*text).into() })
     }
 
-    /// A built-in name takes precedence, since results are often in a directory of that name.
+    /// Returns the built-in scenario of this name, or else reads the file at this path. The
+    /// built-in name comes first, because a directory of results often has the same name.
     pub fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
         if let Some(source) = Self::built_in(name_or_path) {
             return Ok(source);

@@ -1,4 +1,8 @@
-//! The statistics of a run's blocks, which are added up one cycle after another in bounded memory.
+//! The statistics of a run's blocks, which are added up in bounded memory.
+//!
+//! A find is the event that a miner finds a block, whether or not that block later becomes stale.
+//! The finds are added one cycle at a time. A cycle ends when all miners agree on the tip, which
+//! makes the cycles independent samples. An attacker is a node with a mining strategy.
 
 use super::contests::Contests;
 use super::cycles::{Mined, cycles};
@@ -9,7 +13,7 @@ use super::reorg_events::ReorgEvents;
 use super::roster::Roster;
 use crate::statistics::{Histogram, Moments, Sample};
 
-/// Maximum number of points of a [`Growth`]. It is even.
+/// Maximum number of points of a `Growth`. It must be even, so that halving keeps the last point.
 const GROWTH_POINTS: usize = 400;
 /// After this many finds, the histogram of the intervals takes one in [`INTERVAL_STRIDE`], because the
 /// logarithm is slow. Only a plot uses the histogram.
@@ -18,7 +22,7 @@ const INTERVAL_STRIDE: u64 = 16;
 /// 2^64 divided by the golden ratio, which mixes the bits of the checksum.
 const CHECKSUM_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The blocks that had been found at some time.
+/// The numbers of blocks that had been found by `time`, which is in seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct GrowthPoint {
     pub(crate) time: f64,
@@ -34,6 +38,7 @@ pub(crate) struct GrowthPoint {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Growth {
     points: Vec<GrowthPoint>,
+    /// The totals after the latest find.
     last: GrowthPoint,
     /// The number of finds from one point to the next, minus one. That number is a power of two.
     stride_mask: u64,
@@ -49,6 +54,7 @@ impl Growth {
             self.last.attacker_blocks += u64::from(is_attacker);
             self.last.work = block.work;
         }
+        // Keep a point only if the number of finds is a multiple of the stride.
         if self.found() & self.stride_mask != 0 {
             return;
         }
@@ -86,6 +92,7 @@ impl CycleSummary {
     const PLAIN: Self = Self { found: 1, main: 1, attacker_main: 0 };
 }
 
+/// All statistics of the blocks that have been added so far.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
     roster: Roster,
@@ -103,10 +110,13 @@ pub struct Tally {
     pub(super) last_time: f64,
     pub(crate) contests: Contests,
     pub(crate) reorg_events: ReorgEvents,
+    /// What a selfish miner would have earned from the same finds without network delays.
     pub(crate) ideal_selfish: IdealSelfish,
-    /// Set if the only attacker races.
+    /// The same for double-spend attempts. If the only attacker has the `race` strategy, this is
+    /// set and is updated in place of `ideal_selfish`.
     pub(crate) ideal_race: Option<IdealRace>,
     pub(crate) growth: Growth,
+    /// The blocks that the report draws.
     pub(crate) excerpt: Excerpt,
     /// A checksum of the time, the miner and the parent of every block.
     pub checksum: u64,
@@ -140,6 +150,7 @@ impl Tally {
         self.earnings.add_unfinished(seconds);
     }
 
+    /// Adds `times` cycles like `cycle` to `stale_rate` and `revenue`.
     fn add_to_samples(&mut self, cycle: CycleSummary, times: u64) {
         self.stale_rate.add_cycles(cycle.found - cycle.main, cycle.found, times);
         if self.roster.has_attackers() {

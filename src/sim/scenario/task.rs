@@ -1,4 +1,7 @@
-//! A step that waits for the learner, and how far each learner has got with it.
+//! Tasks: steps of a lesson that wait until the learner has met some goals, such as mining a block.
+//!
+//! A task can name one node as its `learner`. In a class, each student has a node of their own,
+//! which takes the place of that node in the goals, and makes progress separately.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +18,17 @@ const CHECK_INTERVAL: f64 = 0.1;
 /// its new tip before the payments that have returned to its mempool.
 const SETTLING_TIME: f64 = 1.0;
 
+/// A validated task.
 #[derive(Debug, Clone)]
 pub(super) struct Task {
     /// The goals must be met one after the other.
     pub(super) goals: Vec<Condition>,
+    /// What the dashboard needs to present the task.
     pub(super) terms: TaskTerms,
 }
 
-/// Describes a goal. A student's control follows from the condition, so a file need not name it.
+/// Describes a goal for the dashboard. If the condition is about the `learner` node, this includes
+/// the control (such as Mine or Pay) with which a student can meet it.
 pub(super) fn describe_goal(
     condition: &Condition,
     name: Option<String>,
@@ -59,11 +65,12 @@ fn control_for(condition: &Condition) -> Option<Control> {
     }
 }
 
+/// The progress of one learner.
 #[derive(Debug, Default)]
 struct Learner {
     /// The number of goals that the learner has met.
     met: usize,
-    /// Since when the next goal has held.
+    /// The time since which the next goal has held without interruption.
     holds_since: Option<f64>,
 }
 
@@ -71,9 +78,11 @@ struct Learner {
 pub(super) struct Progress<'a> {
     task: &'a Task,
     title: &'a str,
+    /// The number of the task's caption, from 1.
     step: usize,
     /// Keyed by the learner's node. A task without a `learner` has one entry, with the key `None`.
     learners: BTreeMap<Option<usize>, Learner>,
+    /// The back end's time, in seconds, before which `check` does nothing.
     next_check: f64,
 }
 

@@ -10,14 +10,17 @@ use crate::model::caption::{Panel, Question};
 /// One entry of the timeline. Its parts take effect in the order of the fields.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// Whether a run with an audience waits too.
+    /// Whether `at`, `after` and `until` also apply when an audience watches. If not, only a run
+    /// without an audience waits for them.
     pub(super) delays_audience: bool,
     /// The earliest time, from the start.
     pub(super) at: Duration,
     /// The earliest time, from the end of the previous step.
     pub(super) after: Duration,
+    /// The conditions that must all hold before the step goes on.
     pub(super) until: Vec<Condition>,
     pub(crate) action: Option<Action>,
+    /// A condition that must hold after the action.
     pub(super) assert: Option<Condition>,
     pub(super) caption: Option<Caption>,
 }
@@ -39,6 +42,7 @@ impl Step {
     }
 }
 
+/// The text with which a step explains itself to an audience.
 #[derive(Debug, Clone)]
 pub(super) struct Caption {
     pub(super) title: String,
@@ -47,8 +51,9 @@ pub(super) struct Caption {
     pub(super) focus: Option<String>,
     /// What must be true while an audience sees it: its `holds`, and its step's `assert`.
     pub(super) claims: Vec<Condition>,
+    /// The picture that the dashboard shows beside the text.
     pub(super) show: Option<Panel>,
-    /// Only an audience sees a caption that has a task.
+    /// What the learner must do. A run without an audience skips a caption that has a task.
     pub(super) task: Option<Task>,
     pub(super) question: Option<Question>,
 }
@@ -67,6 +72,7 @@ impl End {
     }
 }
 
+/// The steps of a scenario, the limits that end it, and the conditions that must hold at its end.
 pub(super) struct Timeline {
     pub(super) steps: Vec<Step>,
     pub(super) end: End,
@@ -74,7 +80,8 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Warns of the first picture that has no payment to show. In a task, the learner can make one.
+    /// Returns a warning for the first caption whose picture shows an inspected payment, although
+    /// no step has inspected one yet. A task is exempt, because its learner can supply the payment.
     pub(super) fn empty_picture(&self) -> Option<String> {
         let before_inspection = self.steps.iter().take_while(|step| {
             !matches!(step.action, Some(Action::Inspect { .. } | Action::Tamper { .. }))

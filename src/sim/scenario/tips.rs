@@ -1,5 +1,8 @@
 //! The tip of each node, and how many public nodes have each tip. The cost of an update, and of most
 //! queries, does not grow with the size of the network.
+//!
+//! A public node is one without a mining strategy. The simulator can give a block to all running
+//! nodes at once, which is called a spread. A spread is stored once, instead of at each node.
 
 use std::cmp::Reverse;
 
@@ -23,10 +26,12 @@ struct Holders {
     stopped: usize,
 }
 
+/// The current tips of all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Tips {
     /// Indexed by node number.
     nodes: Vec<NodeTip>,
+    /// The distinct tips of the public nodes, in no particular order.
     holders: Vec<Holders>,
     /// The last block that all running nodes got at once.
     spread: Option<BlockId>,
@@ -43,8 +48,10 @@ impl Tips {
         self.nodes.get(node).is_some_and(|node| node.is_up)
     }
 
+    /// The node's tip, or `None` if it has reported none.
     pub(super) fn of(&self, node: usize) -> Option<BlockId> {
         let node = self.nodes.get(node)?;
+        // A spread since the node's last update has replaced its tip, unless the node was stopped.
         if node.is_up && node.spread != self.spread { self.spread } else { node.tip }
     }
 
@@ -67,6 +74,7 @@ impl Tips {
         self.spread = Some(tip);
     }
 
+    /// Sets the state of a node, and moves it from the holders of its old tip to those of the new.
     fn change(&mut self, node: usize, is_up: bool, tip: Option<BlockId>) {
         if node >= self.nodes.len() {
             self.nodes.resize(node + 1, NodeTip::default());
@@ -93,6 +101,7 @@ impl Tips {
         };
         let holders = &mut self.holders[index];
         let count = if is_up { &mut holders.running } else { &mut holders.stopped };
+        // A node is only subtracted from the count to which it was added, so this never wraps.
         *count = count.wrapping_add_signed(change);
         if holders.running + holders.stopped == 0 {
             self.holders.swap_remove(index);

@@ -4,7 +4,7 @@ use super::condition::{Condition, Metric};
 use super::observations::Observations;
 use crate::model::action::Action;
 
-/// Says what an action does, after "The lesson is".
+/// Says what an action does, in words that complete the sentence "The lesson is …".
 pub(super) const fn doing(action: &Action) -> &'static str {
     match action {
         Action::Cut { .. } => "splitting the network",
@@ -80,7 +80,7 @@ fn statement(condition: &Condition, is_true: bool) -> Option<String> {
     }
 }
 
-/// States a condition as a clause.
+/// States what a condition requires, as a clause such as "the height is at least 5".
 pub(super) fn wanted(condition: &Condition) -> String {
     let wants_true = condition.min.is_some_and(|min| min > 0.0);
     if let Some(statement) = statement(condition, wants_true) {
@@ -95,7 +95,7 @@ pub(super) fn wanted(condition: &Condition) -> String {
     format!("{} is {bound}", subject(condition))
 }
 
-/// States what a condition measures now, as a sentence.
+/// States what a condition measures now, as a sentence such as "It is 3."
 pub(super) fn actual(condition: &Condition, seen: &Observations) -> String {
     if let Some(stopped) = condition.nodes().find(|node| !seen.tips.is_up(node.number)) {
         return format!("But {} is not running.", stopped.name);

@@ -23,6 +23,7 @@ impl Problem {
     }
 }
 
+/// The result of reading or validating a part of a scenario.
 pub(super) type Parsed<T> = Result<T, Problem>;
 
 /// What contains a value.
@@ -30,6 +31,7 @@ pub(super) type Parsed<T> = Result<T, Problem>;
 pub(super) enum Parent {
     /// The value is the whole file.
     None,
+    /// The value is at the top level of the file.
     File,
     Table,
     List,
@@ -42,6 +44,7 @@ pub(super) enum Parent {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor<'a> {
     pub(super) key: &'a str,
+    /// The byte offset of the key in the file.
     key_offset: usize,
     pub(super) value: &'a Spanned<DeValue<'a>>,
     pub(super) parent: Parent,
@@ -144,23 +147,27 @@ impl<'a> Cursor<'a> {
         })
     }
 
+    /// A problem at the position of this value.
     pub(super) fn problem(self, message: impl Display) -> Problem {
         Problem::new(self.value.span().start, message)
     }
 
+    /// A problem at the position of this value's key.
     pub(super) fn key_problem(self, message: impl Display) -> Problem {
         Problem::new(self.key_offset, message)
     }
 
+    /// The problem that this table lacks `key`.
     pub(super) fn missing(self, key: &str) -> Problem {
         self.problem(format!("`{key}` is missing"))
     }
 
-    /// A problem with this value, which `reason` does not need to name.
+    /// A problem with this value. The message is the key, followed by `reason`.
     pub(super) fn invalid(self, reason: impl Display) -> Problem {
         self.problem(format!("`{}`: {reason}", self.key))
     }
 
+    /// The problem that this value is not `what`. The message also shows the actual value.
     pub(super) fn expected(self, what: impl Display) -> Problem {
         let actual = match self.value.get_ref() {
             DeValue::String(text) => format!("{:?}", excerpt(text)),

@@ -15,7 +15,8 @@ use super::cursor::{Cursor, Parent, Parsed, Problem};
 use super::values::parse_whole;
 use crate::model::values::{NODE_NEWTYPE, NodeRef, TEXT_NEWTYPE};
 
-/// The key of an action whose elements can each stand for several nodes.
+/// The key of the `cut` action that lists the sides of a partition. Only there can one reference
+/// stand for several nodes.
 const SIDES_OF_CUT: &str = "groups";
 
 /// An error of serde. The innermost cursor that it passes gives it a position.
@@ -32,6 +33,7 @@ pub(super) enum ReadError {
 }
 
 impl ReadError {
+    /// Converts the error to a problem at `cursor`, unless it has a position already.
     pub(super) fn at(self, cursor: Cursor<'_>) -> Problem {
         match self {
             Self::Expected(what) => cursor.expected(what),
@@ -68,6 +70,7 @@ impl de::Error for ReadError {
 
 type Read<T> = Result<T, ReadError>;
 
+/// Reads a `T` from the value at `cursor`. An error has the position of the innermost wrong value.
 pub(super) fn deserialize<'de, T: Deserialize<'de>>(cursor: Cursor<'_>) -> Parsed<T> {
     T::deserialize(cursor).map_err(|error| error.at(cursor))
 }
@@ -265,6 +268,7 @@ impl<'de> de::MapAccess<'de> for Children<'_> {
     }
 }
 
+/// An enum variant that has been selected by `name`, and the value that holds its fields.
 struct Variant<'a, 'b> {
     name: &'a str,
     content: Cursor<'b>,

@@ -11,6 +11,7 @@ const MAX_DEPTH: usize = 16;
 /// Maximum length of a key, which messages repeat.
 const MAX_KEY_BYTES: usize = 200;
 
+/// Parses a scenario into a tree in which every value knows its position in `text`.
 pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     let table = DeTable::parse(text).map_err(|error| syntax_problem(text, &error))?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
@@ -18,12 +19,13 @@ pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
     Ok(root)
 }
 
+/// Converts a TOML syntax error, and points out a suspicious Unicode character on its line.
 fn syntax_problem(text: &str, error: &toml::de::Error) -> Problem {
     let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
     let line_start = text[..offset].rfind('\n').map_or(0, |end| end + 1);
     let mut line = text[line_start..].chars().take_while(|c| *c != '\n');
 
-    // A no-break space or a curly quotation mark looks like no mistake at all.
+    // A no-break space or a curly quotation mark is easy to overlook, so name its code point.
     let hint = match line.find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
         Some(c) => format!("; the line has the character U+{:04X}", u32::from(c)),
         None => String::new(),

@@ -2,6 +2,9 @@
 //!
 //! A dry run applies the steps to the desired state, so that a step which cannot work is rejected
 //! before any node starts.
+//!
+//! The desired state is the lab's model of its nodes, links and shares of the hash rate. A `Cursor`
+//! is a position in the TOML file, at which an error is reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,14 +33,18 @@ use crate::scenario::timeline::{Caption, End, Step, Timeline};
 
 /// Maximum blocks of one `mine` step.
 const MAX_MINED: u32 = 1_000;
-/// Maximum blocks of one `mine` step with Quarry's retargeting. So many multiply the difficulty by 16.
+/// Maximum blocks of one `mine` step with Quarry's retargeting. Mining this many blocks at once
+/// multiplies the difficulty by 16.
 const MAX_MINED_WITH_RETARGETING: u32 = 48;
-/// Maximum number of shares that all steps together give to members of groups. They take 80 MB.
+/// A `shares` action that names groups is expanded to one share per node. This limits the expanded
+/// shares of all steps together, which then take 80 MB.
 const MAX_SPLIT_SHARES: usize = 10_000_000;
 /// A step with any of these keys has a caption.
 const CAPTION_KEYS: [&str; 7] = ["title", "text", "focus", "holds", "show", "task", "question"];
 
-/// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
+/// Validates the steps, the end and the assertions, and returns them as a timeline. It also
+/// completes `config`: with a block time if a step controls the miners, and with `signs_payments`
+/// if a simulated step needs real transactions.
 pub(super) fn validate(
     file: &File,
     root: Cursor<'_>,
@@ -171,6 +178,7 @@ impl DryRun<'_> {
         Ok(End { time, counts })
     }
 
+    /// Validates the next step, and applies its action to the state of the dry run.
     fn step(&mut self, cursor: Cursor<'_>, end: &End) -> Parsed<Step> {
         let (table, mut action) = step::read(cursor, &self.desired.names)?;
         let Time(at) = table.at.unwrap_or_default();
@@ -213,6 +221,7 @@ impl DryRun<'_> {
         })
     }
 
+    /// Returns the step's caption, or `None` if the step has none of `CAPTION_KEYS`.
     fn caption(
         &self,
         step: StepTable,
@@ -242,6 +251,7 @@ impl DryRun<'_> {
         }))
     }
 
+    /// Returns the step's task, if it has one: the goals that a learner must meet.
     fn task(&self, step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Task>> {
         let goals = self.one_or_more(step.task.as_ref(), cursor.at("task"))?;
         if goals.is_empty() {
@@ -278,6 +288,7 @@ impl DryRun<'_> {
             .into_iter()
             .map(|table| step::read_button(table, &self.desired.names))
             .collect::<Parsed<_>>()?;
+        // The node that pays the students their coins is an honest one that no goal mentions.
         let payer = (1..=self.desired.names.len())
             .find(|node| !is_about(*node) && !self.names().is_attacker(*node));
         let terms = TaskTerms {
@@ -328,7 +339,8 @@ impl DryRun<'_> {
         let failed = |key| move |error: LabError| step.get(key).unwrap_or(tag).invalid(error);
         match action {
             Action::Cut { groups, .. } => {
-                // A cut without groups depends on the running nodes, so cutting off node 1 stands in.
+                // Without groups, the sides of a cut depend on which nodes are running then. The
+                // dry run cuts off node 1 instead.
                 let stand_in = [vec![NodeRef::from(1)]];
                 let groups = if groups.is_empty() { &stand_in[..] } else { &groups[..] };
                 self.desired.cut(groups).map_err(failed("groups"))?;
@@ -414,6 +426,7 @@ impl DryRun<'_> {
         Ok(())
     }
 
+    /// Checks a `pay` action, and records its label for later steps.
     fn pay(&mut self, payment: &Payment, step: Cursor<'_>) -> Parsed<()> {
         let from = self.running(&payment.from, step.at("from"))?;
         if let Some(label) = &payment.double_spend {
@@ -440,6 +453,7 @@ impl DryRun<'_> {
         Ok(())
     }
 
+    /// Rejects a metric that this scenario cannot measure.
     fn check_metric(&self, metric: Metric, cursor: Cursor<'_>) -> Parsed<()> {
         let has_race = self.attackers.iter().any(|role| role.kind.is_race());
         match metric {

@@ -1,4 +1,5 @@
-//! Finds the settings that have an effect only together with others.
+//! Finds the settings that have an effect only together with others, so that the user can be told
+//! when one does nothing. For example, `bandwidth` changes nothing while all blocks are empty.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ pub struct Effect {
     pub key: &'static str,
     /// Whether its value comes from `--set`.
     pub is_flag: bool,
-    /// What the scenario lacks. The text follows "unless".
+    /// The unmet requirement, in words that follow "has no effect unless". It is `None` if the
+    /// setting has an effect.
     lacks: Option<&'static str>,
 }
 
@@ -39,7 +41,7 @@ impl Effect {
 #[derive(Clone, Copy)]
 struct Requirement {
     is_met: bool,
-    /// The text follows "unless".
+    /// The requirement, in words that follow "has no effect unless".
     text: &'static str,
 }
 
@@ -204,6 +206,7 @@ impl Parts<'_> {
             .is_some_and(self.is_from_flag)
     }
 
+    /// The requirement that the network has links. Only a scenario with attackers can fail it.
     fn needs_links(&self) -> Requirement {
         Requirement {
             is_met: self.links.count > 0 || self.adds_links() || self.attackers.is_empty(),
@@ -211,6 +214,7 @@ impl Parts<'_> {
         }
     }
 
+    /// The requirement that blocks are not empty.
     fn needs_contents(&self) -> Requirement {
         Requirement {
             is_met: self.has_payments() || self.config.model.block_size.is_some(),

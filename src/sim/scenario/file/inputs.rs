@@ -12,26 +12,30 @@ use super::effects::Effect;
 use super::numbers::Numbers;
 use crate::scenario::source::Source;
 
-/// The files from which a scenario was loaded, besides its own.
+/// What loading a scenario has found out besides the scenario itself: the other files that it has
+/// read, and the warnings for the user.
 #[derive(Debug, Clone, Default)]
 pub struct Inputs {
     /// The path of each file, and a checksum of its text.
     pub files: Vec<(PathBuf, u64)>,
     /// What a reader of the results should know about the scenario and its files.
     pub warnings: Vec<String>,
-    /// The ambiguities in the scenario and its files, each with its remedy. An experiment does not
-    /// guess, but a live lab plays the scenario, so that a stored lesson still opens.
+    /// The ambiguities in the scenario and its files, each with its remedy. An experiment rejects a
+    /// scenario that has any. A live lab only shows them, so that an existing lesson still opens.
     pub(crate) doubts: Vec<String>,
     /// The settings that depend on others.
     pub effects: Vec<Effect>,
     /// The keys of `[end]` whose values come from `--set`.
     pub(crate) limits_from_flags: Vec<String>,
-    /// Whether a node is given its region, and needs `regions` for more than the latencies.
+    /// Whether some node is assigned to a region by name. `regions` then has an effect even if no
+    /// link takes its latency from it.
     pub(super) names_regions: bool,
-    /// The meaning of numbers in the graph's files, and so in a file of finds.
+    /// Which node a number means in the CSV files of links and nodes. A file that lists the miners
+    /// of blocks uses the same meaning.
     pub numbers: Numbers,
-    /// Whether `topology_seed` keeps one of many random networks.
+    /// Whether the network is random, but `topology_seed` makes it the same in every repeat.
     pub(crate) keeps_random_network: bool,
+    /// Whether link latencies come from one of the built-in `simblock` tables of regions.
     pub(crate) has_simblock_regions: bool,
 }
 
@@ -43,6 +47,7 @@ impl Inputs {
     }
 }
 
+/// Reads the files that the scenario `source` names, and collects its `Inputs`.
 pub(super) struct InputReader<'a> {
     pub(super) source: &'a Source,
     pub(super) inputs: Inputs,
@@ -54,8 +59,9 @@ impl InputReader<'_> {
         cursor.value.span().start > self.source.text.len()
     }
 
-    /// Returns the path for messages, and the text. A path in the scenario is relative to its file, and
-    /// one from `--set` to the working directory.
+    /// Reads the file `name`, and records it in `inputs`. Returns its path as messages show it, and
+    /// its text. A path in the scenario is relative to the scenario's file, and a path from `--set`
+    /// is relative to the working directory.
     pub(super) fn read(
         &mut self,
         name: &str,
@@ -74,7 +80,7 @@ impl InputReader<'_> {
             .map_err(|error| format!("cannot read {shown}: {error}"))?;
         self.inputs.files.push((path, SipHasher13::new().hash(text.as_bytes())));
 
-        // macOS can store an accent as a character of its own.
+        // macOS can store an accent as a character of its own. Normalizing makes equal names match.
         let is_composed = text.is_ascii() || is_nfc(&text);
         let text = if is_composed { text } else { text.nfc().collect() };
         Ok((shown, text))

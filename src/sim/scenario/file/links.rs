@@ -1,4 +1,7 @@
 //! Validates the links of a scenario: its topology and its `[[link]]` tables.
+//!
+//! An attacker, which is a node with a mining strategy, has no links unless it is `linked`. The
+//! degree of a random topology is the number of links per node.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -22,7 +25,8 @@ use crate::scenario::attacker::Role;
 /// Maximum number of changes to links before the start. Each takes 72 bytes.
 const MAX_CHANGES: usize = 2 * MAX_SIMULATED_LINKS;
 
-/// Which node lacks a link in a random topology of odd degree over an odd number of nodes.
+/// With an odd degree and an odd number of nodes, one node of a random topology must have one link
+/// fewer. This says which node that is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rotation {
     /// The seed chooses that node.
@@ -31,7 +35,7 @@ pub(super) enum Rotation {
     None,
 }
 
-/// The names of the nodes, by which a file refers to them.
+/// Resolves a file's references to nodes, and knows which nodes can have links.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Names<'a> {
     pub(super) names: &'a NodeNames,
@@ -111,7 +115,8 @@ pub(super) fn check_link_values(
         .map_err(|error| table.at("bandwidth").invalid(error))
 }
 
-/// Whether a step extends the topology, which must then keep its rule.
+/// Whether a step has the action `add`. A named topology must then stay a rule that the new node
+/// can extend, and cannot be rotated into a fixed list of links.
 pub(super) fn adds_nodes(root: Cursor<'_>) -> bool {
     let steps = root.get("step").map(Cursor::items).unwrap_or_default();
     steps
@@ -120,7 +125,7 @@ pub(super) fn adds_nodes(root: Cursor<'_>) -> bool {
         .any(|action| action.keyword(&["add"]).is_ok())
 }
 
-/// Whether one node of the topology can have a link fewer than the others.
+/// Whether the topology is random with an odd degree. See `Rotation` for why that matters.
 pub(super) const fn has_odd_degree(network: &NetworkTable) -> bool {
     matches!(network.topology, Some(OneOrList::One(Topology::Random(degree))) if degree % 2 == 1)
 }
@@ -152,7 +157,8 @@ pub(super) fn topology(
         ));
     }
     if is_uneven && rotation == Rotation::BySeed {
-        // One node has a link fewer, which would always be the last.
+        // The generator always leaves its last node one link short. Rotating the nodes lets the
+        // seed choose which node that is.
         linked.rotate_left(Random::new(seed, "rotation").below(size));
     } else if size == names.names.len() {
         return Ok(named);
@@ -177,7 +183,8 @@ fn listed_topology(pairs: &[Vec<NodeRef>], list: Cursor<'_>, names: Names<'_>) -
     Ok(Topology::Edges(edges))
 }
 
-/// Returns each possible link between two ranges of nodes once. It stops after one link too many.
+/// Returns each possible link between two ranges of nodes once. It stops at one more than
+/// `MAX_SIMULATED_LINKS`, so that the caller can detect an excess without building all links.
 fn possible_links(a: &RangeInclusive<usize>, b: &RangeInclusive<usize>) -> Vec<Edge> {
     // Where the ranges overlap, a node is paired with itself, and each other pair occurs twice.
     let is_redundant = |x: usize, y: usize| x >= y && a.contains(&y) && b.contains(&x);

@@ -20,6 +20,7 @@ const LAYOUT: &str = "expected a header such as `region,north,south`, and then o
 
 /// A line and a column, both counted from 1.
 type Position = (u64, usize);
+/// The position of an error, and its message.
 pub(super) type MatrixError = (Position, String);
 /// A row with its line.
 type Row = (u64, StringRecord);
@@ -93,6 +94,7 @@ fn is_latency(cell: &str) -> bool {
     number(digits, '.').or(number(digits, ',')).is_some()
 }
 
+/// Parses a cell as microseconds, with `mark` as the decimal mark. A missing value gives `None`.
 fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
     if is_missing(cell) {
         return Ok(None);
@@ -108,8 +110,8 @@ fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
     }
 }
 
-/// The regions of a header, each with its column. `first_label` is the name of the first row. A column
-/// that has only text, and no row of its name, has remarks.
+/// Returns the columns of the header that are regions. `first_label` is the cell that names the
+/// first row. A column that holds only text, and has no row of its name, is skipped as remarks.
 fn region_columns<'a>(
     header: &'a Header,
     first_label: Label<'_>,
@@ -237,7 +239,8 @@ impl Cells {
     }
 }
 
-/// Returns the regions in the order of the header, starting beside the names of the rows.
+/// Parses a matrix. The regions are ordered by the distance of their columns from the column of row
+/// names, so a matrix that is written from right to left gives the same order.
 pub(super) fn parse(text: &str) -> Result<Vec<Region>, MatrixError> {
     let no_layout = |line| ((line, 1), LAYOUT.to_owned());
     let header = find_header(text).ok_or(no_layout(1))?;
@@ -246,7 +249,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Region>, MatrixError> {
     let (_, first_row) = body.first().ok_or(no_layout(header.line))?;
     let (label_index, name) =
         row_label(&header, first_row).or(filled(first_row).next()).ok_or(no_layout(header.line))?;
-    // Without names, the first row and the first column of a symmetric matrix would pass for them.
+    // In a symmetric matrix without names, the first row equals the first column. Its numbers would
+    // be mistaken for the names of the regions.
     if is_latency(header.cells.get(label_index).unwrap_or_default()) {
         return Err(((header.line, label_index + 1), format!("the regions need names; {LAYOUT}")));
     }

@@ -34,7 +34,7 @@ pub(super) fn need_simulator(table: Cursor<'_>, keys: &[&str], backend: BackendK
     }
 }
 
-/// Replaces each direction that is given.
+/// Overwrites the upload rate and the download rate, each only if it is given.
 fn set_bandwidth(bandwidth: &mut NodeBandwidth, [upload, download]: [Option<Bandwidth>; 2]) {
     if let Some(Bandwidth(bits)) = upload {
         bandwidth.upload = bits;
@@ -44,7 +44,8 @@ fn set_bandwidth(bandwidth: &mut NodeBandwidth, [upload, download]: [Option<Band
     }
 }
 
-/// Returns the model without what it says about single nodes.
+/// Validates `[model]`. The caller fills in the fields about single nodes, `bandwidths` and
+/// `linked_attackers`.
 pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Parsed<Model> {
     let table = &file.model;
     let cursor = root.at("model");
@@ -83,7 +84,7 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
     }
 
     Ok(Model {
-        // The steps decide this.
+        // Validating the steps sets this if one of them needs real transactions.
         signs_payments: false,
         hop: delay(table.hop_delay, "hop_delay", default.hop)?,
         validation: delay(table.validation_delay, "validation_delay", default.validation)?,
@@ -99,7 +100,7 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
     })
 }
 
-/// Returns a built-in table, or reads a matrix.
+/// Returns the built-in table of regions called `name`, or else reads the CSV matrix at that path.
 fn load_regions(
     name: &str,
     reader: &mut InputReader<'_>,
@@ -134,7 +135,8 @@ fn find_region(regions: &[Region], name: &str) -> Result<usize, String> {
     Err(format!("one of {}", names.join(", ")))
 }
 
-/// Whether a cell of a file of nodes is meant as a region. `NA` can be North America.
+/// Whether a cell in a file of nodes names a region, rather than marking a missing value. `NA`
+/// counts as a region, because it can mean North America.
 fn is_region(cell: &str) -> bool {
     !is_missing(cell) || cell.eq_ignore_ascii_case("NA")
 }

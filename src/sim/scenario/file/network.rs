@@ -1,5 +1,8 @@
 //! Validates the part of a scenario that describes the lab: `[network]`, `[chain]`, `[[node]]` and
 //! `[[link]]`.
+//!
+//! An attacker is a node with a mining strategy. Besides errors, validation collects doubts:
+//! ambiguities for which an experiment rejects the scenario, while a live lab still plays it.
 
 use std::time::Duration;
 
@@ -43,6 +46,8 @@ struct InitialLinks {
     settings: Vec<(Edge, LinkSettings)>,
 }
 
+/// Builds the lab's configuration: the nodes, the model, the attackers, the links and the chain, in
+/// this order. Warnings and doubts are added to `reader.inputs`.
 pub(super) fn validate(
     file: &File,
     root: Cursor<'_>,
@@ -129,7 +134,8 @@ pub(super) fn validate(
 
 /// Whether the user has chosen a latency for the links to which the file of links gives none.
 fn has_default_latency(network: Cursor<'_>, reader: &InputReader<'_>, has_regions: bool) -> bool {
-    // The default of a built-in scenario is no statement about the user's file.
+    // A built-in scenario's latency was not chosen with the user's file of links in mind, so it
+    // counts only if `--set` gives it.
     let is_users_scenario = Source::built_in(&reader.source.name).is_none();
     let is_chosen =
         |key| network.get(key).is_some_and(|value| is_users_scenario || reader.is_flag(value));
@@ -139,6 +145,8 @@ fn has_default_latency(network: Cursor<'_>, reader: &InputReader<'_>, has_region
         || (is_users_scenario && has_regions)
 }
 
+/// Returns the links of a file of links. Unless the user has chosen a default latency, it also
+/// checks that the file's own latencies are not missing by mistake.
 fn links_from_file(
     link_file: LinkFile<'_>,
     file: &File,
@@ -293,6 +301,7 @@ fn read_link_file<'a>(
     LinkFile::read(reader, name, cursor).map(Some)
 }
 
+/// Returns the rule for difficulty adjustment, if it suits the block time and the back end.
 fn retargeting(
     table: &ChainTable,
     cursor: Cursor<'_>,
@@ -338,6 +347,7 @@ fn chain_parameters(table: &ChainTable) -> ChainParameters {
     }
 }
 
+/// Builds the chain spec. An error is reported at the key of `[chain]` that has caused it.
 fn chain(table: &ChainTable, cursor: Cursor<'_>, block_time: Duration) -> Parsed<ChainSpec> {
     let create =
         |table: &ChainTable| lab_chain(SCENARIO_CHAIN, block_time, chain_parameters(table));

@@ -1,4 +1,7 @@
 //! Turns the `[[node]]` tables into nodes and groups, with their names and shares.
+//!
+//! Nodes are numbered from 1. A table with a `count` describes a group of equal nodes. A share is a
+//! fraction of the total hash rate.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -74,7 +77,9 @@ pub(super) struct Nodes<'a> {
     pub(super) file: Option<NodeFile<'a>>,
 }
 
-/// The nodes of the tables come first. A file of nodes or of links can name the others.
+/// Names all nodes, and gives them their shares. The nodes of the `[[node]]` tables come first. The
+/// others come from the file of nodes or the file of links, or get default names. `cursor` is at
+/// `[network]`.
 pub(super) fn build<'a>(
     scenario: &File,
     cursor: Cursor<'a>,
@@ -101,9 +106,9 @@ pub(super) fn build<'a>(
                 && scenario.link.is_empty()
                 && reader.is_flag(cursor.at("links"))
                 && !reader.is_flag(cursor.at("nodes"));
-            let is_outside = |node| is_unlinked_attacker(&tables, node);
+            let is_unlinked = |node| is_unlinked_attacker(&tables, node);
             other_names =
-                link_file.other_names(&names, stated_count, replaces_network, is_outside)?;
+                link_file.other_names(&names, stated_count, replaces_network, is_unlinked)?;
             count = match stated_count {
                 Some(count) if !replaces_network => count,
                 _ => other_names.len(),
@@ -168,7 +173,8 @@ fn stated_count(
     }
 }
 
-/// A table with a `count` is a group even if that is 1, so that a sweep of the count keeps its names.
+/// Returns the names of the nodes and groups that the tables describe. A table with a `count` is a
+/// group even if that is 1, so that runs which vary the count use the same names.
 fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
     let mut names = NodeNames::default();
     for (position, described) in (1_usize..).zip(tables) {
@@ -200,7 +206,8 @@ fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
     Ok(names)
 }
 
-/// The members of a group split its share. The nodes without a share split what the others leave.
+/// Returns the share of each of `count` nodes. The members of a group split the group's share
+/// equally, and the nodes without a share split what the others leave.
 fn shares(count: usize, tables: &[Described<'_>], file: Option<&NodeFile<'_>>) -> Parsed<Vec<f64>> {
     let mut given = vec![None; count];
     let mut sum = 0.0;

@@ -10,6 +10,8 @@ use crate::model::values::NodeRef;
 const NODE_KEYS: [&str; 11] =
     ["a", "b", "node", "peer", "peers", "from", "to", "via", "learner", "groups", "topology"];
 
+/// How a number in a CSV file identifies a node. In the scenario file itself, a number is always a
+/// position from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Numbers {
     /// A number is a node's position, and node 1 has the number `first`.
@@ -26,6 +28,7 @@ impl Default for Numbers {
 }
 
 impl Numbers {
+    /// Returns the position, from 1, of the node that `number` stands for, if that node exists.
     pub fn node(self, number: usize, names: &NodeNames) -> Option<usize> {
         match self {
             Self::Positions { first } => (1..=names.len()).nth(number.checked_sub(first)?),
@@ -33,7 +36,7 @@ impl Numbers {
         }
     }
 
-    /// Finds a number that means one node in the scenario, and another in its graph files.
+    /// Returns a warning if the scenario uses a number that means another node in its CSV files.
     /// `program_nodes` are the nodes that `--strategy` names.
     pub(super) fn doubt<'a>(
         self,

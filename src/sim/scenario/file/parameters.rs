@@ -1,4 +1,7 @@
 //! Applies `--set` to the TOML tree, and replaces each `"$name"` with its parameter.
+//!
+//! A parameter is a named value in the scenario's `[parameters]` table. `--set KEY=VALUE` can
+//! change a parameter, or a key of `[network]`, `[chain]`, `[model]` or `[end]`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +54,7 @@ impl<'a> Override<'a> {
         Some(format!("{}={}", flag.key, flag.text))
     }
 
+    /// The flag's value as a TOML node: a number or a boolean if it is one, and otherwise a string.
     fn value(&self) -> Tree<'_> {
         let value = match self.literal.as_deref().map(DeValue::parse) {
             Some(Ok(literal)) => literal.into_inner(),
@@ -95,7 +99,8 @@ fn literal(text: &str) -> Option<String> {
     text.parse::<bool>().ok().map(|flag| flag.to_string())
 }
 
-/// Applies the overrides and replaces each `"$name"`. Returns the values to report.
+/// Applies the overrides to `tree`, and replaces each `"$name"`. Returns the final values of all
+/// parameters and overridden keys, which the results report.
 pub(super) fn resolve<'a>(
     tree: &mut Tree<'a>,
     overrides: &'a [Override<'a>],
@@ -159,6 +164,7 @@ fn whole_with_exponent(text: &str) -> Option<i64> {
     parse_whole(text).filter(|_| text.contains(['e', 'E']))
 }
 
+/// Converts a parameter's value to JSON for the results. It rejects lists and tables.
 fn single_value(cursor: Cursor<'_>) -> Parsed<Value> {
     match cursor.value.get_ref() {
         DeValue::Array(_) | DeValue::Table(_) => Err(cursor.expected("a single value")),

@@ -44,7 +44,8 @@ impl Scenario {
         backend: BackendKind,
         repeat: u64,
     ) -> Result<Self, ScenarioError> {
-        // Each flag gets a position of its own past the end of the file.
+        // An error carries only a byte offset. Each `--set` gets an offset of its own past the end
+        // of the file, by which `locate` recognizes it.
         let overrides: Vec<_> = overrides
             .iter()
             .zip(source.text.len() + 1..)
@@ -73,6 +74,7 @@ fn locate(problem: Problem, source: &Source, overrides: &[Override<'_>]) -> Scen
     }
 }
 
+/// Validates the network first, and then the timeline against that network.
 fn validate<'a>(
     source: &'a Source,
     file: &File,
@@ -100,6 +102,7 @@ fn limits_from_flags(root: Cursor<'_>, reader: &InputReader<'_>) -> Vec<String> 
         .collect()
 }
 
+/// Runs all stages: parses the TOML, applies the parameters, deserializes and validates.
 fn parse(
     source: &Source,
     overrides: &[Override<'_>],
@@ -117,11 +120,13 @@ fn parse(
 
     let mut validated = validate(source, &file, root, programs, backend, Rotation::BySeed);
     if validated.is_err() && links::has_odd_degree(&file.network) {
-        // A file for 0.3.0 can name a link that the topology has only without the rotation.
+        // With an odd degree, the seed rotates the nodes of a random topology. Release 0.3.0 did
+        // not, so a file written for it can name a link that exists only without the rotation.
         validated = validate(source, &file, root, programs, backend, Rotation::None);
     }
     let Validated { config, attackers, timeline, initial_links, reader } = validated?;
 
+    // The number of nodes that can have links: the honest nodes and the linked attackers.
     let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
     let is_random = links::is_random(&file.network, &config, linked);
     let parts = Parts {

@@ -49,7 +49,8 @@ fn is_in_scenarios(name: &str) -> bool {
     !NOT_IN_SCENARIOS.contains(&name)
 }
 
-/// Reads a step. Its action refers to nodes by number, because attached nodes have other names.
+/// Reads a step, and its action if it has one. The action's node names are replaced with numbers,
+/// because the scenario may run on existing nodes that have other names.
 pub(super) fn read(
     step: Cursor<'_>,
     node_names: &NodeNames,

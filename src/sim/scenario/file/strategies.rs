@@ -1,4 +1,7 @@
 //! Validates the strategies: those of the `[[node]]` tables, and the programs of `--strategy`.
+//!
+//! A node that has a mining strategy is an attacker, and all others are honest. `gamma` is the
+//! fraction of the honest hash rate that mines on an attacker's block in a tie.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +20,14 @@ use crate::scenario::strategy::{Kind, Program};
 /// The node, or group, and the program of one `--strategy`.
 pub type GivenProgram = (NodeRef, Arc<dyn Program>);
 
-/// The offset of a problem with `--strategy`.
+/// A `Problem` has this offset, which no file reaches, if it is about a `--strategy` flag.
 pub(super) const PROGRAM_OFFSET: usize = usize::MAX;
 pub(super) const NO_LINKS: &str =
     "a node with a strategy has no links, unless it has `linked = true` in the simulator";
+/// By default, a double-spend attempt is abandoned when the attacker is this many blocks behind.
 const DEFAULT_RACE_GIVE_UP: u32 = 10;
-/// The trail-stubborn miner of Nayak et al. that goes on when it is one block behind.
+/// By default, a trail-stubborn miner gives up when it is this many blocks behind. This is the
+/// variant of Nayak et al., "Stubborn mining" (2016), that goes on when it is one block behind.
 const DEFAULT_TRAIL_GIVE_UP: u32 = 2;
 /// Maximum rules of one table, which are tried in turn at every event.
 const MAX_RULES: usize = 500;
@@ -116,7 +121,7 @@ fn given_programs(programs: &[GivenProgram], names: &NodeNames) -> Parsed<BTreeM
     Ok(kinds)
 }
 
-/// Returns each node of a list that can also have groups and ranges, once.
+/// Expands an attacker's `peers`, which can name groups and ranges, to distinct node numbers.
 fn peers(
     peers: &[NodeRef],
     list: Cursor<'_>,
@@ -216,6 +221,7 @@ fn rule(table: &RuleTable) -> Rule {
     }
 }
 
+/// Converts the `rules` of a node, and checks that they decide every situation.
 fn rule_table(tables: &[RuleTable], list: Cursor<'_>) -> Parsed<Arc<[Rule]>> {
     if tables.len() > MAX_RULES {
         return Err(list.invalid(format!("a table has at most {MAX_RULES} rules")));
@@ -229,7 +235,7 @@ fn rule_table(tables: &[RuleTable], list: Cursor<'_>) -> Parsed<Arc<[Rule]>> {
         TableError::Impossible { index, situation, need } => {
             items[index].at("do").problem(format!(
                 "rule {} also applies when {situation}, but \"{}\" needs {need}; add a condition, \
-             or an earlier rule for that case",
+                 or an earlier rule for that case",
                 index + 1,
                 table[index].choice
             ))

@@ -17,6 +17,7 @@ use crate::model::limits::TRY_SIMULATOR;
 use crate::model::values::NumberOrString;
 use crate::scenario::strategy::rules::MAX_BOUND;
 
+/// Returns the serde error for a value that is not `what`.
 fn expected<E: Error>(what: &str) -> E {
     E::invalid_value(Unexpected::Other("value"), &what)
 }
@@ -27,7 +28,8 @@ pub(super) fn parse_whole(text: &str) -> Option<i64> {
     text.parse().ok().or_else(|| integral(text.parse().ok()?))
 }
 
-/// Converts a float that is a whole number. From 2^53 on, it may be a rounded one.
+/// Converts a float that is a whole number. It rejects 2^53 and above, where the float may have
+/// been rounded.
 fn integral(number: f64) -> Option<i64> {
     let is_exact = number.abs() < (1_u64 << f64::MANTISSA_DIGITS) as f64;
     (is_exact && number.fract() == 0.0).then_some(number as i64)
@@ -204,7 +206,8 @@ impl<T, const MIN: i64, const MAX: i64> JsonSchema for Whole<T, MIN, MAX> {
     }
 }
 
-/// A whole number from `MIN` to a maximum that depends on the back end.
+/// A whole number from `MIN` to a maximum that depends on the back end: `REAL` for real nodes, and
+/// `SIMULATED` for the simulator. Serde does not know the back end, so `read` checks the range.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Limited<const MIN: i64, const REAL: i64, const SIMULATED: i64>(Quantity);
@@ -218,6 +221,8 @@ impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> Limited<MIN, REAL, S
         extension.starts_with(char::is_alphabetic).then_some(text)
     }
 
+    /// Returns the number if it is in range for `backend`. The error suggests the simulator if that
+    /// would accept it.
     pub(super) fn read<T: TryFrom<i64>>(
         &self,
         cursor: Cursor<'_>,

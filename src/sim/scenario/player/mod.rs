@@ -2,6 +2,10 @@
 //!
 //! The player reads one record after another and decides everything itself. It has no clock and no
 //! thread of its own, so the back end alone determines how time passes.
+//!
+//! The back end is either real nodes or the simulator, and a record is one entry of its event log.
+//! A scenario is played either headless, for its results, or for an audience. With an audience, a
+//! scenario that has captions is a lesson, which waits at each caption for the Next button.
 
 mod recorder;
 #[cfg(test)]
@@ -51,6 +55,7 @@ pub enum Mode<'a> {
 pub struct Played {
     pub result: Result<(), LabError>,
     pub seen: Observations,
+    /// The results of the assertions.
     pub checks: Vec<Check>,
 }
 
@@ -101,6 +106,7 @@ enum RunState {
     Ended,
 }
 
+/// The state of one run of a scenario.
 struct Player<'a> {
     scenario: &'a Scenario,
     backend: &'a mut dyn Backend,
@@ -115,8 +121,10 @@ struct Player<'a> {
     steps_done: usize,
     /// Seconds spent waiting for Next, which do not count as the scenario's time.
     paused: f64,
-    /// The back end's time at the last sign of life.
+    /// The back end's time from which `STALL_TIMEOUT` counts: that of the latest block, or of the
+    /// start of the current wait.
     last_change: f64,
+    /// The back end's time at which progress was last due to be reported.
     last_progress: f64,
     /// The cached result of [`Self::is_mining`], which each record clears.
     is_mining: Option<bool>,
@@ -164,6 +172,7 @@ impl<'a> Player<'a> {
         matches!(self.mode, Mode::Headless(_))
     }
 
+    /// Runs the scenario from start to end, and then checks its assertions.
     async fn play(&mut self) -> Result<(), LabError> {
         self.start().await?;
         self.play_steps().await?;
@@ -362,13 +371,15 @@ impl<'a> Player<'a> {
         });
     }
 
-    /// Shows a caption to the audience, while its claims hold, and waits for Next. A task also ends
-    /// when all learners have done it, unless it is the last step, to which more of them can come.
+    /// Shows a caption to the audience while its claims (the conditions that its text relies on)
+    /// hold, and waits for Next. A task also ends when all learners have done it. A task in the
+    /// last step stays open for students who join later, unless the scenario has an `[end]`.
     async fn teach(&mut self, caption: &'a Caption, next: &NextButton) -> Result<(), LabError> {
         let scenario = self.scenario;
         let is_last = self.steps_done + 1 == scenario.steps.len();
         let is_ending = is_last && self.ends_with_caption();
-        // An ending without claims of its own stands for the scenario's assertions.
+        // If the closing caption has no claims of its own, it is shown only while the scenario's
+        // assertions hold.
         let claims = if is_ending && caption.claims.is_empty() && caption.task.is_none() {
             &scenario.assertions
         } else {
@@ -402,7 +413,9 @@ impl<'a> Player<'a> {
                     next.press();
                 }
             } else if is_last {
-                // The audience can still bring the ending about by hand, unless the run has to go on.
+                // The last caption has no Next button. A closing caption waits for its claims,
+                // which the audience can still make true by hand. If the run has more to do, it
+                // goes on as soon as the audience has seen the caption or a message in its place.
                 let must_go_on = !is_ending && lesson.has_reported();
                 if claims_hold || must_go_on {
                     break;
@@ -542,6 +555,8 @@ impl<'a> Player<'a> {
         Ok(is_finished)
     }
 
+    /// The synchronous part of `read_records`. It also tells the audience what the lesson is
+    /// waiting for, and reports progress.
     fn read_updates(&mut self, mut deadline: f64) -> Result<bool, LabError> {
         if self.lesson.is_some() {
             deadline = deadline.min(self.backend.now() + LESSON_INTERVAL);
@@ -581,6 +596,7 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Passes a record to the recorder of a headless run.
     fn record(&mut self, record: &Record) -> Result<(), LabError> {
         match &mut self.mode {
             Mode::Headless(recorder) => recorder.record(record, &self.seen),
@@ -599,6 +615,8 @@ impl<'a> Player<'a> {
         Ok(())
     }
 
+    /// Counts a finished double-spend attempt, unless the run already has all that `[end]` asks
+    /// for.
     fn count_trial(&mut self, trial: Trial, time: f64) -> Result<(), LabError> {
         if self.scenario.ends_at_trial(self.seen.trials) {
             return Ok(());
@@ -612,11 +630,13 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Applies an event of the simulator, and lets the attackers react to it.
     fn handle_chain(&mut self, event: ChainEvent) -> Result<(), LabError> {
         let time = self.backend.now();
         self.seen.apply_chain(event, time);
         match event {
             ChainEvent::Found { miner, .. } => {
+                // `apply_chain` has just appended the found block.
                 let block = self.seen.blocks.end() - 1;
                 self.show_attackers(Sighting::Found { block, miner }, time)
             }
@@ -638,6 +658,7 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Applies a record, lets the attackers react to it, and passes it to the recorder.
     fn handle_record(&mut self, record: &Record) -> Result<(), LabError> {
         self.seen.apply(record);
         self.is_mining = None;
@@ -661,6 +682,7 @@ impl<'a> Player<'a> {
         self.check_event(&record.event)
     }
 
+    /// Sets the height from which conditions count, and starts the attackers' strategies.
     fn on_started(&mut self) -> Result<(), LabError> {
         if self.seen.network.attached || self.seen.retargets() {
             self.seen.base_height = self.seen.tips.best_height(&self.seen.tree).unwrap_or(0);

@@ -7,18 +7,18 @@ use crate::scenario::observations::Observations;
 
 /// Receives what happens in a run that has no audience.
 pub trait Recorder {
-    /// `seen` already includes the record.
+    /// Called for each record of the event log. `seen` already includes the record.
     fn record(&mut self, _record: &Record, _seen: &Observations) -> Result<(), LabError> {
         Ok(())
     }
 
-    /// The trial with this number, from 1, has ended.
+    /// Called when a double-spend attempt (a trial) has ended. Trials are numbered from 1.
     fn trial(&mut self, _number: usize, _time: f64, _is_won: bool) -> Result<(), LabError> {
         Ok(())
     }
 
-    /// These whole cycles are final, and `seen` is about to drop their blocks.
-    /// [`Observations::unsettled`] has the rest at the end.
+    /// Called with blocks that no reorg can affect any more, just before `seen` drops them. The
+    /// blocks that are left at the end of the run are in `Observations::unsettled`.
     fn settled(&mut self, _blocks: &[Mined], _seen: &Observations) -> Result<(), LabError> {
         Ok(())
     }
@@ -28,6 +28,6 @@ pub trait Recorder {
         true
     }
 
-    /// `fraction` is the part of the run that is done.
+    /// Called periodically with the fraction of the run that is done, from 0 to 1.
     fn progress(&mut self, _fraction: f64, _seen: &Observations) {}
 }

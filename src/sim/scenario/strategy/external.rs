@@ -10,8 +10,11 @@ use crate::model::config::BackendKind;
 #[derive(Debug, Clone)]
 pub struct NodeInfo {
     pub name: String,
+    /// The node's fraction of the hash rate.
     pub share: f64,
+    /// The fraction of the honest hash rate that mines on the attacker's block in a tie, if known.
     pub gamma: Option<f64>,
+    /// The seed of the run.
     pub seed: u64,
     pub backend: BackendKind,
 }
@@ -25,6 +28,7 @@ pub struct Clock<'a> {
     pub is_stopping: &'a dyn Fn() -> bool,
 }
 
+/// A strategy program that the user has named with `--strategy`, and that can be started.
 pub trait Program: Debug + Send + Sync {
     /// The command, as the user gave it.
     fn command(&self) -> &str;
@@ -35,6 +39,6 @@ pub trait Program: Debug + Send + Sync {
 
 /// A running program, which ends when this is dropped.
 pub trait Session {
-    /// Returns a choice that is possible.
+    /// Asks the program what to do. The returned choice is always possible in `situation`.
     fn choose(&mut self, situation: Situation, clock: Clock<'_>) -> Result<Choice, LabError>;
 }

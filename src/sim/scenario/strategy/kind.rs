@@ -7,6 +7,7 @@ use super::moves::{Choice, Situation};
 use super::rules::{self, Rule};
 use super::selfish;
 
+/// A mining strategy with its parameters. A node that has one is called an attacker.
 #[derive(Debug, Clone, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Kind {
@@ -16,19 +17,25 @@ pub enum Kind {
         confirmations: u32,
         give_up: u32,
     },
+    /// Eyal and Sirer's selfish mining.
     Selfish,
+    /// Selfish mining that risks a tie when its lead has shrunk to one block.
     LeadStubborn,
+    /// Like `LeadStubborn`, but also withholds the block that would decide a tie.
     EqualForkStubborn,
     /// Abandons its chain when it is `give_up` blocks behind.
     TrailStubborn {
         give_up: u32,
     },
-    /// Plays the solution for this share and γ.
+    /// The strategy with the highest revenue for an attacker that has `share` of the hash rate, and
+    /// on whose block the fraction `gamma` of the honest hash rate mines in a tie.
     Optimal {
         share: f64,
         gamma: f64,
     },
+    /// A table from the scenario file, in which the first matching rule decides.
     Rules(Arc<[Rule]>),
+    /// A program that the user has named with `--strategy`.
     External(Arc<dyn Program>),
 }
 
@@ -50,7 +57,9 @@ impl Kind {
         matches!(self, Self::Race { .. })
     }
 
-    /// Returns the choice of a strategy that needs neither a state nor a solution.
+    /// Returns the choice of a strategy that depends on the situation alone. Returns `None` for the
+    /// race, the optimal strategy and external programs, which `Strategy` runs with their own
+    /// state.
     pub(crate) fn choose(&self, situation: Situation) -> Option<Choice> {
         match self {
             Self::Selfish => Some(selfish::selfish(situation)),

@@ -1,4 +1,5 @@
-//! Passes the blocks that an attacker finds or sees to its kind of strategy.
+//! Runs one attacker's mining strategy: tracks the tips of its private chain and of the public
+//! chain, and asks the strategy for a move whenever one of them changes.
 
 use std::sync::Arc;
 
@@ -11,11 +12,15 @@ use crate::error::LabError;
 use crate::model::tree::Tree;
 use crate::model::window::BlockId;
 
+/// The part of a strategy that makes the decisions, with the state that it needs.
 enum Chooser {
+    /// Repeated double-spend attempts, which are called trials.
     Race(Race),
     /// A strategy that [`Kind::choose`] implements.
     Fixed(Kind),
+    /// A precomputed table of the best choices.
     Optimal(Arc<Solution>),
+    /// A running external program.
     External(Box<dyn Session>),
 }
 
@@ -56,6 +61,8 @@ impl Strategy {
         true
     }
 
+    /// Returns the attacker's move, if any. Call it after `see` has returned true, with the same
+    /// `cause`. Only an external program can make it fail.
     pub(crate) fn decide(
         &mut self,
         tree: &Tree,
@@ -69,7 +76,9 @@ impl Strategy {
         let choice = match &mut self.chooser {
             // The public nodes have only followed the attacker's last move.
             _ if situation.public == 0 && cause == Cause::Public => Choice::Wait,
+            // A race has returned above, so this is never reached.
             Chooser::Race(_) => Choice::Wait,
+            // A fixed strategy always has a choice: validation rejects a table of rules with a gap.
             Chooser::Fixed(kind) => kind.choose(situation).unwrap_or(Choice::Wait),
             Chooser::Optimal(solution) => solution.choose(situation),
             Chooser::External(session) => session.choose(situation, clock)?,
@@ -77,8 +86,9 @@ impl Strategy {
         Ok(self.tips.make_move(tree, choice, cause))
     }
 
-    /// Returns the block to publish when the run ends. A miner that withholds blocks cashes in its
-    /// lead; an unfinished race does not count.
+    /// Returns the block to publish when the run ends. An attacker that is ahead publishes its
+    /// whole private chain, so that those blocks count as revenue. An unfinished race is dropped
+    /// instead.
     pub(crate) fn finish(&self, tree: &Tree) -> Option<BlockId> {
         let has_lead = !matches!(self.chooser, Chooser::Race(_)) && self.tips.lead(tree) > 0;
         has_lead.then_some(self.tips.private)

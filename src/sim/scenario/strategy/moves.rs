@@ -1,4 +1,8 @@
-//! What every strategy works with: the two chains that it compares, and the moves that it can make.
+//! What every mining strategy works with: the attacker's private chain, the public chain, and the
+//! moves that the attacker can make.
+//!
+//! The `Tips` of the two chains are summarized as a `Situation`. A strategy responds with a
+//! `Choice`, and `Tips::make_move` turns that into a `Move`, which names the block to transfer.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -50,6 +54,7 @@ pub enum Cause {
 /// All that a choice depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Situation {
+    /// What has just happened.
     pub event: Cause,
     /// The public length plus the lead. This is the length of the private chain since the fork, unless
     /// the two chains have different difficulties.
@@ -61,11 +66,13 @@ pub struct Situation {
 }
 
 impl Situation {
+    /// The number of blocks by which the private chain is ahead. It is negative if it is behind.
     pub(crate) const fn lead(self) -> i64 {
         self.private as i64 - self.public as i64
     }
 
-    /// Says what a choice needs, if it is impossible now.
+    /// If `choice` is impossible in this situation, returns what it would need, for an error
+    /// message.
     pub(crate) const fn forbids(self, choice: Choice) -> Option<&'static str> {
         match choice {
             // The attacker's node would keep its own chain, as every node does.
@@ -116,6 +123,7 @@ impl Tips {
         }
     }
 
+    /// Summarizes the two chains after `event`.
     pub(super) fn situation(self, tree: &Tree, event: Cause) -> Situation {
         let public = tree.branch_length(self.public, self.private) as u32;
         let has_matched = public > 0 && self.published == tree.work(self.public);
@@ -127,7 +135,8 @@ impl Tips {
         }
     }
 
-    /// Returns the transfer for a possible choice, unless that has been made already.
+    /// Returns the transfer that carries out `choice`, which must be possible, and records it.
+    /// Returns `None` if there is nothing to transfer, as when the block is already published.
     pub(super) fn make_move(&mut self, tree: &Tree, choice: Choice, event: Cause) -> Option<Move> {
         match choice {
             Choice::Wait => None,
@@ -137,6 +146,7 @@ impl Tips {
         }
     }
 
+    /// Publishes the private block that ties with the public tip.
     fn match_public(&mut self, tree: &Tree, event: Cause) -> Option<Move> {
         let rival = self.public;
         let work = tree.work(rival);
@@ -164,6 +174,7 @@ impl Tips {
         Some(below)
     }
 
+    /// Publishes the first private block that has more work than any block that is public already.
     fn override_public(&mut self, tree: &Tree) -> Option<Move> {
         // The public nodes may not have switched to the last published block yet.
         let work = tree.work(self.public).max(self.published);
@@ -177,11 +188,13 @@ impl Tips {
         Some(self.publish(tree, block))
     }
 
+    /// Records that the private chain is published up to `block`, and returns that move.
     pub(super) fn publish(&mut self, tree: &Tree, block: BlockId) -> Move {
         self.published = tree.work(block);
         Move::Publish(block)
     }
 
+    /// Abandons the private chain for the public one, and returns that move.
     pub(super) const fn adopt(&mut self) -> Move {
         self.private = self.public;
         self.published = 0;

@@ -7,6 +7,9 @@
 //!
 //! The solver uses the paper's notation: `alpha` is the attacker's share, `a` is the length of its chain
 //! since the fork, and `h` is the length of the honest chain.
+//!
+//! The revenue ρ is the attacker's fraction of the main chain. `gamma` (γ) is the fraction of the
+//! honest hash rate that mines on the attacker's block in a tie.
 
 use std::sync::Arc;
 
@@ -20,8 +23,9 @@ const MAX_LENGTH: usize = 128;
 const TOLERANCE: f64 = 1e-8;
 /// Value iteration ends when a sweep changes the value of a cycle by less than this.
 const SWEEP_TOLERANCE: f64 = TOLERANCE / 100.0;
-/// The most steps of value iteration, and of the secant method.
+/// Maximum number of sweeps of value iteration. A sweep updates every state once.
 const MAX_SWEEPS: usize = 2_000;
+/// Maximum number of steps of the secant method.
 const MAX_SECANTS: usize = 30;
 /// A revenue is not reported if halving [`MAX_LENGTH`] changes it by more than this.
 const MAX_TRUNCATION_ERROR: f64 = 2e-4;
@@ -32,11 +36,14 @@ static SOLUTIONS: Memo<(u64, u64), Arc<Solution>> = Memo::new(64);
 /// What happened last. The paper calls the first three relevant, irrelevant and active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fork {
+    /// An honest miner has found the last block.
     Public,
+    /// The attacker has found the last block, outside a tie.
     Found,
-    /// A block was found during a tie in which γ applies.
+    /// The attacker has found a block during a tie in which γ applies.
     Tie,
-    /// A block was found during a tie that the attacker forced too late for that.
+    /// The attacker has found a block during a tie that it did not force at once. All honest miners
+    /// saw the public block first, so γ does not apply.
     LateTie,
 }
 
@@ -54,7 +61,7 @@ impl Fork {
     }
 }
 
-/// Chooses in a situation, or leaves the choice to the solver.
+/// A strategy to evaluate. Where it returns `None`, the solver takes the best choice.
 type Policy<'a> = &'a dyn Fn(Situation) -> Option<Choice>;
 
 /// The choice in each state, and the revenue that follows.
@@ -62,7 +69,9 @@ type Policy<'a> = &'a dyn Fn(Situation) -> Option<Choice>;
 pub(crate) struct Solution {
     /// The length of either chain at which the attacker must adopt or override.
     limit: usize,
+    /// The choice in each state, at the position that `index` gives.
     choices: Vec<Choice>,
+    /// The attacker's fraction of the main chain. While solving, this is the current guess of ρ.
     pub(crate) revenue: f64,
 }
 
@@ -71,6 +80,7 @@ impl Solution {
         (private * (self.limit + 1) + public) * Fork::COUNT + fork as usize
     }
 
+    /// Looks up the choice for `situation`. Beyond the table, the longer chain wins at once.
     pub(super) fn choose(&self, situation: Situation) -> Choice {
         let private = situation.private as usize;
         let public = situation.public as usize;
@@ -90,6 +100,7 @@ impl Solution {
     }
 }
 
+/// The working state of value iteration, for one share and γ.
 struct Solver {
     alpha: f64,
     gamma: f64,
@@ -99,11 +110,14 @@ struct Solver {
 }
 
 impl Solver {
-    /// The value of mining on. `next` is the state that a block of the attacker would lead to.
+    /// The expected value of mining until the next block. `next` is the `Fork` that follows if the
+    /// attacker finds that block.
     fn wait(&self, a: usize, h: usize, next: Fork) -> f64 {
         let value = |a, h, fork| self.values[self.solution.index(a, h, fork)];
         let mut honest = value(a, h + 1, Fork::Public);
         if next == Fork::Tie {
+            // With probability γ, the honest block extends the attacker's `h` published blocks,
+            // which thereby enter the main chain.
             let won = h as f64 * (1.0 - self.solution.revenue) + value(a - h, 1, Fork::Public);
             honest += self.gamma * (won - honest);
         }
@@ -159,7 +173,7 @@ impl Solver {
 
     /// The value of a cycle at `rho`, by value iteration. Most moves lead to longer chains, so each
     /// sweep begins with the longest.
-    fn cycle(&mut self, rho: f64, policy: Policy<'_>) -> f64 {
+    fn cycle_value(&mut self, rho: f64, policy: Policy<'_>) -> f64 {
         self.solution.revenue = rho;
         let lengths = (0..=self.solution.limit).rev();
         let mut value = f64::INFINITY;
@@ -193,11 +207,11 @@ fn solve(alpha: f64, gamma: f64, limit: usize, policy: Policy<'_>) -> Solution {
     };
 
     let mut previous_rho = 1.0;
-    let mut previous_value = solver.cycle(previous_rho, policy);
+    let mut previous_value = solver.cycle_value(previous_rho, policy);
     // No strategy earns more than this.
     let mut rho = alpha / (1.0 - alpha);
     for _ in 0..MAX_SECANTS {
-        let value = solver.cycle(rho, policy);
+        let value = solver.cycle_value(rho, policy);
         if value.abs() < TOLERANCE || value == previous_value {
             break;
         }
@@ -218,8 +232,9 @@ pub(crate) fn best(alpha: f64, gamma: f64) -> Arc<Solution> {
 
 /// Returns the revenue of a policy, unless its forks are too long to calculate it.
 pub(crate) fn revenue(alpha: f64, gamma: f64, policy: Policy<'_>) -> Option<f64> {
+    // The solver needs a share below one half.
     let up_to = |limit| (alpha < 0.5).then(|| solve(alpha, gamma, limit, policy).revenue);
-    let rough = up_to(MAX_LENGTH / 2)?;
-    let fine = up_to(MAX_LENGTH)?;
-    ((rough - fine).abs() < MAX_TRUNCATION_ERROR).then_some(fine.max(0.0))
+    let rough_revenue = up_to(MAX_LENGTH / 2)?;
+    let revenue = up_to(MAX_LENGTH)?;
+    ((rough_revenue - revenue).abs() < MAX_TRUNCATION_ERROR).then_some(revenue.max(0.0))
 }

@@ -1,4 +1,6 @@
-//! The optional columns of a graph's files. A quantity has its unit in the heading or in each cell.
+//! Finds and reads the optional columns of a CSV file of nodes or links, such as `latency` and
+//! `share`. A quantity has its unit in the heading or in each cell. A column that is not known may
+//! hold only remarks, so that a mistyped heading is not silently ignored.
 
 use std::str::FromStr;
 
@@ -18,6 +20,7 @@ const TABLE_KEYS: [&str; 4] = ["strategy", "peers", "linked", "up"];
 /// The seconds of a day, an hour, a minute and a second.
 const TIMEDELTA_UNITS: [f64; 4] = [86_400.0, 3_600.0, 60.0, 1.0];
 
+/// What the cells of a column contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Delay,
@@ -35,7 +38,8 @@ impl Kind {
         }
     }
 
-    /// Whether a heading can end in this unit. In a summary of pings, `min` is the minimum.
+    /// Whether a heading of this kind can end in `unit`. `min` is not accepted as minutes, because
+    /// `latency_min` usually means the minimum.
     fn has_unit(self, unit: &str) -> bool {
         match self {
             _ if unit.is_empty() || unit.eq_ignore_ascii_case("min") => false,
@@ -47,6 +51,7 @@ impl Kind {
     }
 }
 
+/// An optional column, and how to read its cells.
 pub(super) struct Column {
     name: &'static str,
     kind: Kind,
@@ -100,6 +105,7 @@ impl Column {
         self.index.is_some()
     }
 
+    /// The cell of this column, or `None` if the column is absent or the cell has no value.
     pub(super) fn text<'r>(&self, row: &'r StringRecord) -> Option<&'r str> {
         let cell = clean(row.get(self.index?)?);
         let is_blank = if self.kind == Kind::Text { cell.is_empty() } else { is_missing(cell) };
@@ -136,6 +142,7 @@ impl Column {
             _ if matches!(cell.to_lowercase().as_str(), "inf" | "unlimited") => {
                 "unlimited".to_owned()
             }
+            // Any other cell becomes an empty text, which fails to parse below.
             _ => timedelta(cell).map(|seconds| format!("{seconds}s")).unwrap_or_default(),
         };
         text.parse().map(Some).map_err(|_| {
@@ -145,6 +152,7 @@ impl Column {
         })
     }
 
+    /// Reads a fraction, which is a number from 0 to 1 or a percentage.
     pub(super) fn fraction(&self, row: &StringRecord) -> Result<Option<f64>, String> {
         let Some(cell) = self.text(row) else {
             return Ok(None);
@@ -165,7 +173,7 @@ impl Column {
 /// Whether a cell ends like a delay or a bandwidth.
 pub(super) fn has_unit(cell: &str) -> bool {
     let (digits, unit) = split_unit(cell);
-    // An ID such as `02ab1d` is no number of days.
+    // A hexadecimal node ID such as `02ab1d` ends in `1d`, but is not a number of days.
     let has_number = !digits.is_empty() && !digits.contains(char::is_alphabetic);
     has_number && (Kind::Delay.has_unit(unit) || Kind::Bandwidth.has_unit(unit))
 }
@@ -193,7 +201,8 @@ fn is_descriptive(heading: &str) -> bool {
         .any(|word| DESCRIPTIVE.contains(&word.to_lowercase().as_str()))
 }
 
-/// The heading of an absent column that fits an unknown one, preferably by its unit.
+/// Guesses which of the absent `columns` an unknown one was meant to be, preferably by the unit in
+/// its `heading`. Returns the heading to suggest.
 fn likely_heading(columns: &[Column], heading: &str, cell: &str) -> Option<String> {
     let unit = heading.rsplit(['_', ' ']).next()?.trim_matches(['(', ')', '[', ']']);
     let absent = || columns.iter().filter(|column| !column.exists() && column.kind != Kind::Text);
@@ -275,6 +284,7 @@ pub(super) fn find<const N: usize>(
     Ok(std::array::from_fn(|_| Column { decimal_mark, ..columns.remove(0) }))
 }
 
+/// Determines from the numeric cells whether the file writes a decimal point or a decimal comma.
 fn find_decimal_mark(table: &Table<'_>, columns: &[Column]) -> Result<char, LineError> {
     let numeric = || columns.iter().filter(|column| column.kind != Kind::Text && column.exists());
     // A file without numeric columns need not be read. `each_row` reports the malformed rows.

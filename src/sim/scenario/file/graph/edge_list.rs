@@ -1,5 +1,8 @@
-//! Finds the table in a file of links: below a header, or as a plain edge list, such as those of SNAP and
-//! NetworkX.
+//! Recognizes the layout of a file of links, and presents it as a CSV table.
+//!
+//! The file can be CSV with a header, or a plain edge list with one link per line, as graph
+//! collections (SNAP, KONECT, CAIDA) and tools (NetworkX, pandas, R) write it. Where the layout is
+//! ambiguous, the file is rejected with a suggested header, because a guess could give wrong links.
 
 use std::iter;
 
@@ -30,6 +33,8 @@ const LAYOUT: &str = "expected one link per line, such as `alice bob`";
 /// A table, and the columns of a link's two nodes.
 type LinkTable<'a> = (Table<'a>, [usize; 2]);
 
+/// Returns the table in `text`. It looks for a CSV header first, then for the headers of other
+/// tools, and finally reads the file as an edge list without a header.
 pub(super) fn table(text: &str) -> Result<LinkTable<'_>, LineError> {
     let has_header = |names: &[&[&str]; 2]| {
         Table::header(text, *names).is_ok_and(|(table, ends)| !is_link(text, &table, ends))
@@ -60,7 +65,8 @@ fn starts_with_spaced_numbers(text: &str) -> bool {
     matches!(cells(row, b' ')[..], [a, b] if is_number(a) && is_number(b))
 }
 
-/// Whether a header such as `node1,node2` is a link between nodes of those names.
+/// Whether a supposed header such as `node1,node2` is really a link between nodes of those names.
+/// That is assumed if the first name has a `1`, and another row uses one of the names.
 fn is_link(text: &str, table: &Table<'_>, ends: [usize; 2]) -> bool {
     let [source, target] = ends.map(|end| table.headings[end].as_str());
     let mut other_words = lines(text)
@@ -172,6 +178,7 @@ fn header_of_row_names(text: &str) -> Option<LinkTable<'_>> {
     Some((Table::empty(delimiter, line, headings), [1, 2]))
 }
 
+/// Guesses the delimiter from one row. A space stands for any run of white space.
 fn delimiter_of(row: &str) -> u8 {
     // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
     let has_numbers = row.split_whitespace().take(2).all(is_number);
@@ -190,7 +197,8 @@ fn headings(row: &str, delimiter: u8, third: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a cell such as `a b 0` in `a b 0,5` can be several.
+/// Whether a cell may really be several cells that spaces separate. For example, `a b 0,5` has a
+/// decimal comma, and splitting at that comma gives the cell `a b 0`.
 fn is_splittable(cell: &str) -> bool {
     cell.rsplit_once(' ').is_some_and(|(_, end)| is_number(end))
 }
@@ -265,8 +273,9 @@ fn without_header(text: &str) -> Result<Table<'_>, LineError> {
     Err((line, format!("{ambiguity}; give the links a header such as {headers}")))
 }
 
-/// Gives a table its rows as CSV, each on the line that it has in the file. Each of NetworkX's attributes,
-/// such as `{'latency_ms': 12}`, is a further column.
+/// Rewrites the data lines of `text` as CSV, and stores them in `table`. Each row stays on its
+/// line, so that errors name the right one. Each of NetworkX's attributes, such as `{'latency_ms':
+/// 12}`, becomes a further column.
 fn with_rows<'a>(mut table: Table<'a>, text: &str) -> Result<Table<'a>, LineError> {
     let width = table.headings.len();
     let mut csv = String::new();

@@ -1,4 +1,7 @@
-//! Finds the node that each label in a file of links stands for.
+//! Turns a CSV file of links into links between the scenario's nodes.
+//!
+//! A label is what the file calls a node: a name or a number. A number can be a node's position, or
+//! stand for the name `n<number>`. The described nodes are those of the `[[node]]` tables.
 
 use std::collections::HashSet;
 
@@ -17,9 +20,12 @@ use crate::scenario::file::cursor::{Cursor, Parsed, Problem};
 use crate::scenario::file::inputs::{InputReader, Inputs};
 use crate::scenario::file::numbers::Numbers;
 
+/// A parsed file of links. Without a file of nodes, `other_names` must be called before `links`,
+/// because it decides what the numbers mean.
 pub(in crate::scenario::file) struct LinkFile<'a> {
     origin: Origin<'a>,
     list: LinkList,
+    /// Whether the numbers in the file are positions or names.
     numbers: Numbers,
 }
 
@@ -33,23 +39,25 @@ impl<'a> LinkFile<'a> {
         Ok(Self { origin, list, numbers: Numbers::Labels })
     }
 
-    /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
+    /// Returns the names of the nodes after the `described` ones, for a scenario without a file of
+    /// nodes. Also decides whether the numbers in the file are positions.
     ///
-    /// `count` is the number of all nodes, if the scenario states it. With `replaces_network`, the file
-    /// may have another number. `is_outside` is true of an attacker that has no links.
+    /// `count` is the number of all nodes, if the scenario states it. With `replaces_network`, the
+    /// file may have another number of nodes. `is_unlinked` says whether a node is an attacker
+    /// without links, which the file need not mention.
     pub(crate) fn other_names(
         &mut self,
         described: &NodeNames,
         count: Option<usize>,
         replaces_network: bool,
-        is_outside: impl Fn(usize) -> bool,
+        is_unlinked: impl Fn(usize) -> bool,
     ) -> Parsed<Vec<String>> {
         let new_labels = self.new_labels(described)?;
         let needed = described.len() + new_labels.len();
         let count = count.filter(|count| !replaces_network || *count == needed);
 
         if let Some(count) = count {
-            if let Some(first) = self.first_position(described, count, &is_outside) {
+            if let Some(first) = self.first_position(described, count, &is_unlinked) {
                 self.numbers = Numbers::Positions { first };
                 self.check_positions(described, first)?;
                 return Ok((described.len()..count)
@@ -57,7 +65,7 @@ impl<'a> LinkFile<'a> {
                     .collect());
             }
             if count < needed {
-                return Err(self.too_many_nodes(described, &new_labels, count, &is_outside));
+                return Err(self.too_many_nodes(described, &new_labels, count, &is_unlinked));
             }
         }
 
@@ -98,21 +106,21 @@ impl<'a> LinkFile<'a> {
         &self,
         described: &NodeNames,
         count: usize,
-        is_outside: impl Fn(usize) -> bool,
+        is_unlinked: impl Fn(usize) -> bool,
     ) -> Option<usize> {
         let labels = &self.list.labels;
         let numbers = || labels.iter().filter_map(|label| label.number);
         let first = numbers().min()?.min(1);
         let are_positions = numbers()
             .map(|number| number - first)
-            .all(|index| index < count && !is_outside(index + 1));
+            .all(|index| index < count && !is_unlinked(index + 1));
         let names_described_node = labels
             .iter()
             .any(|label| label.number.is_some() && described.named(&label.name).is_some());
         (are_positions && !names_described_node).then_some(first)
     }
 
-    /// Rejects a table that is named like a label, such as `n7`, but has the position of another label.
+    /// Rejects a described node whose name contradicts its position, such as `n7` at position 2.
     fn check_positions(&self, described: &NodeNames, first: usize) -> Parsed<()> {
         for (position, name) in (first..).zip(described.iter()) {
             let number = name.strip_prefix('n').and_then(whole);
@@ -132,13 +140,13 @@ impl<'a> LinkFile<'a> {
         described: &NodeNames,
         new_labels: &[usize],
         count: usize,
-        is_outside: impl Fn(usize) -> bool,
+        is_unlinked: impl Fn(usize) -> bool,
     ) -> Problem {
         let label = self.rarest(new_labels);
         let in_file: HashSet<_> =
             self.list.labels.iter().filter_map(|label| described.named(&label.name)).collect();
         let absent =
-            (1..=described.len()).find(|node| !in_file.contains(node) && !is_outside(*node));
+            (1..=described.len()).find(|node| !in_file.contains(node) && !is_unlinked(*node));
         let needed = described.len() + new_labels.len();
         let message = match absent {
             Some(node) => format!(
@@ -169,6 +177,7 @@ impl<'a> LinkFile<'a> {
         &self.list.labels[*rarest.expect("the file has more nodes than the scenario")]
     }
 
+    /// Returns the number of the node that a label stands for.
     fn node(&self, label: &Label, names: &NodeNames) -> Result<usize, String> {
         let node = match label.number {
             Some(number) => self.numbers.node(number, names),
@@ -182,7 +191,8 @@ impl<'a> LinkFile<'a> {
         })
     }
 
-    /// Rejects weights in a file without latencies. They have no effect, but can be meant as latencies.
+    /// Rejects a file that has weights but no latencies. Weights have no effect, and the user may
+    /// have meant them as latencies.
     pub(crate) fn check_weights(&self) -> Parsed<()> {
         const MESSAGE: &str = "the links have weights, which have no effect, and no latency; name \
             the columns \"source,target,latency_ms\", or set `latency` yourself";

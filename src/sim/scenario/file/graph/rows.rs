@@ -1,4 +1,5 @@
-//! Parses a file of links and a file of nodes, whose labels are not yet nodes of a scenario.
+//! Parses the rows of a CSV file of links or of nodes. A label is what such a file calls a node: a
+//! name or a number. Other modules match the labels with the nodes of the scenario.
 
 use std::collections::HashMap;
 
@@ -23,6 +24,7 @@ const WRITTEN_NODES_HEADER: &str = "name,group,share,region,upload_mbit,download
 pub(super) struct Label {
     /// A valid name. The number 17 gets the name `n17`, because a name cannot be a number.
     pub(super) name: String,
+    /// The number, if the label is a whole number.
     pub(super) number: Option<usize>,
     /// Whether it can mark a missing value, as `NA` does.
     pub(super) may_be_missing: bool,
@@ -30,7 +32,8 @@ pub(super) struct Label {
     pub(super) line: u64,
 }
 
-/// Removes the `'` with which a file keeps a text from being read as a formula, a comment or a blank.
+/// Removes the leading `'` with which a file protects a name that would otherwise be read as a
+/// spreadsheet formula, a comment or a missing value.
 fn unguarded(cell: &str) -> &str {
     cell.strip_prefix('\'')
         .filter(|rest| rest.starts_with(['=', '+', '-', '@', '#']) || is_missing(rest))
@@ -38,6 +41,7 @@ fn unguarded(cell: &str) -> &str {
 }
 
 impl Label {
+    /// Parses the label in `cell`. `text` is the whole file.
     fn parse(cell: &str, line: u64, text: &str) -> Result<Self, String> {
         if cell.is_empty() {
             return Err(format!("expected a node, not {}", shown(cell)));
@@ -78,7 +82,8 @@ fn may_be_missing(cell: &str, text: &str) -> bool {
     !is_written && (is_missing(cell) || cell == "#N/A")
 }
 
-/// Whether two labels differ only in letter case, or in the format of a number. `007` can be a text.
+/// Whether two labels differ only in letter case, or in the format of a number. `007` and `7` count
+/// as different, because leading zeros suggest that the label is text.
 fn is_same_label(a: &str, b: &str) -> bool {
     let is_same_number =
         |number| whole(b) == Some(number) && a.starts_with('0') == b.starts_with('0');
@@ -115,8 +120,9 @@ pub(super) struct LinkRow {
     pub(super) settings: LinkSettings,
 }
 
+/// The contents of a file of links.
 pub(super) struct LinkList {
-    /// In the order of the file. A node that is spelled in several ways has several.
+    /// The distinct labels, in the order of the file. Each spelling of a node has its own entry.
     pub(super) labels: Vec<Label>,
     pub(super) rows: Vec<LinkRow>,
     /// The first line that has a weight other than 1.
@@ -156,7 +162,8 @@ impl<'a> LabelIndex<'a> {
         Ok(index)
     }
 
-    /// Whether two cells are labels of one kind, of which at least one is in the index.
+    /// Whether two cells look like a link of this file: both are numbers or both are names, and at
+    /// least one is a known label.
     fn can_be_link(&self, a: &str, b: &str) -> bool {
         let is_pair = whole(a).is_some() == whole(b).is_some() && !a.is_empty() && !b.is_empty();
         is_pair && (self.by_cell.contains_key(a) || self.by_cell.contains_key(b))
@@ -173,6 +180,7 @@ fn normalized(name: &str) -> String {
     }
 }
 
+/// Parses a file of links. It skips the rows that link a node to itself.
 pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     let (table, ends) = edge_list::table(text)?;
     let wanted = [
@@ -201,7 +209,8 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
             }
         }
         let [a, b] = ends.map(|column| cell(row, column));
-        // A loop carries nothing. This comes first, so that a node with only a loop does not exist.
+        // Skip a link from a node to itself. This happens before the labels are indexed, so that
+        // such a row does not create a node.
         if !a.is_empty() && is_same_label(a, b) {
             return Ok(None);
         }
@@ -233,15 +242,18 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     Ok(LinkList { labels: index.labels, rows, first_weight_line })
 }
 
+/// One row of a file of nodes.
 pub(in crate::scenario::file) struct NodeRow {
     pub(super) label: Label,
     pub(super) group: Option<String>,
+    /// The node's fraction of the hash rate.
     pub(super) share: Option<f64>,
     pub(crate) region: Option<String>,
     /// The upload and the download.
     pub(crate) bandwidth: [Option<Bandwidth>; 2],
 }
 
+/// Parses a file of nodes.
 pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
     let (table, required @ [name]) = Table::find(text, [&["id", "node", "name"]])?;
     let wanted = [
