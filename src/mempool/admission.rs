@@ -97,6 +97,8 @@ pub(super) struct Validator<'a> {
     pub(super) policy: &'a Policy,
     pub(super) fee_deltas: &'a FeeDeltas,
     pub(super) min_fee: &'a RollingMinFee,
+    /// Transactions that the regtest `reorg` command removed from the chain. They are rejected
+    /// unless a user submits them manually.
     pub(super) dropped: &'a HashMap<Txid, Arc<Transaction>>,
 }
 
@@ -138,6 +140,7 @@ impl Validator<'_> {
         Ok(())
     }
 
+    /// Checks the standardness rules: the size limit, the sigop limit and the dust limit.
     fn check_standard(&self, tx: &Transaction) -> Result<(), RejectError> {
         let policy = self.policy;
         let size = tx.encoded_len() as u64;

@@ -71,6 +71,7 @@ struct Selection<'a> {
     modified: HashMap<Txid, Package>,
     /// The ancestor scores of the transactions in `modified`, best last.
     modified_ranks: BTreeSet<Rank>,
+    /// Total serialized size of `selected`, in bytes.
     size: u64,
     sigops: u64,
 }

@@ -1,5 +1,9 @@
 //! Finds the transactions that another mempool may lack, from digests of both.
 //!
+//! A digest is the wrapping sum of the first 8 bytes of each txid in a set. Each node divides its
+//! transactions into buckets by txid, and one node sends the digests of its buckets as a `Summary`.
+//! The other node lists its transactions in the buckets whose digests differ.
+//!
 //! The digest of a set is the sum of its members, so it needs no order and is updated in constant
 //! time. Digests are not salted: an attacker who makes two of them collide only delays the download
 //! of a transaction that gossip missed.
@@ -42,6 +46,7 @@ fn meets_fee_rate(entry: &Entry, min_fee_rate: u64) -> bool {
     min_fee_rate == 0 || entry.totals().rate().per_kilobyte() >= min_fee_rate
 }
 
+/// Returns the digests of `count` buckets, over the entries that pay `min_fee_rate` sat/kvB.
 fn digests(graph: &TxGraph, count: usize, min_fee_rate: u64) -> Vec<u64> {
     let mut digests = vec![0_u64; count];
     for entry in graph.iter().filter(|entry| meets_fee_rate(entry, min_fee_rate)) {

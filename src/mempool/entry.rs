@@ -103,7 +103,8 @@ pub(super) struct Arrival {
     pub(super) local: bool,
     /// Whether it still has to be announced to peers.
     pub(super) relay: bool,
-    /// Whether a user submitted it just now, which readmits a transaction that `reorg` dropped.
+    /// Whether a user submitted it just now. Only such a submission readmits a transaction that the
+    /// regtest `reorg` command dropped.
     pub(super) is_manual: bool,
     pub(super) kind: AdmissionKind,
     /// The submitter's `maxfeerate`, in sat/kvB.
@@ -119,6 +120,7 @@ pub struct Candidate {
     pub(super) fee_delta: i64,
     pub(super) size: u64,
     pub(super) sigops: u64,
+    /// The coins it spends, in input order.
     pub(super) spent: Vec<Coin>,
     pub(super) parents: BTreeSet<Txid>,
     /// The mempool transactions that inserting this one evicts by RBF.
@@ -187,6 +189,7 @@ pub(super) struct Family {
     pub(super) descendants: Package,
 }
 
+/// Stands in for the `Family` of every entry that has no relatives.
 static NO_FAMILY: Family = Family {
     parents: BTreeSet::new(),
     children: BTreeSet::new(),
@@ -222,6 +225,7 @@ impl Entry {
         self.family.as_deref().unwrap_or(&NO_FAMILY)
     }
 
+    /// Returns the links and totals for modification, allocating them on first use.
     pub(super) fn family_mut(&mut self) -> &mut Family {
         self.family.get_or_insert_with(|| NO_FAMILY.clone().into())
     }

@@ -48,7 +48,8 @@ pub enum RejectError {
     },
     /// BIP125 rule 2: the replacement has an unconfirmed parent that the originals do not have.
     #[error(
-        "the replacement adds an unconfirmed input from {parent}, which the original transactions do not spend from"
+        "the replacement adds an unconfirmed input from {parent}, which the original transactions \
+         do not spend from"
     )]
     NewUnconfirmed {
         /// The new unconfirmed parent.
@@ -69,7 +70,8 @@ pub enum RejectError {
     },
     /// BIP125 rules 3 and 4: the replacement does not pay the evicted fees plus its own relay.
     #[error(
-        "fee {fee} is too low to replace the conflicting transactions: at least {required} is required"
+        "fee {fee} is too low to replace the conflicting transactions: at least {required} is \
+         required"
     )]
     ReplacementFee {
         /// The fee paid.
@@ -99,7 +101,8 @@ pub enum RejectError {
     },
     /// The transaction is a replacement, in a `testmempoolaccept` call with several transactions.
     #[error(
-        "the transaction would replace {other}, but replacement is not allowed when testing a package"
+        "the transaction would replace {other}, but replacement is not allowed when testing a \
+         package"
     )]
     ReplacementInPackage {
         /// A transaction that would be replaced.
@@ -172,7 +175,8 @@ pub enum RejectError {
     },
     /// Policy: one of the transaction's unconfirmed ancestors would have too many descendants.
     #[error(
-        "ancestor {ancestor} would have too many unconfirmed descendants: {found} including itself, limit {limit}"
+        "ancestor {ancestor} would have too many unconfirmed descendants: {found} including \
+         itself, limit {limit}"
     )]
     TooManyDescendants {
         /// The ancestor whose limit would be exceeded.

@@ -18,20 +18,24 @@ pub(super) type TxidMap<V> = HashMap<Txid, V, CoinHasher>;
 /// The transaction graph. It keeps its indexes and cached totals consistent, and applies no policy.
 #[derive(Debug, Default)]
 pub(super) struct TxGraph {
-    /// Boxed, because up to half of a map's slots are empty.
+    /// The entries by txid. They are boxed, because up to half of a map's slots are empty.
     entries: TxidMap<Box<Entry>>,
     /// The entry that spends each outpoint (Bitcoin Core's `mapNextTx`).
     spends: CoinMap<Txid>,
+    /// The mining order, best last.
     by_ancestor_score: BTreeSet<Rank>,
-    /// Built on first use, because few mempools ever fill up.
+    /// The eviction order. It is built on first use, because few mempools ever fill up.
     by_descendant_score: OnceLock<BTreeSet<Rank>>,
-    /// Built on first use, because only queries about an address need it.
+    /// The index by address. It is built on first use, because only address queries need it.
     addresses: OnceLock<AddressIndex>,
     /// No entry arrived before this Unix time.
     earliest_time: u64,
-    /// The arrival numbers assigned so far. Reorgs extend the range downwards.
+    /// The arrival numbers assigned so far, which break ties between equal fee rates. New
+    /// transactions extend the range upwards, and those re-added after a reorg downwards.
     arrivals: Range<i64>,
+    /// The totals of all entries, using base fees.
     total: Package,
+    /// Estimated memory use in bytes.
     usage: u64,
 }
 
@@ -330,6 +334,8 @@ impl TxGraph {
         }
     }
 
+    /// Restores the indexes that `clear_ordered_indexes` emptied. The eviction order is left to be
+    /// built on its next use.
     pub(super) fn rebuild_ordered_indexes(&mut self) {
         self.by_ancestor_score = self.iter().map(Entry::mining_rank).collect();
         // An address index that is in use is rebuilt now. Left to the next query, it might have to

@@ -72,7 +72,9 @@ struct PeerUsage {
 #[derive(Debug, Default)]
 pub(super) struct Orphanage {
     orphans: HashMap<Txid, Orphan>,
+    /// The usage of each peer that has at least one orphan.
     accounts: BTreeMap<PeerName, PeerUsage>,
+    /// For each txid, the orphans that spend from it.
     by_parent: HashMap<Txid, BTreeSet<Txid>>,
     /// Queue of orphans to revalidate.
     ready: VecDeque<Txid>,
@@ -120,6 +122,7 @@ impl Orphanage {
         }
     }
 
+    /// Evicts the oldest orphan of the peer that uses the most bytes, until the totals fit.
     fn enforce_total_limits(&mut self) {
         while self.orphans.len() > MAX_ORPHANS || self.bytes > MAX_BYTES {
             let largest = self.accounts.iter().max_by_key(|(_, account)| account.bytes);

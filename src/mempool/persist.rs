@@ -14,6 +14,9 @@
 //!
 //! The file is not trusted: every transaction is revalidated on load, and reading stops at the
 //! first corrupt record.
+//!
+//! A dropped transaction is one that the regtest `reorg` command removed from the chain. It is
+//! stored so that it also stays out of the mempool after a restart.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -107,6 +110,7 @@ impl From<Vec<Saved>> for Contents {
     }
 }
 
+/// Why reading stopped before the end of the file.
 enum ReadError {
     Corrupt(&'static str),
     Io(io::Error),

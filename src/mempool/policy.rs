@@ -69,11 +69,12 @@ impl Policy {
     /// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`).
     pub const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
 
-    /// Returns the greatest age, in seconds, at which a transaction is downloaded from a peer.
+    /// Returns the greatest age, in seconds, at which a transaction is downloaded from a peer: 99%
+    /// of the expiry.
     ///
-    /// The margin before the expiry keeps a peer's slightly younger copy from replacing an expired
-    /// transaction. It also keeps a peer that reports false ages from evicting transactions in favour
-    /// of ones that expire before they are mined.
+    /// Without the margin, a transaction that has just expired here would be downloaded again from
+    /// a peer whose copy is slightly younger. A peer could also report false ages, so that its
+    /// transactions evict others and then expire before they are mined.
     pub(super) const fn max_download_age(&self) -> u64 {
         self.expiry - self.expiry / 100
     }
@@ -88,6 +89,8 @@ impl Policy {
         if bytes > MAX_PACKAGE_BYTES {
             return Some("package-too-large");
         }
+        // The txids that the loop below has not passed yet. A transaction that spends from one of
+        // them precedes its parent.
         let mut remaining: HashSet<&Txid> = txids.iter().collect();
         if remaining.len() < txids.len() {
             return Some("package-contains-duplicates");

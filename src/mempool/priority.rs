@@ -16,7 +16,8 @@ const MAX_PRIORITIES: usize = 10_000;
 /// The limit on the number of fee deltas has been reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{MAX_PRIORITIES} transactions already have a fee delta; clear one by applying the opposite delta"
+    "{MAX_PRIORITIES} transactions already have a fee delta; clear one by applying the opposite \
+     delta"
 )]
 pub(crate) struct TooManyPriorities;
 
@@ -41,7 +42,7 @@ impl FeeDeltas {
     /// Adds to a transaction's delta, and returns its old and new value.
     pub(super) fn add(&mut self, txid: Txid, delta: i64) -> Result<(i64, i64), TooManyPriorities> {
         let before = self.get(&txid);
-        // In `mempool.dat`, the lowest value marks a dropped transaction.
+        // Stay above `i64::MIN`, which `mempool.dat` reserves as a marker in its fee delta field.
         let after = before.saturating_add(delta).max(-i64::MAX);
         if after == 0 {
             self.deltas.remove(&txid);

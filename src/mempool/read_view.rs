@@ -17,7 +17,7 @@ pub(super) struct ReadView(Arc<RwLock<Contents>>);
 #[derive(Debug, Default)]
 struct Contents {
     transactions: TxidMap<Arc<Transaction>>,
-    /// The digest of `transactions`.
+    /// The wrapping sum of `digest_term` over all txids, by which peers compare mempools.
     digest: u64,
     /// Local transactions that have not been sent to any peer.
     unbroadcast: HashSet<Txid>,
@@ -41,10 +41,12 @@ impl ReadView {
         self.read().digest
     }
 
+    /// Calls `read`, under the read lock, with the local transactions not yet sent to any peer.
     pub(super) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
         read(&self.read().unbroadcast)
     }
 
+    /// Records that transactions were sent to a peer.
     pub(super) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
         // The iterator may hash transactions. A node that only relays skips that work here.
         if self.read().unbroadcast.is_empty() {

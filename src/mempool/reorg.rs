@@ -3,6 +3,9 @@
 //! A block can hold a chain of thousands of transactions, and the cost of inserting one grows with
 //! its ancestor count. Only the start of a long chain is therefore re-added at once. The rest is
 //! deferred, and enters the mempool as blocks confirm its ancestors.
+//!
+//! A reorg takes three steps: `add_block` for each disconnected block, `prepare` at the new tip,
+//! and `take_all` to get the transactions to validate.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -21,7 +24,8 @@ use super::priority::FeeDeltas;
 /// deeper reorg loses the transactions of its highest blocks, and their senders must rebroadcast
 /// them.
 const MAX_DISCONNECTED_BYTES: usize = 20_000_000;
-/// Maximum number of confirmed txids remembered as local: about as many as a reorg can re-add.
+/// Maximum number of confirmed txids remembered as locally submitted: about as many as a reorg can
+/// re-add, at 200 bytes per transaction.
 pub(super) const MAX_LOCAL_CONFIRMED: usize = MAX_DISCONNECTED_BYTES / 200;
 
 /// Transactions awaiting revalidation after a reorg (Bitcoin Core's
@@ -42,9 +46,11 @@ pub(super) struct ReorgQueue {
     deferred: Deferred,
 }
 
+/// Transactions that wait until blocks have confirmed enough of their ancestors.
 #[derive(Debug, Default)]
 struct Deferred {
     queue: Vec<PendingTx>,
+    /// The txids of `queue`, to recognize the children of a deferred transaction.
     txids: HashSet<Txid>,
     bytes: usize,
 }

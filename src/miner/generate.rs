@@ -124,6 +124,7 @@ pub fn generate_throttled(
     let mut hashes = Vec::new();
     let solver = Solver::new(clock, cancel, throttle)?;
     let result = add_blocks(chain, mempool, options, solver, &mut hashes);
+    // Without any block, the caller gets the error. A complete batch needs no further fsync.
     if hashes.is_empty() || hashes.len() == options.count as usize {
         result?;
         return Ok(hashes);

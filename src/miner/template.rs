@@ -31,7 +31,8 @@ const MAX_SELECTION_ATTEMPTS: u32 = 3;
 pub enum TemplateError {
     /// The timestamp does not fit in the header's 32-bit field.
     #[error(
-        "timestamp {0} does not fit in a block header (the limit is the year 2106); check the system clock"
+        "timestamp {0} does not fit in a block header (the limit is the year 2106); check the \
+         system clock"
     )]
     Time(u64),
     /// The median time past is so far ahead of the local clock that the next block would exceed the
@@ -195,7 +196,8 @@ impl Template {
             return current_step;
         }
 
-        // The target has reached the limit, so all later steps share it, and earlier ones may.
+        // The next step has the same target, so the target has reached the proof-of-work limit and
+        // stays there. Find the first step at that limit, which may precede the current one.
         let earliest = self.parent.median_time_past.saturating_add(1);
         let mut step_starts =
             successors(Some(earliest), |time| step_at(*time).end().checked_add(1));

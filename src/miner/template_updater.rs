@@ -151,6 +151,8 @@ impl<M: Miners> TemplateUpdater<M> {
         self.is_provisional = self.pending.is_some();
         let parent = self.chain.parent_context();
         match Template::assemble(self.chain.spec(), parent, Vec::new(), payout, now) {
+            // Publish the empty template if no selection will follow, or if a block is unlikely to
+            // be found before the selection arrives.
             Ok(empty) if !self.is_provisional || is_slow_block(&empty, self.miners.hash_rate()) => {
                 let is_urgent = true;
                 self.publish(empty, is_urgent);
@@ -159,6 +161,7 @@ impl<M: Miners> TemplateUpdater<M> {
                 self.current = None;
                 self.miners.withdraw();
             }
+            // Blocks are fast, so the miners keep their old template until the selection arrives.
             Ok(_) => {}
             Err(error) => self.fail(&error),
         }
@@ -208,6 +211,8 @@ impl<M: Miners> TemplateUpdater<M> {
         let now = (self.clock)();
         let age = published_at.elapsed();
 
+        // Past the template's range of timestamps, the emergency difficulty adjustment allows an
+        // easier target.
         let is_easier = now > u64::from(*current.times(spec).end());
         let is_urgent = is_easier || current.is_ahead(spec, now);
         if is_urgent || M::wants_new_time(age, current.needs_time_update(spec, now)) {
@@ -233,6 +238,7 @@ impl<M: Miners> TemplateUpdater<M> {
         self.withdraw();
     }
 
+    /// Cancels any pending selection, and takes the published template away from the miners.
     pub(super) fn withdraw(&mut self) {
         self.pending = None;
         if self.current.take().is_some() {

@@ -57,7 +57,9 @@ struct Bucket {
 /// A mempool transaction whose confirmation time is being measured.
 #[derive(Debug, Clone, Copy)]
 struct TrackedTx {
+    /// Index of the bucket for `rate`.
     bucket: u8,
+    /// The fee rate in sat/kvB.
     rate: u64,
     /// Tip height at arrival.
     height: u32,
@@ -91,8 +93,8 @@ enum TargetResult {
 #[derive(Debug)]
 pub(super) struct Estimator {
     buckets: Vec<Bucket>,
-    /// The key is the first 8 bytes of the txid, which halves the map's size. A collision only loses
-    /// a sample.
+    /// The mempool transactions whose confirmation time is being measured. The key is the first 8
+    /// bytes of the txid, which halves the map's size. A collision only loses a sample.
     tracked: HashMap<u64, TrackedTx>,
     /// Height of the highest block seen.
     height: u32,
@@ -124,6 +126,7 @@ impl Estimator {
             let target = target.clamp(1, MAX_TARGET);
             let backlog = backlog_rate(u64::from(target) * u64::from(max_block_size));
             let history = self.estimate_from_history(target);
+            // `None` orders below `Some`, so this is the higher of the rates that are known.
             let rate = history.map(|estimate| estimate.rate).max(backlog)?;
             let blocks = history.map_or(target, |estimate| estimate.blocks);
             Some(FeeEstimate { rate: rate.max(minimum), blocks })

@@ -81,8 +81,8 @@ impl Pool {
         self.local_confirmed.drain(..surplus);
     }
 
-    /// Retries, after a new block, the transactions that the ancestor limit deferred. The arguments
-    /// are as for [`Pool::revalidate`].
+    /// Retries, after a new block, the transactions that a reorg could not re-add because they had
+    /// too many unconfirmed ancestors. `now` is in Unix seconds.
     pub(crate) fn readmit(&mut self, view: &ChainView<'_>, now: u64) {
         for pending in self.reorg.take_deferred() {
             match self.check_pending(&pending, view, now) {
@@ -96,6 +96,7 @@ impl Pool {
         }
     }
 
+    /// Runs the admission checks, except scripts, on a transaction from the reorg queue.
     fn check_pending(
         &self,
         pending: &PendingTx,

@@ -56,9 +56,11 @@ pub struct Pool {
     min_fee: RollingMinFee,
     fee_deltas: FeeDeltas,
     pub(super) reorg: ReorgQueue,
-    /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
+    /// Recently confirmed transactions of this node's wallet or RPC, oldest first. If a reorg
+    /// returns one of them to the mempool, it is marked as local again.
     local_confirmed: VecDeque<Txid>,
-    /// Transactions that `reorg` dropped. They stay out until they are submitted manually.
+    /// Transactions that the regtest `reorg` command removed from the chain. They stay out of the
+    /// mempool until they are submitted manually.
     dropped: HashMap<Txid, Arc<Transaction>>,
     /// Transaction count and bytes of the last block template.
     last_template: Mutex<Option<(usize, u64)>>,
@@ -66,6 +68,7 @@ pub struct Pool {
     pub(super) estimator: Estimator,
     /// Whether loading of the saved mempool has finished.
     pub(super) is_loaded: bool,
+    /// The events that `take_events` has not collected yet.
     events: Vec<MempoolEvent>,
     /// Number of events already collected.
     events_taken: u64,
@@ -99,6 +102,7 @@ impl Pool {
         &self.policy
     }
 
+    /// Returns the read-only view on which the admission checks run.
     pub(super) const fn validator(&self) -> Validator<'_> {
         Validator {
             graph: &self.graph,

@@ -1,4 +1,10 @@
 //! The second validation pass: accepts single transactions and packages, or tests acceptance.
+//!
+//! The first pass, in `batch`, selects the transactions whose scripts are worth verifying. This
+//! pass repeats the other checks, because the mempool and the chain may have changed meanwhile.
+//!
+//! To link a transaction is to add it to the pool tentatively, without eviction or events, so that
+//! its children can be validated. `Pool::finish_insert` or `Pool::unlink` must follow.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -35,6 +41,7 @@ impl Acceptor<'_> {
         outcome
     }
 
+    /// Validates and inserts the item at `index`. An item that is already in the mempool succeeds.
     fn accept(&mut self, batch: &Batch, index: usize) -> Result<Accepted, RejectError> {
         let item = &batch.items[index];
         if let Some(accepted) = self.already_accepted(&item.txid) {

@@ -236,6 +236,7 @@ impl ScriptVerifier {
         self.verifying.join_next().await
     }
 
+    /// Unwraps a result of `join_next`, and stops counting its transactions as in flight.
     pub(super) fn complete(&mut self, batch: Result<Batch, JoinError>) -> Batch {
         let batch = unwrap_joined(batch);
         for item in &batch.items {

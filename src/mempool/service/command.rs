@@ -82,7 +82,8 @@ type QueryWithView = Box<dyn FnOnce(&Pool, ChainReader) + Send>;
 pub(crate) enum Mode {
     /// Validate and accept each transaction individually.
     Each,
-    /// Like `Each`, for an automatic resubmission rather than a manual one.
+    /// Like `Each`, for an automatic resubmission. Unlike a manual one, it does not readmit a
+    /// transaction that the regtest `reorg` command dropped.
     Rebroadcast,
     /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
     Package,

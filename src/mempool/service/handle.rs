@@ -51,7 +51,8 @@ pub struct ImportOptions {
 #[derive(Clone)]
 pub struct MempoolHandle {
     pub(crate) commands: mpsc::Sender<Command>,
-    /// Weak, because a strong reference would keep the database open.
+    /// The pool, for queries that run on the caller's thread while the mempool thread is idle. The
+    /// reference is weak, because a strong one would keep the database open.
     pub(crate) pool: Weak<SharedPool>,
     pub(crate) changed: watch::Receiver<u64>,
     pub(crate) clock: Clock,
@@ -224,7 +225,8 @@ impl MempoolHandle {
         min_size: u64,
     ) -> Result<Page, MempoolStopped> {
         let now = (self.clock)();
-        // Under `setmocktime`, the clock stands still, and no transaction would reach a minimum age.
+        // Under `setmocktime`, the clock stands still and no transaction would reach the peer's
+        // minimum age, so that minimum is ignored. A real clock may tick once between the reads.
         let system_clock = system_clock();
         let is_mock_time = now.abs_diff(system_clock()) > 1;
         if is_mock_time {
@@ -358,7 +360,7 @@ impl MempoolHandle {
     }
 
     /// Like [`Self::submit_blocking`] from a local source, for an automatic rebroadcast. A
-    /// transaction that `reorg` dropped is rejected.
+    /// transaction that was passed to `add_dropped_blocking` is rejected.
     pub fn resubmit_blocking(
         &self,
         tx: impl Into<Arc<Transaction>>,
@@ -689,6 +691,7 @@ fn submit_command(
     Command::Submit(BatchRequest { submissions, ages, source, mode, reply })
 }
 
+/// Returns the only result of a batch of one transaction.
 fn single_result(results: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
     results.into_iter().next().unwrap_or(Err(RejectError::Stopped))
 }

@@ -43,9 +43,11 @@ pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
 /// Owns the mempool file, and the loaded transactions that are not yet validated.
 #[derive(Default)]
 pub(super) struct Loader {
+    /// The path of the mempool file; `None` if the mempool is not persisted.
     file: Option<PathBuf>,
     /// Whether the file stays as it is at shutdown.
     is_read_only: bool,
+    /// The loaded transactions that await validation, in file order.
     queue: VecDeque<Saved>,
     /// Number of transactions in the file at startup.
     saved_count: usize,
@@ -70,6 +72,7 @@ impl Loader {
         !self.queue.is_empty() || !self.waiters.is_empty()
     }
 
+    /// Records that the batch from `next_batch` has been validated, so that the next can start.
     pub(super) fn batch_done(&mut self) {
         self.in_flight.clear();
     }
@@ -220,9 +223,9 @@ fn read_mempool_file(path: &Path) -> Option<Contents> {
 fn batch_item(pool: &Pool, saved: &Saved) -> BatchItem {
     // Once the mempool is loaded, further transactions come from a user's import.
     let is_import = pool.is_loaded;
-    // At startup, use the reorg limits, because the saved mempool may hold long chains that a reorg
-    // re-added. If a peer has meanwhile relayed a conflict, use the normal rules, so that a
-    // replacement can win again.
+    // At startup, admit transactions as after a reorg (`Readded`), because the saved mempool may
+    // hold chains longer than the normal limit. `Readded` allows no RBF, so a transaction that
+    // conflicts with one that a peer has relayed meanwhile is admitted as `New` instead.
     let kind = if is_import || pool.has_conflict(&saved.tx) {
         AdmissionKind::New
     } else {

@@ -121,6 +121,7 @@ pub fn spawn_read_only(
     start(chain, Policy::default(), clock, Loader::read_only(file))
 }
 
+/// Spawns the mempool thread. `loader` decides whether the mempool is loaded and saved.
 fn start(
     chain: ChainHandle,
     policy: Policy,
@@ -197,13 +198,16 @@ struct Task {
     loader: Loader,
     orphans: OrphanProcessor,
     verifier: ScriptVerifier,
-    /// Whether other commands were queued behind the latest one.
+    /// Whether other commands were queued behind the latest one. If so, this thread leaves even a
+    /// few signatures to the script threads.
     is_busy: bool,
     /// Counts chain events. A batch's coins are read again if the count has changed.
     revision: u64,
 }
 
 impl Task {
+    /// Loads the saved mempool, then handles one `Work` item at a time until it is stopped. The
+    /// pool's write lock is held except while waiting for the next item.
     async fn run(
         mut self,
         shared: Arc<SharedPool>,
@@ -278,6 +282,8 @@ impl Task {
         Ok(())
     }
 
+    /// Starts validating submitted transactions. The arrival time of each is backdated by the age
+    /// that the peer reported, so that it expires when the peer's copy does.
     async fn on_submission(
         &mut self,
         pool: &mut Pool,
@@ -337,6 +343,7 @@ impl Task {
         Ok(())
     }
 
+    /// Finishes a batch whose scripts the script threads have verified.
     async fn on_verified(
         &mut self,
         pool: &mut Pool,
@@ -432,6 +439,7 @@ impl Task {
                 self.sync_with_chain(pool).await?;
                 let _ = reply.send(self.loader.save(pool, &self.clock));
             }
+            // `run` handles this command itself.
             Command::Stop => {}
         }
         Ok(())
@@ -482,6 +490,8 @@ impl Task {
         Ok(())
     }
 
+    /// Recovers after this thread fell behind the event queue. Any block or peer disconnect may
+    /// have been missed, so it revalidates the whole mempool and discards all orphans.
     fn on_missed_events(&mut self, pool: &mut Pool, lagged: &Lagged) -> Result<(), MempoolError> {
         log::debug!(
             missed = lagged.missed,
@@ -544,6 +554,7 @@ impl Task {
         Ok(())
     }
 
+    /// Applies the pool's new events to the read view, and publishes them to the rest of the node.
     fn publish_events(&mut self, pool: &mut Pool) {
         let events = pool.take_events();
         if events.is_empty() {

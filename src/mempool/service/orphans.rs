@@ -26,6 +26,7 @@ impl OrphanProcessor {
         !self.in_flight && self.orphanage.has_ready()
     }
 
+    /// Records that the batch from `next_batch` has been validated, so that the next can start.
     pub(super) const fn batch_done(&mut self) {
         self.in_flight = false;
     }
@@ -63,8 +64,9 @@ impl OrphanProcessor {
         peer: &PeerName,
         now: u64,
     ) {
-        // An orphan enters the mempool as a new arrival, which would restart the expiry of an old
-        // transaction. Mempool sync downloads such a transaction again instead.
+        // Only recent transactions are stored. An orphan later enters the mempool as a new arrival,
+        // which would restart the expiry of an old transaction. Mempool sync downloads an old
+        // transaction again instead, together with its age.
         let is_recent = now < item.arrival.time.saturating_add(EXPIRY);
         if is_recent && matches!(error, RejectError::MissingInputs { .. }) {
             self.orphanage.insert(item.txid, Arc::clone(&item.tx), peer, now);

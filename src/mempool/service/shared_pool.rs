@@ -13,6 +13,7 @@ pub(crate) struct SharedPool {
     chain: ChainHandle,
 }
 
+/// The pool, and how far it has followed the node's events.
 pub(super) struct State {
     pub(super) pool: Pool,
     /// The number of the first event that the pool has not seen. `None` unless the thread is idle.
@@ -28,8 +29,9 @@ impl SharedPool {
         self.state.write().await
     }
 
-    /// Runs `query` if the mempool thread has nothing to apply first, and also returns the chain at
-    /// the pool's tip. Otherwise returns `query`.
+    /// Runs `query` on the calling thread if the mempool thread is idle and up to date, and returns
+    /// its result with the chain at the pool's tip. Otherwise hands `query` back as the error, so
+    /// that the caller can send it to the mempool thread.
     pub(super) fn try_query<T, Q: FnOnce(&Pool) -> T>(
         &self,
         query: Q,

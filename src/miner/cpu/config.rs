@@ -1,4 +1,7 @@
 //! CPU miner settings, as validated types that parse from flags and from the configuration file.
+//!
+//! A paced miner hashes at a fixed rate rather than at full speed. A guest is a node that was
+//! invited to a network of paced miners, and whose mining is limited so as not to outmine them.
 
 use std::fmt;
 use std::num::{NonZero, NonZeroU16, NonZeroUsize};

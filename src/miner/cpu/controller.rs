@@ -9,6 +9,9 @@
 //! submits solved blocks and reacts to further tip changes.
 //!
 //! The same thread runs the timer of regtest's automatic blocks.
+//!
+//! A paced miner hashes at a fixed rate, its pace, rather than at full speed. A guest is a node
+//! that was invited to a network of paced miners, and whose own rate is limited.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -198,11 +201,13 @@ impl Miners for MiningThreads {
     }
 }
 
+/// The state of the controller thread.
 struct Controller {
     chain: ChainHandle,
     templates: TemplateUpdater<MiningThreads>,
     payout: Option<PubkeyHash>,
     shared: Arc<SharedWork>,
+    /// Notified when mining is enabled, disabled or stopped, or when its pace changes.
     wake: Arc<Notify>,
     tip_changes: watch::Receiver<()>,
     /// Parent of this miner's most recent block that became the tip.
@@ -244,10 +249,13 @@ impl Controller {
         }
     }
 
+    /// Submits solved blocks and keeps the template current, until the miner is stopped or a mining
+    /// thread panics.
     async fn run(mut self, mut reports: mpsc::Receiver<Report>) -> Result<(), MinerError> {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // `is_closed` would not do: it is already true while the last reports are still queued.
+        // Whether the report channel can still yield a report. `reports.is_closed()` cannot replace
+        // this flag: it is already true while the last reports are still queued.
         let mut has_workers = true;
         loop {
             tokio::select! {
@@ -291,6 +299,8 @@ impl Controller {
         !is_mining && self.shared.measured_rate() == 0.0
     }
 
+    /// Returns whether the miner is paced so slowly that it expects to need more than
+    /// `RARE_BLOCK_TIME` for a block.
     fn finds_blocks_rarely(&self) -> bool {
         let hashes_per_block = self.shared.hashes_per_block();
         self.pace.is_some_and(|pace| hashes_per_block > pace.get() * RARE_BLOCK_TIME.as_secs_f64())

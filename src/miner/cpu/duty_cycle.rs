@@ -1,4 +1,6 @@
 //! Pacing of a mining thread: its chunk size, its duty cycle and its position in the nonce space.
+//!
+//! A chunk is the run of nonces that a thread hashes between two checks for new work.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! How much a guest of a paced network may mine.
 //!
+//! In a paced network, the miners hash at a low, fixed rate. A guest is a node that joined such a
+//! network by invitation.
+//!
 //! One CPU core outmines such a network. It would replace the network's blocks, and leave a difficulty
 //! at which the network stalls.
 

@@ -1,4 +1,7 @@
 //! The hash rate of a guest that keeps to its share of a paced network.
+//!
+//! In a paced network, the miners hash at a low, fixed rate. A guest is a node that joined by
+//! invitation. Its share is a twentieth of the network's rate, as implied by the difficulty.
 
 use quarry_core::consensus::{ChainSpec, ParentContext, required_bits};
 

@@ -1,4 +1,7 @@
 //! The handle for controlling the CPU miner and reading its status.
+//!
+//! A paced miner hashes at a fixed rate rather than at full speed. A guest is a node that was
+//! invited to a network of paced miners; its share is the highest rate at which it may mine.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -48,6 +51,7 @@ pub struct MinerStatus {
 pub struct MinerHandle {
     pub(super) config: MinerConfig,
     pub(super) shared: Arc<SharedWork>,
+    /// Wakes the controller thread after a change to `shared`.
     pub(super) wake: Arc<Notify>,
     pub(super) regtest: Arc<RegtestState>,
 }
@@ -122,7 +126,8 @@ impl MinerHandle {
         self.config.guest
     }
 
-    /// Returns the limit for one call that generates blocks, or `None` if this node has no limit.
+    /// Returns the hash rate limit for one call that generates blocks, or `None` if this node is
+    /// not a guest. The CPU miner pauses until the returned `Throttle` is dropped.
     pub fn throttle(&self) -> Result<Option<Throttle<'_>>, GuestDoesNotMine> {
         match self.guest() {
             None => Ok(None),

@@ -25,6 +25,7 @@ pub(super) struct Schedule {
     due_at_change: f64,
     /// Number of the last attempt that was made or skipped.
     position: u64,
+    /// Number of attempts that were skipped because they were more than `MAX_LAG` late.
     skipped: u64,
     last_skip: Option<Instant>,
 }
@@ -53,7 +54,8 @@ impl Schedule {
         self.rewind(now);
         let mut late = self.due(now) - self.position as f64;
         if rate < self.rate {
-            // The late attempts must not take longer at the new rate than at the old one.
+            // Scale down the backlog of whole attempts, so that catching up takes no longer at the
+            // new rate than it would have at the old one. Progress towards the next one stays.
             late = late.fract() + (late.trunc() * rate / self.rate).floor();
             self.last_skip = None;
         }

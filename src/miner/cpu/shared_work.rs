@@ -2,6 +2,10 @@
 //!
 //! Between chunks of nonces a thread checks only the generation counter. New work, a pause and
 //! shutdown all increment it, so every thread abandons its old work within one chunk.
+//!
+//! A chunk takes a fraction of a millisecond. The pace is an optional limit in hashes per second.
+//! It comes from the user, or from the share of the network's rate to which a guest (a node invited
+//! to a network of rate-limited miners) is held.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -37,8 +41,10 @@ struct State {
     requested: Option<HashRate>,
     /// The highest rate of a guest that keeps to its share.
     share: Option<HashRate>,
-    /// Number of calls that use a guest's rate to generate blocks on demand.
+    /// Number of running calls that generate blocks on demand. They use up a guest's whole rate, so
+    /// the mining threads pause while there are any.
     generators: usize,
+    /// When each hash of the paced thread is due.
     schedule: Schedule,
 }
 
@@ -76,9 +82,11 @@ impl State {
 #[derive(Debug)]
 pub(super) struct SharedWork {
     state: Mutex<State>,
+    /// Notified whenever `generation` is incremented.
     changed: Condvar,
     /// The unpaced threads wait here during paced mining, so that its templates do not wake them.
     pacing_ended: Condvar,
+    /// Incremented, under the `state` lock, whenever the threads must abandon their work.
     generation: AtomicU64,
     /// Hashes computed without pacing since startup.
     pub(super) hashes: AtomicU64,

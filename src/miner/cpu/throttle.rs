@@ -1,5 +1,8 @@
 //! Limits the hash rate with which a guest generates blocks on demand.
 //!
+//! A guest is a node that was invited to a network whose miners hash at a low, fixed rate. The
+//! limit works like a token bucket: hashes become due as time passes, and a scan spends them.
+//!
 //! The guest has one rate in total. The CPU miner pauses while any call generates blocks, and
 //! concurrent calls divide the rate equally.
 
@@ -72,7 +75,8 @@ impl<'a> Throttle<'a> {
 
         let count = u32::try_from(due.div_ceil(HASHES_PER_NONCE)).unwrap_or(range.count);
         let range = NonceRange { count, ..range };
-        // Only a part of the last nonce's hashes may be due.
+        // Each nonce stands for `HASHES_PER_NONCE` hashes, so rounding up may have scanned more
+        // hashes than are due. A solution among those extra hashes is discarded.
         match scanner.first(range) {
             Some((hashes, header)) if hashes <= due => {
                 self.allowance.spend(hashes);

@@ -22,12 +22,14 @@ use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
 use super::shared_work::{Pacing, SharedWork, Work};
 use crate::template::Template;
 
-/// Bounds on how far the paced thread hashes ahead of its schedule. Short slices wake it often, and
-/// long ones waste more hashes when the tip changes, so the slice grows with the age of the tip.
+/// Lower bound on a slice: the stretch of its schedule that the paced thread hashes in advance
+/// before it sleeps. Short slices wake it often, and long ones waste more hashes when the tip
+/// changes, so the slice grows with the age of the tip.
 const MIN_SLICE: Duration = Duration::from_millis(20);
+/// Upper bound on a slice.
 const MAX_SLICE: Duration = Duration::from_millis(250);
-/// Minimum number of attempts in a slice. This many cost less than waking the thread does, and are
-/// enough for a slow miner in a large lab until its next template.
+/// Minimum number of attempts (hashes) in a slice. Computing this many costs less than waking the
+/// thread. For a very slow miner, they last until its next template.
 const MIN_SLICE_ATTEMPTS: u64 = 256;
 
 /// A message from a mining thread to the controller.
@@ -147,7 +149,9 @@ impl Worker {
         }
     }
 
-    /// Like [`Self::mine`], following the schedule. Returns a solution when its attempt is due.
+    /// Like [`Self::mine`], at the fixed rate of the schedule. The thread hashes one slice in
+    /// advance, then sleeps until the last of those attempts is due. A solution is held back until
+    /// its attempt is due, and is discarded if the work is superseded first.
     fn mine_paced(
         &mut self,
         shared: &SharedWork,

@@ -2,6 +2,9 @@
 //!
 //! Both kinds leave out the transactions that a reorg returned to the mempool, so that a test can
 //! observe them unconfirmed. Such a transaction is mined only as the parent of a later one.
+//!
+//! The mode that mines a block for each transaction is called automine. A transaction that is left
+//! out is called held, and one that is to be mined is called due.
 
 use std::collections::HashSet;
 use std::convert::Infallible;
@@ -64,6 +67,7 @@ impl Regtest {
         // Automine may have been turned on before this task started.
         mempool_changed.mark_changed();
         let mut timer: Option<Interval> = None;
+        // Whether the last attempt failed. Only the first failure of a series is logged.
         let mut has_failed = false;
         loop {
             let current = *settings.borrow_and_update();
@@ -109,8 +113,8 @@ impl Regtest {
         Ok(info.count)
     }
 
-    /// Returns a template on the tip, and the transactions of it that are due, parents first. A
-    /// transaction is due unless it is held and no due transaction spends from it.
+    /// Returns a template on the tip, and those of its transactions that are due, parents first. A
+    /// held transaction is due only if another due transaction spends from it.
     fn select(&self) -> Result<(Template, Vec<TemplateTx>), RegtestError> {
         let template = build_template_blocking(
             self.chain.reader(),
@@ -130,6 +134,7 @@ impl Regtest {
         Ok((template, due))
     }
 
+    /// Mines one block with all due transactions, unless the timer has been turned off meanwhile.
     fn mine_timed_block(&self) -> Result<(), RegtestError> {
         let _operation = self.lock_operation();
         if self.state.settings.borrow().block_time.is_none() {
@@ -197,6 +202,7 @@ impl Regtest {
         };
         for &txid in sent {
             let is_in_mempool = self.mempool.get_cached(&txid).is_some();
+            // If the lookup fails, the transaction counts as unconfirmed and `cause` is reported.
             if is_in_mempool && !self.is_confirmed(&txid).unwrap_or(false) {
                 return Err(RegtestError::NotMined { txid, cause: Box::new(cause) });
             }
@@ -204,7 +210,8 @@ impl Regtest {
         Ok(())
     }
 
-    /// Waits for the block that a tool is mining, if any.
+    /// Blocks until the running regtest operation (automatic block, faucet payment or reorg), if
+    /// any, has finished.
     pub fn wait_for_turn(&self) {
         drop(self.lock_operation());
     }

@@ -172,6 +172,7 @@ impl<'a> Planner<'a> {
         } else {
             vec![p2pkh_output(&payer.public_key().pubkey_hash(), total)]
         };
+        // A different lock time gives the replacement its own txid, even with the same outputs.
         Ok(Some(signed_transaction(&inputs, outputs, tx.lock_time.wrapping_add(1))))
     }
 

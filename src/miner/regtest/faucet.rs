@@ -160,6 +160,8 @@ impl Regtest {
 /// The oldest sufficient coin is preferred to the change of a recent payment, so that dropping one
 /// payment in a reorg does not drop the later ones.
 fn select_coins(mut coins: Vec<FaucetCoin>, wanted: Amount) -> (Vec<FaucetCoin>, Amount) {
+    // Capping the value at `wanted` makes all sufficient coins tie, so the oldest of them comes
+    // first. Smaller coins follow, largest first.
     coins.sort_by_key(|coin| (Reverse(coin.value.min(wanted)), coin.height));
     let mut selected = Vec::new();
     let mut missing = wanted;
@@ -168,6 +170,7 @@ fn select_coins(mut coins: Vec<FaucetCoin>, wanted: Amount) -> (Vec<FaucetCoin>,
         if missing == Amount::ZERO {
             break;
         }
+        // Both subtractions saturate at zero: only the last coin can leave change.
         change = coin.value.checked_sub(missing).unwrap_or_default();
         missing = missing.checked_sub(coin.value).unwrap_or_default();
         selected.push(coin);

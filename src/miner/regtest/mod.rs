@@ -40,11 +40,13 @@ const MAX_RACES: usize = 100;
 #[allow(missing_docs, reason = "its message describes each variant")]
 pub enum RegtestError {
     #[error(
-        "the faucet cannot pay {wanted}: it can get at most {available}, because the regtest subsidy halves every 150 blocks"
+        "the faucet cannot pay {wanted}: it can get at most {available}, because the regtest \
+         subsidy halves every 150 blocks"
     )]
     FaucetEmpty { wanted: Amount, available: Amount },
     #[error(
-        "cannot disconnect {depth} blocks: the depth must be from 1 to the chain's height, which is {height}"
+        "cannot disconnect {depth} blocks: the depth must be from 1 to the chain's height, which \
+         is {height}"
     )]
     Depth { depth: u32, height: u32 },
     #[error("transaction {0} is neither in the active chain nor in the mempool")]
@@ -52,7 +54,8 @@ pub enum RegtestError {
     #[error("transaction {0} is already unconfirmed; mine a block first")]
     Unconfirmed(Txid),
     #[error(
-        "transaction {txid} has {confirmations} confirmations; use a depth of at least {confirmations}"
+        "transaction {txid} has {confirmations} confirmations; use a depth of at least \
+         {confirmations}"
     )]
     TooDeep { txid: Txid, confirmations: u32 },
     #[error(
@@ -60,23 +63,28 @@ pub enum RegtestError {
     )]
     Coinbase(Txid),
     #[error(
-        "cannot double-spend {0}: no unlocked wallet, test account or faucet of this node has a key for its inputs or for those of its ancestors"
+        "cannot double-spend {0}: no unlocked wallet, test account or faucet of this node has a \
+         key for its inputs or for those of its ancestors"
     )]
     NoKey(Txid),
     #[error(
-        "cannot double-spend {txid}: this node has no key for its inputs; use a depth of at least {confirmations} to replace its ancestor {ancestor} instead"
+        "cannot double-spend {txid}: this node has no key for its inputs; use a depth of at least \
+         {confirmations} to replace its ancestor {ancestor} instead"
     )]
     AncestorTooDeep { txid: Txid, ancestor: Txid, confirmations: u32 },
     #[error(
-        "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from, or returns such a parent to the mempool"
+        "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from, \
+         or returns such a parent to the mempool"
     )]
     AlsoDropped(Txid),
     #[error(
-        "cannot return {0} to the mempool: the same reorg drops or replaces it or a transaction that it spends from"
+        "cannot return {0} to the mempool: the same reorg drops or replaces it or a transaction \
+         that it spends from"
     )]
     CannotReturn(Txid),
     #[error(
-        "transaction {txid} is in the mempool, so do not repeat the payment, but automine cannot mine its block and keeps trying: {cause}"
+        "transaction {txid} is in the mempool, so do not repeat the payment, but automine cannot \
+         mine its block and keeps trying: {cause}"
     )]
     NotMined { txid: Txid, cause: Box<Self> },
     #[error("other miners keep extending the chain; pause them and try again")]
@@ -107,7 +115,7 @@ fn database_error(error: impl ToString) -> RegtestError {
 #[derive(Debug, Default)]
 pub(super) struct RegtestState {
     pub(super) settings: watch::Sender<AutoMining>,
-    /// Held for a whole operation, so that the tools do not race each other.
+    /// Locked for a whole operation, so that the tools do not race each other.
     operation: Mutex<()>,
     /// The mempool transactions that a reorg returned, which automatic blocks leave out.
     held: Mutex<HashSet<Txid>>,
@@ -123,7 +131,8 @@ impl RegtestState {
     }
 }
 
-/// The tools. Their methods block, and must be used on regtest only.
+/// The regtest tools: automatic blocks, the faucet and reorgs on demand. Their methods block, and
+/// must be used on regtest only.
 #[derive(Clone)]
 pub struct Regtest {
     pub(super) chain: ChainHandle,

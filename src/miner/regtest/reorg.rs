@@ -14,7 +14,8 @@ use super::double_spend::{DoubleSpend, KeySource, Planner};
 use super::{BlockId, MAX_RACES, Regtest, RegtestError, database_error, faucet_payout, lock};
 use crate::generate::zero_fee_entry;
 
-/// Number of dropped transactions that are remembered for the explorer.
+/// Number of dropped transactions that are remembered for the explorer. A transaction is dropped if
+/// it leaves the chain without a replacement and does not return to the mempool.
 const MAX_REMEMBERED: usize = 1000;
 
 /// The transactions that [`Regtest::reorg`] does not mine again.
@@ -103,6 +104,7 @@ impl Branch {
                 if is_dropped {
                     branch.dropped.push(tx);
                 } else if to_return.contains(&txid) || spends_from(&tx, &to_return) {
+                    // Its descendants cannot stay confirmed either.
                     to_return.insert(txid);
                     branch.returned.push(tx);
                 } else if !is_coinbase {
@@ -320,6 +322,7 @@ impl Regtest {
         for PlannedBlock { time, transactions } in
             blocks.into_iter().chain(empty_blocks.take(MAX_RACES))
         {
+            // Record the blocks that other miners have added to the old branch meanwhile.
             while let Some(height) = disconnected.first().map(|block| block.height + 1)
                 && let Some(hash) = reader.hash_at(height)
             {

@@ -73,6 +73,8 @@ impl Connections {
     /// from an IP group with more than its fair share of slots. Returns whether a connection was
     /// evicted.
     pub(super) fn evict_for(&self, from: IpAddr, now: Duration) -> bool {
+        // A group loses a connection only if it holds more slots than the new connection's group
+        // would after admission, and more than `FAIR_SHARE_SLOTS`.
         let fair_share = (self.slot_count(&IpGroup::of(from)) + 1).max(FAIR_SHARE_SLOTS);
         let victim = self
             .slots
@@ -94,6 +96,7 @@ impl Connections {
         EvictionRank { is_idle: slot.is_idle(now), group_slots, idleness: slot.idleness(now) }
     }
 
+    /// Starts a connection's task, and counts its slot against the IP group of `from`.
     pub(super) fn spawn(
         &mut self,
         from: IpAddr,

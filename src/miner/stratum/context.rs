@@ -39,6 +39,7 @@ pub(super) struct ServerContext {
     pub(super) clock: Clock,
     pub(super) started: Instant,
     pub(super) payouts: Payouts,
+    /// The number from which the next connection's `extranonce1` is derived.
     pub(super) next_extra_nonce: AtomicU32,
     pub(super) stats: Arc<Stats>,
     pub(super) rejections: Mutex<RejectionLog>,

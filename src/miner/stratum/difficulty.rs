@@ -57,6 +57,7 @@ impl Difficulty {
 
     /// Returns the highest difficulty that `hash` satisfies.
     pub(super) fn of_hash(hash: &BlockHash) -> Self {
+        // A hash is stored little-endian, whereas a target is read big-endian.
         let mut bytes = hash.to_bytes();
         bytes.reverse();
         if bytes == [0; 32] { Self::MAX } else { Self::of(&Target::from_be_bytes(bytes)) }

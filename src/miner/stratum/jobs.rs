@@ -48,8 +48,10 @@ pub(super) struct ShareRules {
     pub(super) version_mask: u32,
 }
 
+/// One `mining.notify` sent to the miner, with everything needed to validate its shares.
 #[derive(Debug)]
 struct Job {
+    /// The job ID, which is sent in hex.
     number: u32,
     /// The `ntime` sent in `mining.notify`.
     time: u32,

@@ -42,8 +42,9 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval at which a connection checks its timeouts and vardiff.
 pub(super) const TICK: Duration = Duration::from_secs(5);
 /// Jobs kept per connection and tip (current and previous), which bounds the templates held in
-/// memory. Shares for older jobs are stale. Some miners stay on a job for a minute. That is up to
-/// 60 fee updates, and the rest is for time updates and difficulty changes.
+/// memory. Shares for older jobs are stale. Some miners stay on a job for a minute, during which
+/// mempool changes can cause up to 60 new jobs. The other 20 allow for timestamp updates and
+/// difficulty changes.
 pub(super) const MAX_JOBS: usize = 80;
 /// Share hashes kept per connection and tip (current and previous) for duplicate detection: about
 /// half a megabyte, or half an hour at the highest sustained share rate. Further shares are

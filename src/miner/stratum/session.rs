@@ -70,9 +70,13 @@ impl Account {
 /// Progress of the subscribe and authorize handshake.
 #[derive(Debug)]
 enum Stage {
+    /// Neither subscribed nor authorized.
     New,
+    /// Subscribed, but no worker is authorized yet.
     Subscribed,
+    /// A worker is authorized, but the miner has not subscribed yet.
     Authorized(Account),
+    /// Both steps are complete, so the miner receives jobs.
     Mining(Account),
 }
 
@@ -290,6 +294,8 @@ impl Session {
         }
     }
 
+    /// Handles `mining.subscribe`. Returns the subscriptions, `extranonce1` and the length of
+    /// `extranonce2`. The `extranonce1` also serves as the subscription ID.
     fn subscribe(&mut self, agent: String, output: &mut SessionOutput, now: Now) -> Value {
         self.agent = agent;
         self.stage = match mem::replace(&mut self.stage, Stage::New) {
@@ -301,6 +307,7 @@ impl Session {
         json!([[["mining.set_difficulty", id], ["mining.notify", id]], id, EXTRA_NONCE2_LEN])
     }
 
+    /// Handles `mining.authorize`. The password is not checked; it can only request a difficulty.
     fn authorize(
         &mut self,
         name: &str,
@@ -333,6 +340,7 @@ impl Session {
         Ok(())
     }
 
+    /// Handles `mining.configure` (BIP310), and returns the result for each requested extension.
     fn configure(
         &mut self,
         extensions: Vec<Extension>,
@@ -364,6 +372,7 @@ impl Session {
         Value::Object(result)
     }
 
+    /// Handles `mining.submit`: validates the share, and passes any solved block to `output`.
     fn submit(
         &mut self,
         submission: &Submission,

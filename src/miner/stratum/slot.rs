@@ -26,8 +26,10 @@ pub(super) struct Idleness {
 /// One connection's slot, which tracks its share activity.
 #[derive(Debug)]
 pub(super) struct Slot {
+    /// Server uptime when the connection was opened.
     connected_at: Duration,
-    /// Ignoring poison is safe, because each update is a single assignment.
+    /// Server uptime at the last accepted share. Ignoring poison is safe, because each update is a
+    /// single assignment.
     last_share: Mutex<Option<Duration>>,
     /// Cancelled to close the connection.
     pub(super) close: CancellationToken,

@@ -1,4 +1,6 @@
 //! In-memory Stratum statistics per worker name, aggregated over all connections that use the name.
+//!
+//! Every `Duration` that stands for a point in time is the server's uptime.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -107,6 +109,8 @@ impl ShareRate {
     }
 }
 
+/// The statistics of one worker. `info.hash_rate` is not stored, but computed from `rate` on
+/// demand.
 #[derive(Debug)]
 struct Worker {
     info: WorkerInfo,

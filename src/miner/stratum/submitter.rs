@@ -33,6 +33,8 @@ impl BlockSubmitter {
     /// Returns whether a block on `parent` is stale and another stale block was already submitted
     /// during the current tip. One is enough to show the fork; at a low difficulty, storing them
     /// all would let a miner fill the disk.
+    ///
+    /// A call for a stale block records it as submitted, so call this once per block.
     fn is_surplus_stale_block(&self, parent: &BlockHash) -> bool {
         let tip = self.chain.reader().tip().hash;
         if *parent == tip {

@@ -43,6 +43,7 @@ pub(super) struct Vardiff {
     has_shares: bool,
     /// Start of the current sampling window.
     window_start: Duration,
+    /// Number of shares accepted in the current window.
     shares: u32,
     /// Expected number of hashes behind the shares in the current window.
     hashes: f64,
